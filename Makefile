@@ -39,6 +39,8 @@ WERROR ?= $(CI)
 WARN := -Wall -Wextra -Wshadow -Wno-missing-field-initializers $(if $(WERROR),-Werror)
 # False alarms. g++ 12: two in coroutines, one for any file of a unity group. clang: std::stable_sort of libstdc++ 12.
 WARN += $(if $(USE_CLANG),-Wno-deprecated-declarations,-Wno-mismatched-new-delete -Wno-dangling-pointer -Wno-subobject-linkage)
+# At -O1, g++ 12 also misjudges the bounds of copies in std::string.
+O1 := -O1 $(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
 # _FORTIFY_SOURCE needs the optimizer, and hides calls from the sanitizers.
 HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_ASSERTIONS -fstack-protector-strong \
   -fstack-clash-protection $(if $(filter aarch64%,$(MACHINE)),-mbranch-protection=standard,-fcf-protection)
@@ -74,6 +76,9 @@ progress = $(if $(COUNTING),step,$(eval STARTED += x)[$(words $(STARTED))/$(STEP
 MODULES := base wire io raft storage mvcc lease auth net http1 http2 rpc client peer cluster datadir \
   member backup api web lifecycle proxy cli ctl
 $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$(m) := $(LIBS)))
+# No request spends its time in these, and -O2 takes up to half as long again to compile them.
+O1_MODULES := cluster datadir backup
+OG_MODULES := lifecycle cli ctl
 # The other names of the executable, from the table in main.cc.
 NAMES := $(shell sed -n 's/^ *{"\([a-z]*\)", *"[^"]*", *[a-z_:]*_main}.*/\1/p' src/main.cc | grep -v '^etcd$$')
 
@@ -99,8 +104,9 @@ define link
 $(call begin,LINK,$@)
 $(Q)$(CXX) $(LDFLAGS) -o $@ $(filter %.o,$^) $(ARCHIVES) $(LDLIBS)
 endef
-# The linker keeps the first copy of an inline function. Whole libraries, lowest first, make that an optimized one.
-PROGRAM := $(OUT)/obj/src/main.o $(MODULES:%=$(OUT)/lib/lib%.a)
+# The linker keeps the first copy of an inline function. Whole libraries, those with -O2 first, make that a fast one.
+LINK_ORDER := $(filter-out $(O1_MODULES) $(OG_MODULES),$(MODULES)) $(O1_MODULES) $(OG_MODULES)
+PROGRAM := $(OUT)/obj/src/main.o $(LINK_ORDER:%=$(OUT)/lib/lib%.a)
 $(OUT)/bin/etcd: private ARCHIVES = -Wl,--whole-archive $(filter %.a,$^) -Wl,--no-whole-archive
 $(OUT)/bin/etcd: $(PROGRAM)
 	$(link)
@@ -122,8 +128,8 @@ members = $(foreach file,$(call grouped,$(1)),$(if $(filter $(1),$(call group_of
 $(OUT)/unity/%.cc: $(if $(COUNTING),,FORCE)
 	@mkdir -p $(@D); text=$$(printf '#include "%s"\n' $(call members,$*)); \
 	  [ "$$text" = "$$(cat $@ 2>/dev/null)" ] || echo "$$text" > $@
-# Command lines and start-up gain nothing from -O2, which takes half as long again.
-$(OUT)/obj/unity/src/cli.o $(OUT)/obj/unity/src/ctl.o: private CXXFLAGS += $(if $(DEV)$(SAN),,-Og)
+$(O1_MODULES:%=$(OUT)/obj/unity/src/%.o): private CXXFLAGS += $(if $(DEV)$(SAN),,$(O1))
+$(OG_MODULES:%=$(OUT)/obj/unity/src/%.o): private CXXFLAGS += $(if $(DEV)$(SAN),,-Og)
 
 PROTOS := $(sort $(wildcard proto/*.proto))
 PB_CC := $(PROTOS:proto/%.proto=$(GEN)/%.pb.cc)

@@ -3,9 +3,8 @@
 #   REFERENCE=dir  real etcd's programs, for interop and bench (default build/reference; `make reference` builds them with Go)
 
 # --- programs ---
-# The code of a test needs less optimization than the modules. At -O1, g++ 12 misjudges the bounds of copies in std::string.
-O1_FALSE_ALARMS := $(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
-$(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private CXXFLAGS += -Itest $(if $(DEV),,-O1 $(O1_FALSE_ALARMS))
+# The code of a test needs less optimization than the modules.
+$(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private CXXFLAGS += -Itest $(if $(DEV),,$(O1))
 DOCTEST_MAIN := $(OUT)/obj/test/unit/main.o
 
 # test/unit/MOD and test/script/MOD each become one program, $(OUT)/test/unit_MOD and script_MOD.
