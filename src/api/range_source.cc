@@ -167,7 +167,9 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
     // A short answer is fetched before its response begins, so that the call keeps its admission slot and can be cancelled.
     if (const std::shared_ptr<mvcc::ColdRows> rows = answer_.reader->cold_rows()) {
       const std::function<bool()> wanted = still_needed();
-      const auto done = [self, wanted] { wanted() ? self->on_fetched() : self->finish(read_aborted_error(self->parts_.consensus)); };
+      const auto done = [self, wanted] {
+        wanted() ? self->on_fetched() : self->finish(read_aborted_error(self->parts_.consensus));
+      };
       return parts_.read_pool.fetch(client_, rows, done, wanted);
     }
     if (answer_.reader->measured()) return finish(Status());  // The index's counts usually suffice.

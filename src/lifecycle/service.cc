@@ -218,7 +218,8 @@ void Service::open_frontends() {
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
   pages_ = make_pages(home, *node_);
   recorder_ = std::make_unique<member::HistoryRecorder>(recorder_parts(*node_), history_);
-  history_pages_ = std::make_unique<web::HistoryPages>(all.environment, all.membership, *recorder_);
+  history_pages_ = std::make_unique<web::HistoryPages>(web::HistoryPages::Parts{
+      .environment = all.environment, .membership = all.membership, .access = all.access, .recorder = *recorder_});
   metrics_.registry.before_expose([this] {
     uint64_t tasks = calls_.calls_in_flight();
     for (const Frontend& frontend : frontends_) tasks += frontend.server->stats().connections;

@@ -8,7 +8,6 @@
 #include "member/access/access.h"
 #include "member/history/collector.h"
 #include "member/history/recorder.h"
-#include "member/node.h"
 #include "web/gateway.h"
 #include "web/rest/rest.h"
 #include "web/rest/rest_request.h"
@@ -62,7 +61,7 @@ bool HistoryPages::serve_peer(const std::shared_ptr<rpc::HttpCall>& call) {
   const Target target = parse_target(call->request().target);
   if (target.path != member::kHistoryPage) return false;
   if (const std::optional<std::chrono::seconds> range = admit_history_request(*call, target, {})) {
-    call->finish(with_body("application/protobuf", recorder_.report(*range).SerializeAsString()));
+    call->finish(with_body("application/protobuf", parts_.recorder.report(*range).SerializeAsString()));
   }
   return true;
 }
@@ -76,10 +75,10 @@ void HistoryPages::serve_cluster(rpc::LocalCalls& services, const std::shared_pt
   if (!caller.ok()) return respond(history_error(caller.status()));
   const auto on_checked = [this, respond, seconds = *range](const rpc::LocalAnswer& answer) {
     if (!answer.status.ok()) return respond(history_error(answer.status));
-    if (!is_user(node_.access(), answer.message)) return respond(history_error(auth::errors::denied()));
+    if (!is_user(parts_.access, answer.message)) return respond(history_error(auth::errors::denied()));
     if (collections_ >= kCollectionsMax) return respond(plain_error(429, "too many requests for the history are pending"));
     ++collections_;
-    member::collect_history(environment_, membership_, recorder_, seconds,
+    member::collect_history(parts_.environment, parts_.membership, parts_.recorder, seconds,
                             [this, respond](const historypb::ClusterHistory& history) {
                               --collections_;
                               respond(history_response(history));

@@ -14,6 +14,7 @@ class Membership;
 }
 
 namespace member {
+class Access;
 class HistoryRecorder;
 struct Environment;
 }  // namespace member
@@ -24,9 +25,14 @@ class HistoryPages {
  public:
   static constexpr size_t kCollectionsMax = 32;  // in progress; further requests get 429
 
-  // The arguments outlive this, and this outlives the calls.
-  HistoryPages(const member::Environment& environment, const cluster::Membership& membership, member::HistoryRecorder& recorder)
-      : environment_(environment), membership_(membership), recorder_(recorder) {}
+  struct Parts {
+    const member::Environment& environment;
+    const cluster::Membership& membership;
+    member::Access& access;
+    member::HistoryRecorder& recorder;
+  };
+  // This outlives the calls.
+  explicit HistoryPages(const Parts& parts) : parts_(parts) {}
 
   // Returns false, without responding, if the call is not for member::kHistoryPage.
   bool serve_peer(const std::shared_ptr<rpc::HttpCall>& call);
@@ -36,9 +42,7 @@ class HistoryPages {
                      const rpc::Metadata& headers);
 
  private:
-  const member::Environment& environment_;
-  const cluster::Membership& membership_;
-  member::HistoryRecorder& recorder_;
+  const Parts parts_;
   size_t collections_ = 0;
 };
 

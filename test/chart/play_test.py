@@ -424,7 +424,8 @@ class WithoutLookup(Release):
         before, pods = self.wait_for_cluster(3), self.members()
         delete_guard()
         self.assertEqual(self.sync(tls={"peer": self.issue_certificates()["peer"]}), [])
-        self.wait("the new pod says why it waits", lambda: any("undo the change of tls.peer" in pod.log() for pod in self.members()))
+        self.wait("the new pod says why it waits",
+                  lambda: any("undo the change of tls.peer" in pod.log() for pod in self.members()))
         self.wait_until_waiting(["etcd-2"])
         self.ctl("put", "key", "value")
         self.assertEqual(self.members()[:2], pods[:2])

@@ -90,7 +90,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   uint64_t number_ = 0;              // among the sessions
   bool ticking_ = false;
   bool awaits_room_ = false;
-  std::shared_ptr<const void> room_;  // an rpc::ResponseQueue::Reservation for the next long body
+  std::shared_ptr<const void> room_;             // an rpc::ResponseQueue::Reservation for the next long body
   uint64_t queue_events_ = 0, queue_bytes_ = 0;  // put into the queue since it was last seen empty
   uint64_t queue_body_bytes_ = 0;                // of queue_bytes_
 };

@@ -139,7 +139,8 @@ class StartedOver(RecoveryCase):
             self.succeeds("snapshot", "restore", "--from", self.url, "--revision=2", "--output", saved)
             shutil.rmtree(member.data_dir)
             self.succeeds("snapshot", "restore", saved, f"--data-dir={member.data_dir}",
-                          f"--initial-cluster=default={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}")
+                          f"--initial-cluster=default={member.peer_url}",
+                              f"--initial-advertise-peer-urls={member.peer_url}")
             member.start()
             wait_until_backed_up(member)
             member.ctl("put", "key", "new")
@@ -304,7 +305,8 @@ class SnapshotWithoutQuorum(RecoveryCase):
             lost.kill()
             wait_until("no leader", lambda: b"has_leader 0" in harness.http_request(survivor.metrics_url, "/metrics")[2])
             cluster.ctl(f"--endpoints={survivor.client_url}", "snapshot", "save", self.dir / "saved.db")
-            self.assertEqual(json.loads(self.succeeds("snapshot", "status", self.dir / "saved.db", "-w", "json"))["totalKey"], 1)
+            status = self.succeeds("snapshot", "status", self.dir / "saved.db", "-w", "json")
+            self.assertEqual(json.loads(status)["totalKey"], 1)
 
 
 class OneCommand(RecoveryCase):

@@ -64,7 +64,8 @@ class Unit(unittest.TestCase):
             done = subprocess.run(["systemd-analyze", "verify", "--man=no", unit], capture_output=True, text=True)
         self.assertEqual((done.returncode, [line for line in done.stderr.splitlines() if "etcd" in line]), (0, []), done.stderr)
 
-    @unittest.skipUnless(os.geteuid() == 0 and subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode == 0,
+    @unittest.skipUnless(os.geteuid() == 0
+                         and subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode == 0,
                          "needs root and a mount namespace")
     def test_it_runs_the_folder_that_root_has_copied_and_is_restored_without_flags(self):
         cluster, planned, service = InitializedCluster(), InitializedMember("m1", "127.0.0.1"), Service()

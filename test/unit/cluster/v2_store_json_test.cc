@@ -8,7 +8,8 @@ namespace cluster {
 TEST_CASE("v2 store json: keys keep their paths, indexes and expiration") {
   const V2Snapshot store = parse_v2_store_json(R"({"CurrentIndex":9,"Root":{"Children":{"1":{"Children":{
       "d":{"ExpireTime":"0001-01-01T00:00:00Z","Children":{
-        "a~b":{"Value":"v","CreatedIndex":4,"ModifiedIndex":7,"ExpireTime":"1970-01-01T01:00:01.5+01:00","Children":null}}}}}}}})")
+        "a~b":{"Value":"v","CreatedIndex":4,"ModifiedIndex":7,"ExpireTime":"1970-01-01T01:00:01.5+01:00",
+               "Children":null}}}}}}}})")
                                .value();
   REQUIRE(store.nodes.size() == 2);
   CHECK(store.nodes[0].dir());
