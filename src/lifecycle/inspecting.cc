@@ -23,7 +23,7 @@ datadir::WaitForLock StepContext::wait_for_store() const {
 }
 
 Event inspect(const cluster::Config& config, io::Disk& disk, const datadir::WaitForLock& wait, const base::Status& open_error) {
-  if (!datadir::is_store_suspect(config, disk, open_error)) return event::Inspected();
+  if (!datadir::is_store_suspect(config, disk, open_error)) return Event(std::in_place_type<event::Inspected>);
   base::Result<datadir::DirectoryState> directory = datadir::classify_directory(config, disk, wait, open_error);
   // Opening reports what keeps the directory from being examined.
   return directory.ok() ? event::Inspected{std::move(*directory)} : event::Inspected();

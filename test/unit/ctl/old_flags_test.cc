@@ -10,11 +10,11 @@
 namespace ctl {
 
 TEST_CASE("old flags: only a whole flag of etcdctl 2 before -- counts") {
-  using Row = std::pair<const char*, bool>;
-  for (const Row& row :
-       {Row{"--peers a get k", true}, Row{"get --ca-file=f k", true}, Row{"-C a", true}, Row{"-u=root", true},
-        Row{"--no-sync", true}, Row{"--endpoint=a", true}, Row{"--endpoints=a", false}, Row{"put peers -", false},
-        Row{"put k -- --peers", false}, Row{"--user=--peers", false}, Row{"-w json", false}}) {
+  using Case = std::pair<const char*, bool>;
+  for (const Case& row :
+       {Case{"--peers a get k", true}, Case{"get --ca-file=f k", true}, Case{"-C a", true}, Case{"-u=root", true},
+        Case{"--no-sync", true}, Case{"--endpoint=a", true}, Case{"--endpoints=a", false}, Case{"put peers -", false},
+        Case{"put k -- --peers", false}, Case{"--user=--peers", false}, Case{"-w json", false}}) {
     std::vector<std::string> words = base::split(row.first, ' ');
     std::vector<char*> arguments;
     for (std::string& word : words) arguments.push_back(word.data());

@@ -8,13 +8,13 @@ namespace ctl {
 
 // The units and separators are those of man/quotas.md.
 TEST_CASE("quota text: limits as people type them") {
-  struct Row {
+  struct Case {
     base::Result<uint64_t> (*parse)(std::string_view);
     const char* text;
     uint64_t limit;  // 0: refused
   };
   const auto bytes = parse_quota_bytes, keys = parse_quota_keys, rate = parse_quota_rate;
-  for (const Row& row : std::vector<Row>{{bytes, "2GB", 2'000'000'000},
+  for (const Case& row : std::vector<Case>{{bytes, "2GB", 2'000'000'000},
                                          {bytes, " 1.5 gib ", 1'610'612'736},
                                          {bytes, "500Mi", 524'288'000},
                                          {bytes, "1TB", 1'000'000'000'000},
