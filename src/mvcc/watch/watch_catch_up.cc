@@ -112,6 +112,7 @@ void WatchCatchUp::stop_before(int64_t main, bool is_long) {
   stop_ = main;
   stops_at_long_ = is_long;
   rows_.reset();
+  rows_done_ = false;
   clear_chunk();
 }
 

@@ -848,3 +848,29 @@ TEST_CASE("watch: what a transaction of very many events did is read from the ro
   CHECK(sink.take() == Texts{"1@3 PUT z=1/3"});
   world.hub.close(stream);
 }
+
+TEST_CASE("watch: a catch-up that rereads its last chunk for fewer previous pairs still sends the rest") {
+  mvcc::WatchLimits limits;
+  limits.chunk_rows = 2;
+  limits.chunks_max = 4;  // enough to read the history once, but not twice
+  limits.prev_bytes = 200;
+  WatchFixture world(limits);
+  for (const char* key : {"a", "b"}) world.db.put(key, std::string(80, 'v'));
+  world.db.put("b", std::string(120, 'v'));
+  world.db.erase("a");
+  for (int i = 0; i < 5; ++i) world.db.put("unwatched", "");
+  world.db.erase("b");
+  Sink sink;
+  mvcc::WatchStream* stream = world.hub.open(sink);
+  mvcc::WatchRequest request = watch_of("a", "c");
+  request.start_revision = 5;
+  request.prev_kv = true;
+  world.watch(stream, request);
+  world.run();
+  std::vector<int64_t> revisions;
+  for (const Sink::Response& response : sink.queue) {
+    for (const mvccpb::Event& event : response.events) revisions.push_back(event.kv().mod_revision());
+  }
+  CHECK(revisions == std::vector<int64_t>{5, 11});
+  world.hub.close(stream);
+}
