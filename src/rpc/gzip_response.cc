@@ -1,5 +1,7 @@
 #include "rpc/gzip_response.h"
 
+#include <absl/strings/ascii.h>
+
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "rpc/message_reader.h"
@@ -21,7 +23,7 @@ bool accepts_gzip(std::string_view accepted) {
 }  // namespace
 
 HttpResponse gzip_if_accepted(const HttpRequest& request, HttpResponse response) {
-  if (!accepts_gzip(request.headers.find("accept-encoding"))) return response;
+  if (!accepts_gzip(absl::AsciiStrToLower(std::string(request.headers.find("accept-encoding"))))) return response;
   response.body = gzip(response.body);
   response.headers.add("Content-Encoding", "gzip");
   return response;

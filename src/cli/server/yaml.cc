@@ -56,7 +56,7 @@ YamlValue resolve_plain_scalar(const std::string& word) {
     return {Kind::kNumber, std::to_string(*value)};
   }
   double value = 0;
-  const char* begin = digits.data() + (digits[0] == '+' ? 1 : 0);
+  const char* begin = digits.data() + (digits[0] == '+' && digits[1] != '-' ? 1 : 0);
   const char* end = digits.data() + digits.size();
   const auto read = std::from_chars(begin, end, value);
   if (read.ec == std::errc() && read.ptr == end && std::isfinite(value)) return {Kind::kNumber, number_json(value)};
