@@ -139,8 +139,7 @@ class StartedOver(RecoveryCase):
             self.succeeds("snapshot", "restore", "--from", self.url, "--revision=2", "--output", saved)
             shutil.rmtree(member.data_dir)
             self.succeeds("snapshot", "restore", saved, f"--data-dir={member.data_dir}",
-                          f"--initial-cluster=default={member.peer_url}",
-                              f"--initial-advertise-peer-urls={member.peer_url}")
+                          f"--initial-cluster=default={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}")
             member.start()
             wait_until_backed_up(member)
             member.ctl("put", "key", "new")
@@ -169,10 +168,9 @@ class OldVolumes(RecoveryCase):
         member.ctl("put", "other", "value")
 
         def finding():
-            self.assertEqual(backup_metric(member, "healthy"), 0)
             return "has lost data" in member.log.text() and "has a new full copy" in member.log.text()
         wait_until("the finding", finding, SECONDS_MAX)
-        self.assertEqual((backup_metric(member, "rewound"), value_at(member)), (1, "old"))
+        self.assertEqual((backup_metric(member, "healthy"), backup_metric(member, "rewound"), value_at(member)), (0, 1, "old"))
         doctor = member.ctl("doctor", check=False)
         self.assertNotEqual(doctor.returncode, 0)
         return doctor.stdout
@@ -198,7 +196,8 @@ class OldVolumes(RecoveryCase):
         with Member(self.flag) as member:
             def restore():
                 self.succeeds("snapshot", "restore", "--from", self.url, f"--data-dir={member.data_dir}",
-                              f"--initial-cluster=default={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}")
+                              f"--initial-cluster=default={member.peer_url}",
+                              f"--initial-advertise-peer-urls={member.peer_url}")
             self.follow_the_remedy(member, self.restore_and_put_back(member, restore, Member.stop))
 
     def test_they_may_be_chosen(self):
@@ -257,7 +256,8 @@ class RisingRevision(RecoveryCase):
             highest = revision_after_put(member)
             member.stop()
             (member.data_dir / "member/store/CURRENT").write_text("damaged")
-            member.flags.append(f"--backup-url=file://{self.dir}/saved.db/kept")
+            (self.dir / "loop").symlink_to("loop")
+            member.flags.append(f"--backup-url=file://{self.dir}/loop")
             done = utl("restore", self.config_of(member), self.dir / "saved.db")
             self.assertEqual((done.returncode, done.stderr.count("cannot read the last revision")), (0, 2), done.stderr)
             member.flags.pop()

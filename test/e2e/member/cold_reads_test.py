@@ -100,9 +100,9 @@ class ColdMemberCase(unittest.TestCase):
 
     def start_blocked_hash(self):
         """Either it waits for the disk, or the hash does with which a member checks its store after a start."""
-        started = 'grpc_server_started_total{grpc_method="HashKV"'
+        started = b'grpc_server_started_total{grpc_method="HashKV"'
         answer = self.clients.submit(call, self.member, "maintenance/hashkv")
-        wait_until("the hash", lambda: any(line.startswith(started) and not line.endswith(" 0")
+        wait_until("the hash", lambda: any(line.startswith(started) and not line.endswith(b" 0")
                                            for line in self.member.get("/metrics")[2].splitlines()))
         return answer
 

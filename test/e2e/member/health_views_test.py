@@ -51,10 +51,10 @@ class HealthViews(HealthCase):
             cluster.wait_for_equal_hashes()
             victim, observer = cluster.followers()
             victim.stop()
-            subprocess.run([harness.PROGRAMS / "alter_store_client", victim.data_dir / "member/store", "key", "other"],
+            subprocess.run([harness.PROGRAMS / "alter_store_client", victim.data_dir / "member/store", "key", "VALUE"],
                            check=True, capture_output=True)
             victim.launch()
-            self.assertTrue(victim.log.wait_for("data diverged", 60 * harness.PATIENCE), victim.log.text())
+            self.assertTrue(victim.log.wait_for("differs from the majority", 60 * harness.PATIENCE), victim.log.text())
             self.expect_voters(observer, 2)
             self.assertEqual(probes(victim), [False, False, False])
 

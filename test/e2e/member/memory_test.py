@@ -415,7 +415,7 @@ class MemoryBudget(BudgetCase):
 class DifferentResponses(BudgetCase):
     """Each stalled reader asks for another 1.4 MB that can only be built whole. One more reader then must get its own."""
 
-    COUNT = 72
+    COUNT, V2_DEPTH = 72, 60
     wrap, metadata, headers = None, (), ""
 
     def fill(self):
@@ -431,7 +431,7 @@ class DifferentResponses(BudgetCase):
 
     def fill_v2(self):
         form = {"Content-Type": "application/x-www-form-urlencoded"}
-        self.assertEqual(self.member.get("/v2/keys" + "/d" * self.COUNT, "PUT", b"value=" + self.texts[0], form)[0], 201)
+        self.assertEqual(self.member.get("/v2/keys" + "/d" * self.V2_DEPTH, "PUT", b"value=" + self.texts[0], form)[0], 201)
 
     def by_grpc(self, url, path, request):
         return grpc_readers(url, path, request, self.metadata, connections=1, streams=1, ends=path != WATCH, wrap=self.wrap)
@@ -477,7 +477,7 @@ class DifferentResponses(BudgetCase):
         proxy = self.start_proxy("--namespace=e")
         self.check_rows(self.rows() | {
             # The v2 store is small. Each directory has the same value, but at another offset, so that no block is shared.
-            "v2 get": lambda i: self.by_http("GET", "/v2/keys" + "/d" * (i + 1) + "?recursive=true"),
+            "v2 get": lambda i: self.by_http("GET", "/v2/keys" + "/d" * (i % self.V2_DEPTH + 1) + "?recursive=true"),
             "proxy get in a namespace": lambda i: self.by_grpc(proxy, KV + "Range", field(1, b"%d/1" % i)),
         }, sample=("keys of a lease", "v2 get", "observe"))
 

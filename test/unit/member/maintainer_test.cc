@@ -54,7 +54,7 @@ struct MaintainedStore {
                                                  .may_write_ahead = [this] { return consensus.mid_entry; },
                                                  .awaits_commit = [] { return false; },
                                                  .saved_index = [this] { return commits->index(); },
-                                                 .on_committed = [this](base::Index, base::Term) { maintainer->on_commit(); },
+                                                 .on_committed = [this](base::Index, base::Term) { on_committed(); },
                                                  .on_written_ahead = [this] { ++writes_ahead; }});
     maintainer.emplace(member::Maintainer::Parts{.config = machine.config,
                                                  .environment = machine.environment,
@@ -65,6 +65,10 @@ struct MaintainedStore {
                                                  .on_compacted = [] {},
                                                  .db_size_bytes = [] { return uint64_t{0}; },
                                                  .db_size_in_use_bytes = [] { return uint64_t{0}; }});
+  }
+  void on_committed() {
+    maintainer->on_commit();
+    commits->schedule();
   }
   void cut_power_and_open() {
     time.loop.clear();
