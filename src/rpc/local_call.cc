@@ -226,6 +226,8 @@ class LocalStream::OutboundSource final : public ChunkSource {
   void give(size_t max, const Done& done) {
     std::string slice = part_->substr(offset_, max);
     offset_ += slice.size();
+    // A caller that is blocked on its client must not pin a part that the stream no longer counts.
+    if (offset_ == part_->size()) begin_part(std::make_shared<const std::string>());
     if (stream_ != nullptr) stream_->taken(slice.size());
     done(std::move(slice));
   }

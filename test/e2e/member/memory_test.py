@@ -479,7 +479,7 @@ class DifferentResponses(BudgetCase):
             # The v2 store is small. Each directory has the same value, but at another offset, so that no block is shared.
             "v2 get": lambda i: self.by_http("GET", "/v2/keys" + "/d" * (i % self.V2_DEPTH + 1) + "?recursive=true"),
             "proxy get in a namespace": lambda i: self.by_grpc(proxy, KV + "Range", field(1, b"%d/1" % i)),
-        }, sample=("keys of a lease", "v2 get", "observe"))
+        }, sample=("keys of a lease", "v2 get", "observe", "REST watch"))
 
     def test_a_follower_with_tls_and_authentication(self):
         authority = Authority(Path(self.enterContext(tempfile.TemporaryDirectory())))
