@@ -260,7 +260,4 @@ char* put_kv_prefix(char* to, size_t kv_bytes);
 inline constexpr size_t kKvPrefixBytesMax = 6;
 void append_range_tail(bool more, int64_t count, std::string& out);
 
-// RangeStreamResponse{range_response: m}.
-void append_range_stream(const RangeResponse& m, std::string& out);
-
 }  // namespace wire

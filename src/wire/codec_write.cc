@@ -279,15 +279,6 @@ void put_fields(Out& out, const Entry& m) {
   if (m.field > kEntryHeaderField) out.present(m.field, m.body);
 }
 
-struct RangeStreamPiece {
-  const RangeResponse& response;
-};
-
-template <class Out>
-void put_fields(Out& out, const RangeStreamPiece& m) {
-  out.message(1, m.response);
-}
-
 // The fields of a RangeResponse before and after its pairs.
 struct RangeHead {
   const ResponseHeader& header;
@@ -372,7 +363,5 @@ void append_kv_prefix(size_t kv_bytes, std::string& out) {
 }
 
 void append_range_tail(bool more, int64_t count, std::string& out) { append_message(RangeTail{more, count}, out); }
-
-void append_range_stream(const RangeResponse& m, std::string& out) { append_message(RangeStreamPiece{m}, out); }
 
 }  // namespace wire

@@ -103,19 +103,19 @@ Exit run_watch(const Invocation& invocation, const WatchOptions& options) {
     request.set_key(keys[(stream * per_stream + watcher) % keys.size()]);
     return request;
   };
-  WatchFleet::Listener listener;
-  listener.on_created = [&](base::Duration took) {
+  WatchFleet::Parts parts;
+  parts.on_created = [&](base::Duration took) {
     made.add(load.clock().unix_ns() - took.count(), took);
     making.add(1);
   };
-  listener.on_events = [&](uint64_t, uint64_t, uint64_t events) {
+  parts.on_events = [&](uint64_t, uint64_t, uint64_t events) {
     // Their way here is not measured: what counts is how many come in a second.
     const int64_t now = load.clock().unix_ns();
     for (uint64_t i = 0; i < events; ++i) received.add(now, base::Duration(0));
     phase->add(events);
   };
-  listener.on_failure = [&](base::Status why) { phase->give_up(std::move(why)); };
-  WatchFleet fleet(load, std::move(plan), std::move(listener));
+  parts.on_failure = [&](base::Status why) { phase->give_up(std::move(why)); };
+  WatchFleet fleet(load, std::move(plan), std::move(parts));
   if (const base::Status status = making.run(); !status.ok()) return fail(kExitError, std::string(status.text()));
   print_report(invocation, load, made, "watch-make", making.elapsed(), "Watch creation summary:\n");
 

@@ -54,11 +54,11 @@ Result<WatchMessage> scan_watch_response(std::string_view bytes) {
 struct WatchFleet::State {
   Load& load;
   Plan plan;
-  Listener listener;
+  Parts parts;
 };
 
-WatchFleet::WatchFleet(Load& load, Plan plan, Listener listener)
-    : state_(std::make_shared<State>(State{load, std::move(plan), std::move(listener)})) {
+WatchFleet::WatchFleet(Load& load, Plan plan, Parts parts)
+    : state_(std::make_shared<State>(State{load, std::move(plan), std::move(parts)})) {
   for (uint64_t stream = 0; stream < state_->plan.streams; ++stream) {
     net::spawn(load.loop().get_executor(), "watch stream", serve(state_, stream));
   }
@@ -72,7 +72,7 @@ std::vector<uint64_t> WatchFleet::spread(uint64_t count, uint64_t streams) {
 
 asio::awaitable<void> WatchFleet::serve(std::shared_ptr<State> state, uint64_t stream) {
   Load& load = state->load;
-  const Listener& listener = state->listener;
+  const Parts& parts = state->parts;
   Result<std::unique_ptr<rpc::ClientStream>> opened = co_await load.channel(stream).stream(kWatch, load.call_options());
   Status status = opened.status();
   const uint64_t wanted = state->plan.watchers[stream];
@@ -100,11 +100,11 @@ asio::awaitable<void> WatchFleet::serve(std::shared_ptr<State> state, uint64_t s
     if (message->created && !message->canceled) {
       ++made;
       ask = made < wanted;
-      listener.on_created(load.clock().now() - asked);
+      parts.on_created(load.clock().now() - asked);
     }
-    if (message->events > 0) listener.on_events(stream, static_cast<uint64_t>(message->watch_id), message->events);
+    if (message->events > 0) parts.on_events(stream, static_cast<uint64_t>(message->watch_id), message->events);
   }
-  listener.on_failure(client::in_words(status, false));
+  parts.on_failure(client::in_words(status, false));
 }
 
 }  // namespace cli::benchmark

@@ -33,7 +33,7 @@ class WatchFleet {
     // The request of watcher `watcher` of stream `stream`.
     std::function<etcdserverpb::WatchCreateRequest(uint64_t stream, uint64_t watcher)> request;
   };
-  struct Listener {
+  struct Parts {
     // A watcher exists; it took `took` to make.
     std::function<void(base::Duration took)> on_created = [](base::Duration) {};
     // Events came for a watcher, numbered within its stream from 0.
@@ -42,7 +42,7 @@ class WatchFleet {
   };
 
   // Opens the streams over the connections of `load` and makes the watchers. `load` must outlive the loop's work.
-  WatchFleet(Load& load, Plan plan, Listener listener);
+  WatchFleet(Load& load, Plan plan, Parts parts);
 
   // `count` watchers spread over `streams` streams as evenly as can be.
   static std::vector<uint64_t> spread(uint64_t count, uint64_t streams);

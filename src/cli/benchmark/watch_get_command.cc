@@ -110,11 +110,11 @@ Exit run_watch_get(const Invocation& invocation, const WatchGetOptions& options)
     request.set_start_revision(revision);
     return request;
   };
-  WatchFleet::Listener listener;
-  listener.on_created = [&](base::Duration) { getter.start(); };
-  listener.on_events = [&](uint64_t, uint64_t, uint64_t count) { phase.add(count); };
-  listener.on_failure = [&](base::Status why) { phase.give_up(std::move(why)); };
-  WatchFleet fleet(load, std::move(plan), std::move(listener));
+  WatchFleet::Parts parts;
+  parts.on_created = [&](base::Duration) { getter.start(); };
+  parts.on_events = [&](uint64_t, uint64_t, uint64_t count) { phase.add(count); };
+  parts.on_failure = [&](base::Status why) { phase.give_up(std::move(why)); };
+  WatchFleet fleet(load, std::move(plan), std::move(parts));
   const base::Status status = phase.run();
   if (status.ok()) getter.await_first_response();
   getter.stop();

@@ -107,19 +107,19 @@ Exit run_watch_latency(const Invocation& invocation, const LatencyOptions& optio
     request.set_prev_kv(options.prev_kv);
     return request;
   };
-  WatchFleet::Listener listener;
-  listener.on_created = [&](base::Duration) { ++made; };
-  listener.on_events = [&](uint64_t stream, uint64_t watcher, uint64_t events) {
+  WatchFleet::Parts parts;
+  parts.on_created = [&](base::Duration) { ++made; };
+  parts.on_events = [&](uint64_t stream, uint64_t watcher, uint64_t events) {
     auto& list = times.events[stream * per_stream + watcher];
     const uint64_t counted = std::min(events, puts - list.size());
     list.insert(list.end(), counted, load.clock().now());
     if (phase != nullptr) phase->add(counted);
   };
-  listener.on_failure = [&](base::Status why) {
+  parts.on_failure = [&](base::Status why) {
     failure = why;
     if (phase != nullptr) phase->give_up(std::move(why));
   };
-  WatchFleet fleet(load, std::move(plan), std::move(listener));
+  WatchFleet fleet(load, std::move(plan), std::move(parts));
   net::run_until(load.loop(), [&] { return made >= streams * per_stream || !failure.ok(); });
   if (!failure.ok()) return fail(kExitError, std::string(failure.text()));
 

@@ -36,9 +36,7 @@ std::string set_aside_suffix(std::string_view name) {
 
 void mark_damaged(LocalState* local, std::string_view problem) {
   local->volume = VolumeState::kDamaged;
-  local->damage = problem;
-  if (problem.find(storage::kRecoveryAdvice) == std::string_view::npos)
-    local->damage += "; " + std::string(storage::kRecoveryAdvice);
+  local->damage = std::string(storage::without_recovery_advice(problem)) + "; " + std::string(storage::kRecoveryAdvice);
 }
 
 // A separate --wal-dir may be a mount point, so its files are renamed instead. The oldest goes first: what an interruption

@@ -51,8 +51,7 @@ bool holds_only_damage_mark(io::Disk& disk, const std::string& member_dir) {
 }
 
 std::string cause_of(const base::Status& damage) {
-  const std::string_view text = damage.text().substr(0, damage.text().find(storage::kRecoveryAdvice));
-  return std::string(text.substr(0, text.find_last_not_of(" :;") + 1).substr(0, kCauseBytesMax));
+  return std::string(storage::without_recovery_advice(damage.text()).substr(0, kCauseBytesMax));
 }
 
 }  // namespace datadir

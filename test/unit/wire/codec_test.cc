@@ -260,12 +260,6 @@ TEST_CASE("codec: answers are what protobuf writes, in one piece and in parts") 
   }
   append_range_tail(true, 1000, parts);
   CHECK(parts == whole);
-
-  etcdserverpb::RangeStreamResponse piece;
-  *piece.mutable_range_response() = reference;
-  std::string streamed;
-  append_range_stream(range, streamed);
-  CHECK(streamed == piece.SerializeAsString());
 }
 
 TEST_CASE("codec: the answer of a nested transaction") {
