@@ -33,7 +33,7 @@ class Events {
  public:
   virtual ~Events() = default;
   // What came in one read of one connection, in order. `to` of each is this member; MsgSnap comes by its own way
-  // (server/peer_snapshot.h), after its database is on disk.
+  // (member/replication/snapshot_receiver.h), after its database is on disk.
   virtual void on_messages(std::vector<raft::Message> messages) = 0;
   // A message to `id` was lost: its queue was full, or sending failed.
   virtual void on_unreachable(base::NodeId id) = 0;
