@@ -96,7 +96,7 @@ void SharedResponse::enforce_limit() {
 }
 
 base::Result<std::string> SharedResponse::take(size_t max) {
-  if (blocks_.empty() && left_ > 0) {
+  if (is_aborted()) {
     return base::Status(base::Code::kUnavailable, "the response was aborted, because it was not read and memory is short");
   }
   const size_t blocks_before = blocks_.size();

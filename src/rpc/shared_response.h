@@ -50,6 +50,7 @@ class SharedResponse final : public ChunkSource, public PartSource {
   base::Result<std::string> take(size_t max);
   // Releases the blocks.
   void abort();
+  bool is_aborted() const { return blocks_.empty() && left_ > 0; }
   // When this response began, or its connection last took a block of any response.
   base::Instant active_at() const;
 

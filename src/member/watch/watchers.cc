@@ -67,6 +67,7 @@ void Watchers::stop() {
   environment_.loop.cancel(rest_timer_);
   environment_.loop.cancel(late_timer_);
   last_shared_.reset();
+  last_shared_body_.reset();
   while (!sessions_.empty()) sessions_.begin()->second->close();  // close() removes it from the map.
   while (!own_.empty()) (*own_.begin())->close();
 }
@@ -137,7 +138,7 @@ void Watchers::note_body(const mvcc::WatchBody& body) {
 
 std::unique_ptr<rpc::PartSource> Watchers::share(const rpc::MemoryAccount* account, const mvcc::WatchBody& body) {
   if (!throttled_ || account == nullptr || body == nullptr || body->size() <= rpc::kStreamWholeBytesMax) return nullptr;
-  if (last_shared_ == nullptr || !is_same_body(last_shared_body_, body)) {
+  if (last_shared_body_ != body || last_shared_->is_aborted()) {
     last_shared_ = std::make_unique<rpc::SharedResponse>(*account, *body);
     last_shared_body_ = body;
   }
@@ -157,6 +158,7 @@ void Watchers::queued(size_t bytes, const mvcc::WatchBody& body) {
 // Polls while throttled, because a stream below its own queue limit never reports that it has drained.
 void Watchers::relieve() {
   last_shared_.reset();
+  last_shared_body_.reset();
   queued_bytes_ = count_queued();
   throttled_ = queued_bytes_ > queued_bytes_max_ / 4;
   for (const auto& [number, session] : sessions_) {

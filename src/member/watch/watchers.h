@@ -110,7 +110,8 @@ class Watchers final : public mvcc::Observer {
   using WeakBody = std::weak_ptr<const std::string>;
   std::vector<WeakBody> bodies_;  // that streams have queued; with repetitions and expired ones
   size_t prune_bodies_at_ = 0;
-  WeakBody last_shared_body_;  // and its blocks, until the next poll
+  // And its blocks, until the next poll. A weak pointer would not keep the buffer of a page from being reused for another.
+  mvcc::WatchBody last_shared_body_;
   std::unique_ptr<rpc::SharedResponse> last_shared_;
   base::TimerId relief_timer_ = base::kNoTimer;
   base::TimerId rest_timer_ = base::kNoTimer;  // for long revisions

@@ -24,6 +24,7 @@ from harness.raw_grpc import (DATA, END_HEADERS, END_STREAM, HEADERS, INITIAL_WI
                               call_at_once, call_headers, field, frame, grpc, http_headers)
 from harness.stalled_clients import MB, metric, open_window, put_values, text, wait_for_headers
 from harness.tls_client import LOCAL, context_for
+from harness.watch_client import DELETE, PUT, TXN, Watch, create, put_op, txn_of
 
 BUDGET = 64 * MB
 UNREPORTED_MAX = 40 * MB  # calls, connections, the store's caches, and what the allocator keeps
@@ -357,12 +358,12 @@ class MemoryBudget(BudgetCase):
 
     def test_a_large_revision_reaches_stalled_watchers_of_every_front_end(self):
         self.start(values=12)
-        create = {"create_request": dict(ALL_JSON, prev_kv=True)}
+        request = {"create_request": dict(ALL_JSON, prev_kv=True)}
         with self.bounded("watches", reported_max=BUDGET) as check, contextlib.ExitStack() as stack:
             by_grpc, by_gateway, by_websocket, by_rest = (stack.enter_context(contextlib.closing(readers)) for readers in (
                 grpc_readers(self.url, WATCH, field(1, ALL + field(6, 1)), connections=8, ends=False),
-                Http1Readers(self.url, http_request("POST", "/v3/watch", create), 10),
-                Http1Readers(self.url, websocket_request("/v3/watch", create), 10),
+                Http1Readers(self.url, http_request("POST", "/v3/watch", request), 10),
+                Http1Readers(self.url, websocket_request("/v3/watch", request), 10),
                 Http1Readers(self.url, http_request("GET", "/kv/k?prefix&watch"), 2)))
             harness.wait_until("all watch", lambda: metric(self.member, WATCHERS) == 38)
             self.member.ctl("del", "k", "--prefix")
@@ -381,6 +382,21 @@ class MemoryBudget(BudgetCase):
             for document in documents:
                 previous = [event["prev_kv"]["value"] for event in json.loads(document)["result"]["events"]]
                 self.assertTrue(previous == list(map(text, self.values)))
+
+    def test_a_long_revision_is_whole_while_other_watchers_fill_the_queues(self):
+        self.start(values=0)
+        client = self.enterContext(Connection(self.url, window=1 << 30))
+        pairs = [(b"k%06d" % i, b"v" * (20 + i // 100 % 7)) for i in range(12_000)]
+        for i in range(0, len(pairs), 100):
+            client.call(TXN, txn_of(puts=pairs[i:i + 100]))
+        for _ in range(24):
+            self.assertTrue(self.enterContext(Watch(self.url, create(b"big"), window=65535)).next().created)
+        for _ in range(80):
+            client.call(PUT, put_op(b"big", b"x" * 15_000))
+        with Watch(self.url, create(b"k", b"l", prev=True)) as watch:
+            self.assertTrue(watch.next().created)
+            client.call(DELETE, ALL)
+            self.assertTrue([previous[:2] for _, _, previous in watch.next(60).events] == pairs)
 
     def test_a_long_response_of_rest_events_has_one_id_per_revision(self):
         self.member = self.enterContext(harness.Member())
