@@ -48,6 +48,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   bool full() const override { return awaits_room_ || queued_bytes() > parts_.watchers.queue_limit(); }
   // A long body that fits neither the watch queues nor the shared responses is declined, and room for it is requested.
   bool accepts(const mvcc::WatchBody& body) override;
+  bool awaits_memory() const override { return awaits_room_; }
   void events(const mvcc::WatchEvents& events) override;
   void long_events(const mvcc::LongWatchEvents& events) override;
   void progress(int64_t watch_id, int64_t revision) override;

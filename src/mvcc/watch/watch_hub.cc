@@ -183,8 +183,12 @@ void WatchHub::deliver(WatchedRange& range, Commit& commit, std::span<const uint
       continue;
     }
     --commit.sends_left;
-    if (watcher.stream->sink->full() || !watcher.stream->sink->accepts(body.bytes)) {
+    if (watcher.stream->sink->full()) {
       make_blocked(watcher, commit.main);
+    } else if (!watcher.stream->sink->accepts(body.bytes)) {
+      late_streams_.try_emplace(watcher.stream);
+      make_blocked(watcher, commit.main);
+      wake();  // so that the late stream is charged
     } else {
       send(watcher, commit.main, body.bytes, body.count);
     }
@@ -310,7 +314,7 @@ void WatchHub::charge_late_streams() {
     const auto entry = at++;
     WatchStream& stream = *entry->first;
     LateStream& late = entry->second;
-    const bool is_full = stream.sink->full() || !stream.blocked.alone();
+    const bool is_full = !stream.sink->awaits_memory() && (stream.sink->full() || !stream.blocked.alone());
     const size_t queued_before = std::exchange(late.queued_bytes, stream.sink->queued_bytes());
     if (is_full) ++(late.queued_bytes != queued_before ? late.reading_charges : late.stalled_charges);
     const bool has_time = ++late.charges < limits_.charges_max && late.reading_charges < limits_.reading_charges_max &&

@@ -10,9 +10,10 @@
 // response, none is left out; or it is told that a compaction took them. The revision of a response is one up to which the
 // watcher now has all its events, so a client may resume from the next one.
 //
-// A synced watcher can also fall behind because of the member: a previous pair needs the disk, or a revision has too many
-// events or watchers. etcd would have sent those events, so they are owed: the physical part of a compaction waits until the
-// watcher has them. That ends after a limited time, and sooner if the stream is full (charge_late_streams()).
+// A synced watcher can also fall behind because of the member: a previous pair needs the disk, a revision has too many
+// events or watchers, or memory is short. etcd would have sent those events, so they are owed: the physical part of a
+// compaction waits until the watcher has them. That ends after a limited time, and sooner if the stream is full
+// (charge_late_streams()).
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -63,6 +64,8 @@ class WatchSink {
   virtual size_t queued_bytes() const { return 0; }
   // Asked before events(). False: the watcher falls behind, and waits for drained() as if the sink were full.
   virtual bool accepts(const WatchBody& /*body*/) { return true; }
+  // Whether it is full only because the member has no memory for a body that it declined.
+  virtual bool awaits_memory() const { return false; }
   virtual void events(const WatchEvents& events) = 0;
   // By default all are made at once and go to events().
   virtual void long_events(const LongWatchEvents& events);

@@ -37,6 +37,8 @@ class Sink final : public mvcc::WatchSink {
 
   explicit Sink(size_t room = SIZE_MAX) : room_(room) {}
   bool full() const override { return queue.size() >= room_; }
+  bool accepts(const mvcc::WatchBody&) override { return !lacks_memory; }
+  bool awaits_memory() const override { return lacks_memory; }
   size_t queued_bytes() const override { return is_trickling ? --trickled_ : 0; }
   void events(const mvcc::WatchEvents& in) override {
     CHECK_FALSE(full());
@@ -66,6 +68,7 @@ class Sink final : public mvcc::WatchSink {
   }
 
   std::deque<Response> queue;
+  bool lacks_memory = false;
   bool is_trickling = false;  // the client reads, but the sink stays full
 
  private:

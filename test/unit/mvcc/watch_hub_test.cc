@@ -273,6 +273,24 @@ TEST_CASE("watch: a compaction waits only briefly for a stream that is full of o
   world.hub.close(stream);
 }
 
+TEST_CASE("watch: a compaction does not cancel a watcher whose events wait for the member's memory") {
+  WatchFixture world;
+  Sink sink;
+  mvcc::WatchStream* stream = world.hub.open(sink);
+  world.watch(stream, watch_of("k"));
+  sink.lacks_memory = true;
+  world.db.put("k", "1");
+  REQUIRE(world.db.store->compact(world.db.put("k", "2")).ok());
+  for (size_t i = 0; i < 2 * mvcc::WatchLimits().reading_charges_max; ++i) world.hub.charge_late_streams();
+  CHECK_FALSE(try_compaction(world));
+  sink.lacks_memory = false;
+  world.hub.drained(stream);
+  world.run();
+  CHECK(sink.take() == Texts{"0@3 PUT k=1/2 PUT k=2/3"});
+  CHECK(try_compaction(world));
+  world.hub.close(stream);
+}
+
 TEST_CASE("watch: a compaction does not wait forever for a watcher that the member cannot catch up") {
   mvcc::WatchLimits limits;
   limits.live_sends_max = 0;
