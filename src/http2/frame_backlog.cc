@@ -48,6 +48,7 @@ void FrameBacklog::begin_frame(const char* header) {
   payload_left_ = frame.length();
   const bool has_fields = frame.type() == NGHTTP2_HEADERS || frame.type() == NGHTTP2_CONTINUATION;
   in_header_block_ = has_fields && !frame.has(NGHTTP2_FLAG_END_HEADERS);
+  if (has_fields) last_stream_ = std::max(last_stream_, frame.stream());
 }
 
 std::string FrameBacklog::take(size_t bytes_min) {
@@ -90,7 +91,7 @@ bool FrameBacklog::is_urgent(const char* header) const {
     case NGHTTP2_SETTINGS:
       return !frame.has(NGHTTP2_FLAG_ACK);
     case NGHTTP2_WINDOW_UPDATE:
-      return frame.stream() == 0 || urgent_streams_.contains(frame.stream());
+      return frame.stream() <= last_stream_;
     case NGHTTP2_DATA:
       return urgent_streams_.contains(frame.stream());
     default:

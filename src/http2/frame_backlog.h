@@ -26,7 +26,7 @@ class FrameBacklog {
   void add(std::string_view bytes) { bytes_.append(bytes); }
   // The oldest `bytes_min` bytes and the rest of their frame or header block, as far as they have arrived.
   std::string take(size_t bytes_min);
-  // The client's pings, settings and connection window updates, and the data and window updates of urgent streams.
+  // The client's pings and settings, its window updates for what the session knows, and the data of urgent streams.
   std::string take_urgent();
 
   // REQUIRES: the session has the stream's header block.
@@ -49,6 +49,7 @@ class FrameBacklog {
   size_t payload_left_ = kClientPreface.size();
   std::string header_;  // of a frame, while it is incomplete
   bool in_header_block_ = false;
+  StreamId last_stream_ = 0;  // the highest that has begun
 };
 
 }  // namespace http2

@@ -412,6 +412,8 @@ void Call::dispatch_unary() {
   if (!hold_request_bytes(request_.size() + kCallBytes, 0)) return;
   unanswered_bytes_ = held_bytes_;
   connection_->add_unanswered(unanswered_bytes_);
+  connection_->add_open_call();
+  is_open_call_ = true;
   phase_ = Phase::kAnswered;
   home_active_ = true;
   if (method_->preparer != nullptr && !loop_->is_home()) {
@@ -718,6 +720,7 @@ void Call::stream_closed(const Status& why) {
   give_back_reservation();
   count_incomplete(0);
   note_answered();
+  if (std::exchange(is_open_call_, false)) connection_->remove_open_call();
   if (source_left_ > 0 || promised_bytes_ > 0) {
     connection_->withdraw_chunk(this);
     set_ahead(0, 0);

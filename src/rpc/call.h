@@ -195,6 +195,7 @@ class Call final : public detail::UnaryState, public http2::Body {
   size_t unsent_bytes_ = 0;      // of the response, likewise
   size_t incomplete_bytes_ = 0;  // counted in GrpcConnection::add_incomplete()
   size_t unanswered_bytes_ = 0;  // counted in GrpcConnection::add_unanswered()
+  bool is_open_call_ = false;    // counted in GrpcConnection::add_open_call()
   std::vector<Piece> pieces_;
   size_t first_piece_ = 0, piece_offset_ = 0, queued_ = 0;
   uint64_t source_left_ = 0;      // of the message that is made as it is sent

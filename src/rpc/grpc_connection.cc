@@ -129,7 +129,8 @@ bool GrpcConnection::feed(std::string_view bytes) {
   loop_->counters.bytes_received.fetch_add(bytes.size(), std::memory_order_relaxed);
   last_read_ = loop_->clock().now();
   ping_unanswered_ = false;
-  if (backlog_.empty() && !(backlog_.has_urgent_streams() && should_pause())) {
+  const bool has_just_paused = should_pause() && !backlog_.has_urgent_streams();
+  if (backlog_.empty() && (has_just_paused || !should_hold_new_calls())) {
     backlog_.pass(bytes);
     return feed_session(bytes);
   }
@@ -390,6 +391,18 @@ void GrpcConnection::remove_unanswered(size_t bytes) {
   if (!backlog_.empty()) schedule_backlog();
 }
 
+void GrpcConnection::remove_open_call() {
+  --open_calls_;
+  if (!backlog_.empty()) schedule_backlog();
+}
+
+// Answered calls take memory until the client's window updates arrive, which may be behind thousands of new requests. So those
+// wait for as long as the backlog can take them.
+bool GrpcConnection::should_hold_new_calls() const {
+  if (should_pause()) return true;
+  return open_calls_ * kCallBytes > kLightConnectionBytes && peer_->account->should_pause_requests() && !is_backlog_full();
+}
+
 // A full backlog stops the reading before any request has to be refused.
 bool GrpcConnection::is_backlog_full() const {
   if (backlog_.size() < kLightConnectionBytes) return false;
@@ -408,7 +421,7 @@ bool GrpcConnection::serve_backlog(size_t bytes_min) {
 void GrpcConnection::schedule_backlog() {
   constexpr base::Duration kYieldTime = std::chrono::microseconds(200);  // for the loop's other connections
   if (over_ || is_backlog_due_) return;
-  is_backlog_due_ = !should_pause();
+  is_backlog_due_ = !should_hold_new_calls();
   if (!is_backlog_due_ && backlog_timer_.armed()) return;
   loop_->timers().arm(backlog_timer_, loop_->clock().now() + (is_backlog_due_ ? kYieldTime : base::Duration(kReadPauseMax)));
 }
@@ -418,7 +431,7 @@ void GrpcConnection::fire_backlog_timer() {
   constexpr size_t kPausedStepBytes = 1024, kStepBytes = 16 * 1024;
   is_backlog_due_ = false;
   if (closed_) return;
-  const bool is_intact = serve_backlog(should_pause() ? kPausedStepBytes : kStepBytes);
+  const bool is_intact = serve_backlog(should_hold_new_calls() ? kPausedStepBytes : kStepBytes);
   flush();
   if (!is_intact) return abort();
   if (pause_timer_.armed() && !is_backlog_full()) unblocked_.notify();

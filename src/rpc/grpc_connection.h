@@ -68,6 +68,9 @@ class GrpcConnection final : public Connection, private http2::Events {
   // Count the complete unary requests that have no response yet.
   void add_unanswered(size_t bytes) { unanswered_bytes_ += bytes; }
   void remove_unanswered(size_t bytes);
+  // Unary calls from their complete request until their response has been sent.
+  void add_open_call() { ++open_calls_; }
+  void remove_open_call();
   // Calls Call::request_chunk() in turn, when the connection has room for another chunk.
   void want_chunk(Call* call, bool goes_first) {
     call->chunk_turn = chunk_turns_.insert(goes_first ? chunk_turns_.begin() : chunk_turns_.end(), call);
@@ -93,6 +96,7 @@ class GrpcConnection final : public Connection, private http2::Events {
   void narrow_windows();
   bool should_pause() const;
   asio::awaitable<void> pause();
+  bool should_hold_new_calls() const;
   bool is_backlog_full() const;
   bool serve_backlog(size_t bytes_min);
   void schedule_backlog();
@@ -121,7 +125,7 @@ class GrpcConnection final : public Connection, private http2::Events {
   std::vector<Call*> calls_;      // open streams
   Reservations::Client reservations_;
   size_t incomplete_bytes_ = 0;
-  size_t unanswered_bytes_ = 0;
+  size_t unanswered_bytes_ = 0, open_calls_ = 0;
   std::list<Call*> chunk_turns_;
   size_t ahead_bytes_ = 0;
   http2::FrameBacklog backlog_;

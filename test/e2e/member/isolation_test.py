@@ -29,6 +29,7 @@ from harness.stalled_clients import wait_for_headers
 
 RANGE, PUT, TXN = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Txn"
 MB = 1024 * 1024
+REQUEST_BYTES = 'etcd_server_memory_budget_used_bytes{kind="requests"}'
 FLOOD = 6000
 RUNNING_MAX = 4096  # writes that a member proposes while none is applied
 
@@ -181,6 +182,24 @@ class Isolation(unittest.TestCase):
                     answered += kind == DATA and len(payload) > 0
                     ended += kind == HEADERS and flags & END_STREAM
                 self.assertEqual(answered, count)
+
+    def test_a_burst_of_gets_is_served_although_its_window_updates_come_last(self):
+        count = 24_000
+        with harness.Member(f"--net-threads={self.NET_THREADS}", f"--memory-budget-bytes={64 * MB}") as member, \
+                Connection(member.client_url, window=0, seconds=120) as client:
+            headers, request = call_headers(RANGE), grpc(field(1, b"missing"))
+            streams, credit = range(1, 2 * count, 2), (2 ** 20).to_bytes(4, "big")
+            client.send(*(frame(HEADERS, END_HEADERS, stream, headers) + frame(DATA, END_STREAM, stream, request)
+                          for stream in streams), frame(WINDOW_UPDATE, 0, 0, (2 ** 29).to_bytes(4, "big")))
+            harness.wait_until("memory is short", lambda: metric(member, REQUEST_BYTES) > 16 * MB)
+            answered = ended = 0
+            while ended < count:
+                kind, flags, stream, payload = client.read_frame()
+                if kind == HEADERS and not flags & END_STREAM:
+                    client.send(frame(WINDOW_UPDATE, 0, stream, credit))
+                answered += kind == DATA and len(payload) > 0
+                ended += kind == HEADERS and flags & END_STREAM
+            self.assertEqual(answered, count)
 
     def test_more_connections_give_a_user_no_larger_share(self):
         flags = f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", "--bcrypt-cost=4"

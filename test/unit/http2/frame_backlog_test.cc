@@ -18,7 +18,7 @@ TEST_CASE("frame backlog: urgent frames overtake the others, however the input i
   const std::string request = raw_frame(kHeaders, 5, "c", kEndHeadersFlag) + raw_frame(kData, 5, "put");
   const std::string ack = raw_frame(kSettings, 0, "", kAckFlag), late_credit = raw_frame(kWindowUpdate, 5, "1234");
   const std::string renewal = raw_frame(kData, 1, "renew"), ping = raw_frame(kPing, 0, "12345678");
-  const std::string credit = raw_frame(kWindowUpdate, 0, "1234");
+  const std::string credit = raw_frame(kWindowUpdate, 0, "1234") + raw_frame(kWindowUpdate, 3, "1234");
   const std::string input = begun + request + renewal + ack + ping + late_credit + credit + renewal;
   for (size_t passed = 1; passed <= begun.size(); ++passed) {
     for (size_t step = 1; step <= input.size(); ++step) {
