@@ -11,8 +11,8 @@
 #include "backup/time_text.h"
 #include "base/bytes.h"
 #include "cli/progress_line.h"
+#include "cli/scratch_folder.h"
 #include "cli/utl/commands.h"
-#include "cli/utl/temporary_folder.h"
 #include "net/interruption.h"
 
 namespace cli::utl {
@@ -109,13 +109,13 @@ Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFl
 
 // Adds the ranges that fail to the report's problems. Errors: those that say nothing about the backup, such as a full disk.
 Status replay_ranges(const Invocation& invocation, backup::Archive& archive, backup::Report& report) {
-  const base::Result<std::unique_ptr<TemporaryFolder>> folder = TemporaryFolder::create("etcd-verify");
-  if (!folder.ok()) return folder.status();
+  ScratchFolder folder;
+  if (Status made = folder.make("etcd-verify"); !made.ok()) return made;
   const net::Interruption interruption([&archive] { archive.store().abort(); });
   ProgressLine line(invocation.terminal.err, "replaying");
   Status status;
   for (size_t i = 0; i < report.ranges.size() && status.ok(); ++i) {
-    status = backup::replay_range(archive, report.ranges[i], (*folder)->path() + "/store", line.progress());
+    status = backup::replay_range(archive, report.ranges[i], folder.path() + "/store", line.progress());
     if (backup::is_unreadable(status)) report.problems.emplace_back(std::exchange(status, Status()).text());
   }
   return interruption.interrupted() ? Status(base::Code::kCancelled, "interrupted") : status;

@@ -4,9 +4,9 @@
 #include "base/flags.h"
 #include "base/text/trimmed.h"
 #include "cli/progress_line.h"
+#include "cli/scratch_folder.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/switch_report.h"
-#include "cli/utl/temporary_folder.h"
 #include "cluster/go_releases.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
@@ -30,8 +30,8 @@ struct RehearseFlags {
 };
 
 base::Result<backup::Rehearsal> rehearse_with_progress(const Invocation& invocation, io::Disk& disk) {
-  const base::Result<std::unique_ptr<TemporaryFolder>> scratch = TemporaryFolder::create("etcd-rehearse");
-  if (!scratch.ok()) return scratch.status();
+  ScratchFolder scratch;
+  if (base::Status made = scratch.make("etcd-rehearse"); !made.ok()) return made;
   std::optional<ProgressLine> line;
   std::string shown;
   const backup::RehearsalProgress progress = [&](std::string_view activity, uint64_t done, uint64_t total) {
@@ -39,7 +39,7 @@ base::Result<backup::Rehearsal> rehearse_with_progress(const Invocation& invocat
     if (total > 0) line->show(done, total);
   };
   const std::vector<std::string>& paths = invocation.arguments;
-  return backup::rehearse(disk, base::RealClock(), {paths[0], paths[1], paths[2], (*scratch)->path()}, progress);
+  return backup::rehearse(disk, base::RealClock(), {paths[0], paths[1], paths[2], scratch.path()}, progress);
 }
 
 // Mistakes in how the member's settings were given. A review of them would give a verdict on something else.

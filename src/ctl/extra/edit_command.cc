@@ -11,9 +11,9 @@
 #include "base/os/signals.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
+#include "cli/scratch_folder.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
-#include "ctl/extra/scratch_folder.h"
 #include "ctl/session.h"
 #include "io/real_disk.h"
 #include "net/sys.h"
@@ -39,7 +39,7 @@ constexpr size_t kValueBytesMax = 64 << 20;
 class ScratchFile {
  public:
   Status write(const std::string& text, bool is_json) {
-    if (Status created = folder_.make("edit"); !created.ok()) return created;
+    if (Status created = folder_.make("etcdctl-edit"); !created.ok()) return created;
     path_ = folder_.path() + (is_json ? "/value.json" : "/value.txt");
     return io::write_file_durably(disk_, path_, text);
   }
@@ -49,7 +49,7 @@ class ScratchFile {
 
  private:
   io::RealDisk disk_;
-  ScratchFolder folder_;
+  cli::ScratchFolder folder_;
   std::string path_;
 };
 

@@ -11,13 +11,13 @@
 #include "base/text/trimmed.h"
 #include "browse.pb.h"
 #include "cli/progress_line.h"
+#include "cli/scratch_folder.h"
 #include "client/key_requests.h"
 #include "ctl/commands/mirror.h"
 #include "ctl/extra/changes.h"
 #include "ctl/extra/key_pages.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
-#include "ctl/extra/scratch_folder.h"
 #include "ctl/session.h"
 #include "net/interruption.h"
 
@@ -258,11 +258,11 @@ Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOpti
 Result<std::unique_ptr<backup::RestoredStore>> open_restored(const Invocation& invocation, const RestoreOptions& options,
                                                              const backup::Moment& moment, backup::Archive& archive,
                                                              Connection& connection, const Setup& setup,
-                                                             ScratchFolder& scratch) {
+                                                             cli::ScratchFolder& scratch) {
   Result<backup::Cluster> cluster = find_cluster(archive, options, moment, connection, setup);
   if (!cluster.ok()) return cluster.status();
   if (Status waited = backup::await_coverage(archive, moment, base::RealClock(), &*cluster); !waited.ok()) return waited;
-  if (Status created = scratch.make("restore"); !created.ok()) return created;
+  if (Status created = scratch.make("etcdctl-restore"); !created.ok()) return created;
   ProgressLine line(invocation.terminal.err, "replaying");
   // The replay removes and recreates its folder. Inside the private folder, no other user can take that name meanwhile.
   return backup::RestoredStore::open(archive, *cluster, moment, scratch.path() + "/store", line.progress());
@@ -286,7 +286,7 @@ Exit run_restore(const Invocation& invocation, RestoreOptions options) {
   const Result<std::unique_ptr<backup::Archive>> archive = backup::Archive::open(options.from, options.key_file);
   if (!archive.ok()) return failed(archive.status());
   std::signal(SIGPIPE, SIG_IGN);  // a closed pipe becomes a write error, so that the scratch folder is still removed
-  ScratchFolder scratch;
+  cli::ScratchFolder scratch;
   const net::Interruption interruption([&archive] { (*archive)->store().abort(); });
   const Result<std::unique_ptr<backup::RestoredStore>> restored =
       open_restored(invocation, options, *moment, **archive, connection, setup, scratch);

@@ -1,4 +1,4 @@
-#include "ctl/extra/scratch_folder.h"
+#include "cli/scratch_folder.h"
 
 #include <stdlib.h>
 
@@ -7,7 +7,7 @@
 
 #include "net/sys.h"
 
-namespace ctl {
+namespace cli {
 
 using base::Status;
 
@@ -16,13 +16,15 @@ ScratchFolder::~ScratchFolder() {
   if (!path_.empty() && !kept_) std::filesystem::remove_all(path_, ignored);
 }
 
-Status ScratchFolder::make(std::string_view command) {
+Status ScratchFolder::make(std::string_view name) {
   std::error_code error;
-  std::string path = std::filesystem::temp_directory_path(error).string() + "/etcdctl-" + std::string(command) + "-XXXXXX";
+  std::string path = std::filesystem::temp_directory_path(error).string() + "/" + std::string(name) + "-XXXXXX";
   if (!error && ::mkdtemp(path.data()) == nullptr) error.assign(errno, std::generic_category());
-  if (error) return Status(base::Code::kUnknown, "cannot make a temporary folder: " + net::errno_text(error.value()));
+  if (error) {
+    return Status(base::Code::kUnknown, "cannot make a temporary folder: " + net::errno_text(error.value()) + "; set TMPDIR");
+  }
   path_ = std::move(path);
   return {};
 }
 
-}  // namespace ctl
+}  // namespace cli

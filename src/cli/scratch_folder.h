@@ -6,7 +6,7 @@
 
 #include "base/status.h"
 
-namespace ctl {
+namespace cli {
 
 class ScratchFolder {
  public:
@@ -16,8 +16,8 @@ class ScratchFolder {
   ScratchFolder(const ScratchFolder&) = delete;
   ScratchFolder& operator=(const ScratchFolder&) = delete;
 
-  // Creates the folder, with `command` in its name. Call once.
-  base::Status make(std::string_view command);
+  // Creates the folder, below TMPDIR, with a name that begins with `name`. Call once.
+  base::Status make(std::string_view name);
   void keep() { kept_ = true; }
   const std::string& path() const { return path_; }
 
@@ -26,4 +26,4 @@ class ScratchFolder {
   bool kept_ = false;
 };
 
-}  // namespace ctl
+}  // namespace cli
