@@ -49,6 +49,7 @@ Status for_each_revision_row(Reader& rows, const std::function<Status(mvcc::Pars
     if (!pair.ParseFromArray(rows.value().data(), static_cast<int>(rows.value().size()))) {
       return damaged("no pair at revision " + std::to_string(revision->revision.main));
     }
+    if (pair.key().empty()) continue;  // The row with which a restore raised the revision.
     if (Status status = visit(*revision, std::move(pair)); !status.ok()) return status;
   }
   return rows.status();
