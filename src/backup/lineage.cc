@@ -143,7 +143,7 @@ std::string rewind_text(const Rewind& rewind) {
   const std::string successor = is_same_cluster ? "" : " --cluster-id " + base::hex(rewind.start_over.cluster_id);
   return "the cluster is behind its backup: it started empty or on old volumes, without the backup's data up to " +
          revision_text(lost.last_revision, lost.end_ms) + "; restore that with" + cluster + " --timeline " +
-         timeline_text(lost.id) + ", or give it up with `etcdutl backup dismiss" + successor + "`";
+         timeline_text(lost.id) + ", or give it up with `etcdutl backup dismiss URL" + successor + "`";
 }
 
 Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t cluster_id) {

@@ -70,6 +70,12 @@ Result<size_t> choose_span(const std::vector<Span>& spans, const Moment& moment)
   return ambiguity_error("several timelines have revision " + std::to_string(*moment.revision), holders);
 }
 
+// Whether the last timeline is of a cluster that ran again after a restored one had taken its place.
+bool ends_on_old_volumes(std::span<const Span> spans) {
+  const std::optional<Rewind> rewind = find_rewind(spans);
+  return rewind && std::ranges::find(spans, spans.back().cluster_id, &Span::cluster_id)->start_ms < rewind->lost.start_ms;
+}
+
 }  // namespace
 
 Result<Moment> Moment::parse(const MomentFlags& flags, int64_t now_ms) {
@@ -107,8 +113,9 @@ Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Mo
     return archive.cluster(is_unique ? base::hex(std::ranges::find(*spans, *moment.timeline, &Span::id)->cluster_id)
                                      : fallback);
   }
-  if (!has_successor) return archive.cluster(fallback);
+  if (!has_successor && !ends_on_old_volumes(*spans)) return archive.cluster(fallback);
   const Result<size_t> chosen = choose_span(*spans, moment);
+  if (chosen.ok() && !has_successor) return archive.cluster(fallback);
   if (!chosen.ok()) return chosen.status();
   return archive.cluster(base::hex((*spans)[*chosen].cluster_id));
 }

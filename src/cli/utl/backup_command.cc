@@ -83,6 +83,14 @@ void add_ranges(const Invocation& invocation, const backup::Report& report, std:
   }
 }
 
+// An error shows again when the cluster's files are checked.
+bool has_replacement(backup::Archive& archive, const backup::Cluster& cluster) {
+  const Result<backup::Span> last = backup::read_span(archive, cluster.timelines.back());
+  if (!last.ok() || !backup::has_ended(*last, backup::unix_ms(base::RealClock()))) return false;
+  const Result<std::optional<backup::Span>> replacement = backup::find_replacement(archive, *last);
+  return replacement.ok() && replacement->has_value();
+}
+
 Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {
   const Result<std::vector<backup::Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return fail(kExitError, std::string(clusters.status().text()));
@@ -91,7 +99,7 @@ Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFl
   std::string broken;
   std::multimap<int64_t, RangeRow> rows;
   for (const backup::Cluster& cluster : *clusters) {
-    const bool is_replaced = current.ok() && current->id != cluster.id;
+    const bool is_replaced = current.ok() ? current->id != cluster.id : has_replacement(archive, cluster);
     const backup::Depth depth = flags.headers_only ? backup::Depth::kHeaders : backup::Depth::kContents;
     const Result<backup::Report> report = check_files(invocation, archive, cluster, depth, is_replaced);
     if (!report.ok()) return fail(kExitError, std::string(report.status().text()));

@@ -39,7 +39,8 @@ constexpr const char* kDetails =
     R"(Restores a cluster whose members use --initial-cluster-state auto. Run it on one member, which is stopped or waits to
 start. The data comes from the member's --backup-url, or from a snapshot file; "-" is standard input. The member's name, peer
 URLs, directories, backup key and AWS variables come from its configuration, by default the service's.
-Existing data of this member is renamed, not deleted. If root runs the command, it acts as the owner of the data directory.)";
+Existing data of this member is renamed; once the member serves, it keeps the two newest such copies. If root runs the
+command, it acts as the owner of the data directory.)";
 
 struct ClusterRestoreFlags {
   SettingsSource source;

@@ -126,7 +126,7 @@ class StartedOver(RecoveryCase):
             member.flags.append("--initial-cluster-token=other")  # from its next start on
             self.start_over(member)
             advice = re.search(r"`etcdutl (backup dismiss[^`]*)`", member.ctl("doctor", check=False).stdout)[1]
-            self.assertIn("dismissed", self.succeeds(*advice.split(), self.url))
+            self.assertIn("dismissed", self.succeeds(*advice.replace("URL", self.url).split()))
             wait_until_backed_up(member)
 
     def test_a_restore_to_a_lower_revision_is_no_alert(self):
@@ -177,7 +177,7 @@ class OldVolumes(RecoveryCase):
 
     def follow_the_remedy(self, member, finding):
         member.stop()
-        self.assertIn("choose one with", self.refusal("restore", self.config_of(member)))
+        self.assertRegex(self.refusal("restore", self.config_of(member)), "started over without the data.*choose one with")
         self.succeeds("restore", self.config_of(member), *re.search("restore that with ([^,]*),", finding)[1].split())
         member.start()
         self.assertEqual(value_at(member), "restored")
@@ -192,6 +192,13 @@ class OldVolumes(RecoveryCase):
             self.assertEqual([row[2] for row in rows], sorted(row[2] for row in rows))
             self.assertEqual([row[0] == rows[0][0] for row in rows], [True, False, True, False])
 
+            # A second cluster at the URL does not bring the resolved finding back.
+            with Member(self.flag, "--initial-cluster-token=other") as neighbour:
+                for one in neighbour, member:
+                    one.ctl("put", "later", "value")
+                    wait_until_backed_up(one)
+                self.assertNotIn("behind its backup", utl("backup", "list", self.url).stderr)
+
     def test_after_a_restore_under_the_same_id(self):
         with Member(self.flag) as member:
             def restore():
@@ -203,7 +210,7 @@ class OldVolumes(RecoveryCase):
     def test_they_may_be_chosen(self):
         with Member(AUTO, self.flag) as member:
             finding = self.restore_and_put_back(member, lambda: self.succeeds("restore", self.config_of(member)), Member.stop)
-            self.succeeds(*re.search(r"`etcdutl (backup dismiss[^`]*)`", finding)[1].split(), self.url)
+            self.succeeds(*re.search(r"`etcdutl (backup dismiss[^`]*)`", finding)[1].replace("URL", self.url).split())
             wait_until_backed_up(member)
             member.restart()
             wait_until_backed_up(member)
@@ -232,6 +239,16 @@ class RisingRevision(RecoveryCase):
                 member.kill()
                 shutil.rmtree(member.data_dir)
                 highest = self.check_restore(member, highest)
+
+    def test_a_snapshot_of_a_restored_cluster_can_be_imported(self):
+        with Member(AUTO) as member:
+            self.save(member)
+            member.stop()
+            self.check_restore(member, 2)
+            member.ctl("snapshot", "save", str(self.dir / "later.db"))
+            member.ctl("del", "key")
+            member.ctl("import", str(self.dir / "later.db"))
+            self.assertEqual(value_at(member), "value")
 
     def test_a_cluster_that_is_ahead_of_the_clock_is_known_by_its_store_or_its_backup(self):
         with Member() as member:
