@@ -156,7 +156,7 @@ asio::awaitable<bool> start_response(std::shared_ptr<EventFeed> feed) {
 // Prints the next fields of a long WatchResponse. `unsent` keeps the last event, whose id depends on the one that follows.
 asio::awaitable<Result<std::string>> print_next_events(RestRequestPtr request, std::shared_ptr<SourceReader> reader,
                                                        std::string* unparsed, std::unique_ptr<rpc::SharedResponse>* unsent) {
-  const Result<std::string> fields = co_await read_fields(request, reader, unparsed);
+  const Result<std::string> fields = co_await read_fields(request, reader, unparsed, /*awaits_room=*/false);
   if (!fields.ok()) co_return fields.status();
   etcdserverpb::WatchResponse part;
   const Result<std::string> kept = *unsent ? (*unsent)->take(SIZE_MAX) : Result<std::string>(std::string());

@@ -140,7 +140,7 @@ rpc::LocalCaller rest_caller(const RestRequest& request) {
   return caller;
 }
 
-asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request) {
+asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request, bool awaits_room) {
   struct Grant {
     explicit Grant(asio::io_context& home) : given(home) {}
     net::Wake given;
@@ -154,10 +154,10 @@ asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request) 
     grant->given.notify();
   };
   rpc::ResponseQueue::Reservation room;
-  for (bool has_waited = false;; has_waited = true) {
+  for (;; awaits_room = false) {
     request->site->parts.read_slots.whole_values.take(client, [] { return true; }, granted);
     co_await grant->given.wait();
-    if (has_waited || rpc::ResponseQueue::has_room(http.connection.get())) break;
+    if (!awaits_room || rpc::ResponseQueue::has_room(http.connection.get())) break;
     constexpr size_t kValueBytesExpected = 1 << 20;
     grant->slot.reset();
     rpc::ResponseQueue::wait(*http.connection, kValueBytesExpected, [request] { return !request->call->closed(); }, granted);
@@ -179,10 +179,10 @@ asio::awaitable<Result<std::string>> read_all_chunks(std::shared_ptr<SourceReade
 }
 
 asio::awaitable<Result<std::string>> read_fields(RestRequestPtr request, std::shared_ptr<SourceReader> source,
-                                                 std::string* unparsed) {
+                                                 std::string* unparsed, bool awaits_room) {
   member::SlotPool::Slot slot;
   while (source->left() > 0) {
-    if (slot == nullptr && unparsed->size() >= rpc::kChunkBytesMin) slot = co_await take_value_slot(request);
+    if (slot == nullptr && unparsed->size() >= rpc::kChunkBytesMin) slot = co_await take_value_slot(request, awaits_room);
     const Result<std::string> chunk = co_await SourceReader::read(source, slot != nullptr);
     if (!chunk.ok()) co_return chunk.status();
     const size_t whole_bytes = wire::whole_fields(unparsed->append(*chunk));

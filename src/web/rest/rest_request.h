@@ -55,12 +55,14 @@ rpc::LocalCaller rest_caller(const RestRequest& request);
 asio::awaitable<rpc::LocalAnswer> call_service(std::shared_ptr<RestSite> site, RestRequestPtr request, std::string method,
                                                std::string message);
 // Waits for the right to hold a long value in memory. The caller must not wait for its client while it has the slot.
-asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request);
+// `awaits_room`: also for room to send it. That suits only a value that is still in the store; one that is in memory already
+// would be aborted as unread during the wait.
+asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request, bool awaits_room = true);
 asio::awaitable<base::Result<std::string>> read_all_chunks(std::shared_ptr<SourceReader> source);
 // The next whole fields of a message, at least one. `unparsed` keeps the beginning of the following field between calls.
 // REQUIRES: source->left() > 0.
 asio::awaitable<base::Result<std::string>> read_fields(RestRequestPtr request, std::shared_ptr<SourceReader> source,
-                                                       std::string* unparsed);
+                                                       std::string* unparsed, bool awaits_room = true);
 // Fails with kInvalidArgument if a query or form has a pair that parse_target() would skip.
 base::Status check_query_decodes(std::string_view raw_query);
 // A numeric query parameter, or `fallback` if it is absent. kInvalidArgument: not a number, or negative.
