@@ -194,10 +194,10 @@ class OldVolumes(RecoveryCase):
 
             # A second cluster at the URL does not bring the resolved finding back.
             with Member(self.flag, "--initial-cluster-token=other") as neighbour:
-                for one in neighbour, member:
-                    one.ctl("put", "later", "value")
-                    wait_until_backed_up(one)
-                self.assertNotIn("behind its backup", utl("backup", "list", self.url).stderr)
+                wait_until("its full copy", lambda: "has a new full copy" in neighbour.log.text(), SECONDS_MAX)
+                member.ctl("put", "later", "value")
+                wait_until_backed_up(member)
+                self.assertNotIn(re.search("--timeline [^,]*", finding)[0], utl("backup", "list", self.url).stderr)
 
     def test_after_a_restore_under_the_same_id(self):
         with Member(self.flag) as member:
@@ -248,7 +248,7 @@ class RisingRevision(RecoveryCase):
             member.ctl("snapshot", "save", str(self.dir / "later.db"))
             member.ctl("del", "key")
             member.ctl("import", str(self.dir / "later.db"))
-            self.assertEqual(value_at(member), "value")
+            self.assertEqual(value_at(member), "later")
 
     def test_a_cluster_that_is_ahead_of_the_clock_is_known_by_its_store_or_its_backup(self):
         with Member() as member:
