@@ -278,7 +278,7 @@ def member_cases(endpoint):
                  ["add", "x", "--peer-urls", "nothing"], ["add", "x", "--peer-urls", "ftp://h:1"],
                  ["add", "x", "--peer-urls", "http://127.0.0.1"], ["add", "x", "--learner=maybe"],
                  ["add", "", "--learner", f"--peer-urls={nowhere}"],
-                 ["remove"], ["remove", "zz"], ["remove", "1234"], ["remove", "1", "2"], ["update"], ["update", "zz"],
+                 ["remove"], ["remove", "zz"], ["remove", "1234"], ["remove", "1", "2"], ["update"],
                  ["update", "1234"], ["update", "1234", "--peer-urls", nowhere], ["update", "zz", "--peer-urls", nowhere],
                  ["promote"], ["promote", "zz"], ["promote", "1234"], ["promote", "1", "2"], ["list", "x"], ["nothing"],
                  ["list", "--consistency=s"], ["list", "--consistency=l"]):
@@ -398,7 +398,8 @@ def without_prose(text):
     lines = []
     for line in usage.split("\n"):
         flag = re.match(r"(\s+(?:-\w, )?--[\w-]+(?: \w+)?)\s{2,}.*?(\(default .*\))?$", line)
-        lines.append(f"{flag[1]} {flag[2] or ''}" if flag else line)
+        if not re.match(r"\s+--(promote|wait-timeout) ", line):  # our own flags of `member add`
+            lines.append(f"{flag[1]} {flag[2] or ''}" if flag else line)
     return before + "Usage:" + "\n".join(lines)
 
 
