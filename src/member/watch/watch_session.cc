@@ -93,7 +93,7 @@ class PagedEvents final : public rpc::PartSource {
 }  // namespace
 
 WatchSession::WatchSession(Parts parts, std::shared_ptr<rpc::ServerStream> stream, Caller caller)
-    : parts_(std::move(parts)),
+    : parts_(parts),
       stream_(std::move(stream)),
       caller_(std::move(caller)),
       permissions_checked_at_(parts_.access.changes()),
