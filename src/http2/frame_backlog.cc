@@ -91,6 +91,7 @@ bool FrameBacklog::is_urgent(const char* header) const {
     case NGHTTP2_SETTINGS:
       return !frame.has(NGHTTP2_FLAG_ACK);
     case NGHTTP2_WINDOW_UPDATE:
+    case NGHTTP2_RST_STREAM:  // The session ignores the data that a reset has overtaken.
       return frame.stream() <= last_stream_;
     case NGHTTP2_DATA:
       return urgent_streams_.contains(frame.stream());
@@ -102,7 +103,7 @@ bool FrameBacklog::is_urgent(const char* header) const {
 // The stream's frames that have arrived already must go first.
 void FrameBacklog::add_urgent_stream(StreamId id) {
   urgent_streams_.insert(id);
-  searched_ = start_;
+  search_again();
 }
 
 }  // namespace http2

@@ -4,7 +4,7 @@
 //   backlog   HEADERS 7 | DATA 7 | DATA 1 | HEADERS 9 | PING | DATA 9       stream 1 is open and urgent
 //   urgent    DATA 1 | PING
 //
-// Header blocks keep their order, as HPACK requires, and so do the frames of each stream. Pure.
+// Header blocks keep their order, as HPACK requires, and so do the data of each stream. Pure.
 #pragma once
 
 #include <cstddef>
@@ -26,8 +26,10 @@ class FrameBacklog {
   void add(std::string_view bytes) { bytes_.append(bytes); }
   // The oldest `bytes_min` bytes and the rest of their frame or header block, as far as they have arrived.
   std::string take(size_t bytes_min);
-  // The client's pings and settings, its window updates for what the session knows, and the data of urgent streams.
+  // The client's pings and settings, its window updates and resets for what the session knows, and the data of urgent streams.
   std::string take_urgent();
+  // The next take_urgent() also finds the frames of streams that have begun since it passed over them. That reads all bytes.
+  void search_again() { searched_ = start_; }
 
   // REQUIRES: the session has the stream's header block.
   void add_urgent_stream(StreamId id);

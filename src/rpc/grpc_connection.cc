@@ -429,8 +429,9 @@ void GrpcConnection::schedule_backlog() {
 // Even a paused connection advances a little, because the calls that it waits for may need a frame from the backlog.
 void GrpcConnection::fire_backlog_timer() {
   constexpr size_t kPausedStepBytes = 1024, kStepBytes = 16 * 1024;
-  is_backlog_due_ = false;
+  const bool has_waited = !std::exchange(is_backlog_due_, false);
   if (closed_) return;
+  if (has_waited) backlog_.search_again();
   const bool is_intact = serve_backlog(should_hold_new_calls() ? kPausedStepBytes : kStepBytes);
   flush();
   if (!is_intact) return abort();

@@ -201,6 +201,21 @@ class Isolation(unittest.TestCase):
                 ended += kind == HEADERS and flags & END_STREAM
             self.assertEqual(answered, count)
 
+    def test_a_burst_of_gets_that_is_cancelled_frees_its_connection(self):
+        count = 40_000
+        with harness.Member(f"--net-threads={self.NET_THREADS}", f"--memory-budget-bytes={64 * MB}") as member, \
+                Connection(member.client_url, window=0, seconds=120) as client:
+            headers, request = call_headers(RANGE), grpc(field(1, b"missing"))
+            streams, last = range(1, 2 * count, 2), 2 * count + 1
+            client.send(*(frame(HEADERS, END_HEADERS, stream, headers) + frame(DATA, END_STREAM, stream, request)
+                          for stream in streams))
+            harness.wait_until("memory is short", lambda: metric(member, REQUEST_BYTES) > 16 * MB)
+            client.send(*(frame(RST_STREAM, 0, stream, (8).to_bytes(4, "big")) for stream in streams),
+                        frame(HEADERS, END_HEADERS, last, headers), frame(DATA, END_STREAM, last, request))
+            while client.read_frame()[2] != last:
+                pass
+            self.assertEqual(metric(member, "etcd_server_memory_budget_refused_total"), 0)
+
     def test_more_connections_give_a_user_no_larger_share(self):
         flags = f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", "--bcrypt-cost=4"
         with harness.Cluster(*flags) as cluster, contextlib.ExitStack() as connections:
