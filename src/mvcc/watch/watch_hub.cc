@@ -183,9 +183,10 @@ void WatchHub::deliver(WatchedRange& range, Commit& commit, std::span<const uint
       continue;
     }
     --commit.sends_left;
-    if (watcher.stream->sink->full()) {
+    WatchSink& sink = *watcher.stream->sink;
+    if (sink.full() && !sink.awaits_memory()) {
       make_blocked(watcher, commit.main);
-    } else if (!watcher.stream->sink->accepts(body.bytes)) {
+    } else if (sink.awaits_memory() || !sink.accepts(body.bytes)) {
       late_streams_.try_emplace(watcher.stream);
       make_blocked(watcher, commit.main);
       wake();  // so that the late stream is charged

@@ -36,7 +36,7 @@ class Sink final : public mvcc::WatchSink {
   };
 
   explicit Sink(size_t room = SIZE_MAX) : room_(room) {}
-  bool full() const override { return queue.size() >= room_; }
+  bool full() const override { return lacks_memory || queue.size() >= room_; }
   bool accepts(const mvcc::WatchBody&) override { return !lacks_memory; }
   bool awaits_memory() const override { return lacks_memory; }
   size_t queued_bytes() const override { return is_trickling ? --trickled_ : 0; }
