@@ -36,9 +36,12 @@ class Sink final : public mvcc::WatchSink {
   };
 
   explicit Sink(size_t room = SIZE_MAX) : room_(room) {}
-  bool full() const override { return lacks_memory || queue.size() >= room_; }
-  bool accepts(const mvcc::WatchBody&) override { return !lacks_memory; }
-  bool awaits_memory() const override { return lacks_memory; }
+  bool full() const override { return has_declined || queue.size() >= room_; }
+  bool accepts(const mvcc::WatchBody&) override {
+    has_declined = lacks_memory;
+    return !has_declined;
+  }
+  bool awaits_memory() const override { return has_declined; }
   size_t queued_bytes() const override { return is_trickling ? --trickled_ : 0; }
   void events(const mvcc::WatchEvents& in) override {
     CHECK_FALSE(full());
@@ -68,7 +71,7 @@ class Sink final : public mvcc::WatchSink {
   }
 
   std::deque<Response> queue;
-  bool lacks_memory = false;
+  bool lacks_memory = false, has_declined = false;
   bool is_trickling = false;  // the client reads, but the sink stays full
 
  private:

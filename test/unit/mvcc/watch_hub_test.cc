@@ -279,11 +279,13 @@ TEST_CASE("watch: a compaction does not cancel a watcher whose events wait for t
   mvcc::WatchStream* stream = world.hub.open(sink);
   world.watch(stream, watch_of("k"));
   sink.lacks_memory = true;
+  SUBCASE("for its own event") { sink.has_declined = false; }
+  SUBCASE("behind another watcher of the stream") { sink.has_declined = true; }
   world.db.put("k", "1");
   REQUIRE(world.db.store->compact(world.db.put("k", "2")).ok());
   for (size_t i = 0; i < 2 * mvcc::WatchLimits().reading_charges_max; ++i) world.hub.charge_late_streams();
   CHECK_FALSE(try_compaction(world));
-  sink.lacks_memory = false;
+  sink.lacks_memory = sink.has_declined = false;
   world.hub.drained(stream);
   world.run();
   CHECK(sink.take() == Texts{"0@3 PUT k=1/2 PUT k=2/3"});
