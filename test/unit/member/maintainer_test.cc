@@ -164,9 +164,11 @@ TEST_CASE("maintainer: a compaction passes hashes that wait for the disk, and th
 TEST_CASE("maintainer: a compaction pauses behind a slow commit, and then erases the right rows") {
   constexpr uint64_t kRows = 42'000, kPendingErasuresMax = 40'000;
   MaintainedStore world;
-  mvcc::Store::WriteTxn write(*world.db.store);
-  for (uint64_t i = 0; i < kRows; ++i) write.put("key", "old", base::LeaseId());
-  write.commit();
+  {
+    mvcc::Store::WriteTxn write(*world.db.store);
+    for (uint64_t i = 0; i < kRows; ++i) write.put("key", "old", base::LeaseId());
+    write.commit();
+  }
   world.db.put("key", "new");
   REQUIRE(world.db.backend->commit_now().ok());
   StalledWorker writer(world.machine.disk_worker);
