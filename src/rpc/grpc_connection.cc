@@ -129,8 +129,7 @@ bool GrpcConnection::feed(std::string_view bytes) {
   loop_->counters.bytes_received.fetch_add(bytes.size(), std::memory_order_relaxed);
   last_read_ = loop_->clock().now();
   ping_unanswered_ = false;
-  const bool has_just_paused = should_pause() && !backlog_.has_urgent_streams();
-  if (backlog_.empty() && (has_just_paused || !should_hold_new_calls())) {
+  if (backlog_.empty() && !should_hold_new_calls()) {
     backlog_.pass(bytes);
     return feed_session(bytes);
   }
