@@ -202,7 +202,7 @@ class Isolation(unittest.TestCase):
             self.assertEqual(answered, count)
 
     def test_a_burst_of_gets_that_is_cancelled_frees_its_connection(self):
-        count = 30_000
+        count = 19_000  # below the limit on resets
         with harness.Member(f"--net-threads={self.NET_THREADS}", f"--memory-budget-bytes={64 * MB}") as member, \
                 Connection(member.client_url, window=0, seconds=120) as client:
             headers, request = call_headers(RANGE), grpc(field(1, b"missing"))
