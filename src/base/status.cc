@@ -29,8 +29,17 @@ Cause cause_of_errno(int error) {
 }
 
 Status::Status(Code code, std::string text, Cause cause)
-    : state_(std::make_shared<const State>(State{code, cause, std::move(text)})) {
+    : state_(new State{code, cause, std::move(text)}) {
   VERIFY(code != Code::kOk);
+}
+
+const Status::State* Status::share(const State* state) noexcept {
+  ++state->copies;
+  return state;
+}
+
+void Status::Release::operator()(const State* state) const noexcept {
+  if (--state->copies == 0) delete state;
 }
 
 std::string Status::to_string() const {

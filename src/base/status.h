@@ -2,6 +2,7 @@
 // translates nothing. What *we* did wrong is not a Status but a VERIFY (base/verify.h). Cost: an ok Status is one pointer.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -69,6 +70,10 @@ class [[nodiscard]] Status {
   Status() = default;  // ok
   // REQUIRES: code != kOk.
   Status(Code code, std::string text, Cause cause = Cause::kOther);
+  Status(const Status& other) : state_(other.ok() ? nullptr : share(other.state_.get())) {}
+  Status& operator=(const Status& other) { return *this = Status(other); }
+  Status(Status&&) = default;
+  Status& operator=(Status&&) = default;
 
   bool ok() const { return state_ == nullptr; }
   Code code() const { return ok() ? Code::kOk : state_->code; }
@@ -83,12 +88,20 @@ class [[nodiscard]] Status {
   friend bool operator==(const Status& a, const Status& b) { return a.code() == b.code() && a.text() == b.text(); }
 
  private:
+  // Copies share the state, also between threads. A std::shared_ptr would inline its counting into every function that
+  // returns or receives a Status.
   struct State {
     Code code;
     Cause cause;
     std::string text;
+    mutable std::atomic<uint32_t> copies{1};
   };
-  std::shared_ptr<const State> state_;
+  struct Release {
+    void operator()(const State* state) const noexcept;
+  };
+  static const State* share(const State* state) noexcept;
+
+  std::unique_ptr<const State, Release> state_;
 };
 
 // A value or the Status that says why there is none.
