@@ -333,6 +333,10 @@ Field::Field(std::string_view key, std::string_view text) : key_(key) {
   json_ = write_log_text(writer, text).take();
 }
 
+Field::Field(std::string_view key, bool value) : key_(key), json_(value ? "true" : "false") {}
+Field::Field(std::string_view key, int64_t value) : key_(key), json_(std::to_string(value)) {}
+Field::Field(std::string_view key, uint64_t value) : key_(key), json_(std::to_string(value)) {}
+
 Field::Field(std::string_view key, double value) : key_(key) {
   if (std::isnan(value)) {
     json_ = "\"NaN\"";

@@ -13,6 +13,7 @@
 #include <source_location>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <vector>
 
 #include "base/status.h"
@@ -32,9 +33,12 @@ class Field {
   Field(std::string_view key, std::string_view text);
   Field(std::string_view key, const char* text) : Field(key, std::string_view(text)) {}
   Field(std::string_view key, const std::string& text) : Field(key, std::string_view(text)) {}
-  Field(std::string_view key, bool value) : key_(key), json_(value ? "true" : "false") {}
+  Field(std::string_view key, bool value);
+  Field(std::string_view key, int64_t value);
+  Field(std::string_view key, uint64_t value);
   template <std::integral Number>
-  Field(std::string_view key, Number value) : key_(key), json_(std::to_string(value)) {}
+  Field(std::string_view key, Number value)
+      : Field(key, static_cast<std::conditional_t<std::is_signed_v<Number>, int64_t, uint64_t>>(value)) {}
   Field(std::string_view key, double value);
   Field(std::string_view key, const std::vector<std::string>& texts);  // ["a","b"]
   Field(std::string_view key, const Status& status);                    // its text
