@@ -2,24 +2,14 @@
 #pragma once
 
 #include <asio.hpp>
-#include <exception>
-#include <utility>
 
 #include "base/status.h"
 #include "net/wake.h"
 
 namespace net {
 
-// Stops the process: uncaught exception in coroutine called `name`.
-[[noreturn]] void coroutine_failed(const char* name, std::exception_ptr error);
-
 // Runs `coroutine` on `executor`; called there, it runs up to its first wait before this returns. `name` must be a literal.
-template <class Executor>
-void spawn(const Executor& executor, const char* name, asio::awaitable<void> coroutine) {
-  asio::co_spawn(executor, std::move(coroutine), [name](std::exception_ptr error) {
-    if (error) coroutine_failed(name, error);
-  });
-}
+void spawn(const asio::any_io_executor& executor, const char* name, asio::awaitable<void> coroutine);
 
 // Counts what must end before its owner may go: close(), tell everybody to stop, wait(). One thread.
 class Gate {
@@ -41,19 +31,9 @@ class Gate {
   bool closed() const { return closed_; }
   size_t inside() const { return inside_; }
   // REQUIRES: closed; one waiter.
-  asio::awaitable<void> wait() {
-    while (inside_ > 0) co_await empty_.wait();
-  }
+  asio::awaitable<void> wait();
   // Spawns and counts; false (and the coroutine is destroyed unstarted) once closed.
-  template <class Executor>
-  bool spawn(const Executor& executor, const char* name, asio::awaitable<void> coroutine) {
-    if (!enter()) return false;
-    asio::co_spawn(executor, std::move(coroutine), [this, name](std::exception_ptr error) {
-      if (error) coroutine_failed(name, error);
-      leave();
-    });
-    return true;
-  }
+  bool spawn(const asio::any_io_executor& executor, const char* name, asio::awaitable<void> coroutine);
 
  private:
   Wake empty_;
