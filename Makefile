@@ -39,8 +39,6 @@ WERROR ?= $(CI)
 WARN := -Wall -Wextra -Wshadow -Wno-missing-field-initializers $(if $(WERROR),-Werror)
 # False alarms. g++ 12: two in coroutines, one for any file of a unity group. clang: std::stable_sort of libstdc++ 12.
 WARN += $(if $(USE_CLANG),-Wno-deprecated-declarations,-Wno-mismatched-new-delete -Wno-dangling-pointer -Wno-subobject-linkage)
-# At -O1, g++ 12 also misjudges the bounds of copies in std::string.
-O1 := -O1 $(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
 # _FORTIFY_SOURCE needs the optimizer, and hides calls from the sanitizers.
 HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_ASSERTIONS -fstack-protector-strong \
   -fstack-clash-protection $(if $(filter aarch64%,$(MACHINE)),-mbranch-protection=standard,-fcf-protection)
@@ -53,7 +51,11 @@ DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -D
   $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen
 CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -isystem /usr/share/include
-CXXFLAGS = -std=c++20 $(CFLAGS) $(WARN) $(DEFINES) -Isrc -I$(GEN)
+CXXFLAGS = -std=c++20 $(CFLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(DEFINES) -Isrc -I$(GEN)
+# An object is hot or cold. Cold code gets -Og, which takes 40 % less time to compile than -O2.
+LEVEL := hot
+COLD_LEVEL := $(if $(DEV)$(SAN),hot,cold)
+FLAGS_cold := -Og -DETCD_COLD
 LDFLAGS := $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack $(if $(DEV),-fuse-ld=mold)
 
 # Debian 12 ships llhttp as sources, Debian 13 as a library. Later releases of Abseil merge some of these libraries.
@@ -76,9 +78,10 @@ progress = $(if $(COUNTING),step,$(eval STARTED += x)[$(words $(STARTED))/$(STEP
 MODULES := base wire io raft storage mvcc lease auth net http1 http2 rpc client peer cluster datadir \
   member backup api web lifecycle proxy cli ctl
 $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$(m) := $(LIBS)))
-# No request spends its time in these, and -O2 takes up to half as long again to compile them.
-O1_MODULES := cluster datadir backup
-OG_MODULES := lifecycle cli ctl
+# No request spends its time in these folders, except in the files of HOT.
+COLD := $(addsuffix /%,$(addprefix src/,cluster datadir backup lifecycle cli ctl) \
+  $(addprefix src/member/,auto_start history maintenance observe operations repair))
+HOT := src/cli/benchmark/% $(addprefix src/member/,maintenance/quota.cc observe/request_log.cc observe/traffic.cc)
 # The other names of the executable, from the table in main.cc.
 NAMES := $(shell sed -n 's/^ *{"\([a-z]*\)", *"[^"]*", *[a-z_:]*_main}.*/\1/p' src/main.cc | grep -v '^etcd$$')
 
@@ -99,53 +102,55 @@ help:  ## list the targets
 	@printf '\ntargets\n'
 	@sed -n 's/^\([a-z][a-z0-9-]*\):.*  ## \(.*\)/  \1\t\2/p' Makefile */rules.mk | expand -t 20
 
-ARCHIVES = $(filter %.a,$^)
 define link
 $(call begin,LINK,$@)
-$(Q)$(CXX) $(LDFLAGS) -o $@ $(filter %.o,$^) $(ARCHIVES) $(LDLIBS)
+$(Q)$(CXX) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LDLIBS)
 endef
-# The linker keeps the first copy of an inline function. Whole libraries, those with -O2 first, make that a fast one.
-LINK_ORDER := $(filter-out $(O1_MODULES) $(OG_MODULES),$(MODULES)) $(O1_MODULES) $(OG_MODULES)
-PROGRAM := $(OUT)/obj/src/main.o $(LINK_ORDER:%=$(OUT)/lib/lib%.a)
-$(OUT)/bin/etcd: private ARCHIVES = -Wl,--whole-archive $(filter %.a,$^) -Wl,--no-whole-archive
-$(OUT)/bin/etcd: $(PROGRAM)
-	$(link)
-	$(Q)for name in $(NAMES); do ln -sfn etcd $(@D)/$$name; done
 
 # --- objects and libraries ---
 # Headers take most of the compile time, so the .cc files of one module are compiled together, as a unity group. Names in
-# anonymous namespaces must therefore be unique within a module. A group is named after a folder; the subfolders in
-# OWN_GROUPS are compiled apart from their modules, to bound the compiler's memory or to be left out of the program.
+# anonymous namespaces must therefore be unique within a module. A group is named after a folder, and its cold files form a
+# second group. The failpoints are compiled apart, to be left out of the program.
 UNITY ?= $(if $(DEV),folder,module)
-OWN_GROUPS := src/base/failpoint src/member/replication src/member/maintenance src/cli/benchmark
-GROUPS_module := $(OWN_GROUPS) $(MODULES:%=src/%) test/sim
+GROUPS_module := src/base/failpoint $(MODULES:%=src/%) test/sim
 sources = $(sort $(shell find $(1) -name '*.cc'))
-group_of = $(firstword $(foreach g,$(GROUPS_$(UNITY)),$(if $(filter $(g)/%,$(1)),$(g))) $(patsubst %/,%,$(dir $(1))))
+folder_of = $(firstword $(foreach g,$(GROUPS_$(UNITY)),$(if $(filter $(g)/%,$(1)),$(g))) $(patsubst %/,%,$(dir $(1))))
+group_of = $(call folder_of,$(1))$(if $(filter-out $(HOT),$(filter $(COLD),$(1))),-cold)
 grouped = $(filter-out $(ALONE),$(call sources,$(1)))
 objects = $(sort $(foreach file,$(call grouped,$(1)),$(OUT)/obj/unity/$(call group_of,$(file)).o)) \
   $(patsubst %.cc,$(OUT)/obj/%.o,$(filter $(ALONE),$(call sources,$(1))))
-members = $(foreach file,$(call grouped,$(1)),$(if $(filter $(1),$(call group_of,$(file))),$(file)))
+members = $(foreach file,$(call grouped,$(1:-cold=)),$(if $(filter $(1),$(call group_of,$(file))),$(file)))
 $(OUT)/unity/%.cc: $(if $(COUNTING),,FORCE)
 	@mkdir -p $(@D); text=$$(printf '#include "%s"\n' $(call members,$*)); \
 	  [ "$$text" = "$$(cat $@ 2>/dev/null)" ] || echo "$$text" > $@
-$(O1_MODULES:%=$(OUT)/obj/unity/src/%.o): private CXXFLAGS += $(if $(DEV)$(SAN),,$(O1))
-$(OG_MODULES:%=$(OUT)/obj/unity/src/%.o): private CXXFLAGS += $(if $(DEV)$(SAN),,-Og)
+$(OUT)/obj/unity/%-cold.o: private LEVEL := $(COLD_LEVEL)
 
 PROTOS := $(sort $(wildcard proto/*.proto))
 PB_CC := $(PROTOS:proto/%.proto=$(GEN)/%.pb.cc)
-$(OUT)/lib/libwire.a: $(PB_CC:$(GEN)/%.cc=$(OUT)/obj/gen/%.o)
+OBJECTS_wire := $(PB_CC:$(GEN)/%.cc=$(OUT)/obj/gen/%.o)
 # Every unit refers to Asio, through the precompiled header.
-$(OUT)/lib/libbase.a: $(OUT)/obj/packaging/asio_library.o
-$(OUT)/lib/libhttp1.a: $(if $(LLHTTP_SRC),$(patsubst %,$(OUT)/obj/llhttp/%.o,api http llhttp))
+OBJECTS_base := $(OUT)/obj/packaging/asio_library.o
+OBJECTS_http1 := $(if $(LLHTTP_SRC),$(patsubst %,$(OUT)/obj/llhttp/%.o,api http llhttp))
 LEFT_OUT := $(if $(FAILPOINTS),,$(call objects,src/base/failpoint))
-$(foreach m,$(MODULES),$(eval $(OUT)/lib/lib$(m).a: $(filter-out $(LEFT_OUT),$(call objects,src/$(m)))))
+$(foreach m,$(MODULES),$(eval OBJECTS_$(m) += $(filter-out $(LEFT_OUT),$(call objects,src/$(m)))))
+$(foreach m,$(MODULES),$(eval $(OUT)/lib/lib$(m).a: $(OBJECTS_$(m))))
 $(OUT)/lib/%.a:
 	$(call begin,AR,$@)
 	$(Q)rm -f $@ && ar rcsT $@ $^
 
-# One precompiled header with the libraries' headers. ccache identifies it by the .sum file.
-PCH := $(OUT)/pch/pch.h.$(if $(USE_CLANG),pch,gch)
-PCH_USE := $(if $(USE_CLANG),-include-pch $(PCH),-include $(basename $(PCH)))
+# The linker keeps the first copy of an inline function, so the hot objects come first.
+OBJECTS := $(foreach m,$(MODULES),$(OBJECTS_$(m)))
+PROGRAM := $(filter-out %-cold.o,$(OBJECTS)) $(OUT)/obj/src/main.o $(filter %-cold.o,$(OBJECTS))
+$(OUT)/bin/etcd: $(PROGRAM)
+	$(link)
+	$(Q)for name in $(NAMES); do ln -sfn etcd $(@D)/$$name; done
+
+# The libraries' headers are precompiled once for each level: g++ runs the optimizations that the header was compiled with,
+# whatever the command line says. ccache identifies the header by its .sum file.
+pch_of = $(OUT)/pch/$(1)/pch.h.$(if $(USE_CLANG),pch,gch)
+PCH := $(sort $(call pch_of,hot) $(call pch_of,$(COLD_LEVEL)))
+PCH_USE = $(if $(USE_CLANG),-include-pch $(call pch_of,$(LEVEL)),-include $(basename $(call pch_of,$(LEVEL))))
+$(call pch_of,cold): private LEVEL := cold
 $(PCH): packaging/pch.h $(GEN)/rpc.pb.h
 	$(call begin,PCH,$@)
 	$(Q)cp $< $(@D)/pch.h

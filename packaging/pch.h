@@ -36,8 +36,8 @@
 #include <variant>
 #include <vector>
 
-// clang loads only what a file uses, while g++ pays for all of it in every file.
-#ifdef __clang__
+// clang loads only what a file uses. g++ pays for all of it in every file, but most cold groups need these headers anyway.
+#if defined(__clang__) || defined(ETCD_COLD)
 #include <absl/container/btree_set.h>
 #include <absl/container/flat_hash_map.h>
 #include <absl/container/flat_hash_set.h>

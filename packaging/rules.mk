@@ -110,7 +110,7 @@ dist: deps  ## static programs that run on any Linux: build/etcd-vVERSION-linux-
 .PHONY: dist-tarball
 dist-tarball: $(OUT)/obj/packaging/static_libs.o $(PROGRAM)
 	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
-	$(Q)packaging/dist $(OUT) $(PACKAGE_VERSION) -Wl,--whole-archive $^ -Wl,--no-whole-archive $(if $(LLHTTP_SRC),,-lllhttp)
+	$(Q)packaging/dist $(OUT) $(PACKAGE_VERSION) $^ $(if $(LLHTTP_SRC),,-lllhttp)
 
 .PHONY: release test-release
 release: deps  ## the Debian package, the tarball, the chart package and an OCI image archive, with checksums: build/release

@@ -3,8 +3,9 @@
 #   REFERENCE=dir  real etcd's programs, for interop and bench (default build/reference; `make reference` builds them with Go)
 
 # --- programs ---
-# The code of a test needs less optimization than the modules.
-$(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private CXXFLAGS += -Itest $(if $(DEV),,$(O1))
+$(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private CXXFLAGS += -Itest
+$(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private LEVEL := $(COLD_LEVEL)
+$(OUT)/obj/test/bench/%.o: private LEVEL := hot
 DOCTEST_MAIN := $(OUT)/obj/test/unit/main.o
 
 # test/unit/MOD and test/script/MOD each become one program, $(OUT)/test/unit_MOD and script_MOD.
