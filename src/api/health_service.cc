@@ -4,6 +4,7 @@
 #include "health.pb.h"
 #include "member/errors.h"
 #include "member/observe/health.h"
+#include "net/timer_wait.h"
 
 namespace api {
 namespace {
@@ -77,8 +78,7 @@ asio::awaitable<Status> serve_health_watch(const HealthParts& parts, member::Cal
       if (!written.ok()) break;
       continue;  // The status may have changed during the write.
     }
-    asio::error_code ignored;
-    co_await subscription->timer().async_wait(asio::redirect_error(asio::use_awaitable, ignored));
+    co_await net::await_expiry(subscription->timer());
   }
   co_return Status(Code::kCancelled, "Stream has ended.");
 }

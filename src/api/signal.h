@@ -9,6 +9,7 @@
 
 #include "api/proto_call.h"
 #include "base/clock.h"
+#include "net/timer_wait.h"
 
 namespace api {
 
@@ -28,8 +29,7 @@ class Signal {
       } else {
         timer_.expires_at(asio::steady_timer::time_point::max());
       }
-      asio::error_code ignored;
-      co_await timer_.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
+      co_await net::await_expiry(timer_);
     }
     notified_ = false;
   }

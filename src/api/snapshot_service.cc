@@ -12,6 +12,7 @@
 #include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
 #include "member/stall_detector.h"
+#include "net/timer_wait.h"
 
 namespace api {
 namespace {
@@ -96,7 +97,7 @@ asio::awaitable<Status> send_snapshot(const SnapshotParts& parts, std::shared_pt
   while ((parts.consensus.is_mid_entry() || !parts.maintainer.has_room_for_export()) && !parts.consensus.stopping()) {
     if (stream->closed()) co_return Status(base::Code::kCancelled, "context canceled");
     pause.expires_after(kRetryInterval);
-    co_await pause.async_wait(asio::use_awaitable);
+    co_await net::await_expiry(pause);
   }
   Result<std::shared_ptr<member::DatabaseExport>> opened = parts.maintainer.open_export();
   if (!opened.ok()) co_return opened.status();

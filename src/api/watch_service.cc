@@ -8,6 +8,7 @@
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "member/watch/watch_session.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 
 namespace api {
@@ -21,8 +22,7 @@ using base::Status;
 asio::awaitable<void> wait_for_end(std::shared_ptr<rpc::ServerStream> stream) {
   auto end = std::make_shared<asio::steady_timer>(co_await asio::this_coro::executor, asio::steady_timer::time_point::max());
   stream->on_closed([end] { end->cancel(); });
-  asio::error_code ignored;
-  if (!stream->closed()) co_await end->async_wait(asio::redirect_error(asio::use_awaitable, ignored));
+  if (!stream->closed()) co_await net::await_expiry(*end);
 }
 
 // Whether `message` asks for a new watch on a stream that has outlived its JWT. A refusal would make the Go client give that

@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "net/timer_wait.h"
+
 namespace cli {
 namespace {
 
@@ -47,11 +49,10 @@ void ProgressLine::count(uint64_t done, std::string_view unit) {
 void ProgressLine::count_seconds(asio::io_context& loop) {
   if (!is_terminal_) return;
   timer_ = std::make_unique<asio::steady_timer>(loop, kInitialDelay);
-  timer_->async_wait(lifetime_.guard([this, &loop](const asio::error_code& error) {
-    if (error) return;
+  net::on_expiry(*timer_, lifetime_, [this, &loop] {
     draw(std::to_string(std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - began_).count()) + " s");
     count_seconds(loop);
-  }));
+  });
 }
 
 bool ProgressLine::due() {

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "client/client.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "rpc/client/channel.h"
 
 namespace client {
@@ -36,9 +37,9 @@ void LeaseKeeper::renew_if_due() {
   if (now > deadline_) stopped_ = true;
   if (!stopped_ && stream_ != nullptr && now >= next_renewal_) request_renewal();
   timer_.expires_after(kCheckInterval);
-  timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-    if (!error && !stopped_) renew_if_due();
-  }));
+  net::on_expiry(timer_, lifetime_, [this] {
+    if (!stopped_) renew_if_due();
+  });
 }
 
 void LeaseKeeper::request_renewal() {
@@ -78,7 +79,7 @@ asio::awaitable<void> LeaseKeeper::receive() {
     }
     if (stopped_) break;
     retry_timer.expires_after(kCheckInterval);
-    co_await retry_timer.async_wait(asio::use_awaitable);
+    co_await net::await_expiry(retry_timer);
   }
 }
 

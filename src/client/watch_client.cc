@@ -6,6 +6,7 @@
 
 #include "client/client.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "rpc/client/channel.h"
 #include "wire/etcd_errors.h"
 
@@ -245,7 +246,7 @@ asio::awaitable<void> WatchClient::back_off(Status status) {
   if (status.code() != Code::kUnavailable) co_return;
   pause_ = std::min<std::chrono::nanoseconds>(pause_ + pause_ / 4, kPauseMax);
   asio::steady_timer timer(loop_, pause_);
-  co_await timer.async_wait(asio::use_awaitable);
+  co_await net::await_expiry(timer);
 }
 
 }  // namespace client

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "net/resolve.h"
 #include "net/sys.h"
+#include "net/timer_wait.h"
 #include "net/url.h"
 
 namespace net {
@@ -98,7 +99,7 @@ class SocketListener final : public Listener {
   asio::awaitable<void> wait(int why) {
     log_pause(why);
     pause_.expires_after(kAcceptPause);
-    (void)co_await pause_.async_wait(kAwait);
+    co_await await_expiry(pause_);
   }
 
   void log_pause(int why) {

@@ -9,6 +9,7 @@
 
 #include "base/verify.h"
 #include "net/sys.h"
+#include "net/timer_wait.h"
 
 namespace net {
 
@@ -292,9 +293,7 @@ void Relay::sweep() {
   }
   ended_.clear();
   sweeper_.expires_after(kSweepInterval);
-  sweeper_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
-    if (!error) sweep();
-  }));
+  on_expiry(sweeper_, lifetime_, [this] { sweep(); });
 }
 
 }  // namespace net

@@ -7,15 +7,14 @@
 
 #include "base/clock.h"
 #include "net/lifetime.h"
+#include "net/timer_wait.h"
 
 namespace net {
 
 class Timeout {
  public:
-  Timeout(asio::io_context& loop, base::Instant deadline, std::function<void()> on_expiry) : timer_(loop, deadline) {
-    timer_.async_wait(lifetime_.guard([expire = std::move(on_expiry)](const asio::error_code& error) {
-      if (!error) expire();
-    }));
+  Timeout(asio::io_context& loop, base::Instant deadline, std::function<void()> handler) : timer_(loop, deadline) {
+    on_expiry(timer_, lifetime_, std::move(handler));
   }
 
  private:

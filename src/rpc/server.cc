@@ -8,6 +8,7 @@
 #include "net/lifetime.h"
 #include "net/listener.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "net/tls/tls.h"
 #include "net/tls/tls_policy.h"
 #include "net/wake.h"
@@ -82,7 +83,7 @@ class Server::Impl {
     asio::steady_timer pause(home);
     while (connections >= connections_max && !core->stopping.load(std::memory_order_relaxed)) {
       pause.expires_after(net::kAcceptPause);
-      co_await pause.async_wait(asio::use_awaitable);
+      co_await net::await_expiry(pause);
     }
     co_return !core->stopping.load(std::memory_order_relaxed);
   }
@@ -106,11 +107,10 @@ class Server::Impl {
     asio::steady_timer timer(home);
     timer.expires_after(patience);
     const net::Lifetime stopping;
-    timer.async_wait(stopping.guard([this](const asio::error_code& error) {
-      if (error) return;
+    net::on_expiry(timer, stopping, [this] {
       out_of_patience = true;
       changed.notify();
-    }));
+    });
     while (connections > 0 && !out_of_patience) co_await changed.wait();
     timer.cancel();
     if (connections > 0) tell_all(&Connection::abort);

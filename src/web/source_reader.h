@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/status.h"
+#include "net/timer_wait.h"
 #include "rpc/memory_budget.h"
 #include "rpc/server.h"
 
@@ -37,8 +38,7 @@ class SourceReader {
       self->timer_.cancel();
     });
     while (!self->chunk_) {
-      asio::error_code ignored;
-      co_await self->timer_.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
+      co_await net::await_expiry(self->timer_);
     }
     self->account_->hold_response(0, reserved);
     if (self->chunk_->ok()) self->left_ -= (**self->chunk_).size();

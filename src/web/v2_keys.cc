@@ -16,6 +16,7 @@
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/replication/reconfiguration.h"
+#include "net/timer_wait.h"
 #include "net/url.h"
 #include "rpc/response_queue.h"
 #include "web/rest/rest_request.h"
@@ -442,8 +443,8 @@ void V2Keys::notify_all() {
 // Expires keys and ends old waits. The leader proposes the expiry; a follower steps in if the leader does not serve v2.
 void V2Keys::tick() {
   timer_.expires_after(kTick);
-  timer_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
-    if (error || parts_.consensus.stopping()) return;
+  net::on_expiry(timer_, lifetime_, [this] {
+    if (parts_.consensus.stopping()) return;
     const base::Clock& clock = parts_.environment.loop.clock();
     std::erase_if(watches_, [now = clock.now()](const PendingWatch& watch) {
       if (watch.deadline > now) return false;
@@ -460,7 +461,7 @@ void V2Keys::tick() {
       parts_.consensus.propose_message(wire::Op::kV2, sync, [](const base::Status&) {});
     }
     tick();
-  }));
+  });
 }
 
 }  // namespace web

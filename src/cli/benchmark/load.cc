@@ -14,6 +14,7 @@
 #include "cli/text.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
 
@@ -194,8 +195,7 @@ void Load::wait_for_slot(uint32_t client) {
 
 void Load::arm_slot_timer() {
   slot_timer_.expires_at(waiting_.front().when);
-  slot_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-    if (error) return;
+  net::on_expiry(slot_timer_, lifetime_, [this] {
     const base::Instant now = clock_.now();
     while (!waiting_.empty() && waiting_.front().when <= now) {
       const uint32_t client = waiting_.front().client;
@@ -203,23 +203,23 @@ void Load::arm_slot_timer() {
       send(client);
     }
     if (!waiting_.empty()) arm_slot_timer();
-  }));
+  });
 }
 
 void Load::redraw() {
   if (!has_bar_) return;
   bar_.draw(done_, clock_.now() - run_began_);
   redraw_timer_.expires_after(kRedrawInterval);
-  redraw_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-    if (!error && !over()) redraw();
-  }));
+  net::on_expiry(redraw_timer_, lifetime_, [this] {
+    if (!over()) redraw();
+  });
 }
 
 // Asks the cluster where its members listen and tells the connections.
 void Load::sync_endpoints() {
   sync_timer_.expires_after(flags_.auto_sync_interval);
-  sync_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-    if (error || over()) return;
+  net::on_expiry(sync_timer_, lifetime_, [this] {
+    if (over()) return;
     etcdserverpb::MemberListRequest request;
     request.set_linearizable(true);
     first_client().unary("/etcdserverpb.Cluster/MemberList", request.SerializeAsString(), client::Retry::kRead,
@@ -227,7 +227,7 @@ void Load::sync_endpoints() {
                            if (answer.ok()) take_endpoints(*answer);
                            if (!over()) sync_endpoints();
                          });
-  }));
+  });
 }
 
 void Load::take_endpoints(const std::string& answer) {

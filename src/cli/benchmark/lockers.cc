@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "client/key_requests.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
 #include "v3lock.pb.h"
@@ -60,7 +61,7 @@ class Session {
     asio::steady_timer timer(load.loop());
     for (;;) {
       timer.expires_after(kRenewInterval);
-      co_await timer.async_wait(asio::use_awaitable);
+      co_await net::await_expiry(timer);
       Result<std::unique_ptr<rpc::ClientStream>> stream =
           co_await channel.stream("/etcdserverpb.Lease/LeaseKeepAlive", load.call_options());
       if (!stream.ok()) continue;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "net/run_until.h"
+#include "net/timer_wait.h"
 
 namespace cli::benchmark {
 
@@ -14,9 +15,7 @@ Phase::Phase(asio::io_context& loop, const base::Clock& clock, Terminal& termina
 void Phase::redraw() {
   bar_.draw(std::min(done_, total_), clock_.now() - began_);
   timer_.expires_after(kRedrawInterval);
-  timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-    if (!error) redraw();
-  }));
+  net::on_expiry(timer_, lifetime_, [this] { redraw(); });
 }
 
 base::Status Phase::run() {

@@ -6,6 +6,7 @@
 #include "cli/benchmark/load.h"
 #include "cli/text.h"
 #include "net/lifetime.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
 
@@ -46,9 +47,9 @@ class Compactor {
  private:
   void wait() {
     timer_.expires_after(interval_);
-    timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-      if (!error && !load_.over()) ask_revision();
-    }));
+    net::on_expiry(timer_, lifetime_, [this] {
+      if (!load_.over()) ask_revision();
+    });
   }
 
   void ask_revision() {

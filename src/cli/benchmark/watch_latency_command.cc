@@ -8,6 +8,7 @@
 #include "cli/benchmark/watch_fleet.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
 
@@ -65,7 +66,7 @@ asio::awaitable<void> put_all(Load& load, client::Client& client, const LatencyO
     next = std::max(next + slot, load.clock().now() - burst);
     if (next > load.clock().now()) {
       timer.expires_at(next);
-      co_await timer.async_wait(asio::use_awaitable);
+      co_await net::await_expiry(timer);
     }
     times.put_began.push_back(load.clock().now());
     rpc::CallOptions call = load.call_options();

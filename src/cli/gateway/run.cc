@@ -9,6 +9,7 @@
 #include "cli/server/notify.h"
 #include "cli/stop_signal.h"
 #include "net/sys.h"
+#include "net/timer_wait.h"
 #include "net/url.h"
 #include "proxy/gateway/discovery.h"
 #include "proxy/gateway/proxy.h"
@@ -139,8 +140,8 @@ asio::awaitable<std::string> Gateway::ask_for_backends() {
 asio::awaitable<void> Gateway::follow_members() {
   for (;;) {
     refresh_timer_.expires_after(options_.refresh_interval);
-    const auto [stopped] = co_await refresh_timer_.async_wait(net::kAwait);
-    if (stopped) co_return;
+    const bool is_due = co_await net::await_expiry(refresh_timer_);
+    if (!is_due) co_return;
     std::string wrong = co_await ask_for_backends();
     if (wrong.empty()) wrong = co_await check_addresses();
     if (!wrong.empty()) {

@@ -14,7 +14,7 @@
 #include "datadir/discovery.h"
 #include "io/real_disk.h"
 #include "net/spawn.h"
-#include "net/sys.h"
+#include "net/timer_wait.h"
 #include "net/tls/certificate.h"
 #include "peer/fetch.h"
 
@@ -73,7 +73,7 @@ class MemberUrls {
       if (std::exchange(logged_reason, reason) != reason)
         base::log::warn("waiting for the cluster", {{"error", found.status()}});
       asio::steady_timer pause(loop, kStartupRetryInterval);
-      (void)co_await pause.async_wait(net::kAwait);
+      co_await net::await_expiry(pause);
     }
   }
 

@@ -10,6 +10,7 @@
 #include "net/listener.h"
 #include "net/spawn.h"
 #include "net/sys.h"
+#include "net/timer_wait.h"
 #include "peer/http_client.h"
 #include "rpc/server.h"
 
@@ -106,8 +107,8 @@ asio::awaitable<Status> ReadOnlyProxy::refresh() {
 asio::awaitable<void> ReadOnlyProxy::keep_refreshing() {
   for (;;) {
     refresh_timer_.expires_after(std::max<base::Duration>(options_.refresh_interval, std::chrono::milliseconds(10)));
-    const auto [stopped] = co_await refresh_timer_.async_wait(net::kAwait);
-    if (stopped) co_return;
+    const bool is_due = co_await net::await_expiry(refresh_timer_);
+    if (!is_due) co_return;
     const Status refreshed = co_await refresh();
     if (!refreshed.ok()) base::log::warn("failed to refresh the member list; keeping the previous one", {{"error", refreshed}});
   }

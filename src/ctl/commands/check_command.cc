@@ -19,6 +19,7 @@
 #include "ctl/session.h"
 #include "net/lifetime.h"
 #include "net/run_until.h"
+#include "net/timer_wait.h"
 
 namespace ctl {
 namespace {
@@ -145,9 +146,7 @@ class Writers {
 
   void wait_for_slot() {
     slot_timer_.expires_at(next_slot_);
-    slot_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-      if (!error) refill();
-    }));
+    net::on_expiry(slot_timer_, lifetime_, [this] { refill(); });
   }
 
   void put(size_t client) {
@@ -284,11 +283,10 @@ class Countdown {
   void tick() {
     bar_.draw(seconds_, std::chrono::seconds(seconds_));
     timer_.expires_after(std::chrono::seconds(1));
-    timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-      if (error) return;
+    net::on_expiry(timer_, lifetime_, [this] {
       if (++seconds_ >= static_cast<uint64_t>(kPerfTime.count())) return writers_.stop();
       tick();
-    }));
+    });
   }
 
   Writers& writers_;

@@ -14,6 +14,7 @@
 #include "io/real_disk.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "wire/etcd_errors.h"
 
 namespace ctl {
@@ -198,7 +199,7 @@ Status Mirror::run() {
 void Mirror::pause() {
   bool expired = false;
   asio::steady_timer timer(loop_, kRetryInterval);
-  timer.async_wait([&expired](const std::error_code&) { expired = true; });
+  net::on_expiry(timer, lifetime_, [&expired] { expired = true; });
   net::run_until(loop_, [&] { return expired; });
 }
 
@@ -576,9 +577,7 @@ Status Mirror::send() {
 
 void Mirror::schedule_report() {
   report_timer_.expires_after(kReportInterval - kReportDelay);
-  report_timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-    if (!error) net::spawn(loop_.get_executor(), "mirror report", report());
-  }));
+  net::on_expiry(report_timer_, lifetime_, [this] { net::spawn(loop_.get_executor(), "mirror report", report()); });
 }
 
 // Standard output gets the count that etcdctl prints. The lag compares the source a moment ago with the destination now.
@@ -595,7 +594,7 @@ asio::awaitable<void> Mirror::report() {
                 });
   co_await watcher_.request_progress();
   asio::steady_timer pause(loop_, kReportDelay);
-  co_await pause.async_wait(asio::use_awaitable);
+  co_await net::await_expiry(pause);
   terminal_.out << total_ << "\n" << std::flush;
   terminal_.err << "mirrored up to revision " << copied_revision_ << ", "
                 << std::max<int64_t>(0, source_revision_ - copied_revision_) << " behind the source\n"

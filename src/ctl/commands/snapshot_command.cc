@@ -16,6 +16,7 @@
 #include "io/real_disk.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "rpc/client/channel.h"
 
 namespace ctl {
@@ -112,7 +113,7 @@ class Download {
       base::log::write_named(kClientLogger, base::log::Level::kWarn, "retrying RecvMsg",
                              {{"error", client::rpc_error_text(status)}});
       asio::steady_timer pause(connection_.loop, kRetryPause);
-      co_await pause.async_wait(asio::use_awaitable);
+      co_await net::await_expiry(pause);
       status = co_await read_stream();
     }
     status_ = std::move(status);

@@ -2,6 +2,7 @@
 
 #include "net/run_until.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 
 namespace ctl {
 
@@ -66,7 +67,7 @@ asio::awaitable<void> KeyEvents::poll_progress() {
   while (!ended_) {
     co_await watcher_.request_progress();
     timer.expires_after(kProgressInterval);
-    co_await timer.async_wait(asio::use_awaitable);
+    co_await net::await_expiry(timer);
   }
 }
 

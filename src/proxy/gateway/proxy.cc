@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "net/stream.h"
 #include "net/sys.h"
+#include "net/timer_wait.h"
 #include "net/tls/tls.h"
 
 namespace proxy::gateway {
@@ -145,9 +146,9 @@ asio::awaitable<void> Proxy::monitor() {
     const base::Duration delay =
         pool_->balancer.any_active() ? interval_ : std::min<base::Duration>(interval_, kRetryDelayAlone);
     retry_timer_.expires_after(std::max<base::Duration>(delay, kRetryDelayMin));
-    const auto [woken] = co_await retry_timer_.async_wait(net::kAwait);
+    const bool is_due = co_await net::await_expiry(retry_timer_);
     if (dials_.closed()) co_return;
-    if (woken) continue;
+    if (!is_due) continue;
     const bool tells = clock_.now() - told >= interval_;
     if (tells) told = clock_.now();
     const PoolPtr pool = pool_;
@@ -179,7 +180,7 @@ asio::awaitable<void> Proxy::drain() {
   const base::Instant begin = clock_.now();
   while (relay_.pairs() + dials_.inside() > 0 && clock_.now() - begin < kDrainMax) {
     drain_timer_.expires_after(kDrainQuiet / 4);
-    (void)co_await drain_timer_.async_wait(net::kAwait);
+    co_await net::await_expiry(drain_timer_);
     relay_.close_quiet(clock_.now() - kDrainQuiet);
   }
   if (relay_.pairs() > 0) {

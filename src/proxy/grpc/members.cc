@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
-#include "net/sys.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 #include "wire/etcd_errors.h"
 
@@ -55,7 +55,7 @@ asio::awaitable<bool> Members::pause(base::Duration time) {
   if (stopped_) co_return false;
   asio::steady_timer timer(loop_, time);
   pauses_.push_back(&timer);
-  (void)co_await timer.async_wait(net::kAwait);
+  co_await net::await_expiry(timer);
   std::erase(pauses_, &timer);
   co_return !stopped_;
 }

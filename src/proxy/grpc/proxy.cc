@@ -5,6 +5,7 @@
 #include "base/json/writer.h"
 #include "base/log.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "quota.pb.h"
 #include "rpc.pb.h"
 #include "rpc/gzip_response.h"
@@ -170,7 +171,7 @@ void Proxy::stop() {
 asio::awaitable<void> Proxy::wait_for_leases(base::Duration timeout) {
   if (lease_holders_ == 0) co_return;
   leases_revoked_.expires_after(timeout);
-  (void)co_await leases_revoked_.async_wait(net::kAwait);
+  co_await net::await_expiry(leases_revoked_);
 }
 
 // --- pages ------------------------------------------------------------------------------------------------------------------

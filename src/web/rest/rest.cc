@@ -15,6 +15,7 @@
 #include "member/errors.h"
 #include "mvcc/request.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 #include "web/rest/rest_request.h"
 #include "web/source_reader.h"
@@ -155,7 +156,7 @@ asio::awaitable<void> collect_value(RestRequestPtr request, Precondition precond
     slot.reset();
     if (request->call->closed()) co_return;
     pause.expires_after(kBacklogPollInterval);
-    co_await pause.async_wait(asio::use_awaitable);
+    co_await net::await_expiry(pause);
     if (!account.has_response_backlog()) slot = co_await take_value_slot(request);
   }
   const Result<std::string> message = co_await read_all_chunks(std::move(source));

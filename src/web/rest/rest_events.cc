@@ -6,6 +6,7 @@
 #include "mvcc/request.h"
 #include "mvcc/store.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 #include "rpc/shared_response.h"
 #include "web/rest/rest_request.h"
@@ -105,9 +106,8 @@ std::string progress_request() {
 // Requests progress periodically; each response is sent as a bare id.
 asio::awaitable<void> keep_alive(std::shared_ptr<EventFeed> feed) {
   while (!feed->stream->closed()) {
-    asio::error_code ignored;
     feed->progress_timer.expires_after(kProgressInterval);
-    co_await feed->progress_timer.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
+    co_await net::await_expiry(feed->progress_timer);
     if (feed->stream->closed()) co_return;
     const Status sent = co_await feed->stream->send(progress_request());
     if (!sent.ok()) co_return;

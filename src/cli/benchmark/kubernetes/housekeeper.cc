@@ -6,6 +6,7 @@
 
 #include "base/text/prefix.h"
 #include "net/spawn.h"
+#include "net/timer_wait.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
 #include "wire/codec.h"
@@ -75,7 +76,7 @@ asio::awaitable<void> Housekeeper::repeat(base::Duration interval, Task task) {
   const base::Instant end = run_.began + run_.options.duration;
   for (base::Instant due = run_.began + interval; due < end; due += interval) {
     timer.expires_at(due);
-    co_await timer.async_wait(asio::use_awaitable);
+    co_await net::await_expiry(timer);
     co_await (this->*task)(due);
     if (run_.clock.now() >= end) break;
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/verify.h"
+#include "net/timer_wait.h"
 #include "rpc.pb.h"
 
 namespace cli::benchmark::kubernetes {
@@ -51,11 +52,10 @@ void Writer::send_due() {
     if (due > now) {
       if (std::exchange(timer_armed_, true)) return;  // for this write or an earlier one
       timer_.expires_at(due);
-      return timer_.async_wait(lifetime_.guard([this](const std::error_code& error) {
-        if (error) return;
+      return net::on_expiry(timer_, lifetime_, [this] {
         timer_armed_ = false;
         send_due();
-      }));
+      });
     }
     if (object != nullptr) object->busy = true;
     ++in_flight_;

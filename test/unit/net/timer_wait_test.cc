@@ -1,0 +1,33 @@
+#include "net/timer_wait.h"
+
+#include <doctest/doctest.h>
+
+#include <chrono>
+#include <optional>
+
+#include "net/run_until.h"
+
+TEST_CASE("timer_wait: a coroutine learns whether the timer expired or was cancelled") {
+  for (const bool cancels : {false, true}) {
+    CAPTURE(cancels);
+    asio::io_context loop{1};
+    asio::steady_timer timer(loop, std::chrono::seconds(cancels ? 3600 : 0));
+    if (cancels) asio::post(loop, [&timer] { timer.cancel(); });
+    CHECK(net::run_blocking(loop, "wait", net::await_expiry(timer)) == !cancels);
+  }
+}
+
+TEST_CASE("timer_wait: a handler runs only if the timer expired and its owner exists") {
+  asio::io_context loop{1};
+  asio::steady_timer timer(loop, std::chrono::seconds(0));
+  std::optional<net::Lifetime> owner(std::in_place);
+  int calls = 0;
+  int expected = 0;
+  net::on_expiry(timer, *owner, [&calls] { ++calls; });
+  SUBCASE("expired") { expected = 1; }
+  SUBCASE("cancelled") { timer.cancel(); }
+  SUBCASE("set again") { timer.expires_after(std::chrono::seconds(0)); }
+  SUBCASE("owner destroyed") { owner.reset(); }
+  loop.run();
+  CHECK(calls == expected);
+}
