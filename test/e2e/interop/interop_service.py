@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 
 import harness
-import interop_fresh_machine as fresh
+from harness import bare_debian
 
 OUT = harness.BIN.parent
 SETTINGS = """DAEMON_ARGS="--max-txn-ops=100"
@@ -31,7 +31,7 @@ def install(root, *packages):
     policy.write_text("#!/bin/sh\nexit 101\n")
     policy.chmod(0o755)
     for arguments in ("update", "install -y --no-install-recommends " + " ".join(packages)):
-        process = fresh.inside(root, f"DEBIAN_FRONTEND=noninteractive apt-get {arguments}")
+        process = bare_debian.inside(root, f"DEBIAN_FRONTEND=noninteractive apt-get {arguments}")
         output = process.communicate()[0].decode()
         if process.returncode != 0:
             raise AssertionError(output)
@@ -55,7 +55,8 @@ class Container:
         if not children:
             return -1, self.log.text()
         done = subprocess.run(["nsenter", "--all", "--root", f"--target={children[0]}", "sh", "-c", command],
-                              env=fresh.ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
+                              env=bare_debian.ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              timeout=300)
         return done.returncode, done.stdout
 
     def power_off(self):
@@ -103,8 +104,8 @@ MAY_LOCK = "[Service]\nCapabilityBoundingSet=CAP_IPC_LOCK\nAmbientCapabilities=C
 def main():
     package, = OUT.glob("etcd_*.deb")
     needs = subprocess.run(["dpkg-deb", "--field", package, "Depends"], capture_output=True, text=True, check=True).stdout
-    fresh.BASE.mkdir(parents=True, exist_ok=True)
-    root = fresh.machine("service")
+    bare_debian.BASE.mkdir(parents=True, exist_ok=True)
+    root = bare_debian.machine("service")
     names = [name.split()[0] for name in needs.split(",")]
     install(root, "systemd-sysv", "dbus", "etcd-server", "etcd-client", *names)
     shutil.copy(package, root / "root/etcd.deb")
@@ -127,7 +128,7 @@ def main():
     finally:
         machine.power_off()
     if not os.environ.get("KEEP"):
-        fresh.remove(root)
+        bare_debian.remove(root)
     print(f"{passed} passed, {failed} failed")
     return 1 if failed else 0
 
