@@ -31,8 +31,8 @@ StatusProblem parse_status_problem(std::string_view error) {
     return std::string(rest.substr(0, rest.find(end)));
   };
   if (etcd_errors::kNoLeader.matches(error)) return {Kind::kNoLeader, ""};
-  if (error.starts_with("data diverged:")) return {Kind::kDiverged, between("(", ')')};
-  if (error.starts_with("data disputed:")) return {Kind::kDisputed, between("(", ')')};
+  if (error.starts_with(kDivergedPrefix)) return {Kind::kDiverged, between("(", ')')};
+  if (error.starts_with(kDisputedPrefix)) return {Kind::kDisputed, between("(", ')')};
   if (error.starts_with(kIncompatibleMemberPrefix)) {
     return {Kind::kIncompatibleMember, std::string(error.substr(kIncompatibleMemberPrefix.size()))};
   }

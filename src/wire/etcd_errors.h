@@ -75,6 +75,7 @@ struct StatusProblem {
 
   bool is_corrupt_alarm_of(uint64_t id) const { return kind == Kind::kAlarm && detail == "CORRUPT" && member_id == id; }
 };
+inline constexpr std::string_view kDivergedPrefix = "data diverged: ", kDisputedPrefix = "data disputed: ";
 inline constexpr std::string_view kIncompatibleMemberPrefix = "incompatible member: ";
 StatusProblem parse_status_problem(std::string_view error);
 

@@ -12,6 +12,7 @@
 #include "member/errors.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/metrics.h"
+#include "wire/etcd_errors.h"
 
 namespace member {
 namespace {
@@ -34,9 +35,11 @@ std::string DivergenceState::text() const {
     case Kind::kNone:
       break;
     case Kind::kDisputed:
-      return "data disputed: this member differs from another one" + where + ", and no majority shows which is right";
+      return std::string(wire::kDisputedPrefix) + "this member differs from another one" + where +
+             ", and no majority shows which is right";
     case Kind::kDiverged:
-      return "data diverged: this member differs from the majority" + where + " and serves no clients; replace it";
+      return std::string(wire::kDivergedPrefix) + "this member differs from the majority" + where +
+             " and serves no clients; replace it";
   }
   return {};
 }
