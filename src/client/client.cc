@@ -125,9 +125,8 @@ rpc::ChannelOptions channel_options(const ClientConfig& config, std::shared_ptr<
 }  // namespace
 
 bool is_catalogued(std::string_view text) {
-  constexpr std::string_view kPrefix = "etcdserver: ";
-  if (!text.starts_with(kPrefix)) return false;
-  return std::find(kCatalogue.begin(), kCatalogue.end(), text.substr(kPrefix.size())) != kCatalogue.end();
+  if (!text.starts_with(wire::kServerPrefix)) return false;
+  return std::find(kCatalogue.begin(), kCatalogue.end(), wire::without_server_prefix(text)) != kCatalogue.end();
 }
 
 std::string rpc_error_text(const Status& status) {

@@ -21,6 +21,7 @@
 #include "storage/keyspace.h"
 #include "storage/slices.h"
 #include "storage/wal/wal.h"
+#include "wire/etcd_errors.h"
 
 namespace datadir {
 namespace {
@@ -306,10 +307,7 @@ Result<mvcc::KeyHash> hash_of_file(io::Disk& disk, const std::string& path, int6
   } while (!task.step());
   if (task.status().ok()) return task.result();
   // etcdutl prints the store's error without the "etcdserver: " prefix of the API.
-  constexpr std::string_view kServer = "etcdserver: ";
-  std::string_view text = task.status().text();
-  if (text.starts_with(kServer)) text.remove_prefix(kServer.size());
-  return Status(task.status().code(), std::string(text));
+  return Status(task.status().code(), std::string(wire::without_server_prefix(task.status().text())));
 }
 
 }  // namespace datadir

@@ -24,6 +24,7 @@
 #include "member/replication/reconfiguration.h"
 #include "peer/transport.h"
 #include "web/http_access.h"
+#include "wire/etcd_errors.h"
 
 namespace web {
 namespace {
@@ -171,8 +172,7 @@ void serve_hash(const MemberPageParts& parts, const Call& call) {
   parts.maintainer.hash_kv(*revision, [&parts, call](const base::Result<member::HashAnswer>& hash) {
     if (!hash.ok()) {
       // Peers expect the text without the prefix that clients see.
-      std::string text(hash.status().text());
-      if (text.starts_with("etcdserver: mvcc:")) text = text.substr(std::string_view("etcdserver: ").size());
+      const std::string text(wire::without_server_prefix_if_mvcc(hash.status().text()));
       base::log::warn("failed to get hashKV", {{"error", text}});
       return send_error_without_cluster_id(*call, 400, text);
     }

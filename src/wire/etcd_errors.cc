@@ -10,6 +10,15 @@ bool EtcdError::matches(std::string_view error) const {
   return match == Match::kEnd ? error.ends_with(text) : error == text;
 }
 
+std::string_view without_server_prefix(std::string_view error) {
+  return error.starts_with(kServerPrefix) ? error.substr(kServerPrefix.size()) : error;
+}
+
+std::string_view without_server_prefix_if_mvcc(std::string_view error) {
+  const std::string_view rest = without_server_prefix(error);
+  return rest.starts_with("mvcc: ") ? rest : error;
+}
+
 std::optional<base::Status> parse_rpc_error(std::string_view text) {
   constexpr std::string_view kSeparator = " desc = ";
   const size_t at = text.find(kSeparator);

@@ -56,6 +56,12 @@ inline constexpr EtcdError kNoConnection{"there is no connection available"};
 
 }  // namespace etcd_errors
 
+// The API puts this before most errors. Go etcd's logs, peer pages and offline tools show some of them without it.
+inline constexpr std::string_view kServerPrefix = "etcdserver: ";
+std::string_view without_server_prefix(std::string_view error);
+// Removes the prefix only from the errors of the store: "etcdserver: mvcc: ..." becomes "mvcc: ...".
+std::string_view without_server_prefix_if_mvcc(std::string_view error);
+
 // Reads "rpc error: code = X desc = Y", which is how a watch's cancel reason carries an error. nullopt: it has another form.
 std::optional<base::Status> parse_rpc_error(std::string_view text);
 

@@ -11,6 +11,7 @@
 #include "member/errors.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
+#include "wire/etcd_errors.h"
 
 namespace member {
 namespace {
@@ -21,14 +22,6 @@ using base::Result;
 using base::Status;
 using base::log::Field;
 using base::log::Level;
-
-// The error text without the prefix that clients see.
-std::string_view unprefixed_text(const Status& status) {
-  std::string_view text = status.text();
-  constexpr std::string_view kPrefix = "etcdserver: ";
-  if (text.starts_with(kPrefix)) text.remove_prefix(kPrefix.size());
-  return text;
-}
 
 std::string id_list(const std::vector<NodeId>& ids) {
   std::string out;
@@ -50,7 +43,9 @@ peer::Question hash_question(uint64_t cluster_id, int64_t revision) {
 }
 
 Result<HashAnswer> parse_hash_answer(const peer::Answer& answer) {
-  const auto says = [&](const Status& status) { return answer.body.find(unprefixed_text(status)) != std::string::npos; };
+  const auto says = [&](const Status& status) {
+    return answer.body.find(wire::without_server_prefix(status.text())) != std::string::npos;
+  };
   if (answer.status == 400 && says(mvcc::errors::compacted())) return mvcc::errors::compacted();
   if (answer.status == 400 && says(mvcc::errors::future_revision())) return mvcc::errors::future_revision();
   if (answer.status == 412 && says(errors::cluster_id_mismatch())) return errors::cluster_id_mismatch();

@@ -14,6 +14,7 @@
 #include "raft_internal.pb.h"
 #include "rpc.pb.h"
 #include "wire/codec.h"
+#include "wire/etcd_errors.h"
 
 namespace member {
 namespace {
@@ -322,8 +323,7 @@ std::string_view internal_error_text(const base::Status& status) {
   for (const Pair& pair : kOtherWords) {
     if (text == pair.outside) return pair.inside;
   }
-  constexpr std::string_view kStore = "etcdserver: mvcc: ", kOutside = "etcdserver: ";
-  return text.starts_with(kStore) ? text.substr(kOutside.size()) : text;
+  return wire::without_server_prefix_if_mvcc(text);
 }
 
 }  // namespace member

@@ -52,3 +52,16 @@ TEST_CASE("etcd errors: a CORRUPT alarm names one member") {
   CHECK_FALSE(wire::parse_status_problem("memberID:17 alarm:CORRUPT").is_corrupt_alarm_of(7));
   CHECK_FALSE(wire::parse_status_problem("memberID:7 alarm:NOSPACE").is_corrupt_alarm_of(7));
 }
+
+TEST_CASE("etcd errors: the server's prefix is removed only from the front") {
+  struct Row {
+    std::string_view error, always, if_mvcc;
+  };
+  for (const Row& row : {Row{"etcdserver: mvcc: compacted", "mvcc: compacted", "mvcc: compacted"},
+                         Row{"etcdserver: no leader", "no leader", "etcdserver: no leader"},
+                         Row{"a: etcdserver: mvcc: b", "a: etcdserver: mvcc: b", "a: etcdserver: mvcc: b"}, Row{"", "", ""}}) {
+    CAPTURE(row.error);
+    CHECK(wire::without_server_prefix(row.error) == row.always);
+    CHECK(wire::without_server_prefix_if_mvcc(row.error) == row.if_mvcc);
+  }
+}
