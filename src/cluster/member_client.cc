@@ -37,7 +37,8 @@ asio::awaitable<Result<peer::Answer>> ask_in_turn(std::shared_ptr<peer::Connecti
     one.address = std::move(*where);
     Result<peer::Answer> answer = co_await pool->fetch(std::move(one), deadline, connected_by);
     if (answer.ok()) co_return answer;
-    last = Status(answer.status().code(), "Get \"" + url + question.target + "\": " + std::string(answer.status().text()));
+    const std::string context = question.url_in_error ? "Get \"" + url + question.target + "\": " : "";
+    last = Status(answer.status().code(), context + std::string(answer.status().text()));
     if (last.code() == Code::kDeadlineExceeded) break;  // The member accepted the request and used up the time.
   }
   co_return last;

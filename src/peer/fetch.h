@@ -36,6 +36,7 @@ struct Question {
   size_t answer_bytes_max = kFetchAnswerBytesMax;
   std::optional<Proxy> proxy;
   base::Duration stall_timeout = base::Duration::max();  // for connecting, and for each read and write
+  bool url_in_error = true;  // a client that tries several URLs puts `Get "URL": ` before the error, as Go does
 };
 
 struct Answer {

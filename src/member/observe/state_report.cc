@@ -292,8 +292,6 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
 
   void fail(size_t slot, std::string error) {
     const cluster::Member& member = members_[slot];
-    // The URL is reported separately.
-    if (const size_t end = error.find("\": "); error.starts_with("Get \"") && end != std::string::npos) error.erase(0, end + 3);
     // The model reports a member with neither a name nor an error as never started.
     if (!member.name.empty()) states_[slot].set_error(std::move(error));
     if (!member.peer_urls.empty()) states_[slot].set_endpoint(member.peer_urls.back());
@@ -305,7 +303,9 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
     if (members_[slot].id == parts_.consensus.id()) {
       return read_state(parts_, [self, slot](MemberState state) { self->store_state(slot, std::move(state)); });
     }
-    send_request(slot, get_page(kStatePage), kStateRequestTimeout,
+    peer::Question question = get_page(kStatePage);
+    question.url_in_error = false;  // The URL is reported separately.
+    send_request(slot, std::move(question), kStateRequestTimeout,
                  [self, slot, sent_ms = unix_ms_of(parts_)](const base::Result<peer::Answer>& answer) {
                    self->on_state(slot, sent_ms, answer);
                  });

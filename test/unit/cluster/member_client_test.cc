@@ -102,3 +102,26 @@ TEST_CASE("member client: a flood of lease lookups is queued, and delays neither
   CHECK(peer_test::run_until(loop, [&answered] { return answered == kLookups + 2; }));
   CHECK(server.accepted() == cluster::kMemberQuestionsMax + 2);
 }
+
+TEST_CASE("member client: an error names the URL unless the caller declines that") {
+  asio::io_context loop;
+  peer_test::KeepAliveServer server(loop);
+  server.react = [](const std::string&) { return peer_test::KeepAliveServer::Reaction::kHold; };
+  const base::RealClock clock;
+  cluster::HttpMemberClient client(loop, clock);
+  cluster::Member member;
+  member.peer_urls = {server.url()};
+  const auto error_of = [&](bool url_in_error) {
+    peer::Question question;
+    question.url_in_error = url_in_error;
+    std::optional<std::string> error;
+    client.ask(member, question, std::chrono::milliseconds(300),
+               [&error](const base::Result<peer::Answer>& got) { error.emplace(got.status().text()); });
+    REQUIRE(peer_test::run_until(loop, [&error] { return error.has_value(); }));
+    return *error;
+  };
+  CHECK(error_of(true).starts_with("Get \"" + server.url() + "/\": "));
+  const std::string cause = error_of(false);
+  CHECK_FALSE(cause.empty());
+  CHECK(cause.find(server.url()) == std::string::npos);
+}
