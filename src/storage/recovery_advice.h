@@ -11,9 +11,9 @@ inline constexpr std::string_view kRecoveryAdvice =
     "it again with a new data directory; if it is the only member and there is no backup, 'etcdutl salvage' saves what can "
     "still be read; keep the old directory until then, it may be the only copy";
 
-// The message up to its advice, or all of it if it has none.
-inline std::string_view without_recovery_advice(std::string_view message) {
-  const std::string_view before = message.substr(0, message.find(kRecoveryAdvice));
+// The message up to `advice`, or all of it if it has none.
+inline std::string_view without_recovery_advice(std::string_view message, std::string_view advice = kRecoveryAdvice) {
+  const std::string_view before = message.substr(0, message.find(advice));
   return before.substr(0, before.find_last_not_of(" :;") + 1);
 }
 

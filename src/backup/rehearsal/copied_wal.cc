@@ -6,6 +6,7 @@
 
 #include "backup/restore/commit_buffer.h"
 #include "etcdserver.pb.h"
+#include "storage/recovery_advice.h"
 #include "storage/wal/reader.h"
 #include "storage/wal/record.h"
 
@@ -70,8 +71,8 @@ Status ends_early(io::Disk& disk, const std::string& dir, const SegmentName& las
 // The reader's errors end with advice for a member's own log.
 Status damaged_copy(const Status& error) {
   if (error.code() != Code::kDataLoss) return error;
-  const std::string text(error.text());
-  return wal_error(text.substr(0, text.find("; " + storage::wal::damage_advice())), kCopyAllSegments);
+  return wal_error(std::string(storage::without_recovery_advice(error.text(), storage::wal::damage_advice())),
+                   kCopyAllSegments);
 }
 
 }  // namespace
