@@ -53,7 +53,8 @@ void Unstable::accept() {
 void Unstable::stable_to(EntryId id) {
   const std::optional<Term> ours = term(id.index);
   if (!ours.has_value()) {
-    log(*logger_, LogLevel::kInfo, "entry at index ", id.index, " missing from unstable log; ignoring");
+    // etcd logs this at level info. Here several writes are in flight, so a response often names entries that are stable.
+    log(*logger_, LogLevel::kDebug, "entry at index ", id.index, " missing from unstable log; ignoring");
     return;
   }
   if (id.index < offset_) {

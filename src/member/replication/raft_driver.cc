@@ -42,9 +42,7 @@ class RaftLogger final : public raft::Logger {
  public:
   bool enabled(raft::LogLevel level) const override { return base::log::enabled(level_of(level)); }
   void write(raft::LogLevel level, std::string_view text) override {
-    // With several writes in flight, it is normal that a response names entries which are already stable.
-    const bool expected = text.ends_with(" missing from unstable log; ignoring");
-    base::log::write_named("raft", expected ? base::log::Level::kDebug : level_of(level), text);
+    base::log::write_named("raft", level_of(level), text);
   }
 
  private:
