@@ -62,23 +62,31 @@ std::string hex_bytes(std::string_view bytes) {
   return out;
 }
 
+void append_base64(std::string& out, std::string_view bytes) {
+  const size_t at = out.size();
+  out.resize(at + (bytes.size() + 2) / 3 * 4);
+  char* to = out.data() + at;
+  const auto* from = reinterpret_cast<const uint8_t*>(bytes.data());
+  size_t left = bytes.size();
+  for (; left >= 3; left -= 3, from += 3) {
+    const uint32_t bits = uint32_t{from[0]} << 16 | uint32_t{from[1]} << 8 | from[2];
+    *to++ = kBase64Digits[bits >> 18];
+    *to++ = kBase64Digits[bits >> 12 & 63];
+    *to++ = kBase64Digits[bits >> 6 & 63];
+    *to++ = kBase64Digits[bits & 63];
+  }
+  if (left > 0) {
+    const uint32_t bits = uint32_t{from[0]} << 16 | (left == 2 ? uint32_t{from[1]} << 8 : 0);
+    *to++ = kBase64Digits[bits >> 18];
+    *to++ = kBase64Digits[bits >> 12 & 63];
+    *to++ = left == 2 ? kBase64Digits[bits >> 6 & 63] : '=';
+    *to = '=';
+  }
+}
+
 std::string base64_encode(std::string_view bytes) {
   std::string out;
-  out.reserve((bytes.size() + 2) / 3 * 4);
-  size_t i = 0;
-  for (; i + 3 <= bytes.size(); i += 3) {
-    const uint32_t v = static_cast<uint8_t>(bytes[i]) << 16 | static_cast<uint8_t>(bytes[i + 1]) << 8 |
-                       static_cast<uint8_t>(bytes[i + 2]);
-    for (int shift = 18; shift >= 0; shift -= 6) out += kBase64Digits[v >> shift & 63];
-  }
-  const size_t rest = bytes.size() - i;
-  if (rest == 1) {
-    const uint32_t v = static_cast<uint8_t>(bytes[i]);
-    out += {kBase64Digits[v >> 2], kBase64Digits[(v & 3) << 4], '=', '='};
-  } else if (rest == 2) {
-    const uint32_t v = static_cast<uint8_t>(bytes[i]) << 8 | static_cast<uint8_t>(bytes[i + 1]);
-    out += {kBase64Digits[v >> 10], kBase64Digits[v >> 4 & 63], kBase64Digits[(v & 15) << 2], '='};
-  }
+  append_base64(out, bytes);
   return out;
 }
 

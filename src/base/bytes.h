@@ -46,6 +46,7 @@ std::optional<uint64_t> parse_hex(std::string_view text);
 std::string hex_bytes(std::string_view bytes);
 
 // Standard alphabet with padding (Go's base64.StdEncoding).
+void append_base64(std::string& out, std::string_view bytes);
 std::string base64_encode(std::string_view bytes);
 // Accepts the standard and the URL alphabet, with or without padding; nullopt on anything else.
 std::optional<std::string> base64_decode(std::string_view text);

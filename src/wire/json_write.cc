@@ -3,6 +3,7 @@
 #include <array>
 #include <charconv>
 
+#include "base/bytes.h"
 #include "base/json/writer.h"
 #include "base/text/utf8.h"
 #include "wire/json.h"
@@ -15,31 +16,7 @@ using base::Status;
 
 namespace {
 
-constexpr std::string_view kBase64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
 Status not_a_message() { return Status(Code::kInternal, "proto: cannot parse invalid wire-format data"); }
-
-void append_base64(std::string_view bytes, std::string* json) {
-  const size_t at = json->size();
-  json->resize(at + (bytes.size() + 2) / 3 * 4);
-  char* to = json->data() + at;
-  const auto* from = reinterpret_cast<const uint8_t*>(bytes.data());
-  size_t left = bytes.size();
-  for (; left >= 3; left -= 3, from += 3) {
-    const uint32_t bits = uint32_t{from[0]} << 16 | uint32_t{from[1]} << 8 | from[2];
-    *to++ = kBase64Digits[bits >> 18];
-    *to++ = kBase64Digits[bits >> 12 & 63];
-    *to++ = kBase64Digits[bits >> 6 & 63];
-    *to++ = kBase64Digits[bits & 63];
-  }
-  if (left > 0) {
-    const uint32_t bits = uint32_t{from[0]} << 16 | (left == 2 ? uint32_t{from[1]} << 8 : 0);
-    *to++ = kBase64Digits[bits >> 18];
-    *to++ = kBase64Digits[bits >> 12 & 63];
-    *to++ = left == 2 ? kBase64Digits[bits >> 6 & 63] : '=';
-    *to = '=';
-  }
-}
 
 template <class Integer>
 void append_number(Integer value, bool quoted, std::string* json) {
@@ -147,7 +124,7 @@ class FieldPrinter {
     begin(field);
     if (field.kind == JsonKind::kBytes) {
       json_->push_back('"');
-      append_base64(bytes, json_);
+      base::append_base64(*json_, bytes);
       json_->push_back('"');
       return true;
     }
@@ -248,7 +225,7 @@ size_t whole_fields(std::string_view begin) {
 
 bool JsonStreamer::print_long_bytes(std::string_view* input, std::string* json) {
   const size_t size = input->size() >= bytes_left_ ? bytes_left_ : input->size() / 3 * 3;
-  append_base64(input->substr(0, size), json);
+  base::append_base64(*json, input->substr(0, size));
   input->remove_prefix(size);
   bytes_left_ -= size;
   if (bytes_left_ == 0) json->push_back('"');

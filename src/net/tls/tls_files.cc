@@ -8,6 +8,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/key_file.h"
 #include "base/verify.h"
 #include "net/tls/openssl_types.h"
@@ -40,14 +41,9 @@ std::optional<std::string> decode_base64(std::string_view text) {
   for (const char c : text) {
     if (c != '\n' && c != '\r' && c != ' ' && c != '\t') packed += c;
   }
-  const size_t padding = packed.ends_with("==") ? 2 : packed.ends_with('=') ? 1 : 0;
-  if (packed.size() % 4 != 0 || packed.find('=') < packed.size() - padding) return std::nullopt;
-  std::string bytes(packed.size() / 4 * 3, '\0');
-  const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
-                                   reinterpret_cast<const unsigned char*>(packed.data()), static_cast<int>(packed.size()));
-  if (size != static_cast<int>(bytes.size())) return std::nullopt;
-  bytes.erase(bytes.size() - padding);
-  return bytes;
+  // PEM requires the padding and the standard alphabet.
+  if (packed.size() % 4 != 0 || packed.find_first_of("-_") != std::string::npos) return std::nullopt;
+  return base::base64_decode(packed);
 }
 
 // Removes and returns the next well-formed block of any type, like Go's pem.Decode. Other text and malformed blocks are

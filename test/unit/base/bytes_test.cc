@@ -38,6 +38,9 @@ TEST_CASE("bytes: base64 of every length comes back, and damage is refused") {
     bytes += static_cast<char>(i * 37);
   }
   CHECK(base::base64_encode("foo1") == "Zm9vMQ==");
+  std::string appended = "x";
+  base::append_base64(appended, "\xfb\xff");
+  CHECK(appended == "x+/8=");
   CHECK(base::base64_decode("Zm9vMQ") == "foo1");
   CHECK(base::base64_decode("__-_") == base::base64_decode("//+/"));
   CHECK_FALSE(base::base64_decode("Zm9v*").has_value());
