@@ -182,13 +182,7 @@ std::string printable(std::string_view bytes) {
   return out;
 }
 
-// Go's %016x.
-std::string lease_id_text(int64_t id) {
-  constexpr size_t kWidth = 16;
-  const std::string sign = id < 0 ? "-" : "";
-  const std::string digits = base::hex(id < 0 ? 0 - static_cast<uint64_t>(id) : static_cast<uint64_t>(id));
-  return sign + std::string(kWidth - std::min(kWidth, sign.size() + digits.size()), '0') + digits;
-}
+std::string lease_id_text(int64_t id) { return base::signed_hex(id, 16); }
 
 Object& Object::add(const Field& field) {
   json_.key(field.key()).raw(field.value_json());

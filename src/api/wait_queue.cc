@@ -20,11 +20,6 @@ constexpr base::Duration kRenewInterval = std::chrono::seconds(WaitQueueEntry::k
 constexpr base::Duration kLeaveRetryDelay = std::chrono::milliseconds(500);
 constexpr int kLeaveAttemptsMax = 10;
 
-// As Go prints it with %x.
-std::string lease_id_hex(int64_t lease) {
-  return lease < 0 ? "-" + base::hex(-static_cast<uint64_t>(lease)) : base::hex(static_cast<uint64_t>(lease));
-}
-
 // The entry may still have been applied, or be applied later.
 bool is_in_doubt(const Status& status) {
   return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded;
@@ -110,7 +105,7 @@ Status WaitQueueEntry::session_expired() const { return Status(Code::kUnknown, s
 
 asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) {
   const int64_t id = lease != 0 ? lease : parts_.consensus.new_lease_id().value();
-  key_ = prefix_ + lease_id_hex(id);
+  key_ = prefix_ + base::signed_hex(id);
   Status allowed = check_read_permission();
   if (allowed.ok()) allowed = parts_.access.check_keys(caller_, auth::Right::kWrite, {key_, {}});
   if (!allowed.ok()) co_return allowed;

@@ -13,6 +13,7 @@ namespace {
 
 using base::Code;
 using base::Index;
+using base::padded_hex;
 using base::Result;
 using base::Status;
 using base::Term;
@@ -20,11 +21,6 @@ using base::Term;
 constexpr size_t kDigits = 16;
 constexpr std::string_view kCopySuffix = ".base", kChunkSuffix = ".piece", kMergedSuffix = ".merged";
 constexpr std::string_view kHeartbeatName = "heartbeat";
-
-std::string padded_hex(uint64_t number) {
-  const std::string text = base::hex(number);
-  return std::string(kDigits - text.size(), '0') + text;
-}
 
 std::optional<uint64_t> parse_padded_hex(std::string_view text) {
   return text.size() == kDigits ? base::parse_hex(text) : std::nullopt;

@@ -1,5 +1,6 @@
 #include "base/bytes.h"
 
+#include <algorithm>
 #include <array>
 #include <bit>
 
@@ -32,6 +33,18 @@ std::string hex(uint64_t value) {
     value >>= 4;
   } while (value != 0);
   return std::string(buffer + at, sizeof buffer - at);
+}
+
+std::string padded_hex(uint64_t value, size_t digits_min) {
+  std::string text = hex(value);
+  if (text.size() < digits_min) text.insert(text.begin(), digits_min - text.size(), '0');
+  return text;
+}
+
+std::string signed_hex(int64_t value, size_t width_min) {
+  const auto bits = static_cast<uint64_t>(value);
+  if (value >= 0) return padded_hex(bits, width_min);
+  return '-' + padded_hex(0 - bits, std::max<size_t>(width_min, 1) - 1);
 }
 
 int hex_digit(char c) {

@@ -38,6 +38,10 @@ inline void append_be64(std::string& out, uint64_t v) {
 
 // Lower case, no leading zeros, no prefix: "0", "8e9e05c52164694d". etcd's text form of ids.
 std::string hex(uint64_t value);
+// The same with leading zeros, up to `digits_min` digits.
+std::string padded_hex(uint64_t value, size_t digits_min = 16);
+// Go's %x of a signed number, or %016x with a `width_min` of 16, which includes the sign: "-1f", "-00000000000001f".
+std::string signed_hex(int64_t value, size_t width_min = 1);
 // The value of one digit in either case; -1 for any other character.
 int hex_digit(char c);
 // Lower or upper case, 1 to 16 digits, nothing else; nullopt otherwise.

@@ -1,8 +1,8 @@
 #include "datadir/received_database.h"
 
-#include <cstdio>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/store_head.h"
@@ -21,9 +21,7 @@ constexpr std::string_view kDatabaseSuffix = ".snap.db";
 }  // namespace
 
 std::string received_database_path(const std::string& snap_dir, base::Index index) {
-  char name[32];
-  std::snprintf(name, sizeof(name), "%016llx.snap.db", static_cast<unsigned long long>(index.value()));
-  return io::join(snap_dir, name);
+  return io::join(snap_dir, base::padded_hex(index.value()) + std::string(kDatabaseSuffix));
 }
 
 Status check_received_database(io::Disk& disk, const std::string& path) {

@@ -56,11 +56,7 @@ lease::Options lessor_options(const cluster::Config& config) {
 }
 
 // %016x, as etcd writes ids of leases.
-std::string id_text(LeaseId id) {
-  std::string bytes;
-  base::append_be64(bytes, static_cast<uint64_t>(id.value()));
-  return base::hex_bytes(bytes);
-}
+std::string id_text(LeaseId id) { return base::padded_hex(static_cast<uint64_t>(id.value())); }
 
 etcdserverpb::LeaseCheckpointRequest checkpoint_request(const std::vector<lease::Checkpoint>& checkpoints) {
   etcdserverpb::LeaseCheckpointRequest request;

@@ -7,9 +7,9 @@
 #include <google/protobuf/unknown_field_set.h>
 
 #include <array>
-#include <cstdio>
 #include <utility>
 
+#include "base/bytes.h"
 #include "base/text/utf8.h"
 #include "raft_internal.pb.h"
 #include "rpc.pb.h"
@@ -33,12 +33,6 @@ bool parse_message(std::string_view bytes, Message* out) {
   return out->ParseFromCodedStream(&input) && input.ConsumedEntireMessage();
 }
 
-void append_hex(std::string& out, uint64_t number, int digits_min) {
-  char text[17];
-  std::snprintf(text, sizeof text, "%0*llx", digits_min, static_cast<unsigned long long>(number));
-  out += text;
-}
-
 // --- protobuf's text form ----------------------------------------------------------------------------------------------------
 
 void append_quoted(std::string& out, std::string_view text) {
@@ -52,11 +46,9 @@ void append_quoted(std::string& out, std::string_view text) {
     } else if (byte == '\n' || byte == '\r' || byte == '\t') {
       out += byte == '\n' ? "\\n" : byte == '\r' ? "\\r" : "\\t";
     } else if (byte < ' ' || byte == 0x7f || (byte >= 0x80 && !rune.valid)) {
-      out += "\\x";
-      append_hex(out, byte, 2);
+      out += "\\x" + base::padded_hex(byte, 2);
     } else if (byte == 0xc2 && static_cast<uint8_t>(text[1]) < 0xa0) {  // U+0080 to U+009f
-      out += "\\u00";
-      append_hex(out, static_cast<uint8_t>(text[1]), 2);
+      out += "\\u" + base::padded_hex(static_cast<uint8_t>(text[1]), 4);
     } else {
       out += text.substr(0, rune.bytes);
     }
@@ -137,12 +129,10 @@ void append_unknown(std::string& out, const UnknownFieldSet& fields, size_t begi
         out += std::to_string(field.varint());
         break;
       case UnknownField::TYPE_FIXED32:
-        out += "0x";
-        append_hex(out, field.fixed32(), 1);
+        out += "0x" + base::hex(field.fixed32());
         break;
       case UnknownField::TYPE_FIXED64:
-        out += "0x";
-        append_hex(out, field.fixed64(), 1);
+        out += "0x" + base::hex(field.fixed64());
         break;
       case UnknownField::TYPE_LENGTH_DELIMITED:
         append_quoted(out, field.length_delimited());
@@ -250,13 +240,6 @@ void append_txn(std::string& out, const etcdserverpb::TxnRequest& txn) {
   append_list(out, " failure", txn.failure(), append_op);
 }
 
-// Go's %016x of a signed number.
-std::string lease_id_text(int64_t id) {
-  std::string out(id < 0 ? "-" : "");
-  append_hex(out, id < 0 ? 0 - static_cast<uint64_t>(id) : static_cast<uint64_t>(id), id < 0 ? 15 : 16);
-  return out;
-}
-
 }  // namespace
 
 std::string message_text(const Message& message) {
@@ -287,9 +270,9 @@ std::string entry_text(std::string_view entry) {
   out += "> ";
   if (request.has_lease_grant()) {
     return out + "lease_grant:<ttl:" + std::to_string(request.lease_grant().ttl()) +
-           "-second id:" + lease_id_text(request.lease_grant().id()) + ">";
+           "-second id:" + base::signed_hex(request.lease_grant().id(), 16) + ">";
   }
-  if (request.has_lease_revoke()) return out + "lease_revoke:<id:" + lease_id_text(request.lease_revoke().id()) + ">";
+  if (request.has_lease_revoke()) return out + "lease_revoke:<id:" + base::signed_hex(request.lease_revoke().id(), 16) + ">";
   // The token must not appear in the log.
   if (request.has_authenticate()) return out + "authenticate:<name:" + request.authenticate().name() + ">";
   if (request.has_auth_user_add()) return out + "auth_user_add:<name:" + request.auth_user_add().name() + ">";

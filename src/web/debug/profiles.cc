@@ -11,6 +11,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "base/bytes.h"
 #include "base/debug/heap_profile.h"
 #include "base/debug/process_metrics.h"
 #include "base/debug/thread_stacks.h"
@@ -76,11 +77,7 @@ std::string index_page() {
          rows + "</table>\n<p>\nProfile descriptions:\n<ul>\n" + descriptions + "</ul>\n</p>\n</body>\n</html>\n";
 }
 
-std::string hex_address(const void* address) {
-  char text[24];
-  (void)std::snprintf(text, sizeof text, "0x%zx", reinterpret_cast<size_t>(address));
-  return text;
-}
+std::string hex_address(const void* address) { return "0x" + base::hex(reinterpret_cast<uintptr_t>(address)); }
 
 // gperftools is loaded on the first profile request, because its initialization would slow down every start.
 struct CpuProfiler {

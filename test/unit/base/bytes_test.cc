@@ -16,6 +16,17 @@ TEST_CASE("bytes: hexadecimal ids are written without leading zeros and read str
   }
 }
 
+TEST_CASE("bytes: padded and signed hexadecimal is Go's") {
+  CHECK(base::padded_hex(0x1f) == "000000000000001f");
+  CHECK(base::padded_hex(0, 2) == "00");
+  CHECK(base::padded_hex(0xabc, 2) == "abc");
+  CHECK(base::signed_hex(0) == "0");
+  CHECK(base::signed_hex(-0x1f) == "-1f");
+  CHECK(base::signed_hex(0x1f, 16) == "000000000000001f");
+  CHECK(base::signed_hex(-0x1f, 16) == "-00000000000001f");
+  CHECK(base::signed_hex(INT64_MIN, 16) == "-8000000000000000");
+}
+
 TEST_CASE("bytes: a varint has seven bits a byte, the lowest first") {
   struct Row {
     uint64_t value;
