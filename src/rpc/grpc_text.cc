@@ -7,6 +7,7 @@
 #include <limits>
 
 #include "base/bytes.h"
+#include "base/text/percent.h"
 #include "base/text/utf8.h"
 
 namespace rpc {
@@ -99,22 +100,7 @@ std::string encode_message(std::string_view text) {
   return out;
 }
 
-std::string decode_message(std::string_view text) {
-  std::string out;
-  out.reserve(text.size());
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '%' && i + 2 < text.size()) {
-      const int high = base::hex_digit(text[i + 1]), low = base::hex_digit(text[i + 2]);
-      if (high >= 0 && low >= 0) {
-        out += static_cast<char>(high * 16 + low);
-        i += 2;
-        continue;
-      }
-    }
-    out += text[i];
-  }
-  return out;
-}
+std::string decode_message(std::string_view text) { return base::percent_decoded(text); }
 
 std::optional<std::string> content_subtype(std::string_view content_type) {
   std::string lower(content_type);
