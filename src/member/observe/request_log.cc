@@ -120,7 +120,6 @@ void log_trace(const base::Clock& clock, const char* operation, const std::strin
     shown.push_back("'" + std::string(step.what) + "'  (duration: " + base::log::duration_text(step.took.count()) + ")");
   }
   const int64_t end = clock.unix_ns();
-  const auto time = [](int64_t unix_ns) { return "\"" + base::log::timestamp(unix_ns) + "\""; };
   // As in etcd, the id only serves to distinguish lines.
   static uint64_t last = 0;
   last = last * 6364136223846793005u + 1442695040888963407u + static_cast<uint64_t>(end);
@@ -128,8 +127,8 @@ void log_trace(const base::Clock& clock, const char* operation, const std::strin
                                   {"operation", operation},
                                   {"detail", "{" + detail + "}"},
                                   Field::duration("duration", took.count()),
-                                  Field::json("start", time(end - took.count())),
-                                  Field::json("end", time(end)),
+                                  {"start", base::log::timestamp(end - took.count())},
+                                  {"end", base::log::timestamp(end)},
                                   {"steps", shown},
                                   {"step_count", shown.size()}});
 }
@@ -319,7 +318,7 @@ void log_call(const base::Clock& clock, const rpc::FinishedUnary& call) {
   if (base::log::skips(level, kMessage)) return;
   const Stats stats = stats_of(call);
   base::log::write(level, kMessage,
-                   {Field::json("start time", "\"" + base::log::timestamp(clock.unix_ns() - call.took.count()) + "\""),
+                   {{"start time", base::log::timestamp(clock.unix_ns() - call.took.count())},
                     Field::duration("time spent", call.took.count()),
                     {"remote", call.context.peer},
                     {"response type", call.context.path},
