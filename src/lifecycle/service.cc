@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "backup/live/node_host.h"
+#include "backup/live/member_parts.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/os/cgroup.h"

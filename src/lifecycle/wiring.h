@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "api/services.h"
-#include "backup/live/node_host.h"
+#include "backup/live/member_parts.h"
 #include "lifecycle/removal.h"
 #include "member/history/recorder.h"
 #include "member/node.h"

@@ -6,8 +6,8 @@
 #include <memory>
 #include <optional>
 
-#include "backup/live/host.h"
 #include "backup/live/io_worker.h"
+#include "backup/live/local_member.h"
 
 namespace backup {
 

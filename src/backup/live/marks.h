@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "backup/live/host.h"
+#include "backup/live/local_member.h"
 #include "backup/live/mark_file.h"
 
 namespace backup {

@@ -16,8 +16,8 @@
 
 #include "backup/lineage.h"
 #include "backup/live/foreign_timeline.h"
-#include "backup/live/host.h"
 #include "backup/live/io_worker.h"
+#include "backup/live/local_member.h"
 #include "backup/live/marks.h"
 #include "backup/live/tail.h"
 #include "backup/time_text.h"

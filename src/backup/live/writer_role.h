@@ -8,7 +8,7 @@
 #include <optional>
 #include <set>
 
-#include "backup/live/host.h"
+#include "backup/live/local_member.h"
 #include "backup/live/messages.h"
 
 namespace backup {

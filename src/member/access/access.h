@@ -18,7 +18,7 @@
 #include "auth/store.h"
 #include "base/ids.h"
 #include "base/status.h"
-#include "member/access/access_host.h"
+#include "member/access/access_parts.h"
 #include "member/access/logins.h"
 #include "member/access/side_work.h"
 #include "member/access/tokens.h"

@@ -13,7 +13,7 @@
 #include "auth/store.h"
 #include "auth/string_map.h"
 #include "base/status.h"
-#include "member/access/access_host.h"
+#include "member/access/access_parts.h"
 #include "member/waiters.h"
 
 namespace rpc {

@@ -1,4 +1,4 @@
-#include "backup/live/node_host.h"
+#include "backup/live/member_parts.h"
 
 #include "cluster/member_client.h"
 #include "cluster/membership.h"

@@ -1,4 +1,4 @@
-// What the backup needs from the member that runs it. node_host.h has the real one; unit tests have their own. Owner: core
+// What the backup needs from the member that runs it. member_parts.h has the real one; unit tests have their own. Owner: core
 // loop.
 #pragma once
 
