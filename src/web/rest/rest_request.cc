@@ -153,17 +153,19 @@ asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request, 
     grant->slot = std::move(slot);
     grant->given.notify();
   };
-  rpc::ResponseQueue::Reservation room;
-  for (;; awaits_room = false) {
-    request->site->parts.read_slots.whole_values.take(client, [] { return true; }, granted);
-    co_await grant->given.wait();
-    if (!awaits_room || rpc::ResponseQueue::has_room(http.connection.get())) break;
-    constexpr size_t kValueBytesExpected = 1 << 20;
-    grant->slot.reset();
-    rpc::ResponseQueue::wait(*http.connection, kValueBytesExpected, [request] { return !request->call->closed(); }, granted);
-    co_await grant->given.wait();
-    room = std::move(grant->slot);
-  }
+  member::SlotPool& slots = request->site->parts.read_slots.whole_values;
+  slots.take(client, [] { return true; }, granted);
+  co_await grant->given.wait();
+  if (!awaits_room || rpc::ResponseQueue::has_room(http.connection.get())) co_return std::move(grant->slot);
+
+  // Other requests may use the slot while this one waits for room.
+  constexpr size_t kValueBytesExpected = 1 << 20;
+  grant->slot.reset();
+  rpc::ResponseQueue::wait(*http.connection, kValueBytesExpected, [request] { return !request->call->closed(); }, granted);
+  co_await grant->given.wait();
+  rpc::ResponseQueue::Reservation room = std::move(grant->slot);
+  slots.take(client, [] { return true; }, granted);
+  co_await grant->given.wait();
   co_return std::make_shared<std::pair<member::SlotPool::Slot, decltype(room)>>(std::move(grant->slot), std::move(room));
 }
 
