@@ -76,6 +76,25 @@ bool ends_on_old_volumes(std::span<const Span> spans) {
   return rewind && std::ranges::find(spans, spans.back().cluster_id, &Span::cluster_id)->start_ms < rewind->lost.start_ms;
 }
 
+// The id of the cluster that has the moment, if the timelines at the URL decide that.
+Result<std::optional<uint64_t>> cluster_by_lineage(Archive& archive, std::span<const Cluster> clusters, const Moment& moment,
+                                                   uint64_t expected_id) {
+  const std::optional<uint64_t> undecided;
+  if (clusters.size() < 2) return undecided;
+  const Result<std::vector<Span>> spans = read_spans(archive, clusters);
+  if (!spans.ok()) return spans.status();
+  const bool has_successor = has_one_successor(*spans);
+  if (expected_id != 0 && (!has_successor || spans->back().cluster_id != expected_id)) return undecided;
+  if (moment.timeline) {
+    const bool is_unique = std::ranges::count(*spans, *moment.timeline, &Span::id) == 1;
+    return is_unique ? std::optional(std::ranges::find(*spans, *moment.timeline, &Span::id)->cluster_id) : undecided;
+  }
+  const Result<size_t> chosen = choose_span(*spans, moment);
+  // For old volumes too, this error says more than a list of cluster ids.
+  if (!chosen.ok() && (has_successor || ends_on_old_volumes(*spans))) return chosen.status();
+  return has_successor ? std::optional((*spans)[*chosen].cluster_id) : undecided;
+}
+
 }  // namespace
 
 Result<Moment> Moment::parse(const MomentFlags& flags, int64_t now_ms) {
@@ -102,22 +121,10 @@ Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Mo
   if (!id.empty()) return archive.cluster(id);
   const Result<std::vector<Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return clusters.status();
-  const std::string fallback = expected_id == 0 ? "" : base::hex(expected_id);
-  if (clusters->size() < 2) return archive.cluster(fallback);
-  const Result<std::vector<Span>> spans = read_spans(archive, *clusters);
-  if (!spans.ok()) return spans.status();
-  const bool has_successor = has_one_successor(*spans);
-  if (expected_id != 0 && (!has_successor || spans->back().cluster_id != expected_id)) return archive.cluster(fallback);
-  if (moment.timeline) {
-    const bool is_unique = std::ranges::count(*spans, *moment.timeline, &Span::id) == 1;
-    return archive.cluster(is_unique ? base::hex(std::ranges::find(*spans, *moment.timeline, &Span::id)->cluster_id)
-                                     : fallback);
-  }
-  if (!has_successor && !ends_on_old_volumes(*spans)) return archive.cluster(fallback);
-  const Result<size_t> chosen = choose_span(*spans, moment);
-  if (chosen.ok() && !has_successor) return archive.cluster(fallback);
-  if (!chosen.ok()) return chosen.status();
-  return archive.cluster(base::hex((*spans)[*chosen].cluster_id));
+  const Result<std::optional<uint64_t>> found = cluster_by_lineage(archive, *clusters, moment, expected_id);
+  if (!found.ok()) return found.status();
+  if (found->has_value()) return archive.cluster(base::hex(**found));
+  return archive.cluster(expected_id == 0 ? "" : base::hex(expected_id));
 }
 
 Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster, const Moment& moment) {
