@@ -3,6 +3,7 @@
 #include <iomanip>
 #include <map>
 #include <ostream>
+#include <set>
 
 #include "backup/check.h"
 #include "backup/lineage.h"
@@ -83,23 +84,34 @@ void add_ranges(const Invocation& invocation, const backup::Report& report, std:
   }
 }
 
-// An error shows again when the cluster's files are checked.
-bool has_replacement(backup::Archive& archive, const backup::Cluster& cluster) {
-  const Result<backup::Span> last = backup::read_span(archive, cluster.timelines.back());
-  if (!last.ok() || !backup::has_ended(*last, backup::unix_ms(base::RealClock()))) return false;
-  const Result<std::optional<backup::Span>> replacement = backup::find_replacement(archive, *last);
-  return replacement.ok() && replacement->has_value();
+// The clusters whose place a restored one has taken. A read error shows again when the files are checked.
+std::set<uint64_t> replaced_clusters(backup::Archive& archive, const std::vector<backup::Cluster>& clusters) {
+  std::set<uint64_t> replaced;
+  if (const Result<backup::Cluster> current = backup::current_cluster(archive, ""); current.ok()) {
+    for (const backup::Cluster& cluster : clusters) {
+      if (cluster.id != current->id) replaced.insert(cluster.id);
+    }
+    return replaced;
+  }
+  const Result<std::vector<backup::Span>> spans = backup::read_spans(archive, clusters);
+  if (!spans.ok()) return replaced;
+  const int64_t now_ms = backup::unix_ms(base::RealClock());
+  for (const backup::Cluster& cluster : clusters) {
+    const backup::Span& last = *std::ranges::find(spans->rbegin(), spans->rend(), cluster.id, &backup::Span::cluster_id);
+    if (backup::has_ended(last, now_ms) && backup::find_replacement(last, *spans) != nullptr) replaced.insert(cluster.id);
+  }
+  return replaced;
 }
 
 Exit list(const Invocation& invocation, backup::Archive& archive, const BackupFlags& flags) {
   const Result<std::vector<backup::Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return fail(kExitError, std::string(clusters.status().text()));
   if (clusters->empty()) return fail(kExitError, "there is no backup at this URL");
-  const Result<backup::Cluster> current = backup::current_cluster(archive, "");
+  const std::set<uint64_t> replaced = replaced_clusters(archive, *clusters);
   std::string broken;
   std::multimap<int64_t, RangeRow> rows;
   for (const backup::Cluster& cluster : *clusters) {
-    const bool is_replaced = current.ok() ? current->id != cluster.id : has_replacement(archive, cluster);
+    const bool is_replaced = replaced.contains(cluster.id);
     const backup::Depth depth = flags.headers_only ? backup::Depth::kHeaders : backup::Depth::kContents;
     const Result<backup::Report> report = check_files(invocation, archive, cluster, depth, is_replaced);
     if (!report.ok()) return fail(kExitError, std::string(report.status().text()));
