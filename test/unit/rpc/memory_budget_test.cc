@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "rpc/shared_response.h"
 #include "unit/rpc/test_client.h"
 
 namespace {
@@ -17,6 +18,11 @@ asio::awaitable<base::Status> acknowledge_messages(std::shared_ptr<rpc::ServerSt
     if (!message.ok() || !*message) co_return base::Status();
     (void)stream->try_write("ok", nullptr);
   }
+}
+
+asio::awaitable<base::Status> return_when_ended(std::shared_ptr<rpc::ServerStream> stream) {
+  const base::Result<std::optional<std::string>> message = co_await stream->read();
+  co_return message.status();
 }
 
 // A server with the smallest budget. "/t.T/Hold" keeps its calls; "/t.T/Big" answers with a megabyte.
@@ -186,4 +192,88 @@ TEST_CASE("memory budget: unread responses and cancelled requests are counted un
     client->reading = true;
     REQUIRE(client->pump([&] { return rig.budget->response_bytes() == 0 && rig.budget->request_bytes() == 0; }));
   }
+}
+
+TEST_CASE("memory budget: a full backlog stops the reading, and each request is then answered intact") {
+  BudgetRig rig(false);
+  rpc::MemoryAccount others(rig.budget);
+  size_t others_bytes = 0;
+  REQUIRE(others.hold_request(rig.budget->request_bytes_max() / 8 * 7, others_bytes));
+  auto client = rpc_test::Client::connect(rig.world, *rig.server);
+  // With an open stream, only a full backlog stops the reading.
+  const http2::StreamId keep_alive = client->call("/t.T/Acknowledge", rpc_test::framed("renew"), {}, true);
+  REQUIRE(client->pump([&] { return client->reply(keep_alive).messages.size() == 1; }));
+  constexpr size_t kCalls = 3000, kBytes = 400;  // fits the narrowest window
+  std::map<http2::StreamId, std::string> requests;
+  for (size_t i = 0; i < kCalls; ++i) {
+    const std::string request = std::to_string(i) + std::string(kBytes, 'q');
+    requests[client->call("/t.T/Hold", rpc_test::framed(request))] = request;
+  }
+  for (int i = 0; i < 200; ++i) client->turn();
+  CHECK(rig.server->stats().bytes_received > rpc::kLightConnectionBytes);
+  CHECK(rig.server->stats().bytes_received < kCalls * kBytes / 2);
+
+  client->send(keep_alive, rpc_test::framed("renew"));
+  const auto echo_all = [&] {
+    for (rpc::UnaryCall& call : std::exchange(rig.held, {})) call.finish(std::string(call.request()));
+    return std::ranges::all_of(requests, [&](const auto& request) { return client->reply(request.first).closed; });
+  };
+  REQUIRE(client->pump(echo_all, std::chrono::seconds(60)));
+  for (const auto& [id, request] : requests) REQUIRE(client->reply(id).messages == std::vector<std::string>{request});
+  CHECK(client->pump([&] { return client->reply(keep_alive).messages.size() == 2; }));
+  CHECK(client->pump([&] { return rig.budget->request_bytes() == others_bytes; }));
+  CHECK(rig.budget->refusals() == 0);
+}
+
+TEST_CASE("memory budget: an aborted short Range ends with a code that clients retry, and an aborted write does not") {
+  for (const bool is_range : {true, false}) {
+    CAPTURE(is_range);
+    BudgetRig rig(false);
+    const std::string path = is_range ? "/etcdserverpb.KV/Range" : "/etcdserverpb.KV/Put", response(20'000, 'v');
+    rig.server->add_unary(path, [&rig](rpc::UnaryCall call) { rig.held.push_back(std::move(call)); });
+    const rpc::MemoryAccount others(rig.budget);
+    size_t others_bytes = 0;
+    others.hold_response(rig.budget->response_bytes_max(), others_bytes);
+    auto client = rpc_test::Client::connect(rig.world, *rig.server);
+    for (const bool is_aborted : {true, false}) {
+      const http2::StreamId id = client->call(path, rpc_test::framed("x"));
+      REQUIRE(client->pump([&] { return !rig.held.empty(); }));
+      std::exchange(rig.held, {}).front().finish(response);
+      REQUIRE(rig.budget->whole().responses.size() == 1);
+      if (is_aborted) rig.budget->whole().responses.front()->abort();
+      const rpc_test::Reply& reply = client->reply(id);
+      REQUIRE(client->pump([&] { return reply.closed; }));
+      const bool invites_retry = reply.field("grpc-status") == "14" || reply.error == http2::ErrorCode::kRefusedStream;
+      CHECK(invites_retry == (is_aborted && is_range));
+      CHECK(reply.messages == std::vector<std::string>(is_aborted ? 0 : 1, response));
+    }
+  }
+}
+
+TEST_CASE("memory budget: an aborted shared body ends its stream before later messages, and other streams get it whole") {
+  BudgetRig rig(false);
+  std::vector<std::shared_ptr<rpc::ServerStream>> streams;
+  rig.server->add_stream("/t.T/Watch", [&streams](std::shared_ptr<rpc::ServerStream> stream) {
+    streams.push_back(stream);
+    return return_when_ended(std::move(stream));
+  });
+  auto client = rpc_test::Client::connect(rig.world, *rig.server);
+  const rpc_test::Reply& aborted = client->reply(client->call("/t.T/Watch", "", {}, true));
+  const rpc_test::Reply& intact = client->reply(client->call("/t.T/Watch", "", {}, true));
+  REQUIRE(client->pump([&] { return streams.size() == 2; }));
+  std::string body;
+  while (body.size() < kMiB) body += std::to_string(body.size()) + ',';
+  rpc::SharedResponse shared(*streams[0]->context().connection, body);
+  for (const auto& stream : streams) {
+    REQUIRE(stream->try_write_long("head", shared.copy()));
+    REQUIRE(stream->try_write("later", nullptr));
+  }
+  shared.abort();
+  REQUIRE(rig.budget->whole().responses.size() == 2);
+  rig.budget->whole().responses.front()->abort();
+  REQUIRE(client->pump([&] { return aborted.closed && intact.messages.size() == 2; }));
+  CHECK(aborted.messages.empty());
+  CHECK((aborted.field("grpc-status") == "14" || aborted.error == http2::ErrorCode::kRefusedStream));
+  CHECK((intact.messages == std::vector<std::string>{"head" + body, "later"}));
+  CHECK(rig.budget->whole().block_bytes == 0);
 }
