@@ -18,11 +18,11 @@ std::string advice_for(base::Cause cause) {
     case base::Cause::kNotTls:
       return "the server does not use TLS; use http:// and omit the certificates for";
     case base::Cause::kUnknownAuthority:
-      return "--cacert must name the CA that signed the certificate of";
+      return "either this is a peer port, not a client port, or --cacert must name the CA that signed the certificate of";
     case base::Cause::kCertificateRequired:
       return "a client certificate (--cert, --key) is required by";
     case base::Cause::kCertificateRejected:
-      return "the client certificate (--cert, --key) was rejected by";
+      return "either this is a peer port, not a client port, or the client certificate (--cert, --key) is wrong for";
     case base::Cause::kNoResponse:
       return "the server accepts connections but does not respond, and may be hung:";
     case base::Cause::kClosedWithoutResponse:

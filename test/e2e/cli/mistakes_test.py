@@ -7,6 +7,7 @@ import subprocess
 import unittest
 
 import harness
+from harness.initialized import InitializedCluster
 
 
 class Mistakes(unittest.TestCase):
@@ -62,6 +63,11 @@ class Mistakes(unittest.TestCase):
                 self.assertIsNone(process.poll())
             finally:
                 process.kill()
+
+    def test_a_peer_port_with_tls(self) -> None:
+        with InitializedCluster("127.0.0.1") as cluster:
+            done = cluster.ctl(f"--endpoints={cluster.members[0].peer_url}", "doctor", check=False)
+            self.assertRegex(done.stderr.splitlines()[-1], "^either this is a peer port, not a client port, or --cacert")
 
     def test_a_name_that_is_not_utf8(self) -> None:
         """As a terminal in another encoding sends it."""
