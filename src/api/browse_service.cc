@@ -47,6 +47,9 @@ void assign_lower_case(std::string_view text, std::string& out) {
 // The smaller of two range ends; an empty end means the end of all keys.
 std::string_view min_range_end(std::string_view a, std::string_view b) { return a.empty() || (!b.empty() && b < a) ? b : a; }
 
+// Where the keys with `prefix` begin. The index also has the empty key, of the row with which a restore raised the revision.
+std::string first_key_of(const std::string& prefix) { return prefix.empty() ? std::string(1, '\0') : prefix; }
+
 class Listing {
  public:
   Listing(const BrowseParts& parts, member::Caller& caller, const browsepb::ListRequest& request,
@@ -61,7 +64,7 @@ class Listing {
         is_search_(!request.contains().empty() || request.deleted()) {}
 
   Status run() {
-    Result<int64_t> all = count(request_.prefix(), end_);
+    Result<int64_t> all = count(first_key_of(request_.prefix()), end_);
     if (!all.ok()) return all.status();
     response_.set_keys(*all);
     if (is_search_) return search();
@@ -137,7 +140,7 @@ class Listing {
   }
   std::string begin() const {
     const std::string& after = request_.after();
-    if (after.empty() || after < request_.prefix()) return request_.prefix();
+    if (after.empty() || after < request_.prefix()) return first_key_of(request_.prefix());
     const size_t folder = folder_prefix_size(after);
     std::string at = folder == std::string_view::npos ? key_after(after, false) : key_after(after.substr(0, folder), true);
     return at.empty() ? after : at;
@@ -256,7 +259,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
         end_(end_of_prefix(request.prefix())),
         depth_(request.depth()),
         call_(std::move(call)),
-        next_key_(request.prefix()),
+        next_key_(first_key_of(request.prefix())),
         revision_(parts.store.current_revision()) {}
 
   void step() {

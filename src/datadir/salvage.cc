@@ -125,7 +125,7 @@ class Salvage::Rows final : public storage::bolt::Rows {
     if (keep_older_ && salvage_.unreadable_values_.contains(parsed->revision)) return false;
     wire::KeyValue pair;
     if (!with_values_ && salvage_.cutoffs_.empty()) return true;
-    if (!wire::parse(row_->value(), pair)) return true;  // written by a restore with --bump-revision
+    if (!wire::parse(row_->value(), pair) || pair.key.empty()) return true;  // no key: a restore raised the revision
     const auto cutoff = salvage_.cutoffs_.find(pair.key);
     if (cutoff != salvage_.cutoffs_.end() && parsed->revision <= cutoff->second.last) {
       if (parsed->revision < cutoff->second.last || !cutoff->second.ends_in_tombstone) return false;
@@ -288,6 +288,10 @@ void Salvage::add_rows(const KnownRows& known) {
                                    [&key](const storage::LostRows& one) { return key >= one.from && key <= one.to; });
     wire::KeyValue pair;
     if (present.contains(key) || rows == lost.end() || !wire::parse(value, pair)) continue;
+    if (pair.key.empty()) {  // A restore raised the revision, with an empty row.
+      remains_->add_row(key, std::string());
+      continue;
+    }
     remains_->add_row(key, value);
     const std::optional<mvcc::ParsedRowKey> parsed = mvcc::parse_row_key(key);
     if (!parsed->tombstone) unreadable_values_[parsed->revision] = {std::string(pair.key), rows->damage, {}};
@@ -421,6 +425,7 @@ void Salvage::list_lost_keys(bool keep_older) {
     const auto unreadable = unreadable_values_.find(parsed->revision);
     newest = parsed->revision.main;
     if (unreadable == unreadable_values_.end()) newest_kept = newest;
+    if (pair.key.empty()) continue;  // A restore raised the revision.
     if (pair.lease != 0) leases.insert(pair.lease);
     const std::string key(pair.key);
     const bool is_affected = needs_all || names.contains(key) || outdated_.has(key, pair.lease);

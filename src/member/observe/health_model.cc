@@ -12,6 +12,7 @@
 #include "member/observe/configuration_rules.h"
 #include "member/operations/quorum_check.h"
 #include "member/quota/definition.h"
+#include "raft/raft.h"
 #include "wire/etcd_errors.h"
 
 namespace member {
@@ -75,6 +76,11 @@ constexpr HealthCheck kHealthChecks[] = {
     {"expired_authority", Severity::kNote},
     {"unchecked", Severity::kNote},
 };
+
+// After a restore the other members join one by one, each as a learner first. Meanwhile these checks find faults.
+constexpr std::string_view kRejoinChecks[] = {
+    "even_voters", "member_down", "member_not_started", "member_isolated", "peer_link_down", "wrong_address", "learner"};
+constexpr int64_t kRejoinSecondsMax = 3600;
 
 constexpr int64_t kClockSkewMsMax = 2000;
 constexpr int64_t kSecondsPerDay = 86'400;
@@ -190,7 +196,16 @@ class Assessment {
     finding.set_severity(is_critical ? "critical" : is_note ? "note" : "warning");
     finding.set_where(std::move(where));
     finding.set_what(std::move(what));
+    if (is_recently_restored() && std::ranges::count(kRejoinChecks, check) > 0) {
+      advice = "if members are still joining after the recent restore, check again in a minute; otherwise " + advice;
+    }
     finding.set_advice(std::move(advice));
+  }
+
+  // A restore sets the term to the time in seconds.
+  bool is_recently_restored() const {
+    return leader_term_ >= raft::kRestoredTermMin.value() &&
+           std::abs(facts_.unix_s - static_cast<int64_t>(leader_term_)) < kRejoinSecondsMax;
   }
 
   const MemberState* find_member(uint64_t id) const {

@@ -250,6 +250,36 @@ class RisingRevision(RecoveryCase):
             member.ctl("import", str(self.dir / "later.db"))
             self.assertEqual(value_at(member), "later")
 
+    def test_the_row_that_raises_the_revision_is_no_key(self):
+        with Member(AUTO) as member:
+            self.save(member)
+            member.stop()
+            self.check_restore(member, 2)
+            with self.subTest("du"):
+                self.assertEqual(json.loads(member.ctl("du", "-w", "json").stdout)["total"]["keys"], 1)
+            with self.subTest("the listing of the console and the REST API"):
+                listed = json.loads(member.get("/v3/browse/list", "POST", "{}")[2])
+                self.assertEqual((listed["keys"], len(listed["entries"])), ("1", 1))
+            member.stop()
+            saved = self.dir / "salvaged.db"
+            with self.subTest("salvage"):
+                report = self.succeeds("salvage", f"--data-dir={member.data_dir}", saved, "-w", "json")
+                self.assertEqual(json.loads(report)["keys"], 1)
+            # Go etcd counts the row here.
+            self.assertEqual(json.loads(self.succeeds("snapshot", "status", saved, "-w", "json"))["totalKey"], 2)
+
+    def test_doctor_allows_for_members_that_have_yet_to_join(self):
+        with Member(AUTO) as member:
+            def advice():
+                endpoints = f"{member.client_url},http://127.0.0.1:{harness.free_port()}"
+                report = json.loads(harness.ctl("doctor", "-w", "json", endpoint=endpoints, check=False).stdout)
+                return next(one["advice"] for one in report["findings"] if one["check"] == "wrong_address")
+            self.assertRegex(advice(), "^correct --endpoints")
+            self.save(member)
+            member.stop()
+            self.check_restore(member, 2)
+            self.assertRegex(advice(), "^if members are still joining .*; otherwise correct --endpoints")
+
     def test_a_cluster_that_is_ahead_of_the_clock_is_known_by_its_store_or_its_backup(self):
         with Member() as member:
             self.save(member)
