@@ -158,6 +158,21 @@ class Salvage(unittest.TestCase):
         pairs = self.salvage(code=2)[1]
         self.assertEqual(pairs, {key: self.pairs[key] for key in pairs})
 
+    def test_the_row_that_raised_the_revision_is_no_lost_key(self):
+        shutil.rmtree(self.data)
+        utl("snapshot", "restore", self.root / "saved.db", "--data-dir", self.data, "--bump-revision=1000", "--mark-compacted")
+        with harness.Member(data_dir=self.data) as restored:
+            for i in range(200):
+                put(restored, f"later/{i:03}", i)
+            pairs = pairs_of(restored)
+            restored.stop()
+        self.assertEqual(utl("defrag", "--data-dir", self.data).returncode, 0)
+        for text in ("later/150 has 150", "later/000 has 0"):  # after that row, then beside it
+            self.flip("member/store/*.ldb", text, count=15)
+            report, found = self.salvage(code=2)
+            self.assertLessEqual(set(self.lost(report)), set(pairs))
+            self.assertEqual(found, {key: pairs[key] for key in found})
+
     def test_a_log_with_its_first_entry_has_everything(self):
         with harness.Member() as young:
             for i in range(200):
