@@ -51,7 +51,8 @@ DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -D
   $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen
 CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -isystem /usr/share/include
-CXXFLAGS = -std=c++20 $(CFLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(DEFINES) -Isrc -I$(GEN)
+# Without -fvisibility-inlines-hidden, LevelDB and protobuf would call our cold copies of std::string's functions.
+CXXFLAGS = -std=c++20 -fvisibility-inlines-hidden $(CFLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(DEFINES) -Isrc -I$(GEN)
 # An object is hot or cold. Cold code gets -Og, which takes 40 % less time to compile than -O2.
 LEVEL := hot
 COLD_LEVEL := $(if $(DEV)$(SAN),hot,cold)
@@ -81,7 +82,8 @@ $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$
 # No request spends its time in these folders, except in the files of HOT.
 COLD := $(addsuffix /%,$(addprefix src/,cluster datadir backup lifecycle cli ctl) \
   $(addprefix src/member/,auto_start history maintenance observe operations repair))
-HOT := src/cli/benchmark/% $(addprefix src/member/,maintenance/quota.cc observe/request_log.cc observe/traffic.cc)
+HOT := src/cli/benchmark/% src/cli/utl/snapshot_status_command.cc \
+  $(patsubst %,src/member/%.cc,$(addprefix maintenance/,checksum_votes maintainer quota) observe/request_log observe/traffic)
 # The other names of the executable, from the table in main.cc.
 NAMES := $(shell sed -n 's/^ *{"\([a-z]*\)", *"[^"]*", *[a-z_:]*_main}.*/\1/p' src/main.cc | grep -v '^etcd$$')
 
