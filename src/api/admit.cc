@@ -13,7 +13,7 @@
 #include "mvcc/request.h"
 #include "rpc/trace/tracer.h"
 #include "rpc/unnamed_certificate.h"
-#include "rpc/whole_read.h"
+#include "wire/method_kind.h"
 
 namespace api {
 
@@ -276,8 +276,10 @@ void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLear
     if (form) return serve_or_enqueue(*parts, *method, *form, audit, std::move(call));
     serve_unary(*parts, *method, audit, std::move(call));
   };
-  if (rpc::is_whole_read(method->path)) return server_.add_unary(method->path, rpc::with_reserved_response(serve), pace);
-  server_.add_unary(method->path, serve, pace, form ? make_preparer(*form, kv_op, parts_->config.max_txn_ops) : nullptr);
+  const wire::MethodKind kind = wire::method_kind(method->path);
+  const bool prepares = form && kind != wire::MethodKind::kWholeRead;
+  server_.add_unary(method->path, serve, pace, prepares ? make_preparer(*form, kv_op, parts_->config.max_txn_ops) : nullptr,
+                    kind);
 }
 
 void Services::stream(std::string path, Needs needs, StreamHandler handler, OnLearner on_learner) {

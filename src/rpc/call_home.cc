@@ -87,7 +87,7 @@ void Call::finish(std::string message) {
   observe_end(Status(), message, nullptr);
   if (SharedResponse::is_needed(context_.connection, message.size())) {
     source_ = std::make_unique<SharedResponse>(*context_.connection, message);
-    source_->set_safe_to_retry(context_.path == "/etcdserverpb.KV/Range");
+    source_->set_safe_to_retry(method_->is_safe_to_retry);
     return send_to_owner(Kind::kSource, message.size());
   }
   CallMessage out;

@@ -17,6 +17,7 @@ struct Method {
   StreamHandler stream;
   Pace pace = Pace::kPrompt;
   Preparer preparer = nullptr;
+  bool is_safe_to_retry = false;
 };
 
 class Registry {

@@ -15,6 +15,7 @@
 #include "rpc/call.h"
 #include "rpc/connection.h"
 #include "rpc/local_call.h"
+#include "rpc/whole_read.h"
 
 namespace rpc {
 
@@ -148,11 +149,12 @@ Server::~Server() {
   for (const std::shared_ptr<NetLoop>& loop : impl_->loops) loop->stop();
 }
 
-void Server::add_unary(std::string path, UnaryHandler handler, Pace pace, Preparer preparer) {
+void Server::add_unary(std::string path, UnaryHandler handler, Pace pace, Preparer preparer, wire::MethodKind kind) {
   VERIFY(impl_->listeners.empty());
   Method method;
   method.path = std::move(path);
-  method.unary = std::move(handler);
+  method.unary = kind == wire::MethodKind::kWholeRead ? with_reserved_response(std::move(handler)) : std::move(handler);
+  method.is_safe_to_retry = kind != wire::MethodKind::kRunOnce;
   method.pace = pace;
   method.preparer = std::move(preparer);
   impl_->core->registry.add(std::move(method));

@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "rpc/metadata.h"
+#include "wire/method_kind.h"
 
 namespace net {
 class Listener;
@@ -267,7 +268,8 @@ class Server {
   Server& operator=(const Server&) = delete;
 
   // REQUIRES: before the first listen(). Unknown methods answer kUnimplemented as grpc-go does.
-  void add_unary(std::string path, UnaryHandler handler, Pace pace = Pace::kPrompt, Preparer preparer = nullptr);
+  void add_unary(std::string path, UnaryHandler handler, Pace pace = Pace::kPrompt, Preparer preparer = nullptr,
+                 wire::MethodKind kind = wire::MethodKind::kRunOnce);
   void add_stream(std::string path, StreamHandler handler);
   void set_http_handler(HttpHandler handler);
   // Replaces the server's own budget by one that others share. REQUIRES: before the first connection.

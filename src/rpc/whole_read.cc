@@ -1,7 +1,5 @@
 #include "rpc/whole_read.h"
 
-#include <algorithm>
-#include <array>
 #include <memory>
 #include <string>
 #include <utility>
@@ -58,20 +56,6 @@ class ReadAttempt final : public detail::UnaryState {
 };
 
 }  // namespace
-
-bool is_whole_read(std::string_view path) {
-  static constexpr auto kPaths = std::to_array<std::string_view>({
-      "/etcdserverpb.Lease/LeaseTimeToLive",
-      "/etcdserverpb.Lease/LeaseLeases",
-      "/etcdserverpb.Cluster/MemberList",
-      "/etcdserverpb.Auth/UserGet",
-      "/etcdserverpb.Auth/UserList",
-      "/etcdserverpb.Auth/RoleGet",
-      "/etcdserverpb.Auth/RoleList",
-      "/quotapb.Quota/List",
-  });
-  return path.starts_with("/browsepb.Browse/") || std::ranges::find(kPaths, path) != kPaths.end();
-}
 
 UnaryHandler with_reserved_response(UnaryHandler read) {
   return [shared = std::make_shared<const UnaryHandler>(std::move(read))](UnaryCall call) {

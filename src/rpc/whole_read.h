@@ -3,14 +3,9 @@
 // loop.
 #pragma once
 
-#include <string_view>
-
 #include "rpc/server.h"
 
 namespace rpc {
-
-// Whether a member serves the method in that way, and its response may be long. `path`: "/etcdserverpb.Lease/LeaseLeases".
-bool is_whole_read(std::string_view path);
 
 // REQUIRES: `read` may run twice for one call.
 UnaryHandler with_reserved_response(UnaryHandler read);

@@ -9,9 +9,9 @@
 #include "quota.pb.h"
 #include "rpc.pb.h"
 #include "rpc/gzip_response.h"
-#include "rpc/whole_read.h"
 #include "v3election.pb.h"
 #include "v3lock.pb.h"
+#include "wire/method_kind.h"
 #include "wire/etcd_errors.h"
 
 namespace proxy::grpc {
@@ -84,7 +84,7 @@ void Proxy::add_services(rpc::Server& server) {
         const bool quick = !streams && std::ranges::count(kQuickServices, std::string_view(service.full_name())) > 0;
         if (path == "/etcdserverpb.KV/Range") {
           const auto range = [this](rpc::UnaryCall call) { forwarder_.range(std::move(call)); };
-          server.add_unary(path, rpc::with_reserved_response(range));
+          server.add_unary(path, range, rpc::Pace::kPrompt, nullptr, wire::MethodKind::kWholeRead);
         } else if (path == "/etcdserverpb.KV/RangeStream") {
           server.add_stream(path, [](std::shared_ptr<rpc::ServerStream>) -> asio::awaitable<Status> {
             co_return Status(Code::kUnimplemented, "RangeStream is not supported by the gRPC proxy");
@@ -101,7 +101,7 @@ void Proxy::add_services(rpc::Server& server) {
         } else if (quick) {
           const rpc::Pace pace = std::ranges::count(kWrites, path) > 0 ? rpc::Pace::kPatient : rpc::Pace::kPrompt;
           const rpc::UnaryHandler unary = [this](rpc::UnaryCall call) { forwarder_.unary(std::move(call)); };
-          server.add_unary(path, rpc::is_whole_read(path) ? rpc::with_reserved_response(unary) : unary, pace);
+          server.add_unary(path, unary, pace, nullptr, wire::method_kind(path));
         } else {
           server.add_stream(path, forward);
         }

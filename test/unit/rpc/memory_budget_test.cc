@@ -230,7 +230,8 @@ TEST_CASE("memory budget: an aborted short Range ends with a code that clients r
     CAPTURE(is_range);
     BudgetRig rig(false);
     const std::string path = is_range ? "/etcdserverpb.KV/Range" : "/etcdserverpb.KV/Put", response(20'000, 'v');
-    rig.server->add_unary(path, [&rig](rpc::UnaryCall call) { rig.held.push_back(std::move(call)); });
+    const auto hold = [&rig](rpc::UnaryCall call) { rig.held.push_back(std::move(call)); };
+    rig.server->add_unary(path, hold, rpc::Pace::kPrompt, nullptr, wire::method_kind(path));
     const rpc::MemoryAccount others(rig.budget);
     size_t others_bytes = 0;
     others.hold_response(rig.budget->response_bytes_max(), others_bytes);
