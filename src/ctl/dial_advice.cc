@@ -18,11 +18,11 @@ std::string advice_for(base::Cause cause) {
     case base::Cause::kNotTls:
       return "the server does not use TLS; use http:// and omit the certificates for";
     case base::Cause::kUnknownAuthority:
-      return "either this is a peer port, not a client port, or --cacert must name the CA that signed the certificate of";
+      return "--cacert must name the CA that signed the certificate of";
     case base::Cause::kCertificateRequired:
       return "a client certificate (--cert, --key) is required by";
     case base::Cause::kCertificateRejected:
-      return "either this is a peer port, not a client port, or the client certificate (--cert, --key) is wrong for";
+      return "the client certificate (--cert, --key) was rejected by";
     case base::Cause::kNoResponse:
       return "the server accepts connections but does not respond, and may be hung:";
     case base::Cause::kClosedWithoutResponse:
@@ -38,6 +38,8 @@ void DialAdvice::record_attempt(const std::string& endpoint, const base::Status&
   connected_ = connected_ || outcome.ok();
   const std::string advice = advice_for(outcome.cause());
   if (advice.empty()) return;
+  if (outcome.cause() == base::Cause::kUnknownAuthority || outcome.cause() == base::Cause::kCertificateRejected)
+    may_be_peer_port_ = true;
   std::string& listed = endpoints_[advice];
   if ((", " + listed + ", ").find(", " + endpoint + ", ") != std::string::npos) return;
   listed += (listed.empty() ? "" : ", ") + endpoint;
@@ -48,6 +50,7 @@ std::string DialAdvice::text() const {
   if (connected_) return {};
   std::string out;
   for (const auto& [advice, endpoints] : endpoints_) out += advice + " " + endpoints + "\n";
+  if (may_be_peer_port_) out += "if the certificates are right, check that this is a client port and not a peer port\n";
   return out;
 }
 

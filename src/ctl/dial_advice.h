@@ -20,6 +20,7 @@ class DialAdvice {
  private:
   std::map<std::string, std::string> endpoints_;  // advice -> comma-separated endpoints
   bool connected_ = false;
+  bool may_be_peer_port_ = false;  // A peer port often has another CA.
 };
 
 }  // namespace ctl

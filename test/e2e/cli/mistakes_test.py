@@ -67,7 +67,7 @@ class Mistakes(unittest.TestCase):
     def test_a_peer_port_with_tls(self) -> None:
         with InitializedCluster("127.0.0.1") as cluster:
             done = cluster.ctl(f"--endpoints={cluster.members[0].peer_url}", "doctor", check=False)
-            self.assertRegex(done.stderr.splitlines()[-1], "^either this is a peer port, not a client port, or --cacert")
+            self.assertRegex(done.stderr, "(?m)^--cacert must name the CA .*\n.*a client port and not a peer port$")
 
     def test_a_name_that_is_not_utf8(self) -> None:
         """As a terminal in another encoding sends it."""
