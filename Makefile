@@ -51,8 +51,10 @@ DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -D
   $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen
 CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -isystem /usr/share/include
+# g++ collects its garbage only beyond 1 GB, which saves 4 % of its time.
+GC := $(if $(USE_CLANG),,--param=ggc-min-heapsize=1000000)
 # Without -fvisibility-inlines-hidden, LevelDB and protobuf would call our cold copies of std::string's functions.
-CXXFLAGS = -std=c++20 -fvisibility-inlines-hidden $(CFLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(DEFINES) -Isrc -I$(GEN)
+CXXFLAGS = -std=c++20 -fvisibility-inlines-hidden $(GC) $(CFLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(DEFINES) -Isrc -I$(GEN)
 # An object is hot or cold. Cold code gets -Og, which takes 40 % less time to compile than -O2.
 LEVEL := hot
 COLD_LEVEL := $(if $(DEV)$(SAN),hot,cold)
