@@ -107,6 +107,14 @@ bool is_ipv4(std::string_view text) {
   return inet_pton(AF_INET, std::string(text).c_str(), &address) == 1;
 }
 
+// An IPv4 address yields its IPv4-mapped form.
+std::optional<in6_addr> parse_as_ipv6(std::string_view text) {
+  const std::string ipv6 = (is_ipv4(text) ? "::ffff:" : "") + std::string(text);
+  in6_addr address;
+  if (inet_pton(AF_INET6, ipv6.c_str(), &address) != 1) return std::nullopt;
+  return address;
+}
+
 Result<std::string> parse_bracketed_host(std::string_view host) {
   const size_t close = host.rfind(']');
   if (close == std::string_view::npos) return invalid("missing ']' in host");
@@ -400,5 +408,22 @@ std::optional<uint16_t> parse_port(std::string_view text) {
 }
 
 bool is_ip(std::string_view host) { return is_ipv4(host) || (host.find('%') == std::string_view::npos && is_ipv6(host)); }
+
+bool is_in_network(std::string_view host, std::string_view network) {
+  constexpr size_t kAddressBits = 128, kMappedPrefixBits = 96;
+  const size_t slash = network.find('/');
+  if (slash == std::string_view::npos) return false;
+  const std::string_view first_text = network.substr(0, slash), length = network.substr(slash + 1);
+  const std::optional<in6_addr> address = parse_as_ipv6(host), first = parse_as_ipv6(first_text);
+  uint8_t written_bits = 0;
+  const auto [end, error] = std::from_chars(length.data(), length.data() + length.size(), written_bits);
+  if (!address || !first || error != std::errc() || end != length.data() + length.size()) return false;
+  const size_t bits = written_bits + (is_ipv4(first_text) ? kMappedPrefixBits : 0);
+  if (bits > kAddressBits || (IN6_IS_ADDR_V4MAPPED(&*address) && bits < kMappedPrefixBits)) return false;
+  for (size_t bit = 0; bit < bits; ++bit) {
+    if (((address->s6_addr[bit / 8] ^ first->s6_addr[bit / 8]) & (0x80 >> (bit % 8))) != 0) return false;
+  }
+  return true;
+}
 
 }  // namespace net

@@ -77,5 +77,8 @@ base::Result<HostPort> split_host_port(std::string_view host_port);
 std::optional<uint16_t> parse_port(std::string_view text);
 // An IPv4 or IPv6 address as text (Go's net.ParseIP: no zone, no leading zeros).
 bool is_ip(std::string_view host);
+// Whether the IP address `host` lies in `network` ("10.0.0.0/8", "fd00::/8"); false if either is malformed. As in Go's
+// net.ParseCIDR and IPNet.Contains, IPv4-mapped addresses and networks count as IPv4, which no IPv6 network contains.
+bool is_in_network(std::string_view host, std::string_view network);
 
 }  // namespace net

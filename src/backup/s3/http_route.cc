@@ -1,11 +1,8 @@
 #include "backup/s3/http_route.h"
 
 #include <absl/strings/ascii.h>
-#include <arpa/inet.h>
 
 #include <algorithm>
-#include <array>
-#include <charconv>
 
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
@@ -23,27 +20,9 @@ std::string variable_in_either_case(const Variable& variable, const std::string&
   return std::string(base::trimmed(value.empty() ? variable(absl::AsciiStrToUpper(name).c_str()) : value));
 }
 
-// Whether the IP address `host` lies in `range` ("10.0.0.0/8", "fd00::/8").
-bool in_cidr_range(const std::string& host, const std::string& range) {
-  const size_t slash = range.find('/');
-  const bool v6 = range.find(':') != std::string::npos;
-  std::array<unsigned char, 16> address{}, network{};
-  size_t bits = 0;
-  if (::inet_pton(v6 ? AF_INET6 : AF_INET, host.c_str(), address.data()) != 1 ||
-      ::inet_pton(v6 ? AF_INET6 : AF_INET, range.substr(0, slash).c_str(), network.data()) != 1 ||
-      std::from_chars(range.data() + slash + 1, range.data() + range.size(), bits).ec != std::errc() ||
-      bits > (v6 ? 128u : 32u)) {
-    return false;
-  }
-  for (size_t bit = 0; bit < bits; ++bit) {
-    if (((address[bit / 8] ^ network[bit / 8]) & (0x80 >> (bit % 8))) != 0) return false;
-  }
-  return true;
-}
-
 bool no_proxy_matches(std::string entry, const std::string& host, uint16_t port) {
   if (entry == "*") return true;
-  if (entry.find('/') != std::string::npos) return in_cidr_range(host, entry);
+  if (entry.find('/') != std::string::npos) return net::is_in_network(host, entry);
   if (const Result<net::HostPort> split = net::split_host_port(entry); split.ok()) {
     if (split->port != std::to_string(port)) return false;
     entry = split->host;

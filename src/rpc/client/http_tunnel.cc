@@ -31,16 +31,6 @@ std::string bytes_of(const asio::ip::address& address) {
   return v6.is_v4_mapped() ? text(asio::ip::make_address_v4(asio::ip::v4_mapped, v6).to_bytes()) : text(v6.to_bytes());
 }
 
-bool is_in_network(const asio::ip::address& address, const asio::ip::address& network, int prefix_bits) {
-  const std::string a = bytes_of(address), b = bytes_of(network);
-  if (a.size() != b.size()) return false;
-  for (int bit = 0; bit < prefix_bits; ++bit) {
-    const auto at = static_cast<size_t>(bit / 8);
-    if (((a[at] ^ b[at]) >> (7 - bit % 8) & 1) != 0) return false;
-  }
-  return true;
-}
-
 const char* environment(const char* name, const char* other_name) {
   for (const char* variable : {name, other_name}) {
     const char* value = std::getenv(variable);
@@ -73,17 +63,12 @@ ProxyRules::ProxyRules(std::string_view https_proxy, std::string_view no_proxy) 
       all_direct_ = true;
       return;
     }
-    NoProxyRule rule;
-    asio::error_code parse_error;
-    if (const size_t slash = entry.find('/'); slash != entry.npos) {
-      rule.address = asio::ip::make_address(entry.substr(0, slash), parse_error);
-      const std::string bits = entry.substr(slash + 1);
-      const bool digits = !bits.empty() && bits.size() <= 3 && bits.find_first_not_of("0123456789") == bits.npos;
-      rule.prefix_bits = digits ? std::stoi(bits) : -1;
-      const int bits_max = rule.address.is_v4() ? 32 : 128;
-      if (!parse_error && rule.prefix_bits >= 0 && rule.prefix_bits <= bits_max) no_proxy_rules_.push_back(rule);
+    if (entry.find('/') != entry.npos) {
+      no_proxy_networks_.push_back(entry);
       continue;
     }
+    NoProxyRule rule;
+    asio::error_code parse_error;
     std::string host = entry;
     if (const Result<net::HostPort> parts = net::split_host_port(entry); parts.ok()) {
       host = parts->host;
@@ -113,15 +98,14 @@ bool ProxyRules::bypasses_proxy(const std::string& host, uint16_t port) const {
   if (host == "localhost") return true;
   asio::error_code is_name;
   const asio::ip::address address = asio::ip::make_address(host, is_name);
-  if (!is_name && (address.is_loopback() || is_in_network(address, asio::ip::make_address("127.0.0.0"), 8))) return true;
+  const std::string without_zone = host.substr(0, host.find('%'));
+  const auto contains_host = [&](std::string_view network) { return net::is_in_network(without_zone, network); };
+  if (!is_name && (address.is_loopback() || contains_host("127.0.0.0/8"))) return true;
+  if (!is_name && std::ranges::any_of(no_proxy_networks_, contains_host)) return true;
   const std::string port_text = std::to_string(port);
   return std::ranges::any_of(no_proxy_rules_, [&](const NoProxyRule& rule) {
     if (!rule.port.empty() && rule.port != port_text) return false;
-    if (rule.suffix.empty()) {
-      if (is_name) return false;
-      if (rule.prefix_bits >= 0) return is_in_network(address, rule.address, rule.prefix_bits);
-      return bytes_of(address) == bytes_of(rule.address);
-    }
+    if (rule.suffix.empty()) return !is_name && bytes_of(address) == bytes_of(rule.address);
     return is_name && (host.ends_with(rule.suffix) || (rule.matches_domain && host == std::string_view(rule.suffix).substr(1)));
   });
 }

@@ -22,8 +22,8 @@ struct HttpProxy {
 
 class ProxyRules {
  public:
-  // `https_proxy` is a URL or host:port. `no_proxy` lists domains (including subdomains; ".a.org" matches only subdomains),
-  // addresses and networks, each with an optional port, or "*". Malformed entries are ignored.
+  // `https_proxy` is a URL or host:port. `no_proxy` lists domains (including subdomains; ".a.org" matches only subdomains)
+  // and addresses, each with an optional port, networks, or "*". Malformed entries are ignored.
   ProxyRules(std::string_view https_proxy, std::string_view no_proxy);
   // Null when the environment names no proxy.
   static std::shared_ptr<const ProxyRules> from_environment();
@@ -33,17 +33,17 @@ class ProxyRules {
 
  private:
   struct NoProxyRule {
-    std::string suffix;           // ".a.org"; empty: an address or a network
+    std::string suffix;           // ".a.org"; empty: an address
     bool matches_domain = false;  // also matches "a.org"
     std::string port;             // empty: any
     asio::ip::address address;
-    int prefix_bits = -1;  // of a network
   };
   bool bypasses_proxy(const std::string& host, uint16_t port) const;
 
   HttpProxy proxy_;
   bool all_direct_ = true;
   std::vector<NoProxyRule> no_proxy_rules_;
+  std::vector<std::string> no_proxy_networks_;
 };
 
 inline constexpr size_t kTunnelResponseBytesMax = 16 * 1024;

@@ -173,3 +173,35 @@ TEST_CASE("url: ports and the login at a proxy") {
   CHECK(net::proxy_authorization("a") == "Basic YTo=");      // "a:"
   CHECK(net::proxy_authorization("a:%40") == "Basic YTpA");  // "a:@"
 }
+
+TEST_CASE("url: an address is in a network as in Go's IPNet.Contains") {
+  struct Row {
+    const char* host;
+    const char* network;
+    bool is_inside;
+  };
+  for (const Row& row : {Row{"192.0.2.127", "192.0.2.9/25", true},
+                         {"192.0.2.128", "192.0.2.9/25", false},
+                         {"192.0.2.1", "0.0.0.0/0", true},
+                         {"192.0.2.1", "192.0.2.1/32", true},
+                         {"2001:db8:7fff::1", "2001:db8::/33", true},
+                         {"2001:db8:8000::1", "2001:db8::/33", false},
+                         {"2001:db8::1", "0.0.0.0/0", false},
+                         {"192.0.2.1", "::/0", false},
+                         {"::ffff:192.0.2.1", "192.0.2.0/24", true},
+                         {"192.0.2.1", "::ffff:192.0.2.1/128", true},
+                         {"192.0.2.1", "::ffff:192.0.3.0/120", false},
+                         {"192.0.2.1", "::ffff:0.0.0.0/96", true},
+                         {"192.0.2.1", "::ffff:192.0.2.1/95", false},
+                         {"::2", "::ffff:192.0.2.1/64", true},
+                         {"a.org", "0.0.0.0/0", false}}) {
+    CAPTURE(std::string(row.host));
+    CAPTURE(std::string(row.network));
+    CHECK(net::is_in_network(row.host, row.network) == row.is_inside);
+  }
+  for (const std::string length : {"", "/", "/33", "/256", "/-1", "/+8", "/8x", "/8/8"}) {
+    CHECK_MESSAGE(!net::is_in_network("192.0.2.1", "192.0.2.1" + length), length);
+  }
+  CHECK(!net::is_in_network("::1", "::1/129"));
+  CHECK(!net::is_in_network("::1", "/0"));
+}
