@@ -29,16 +29,20 @@ bool is_one_of(char c, std::string_view set) { return set.find(c) != std::string
 
 bool is_alphanumeric(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'); }
 
-bool must_escape(char c, Part part) {
-  if (is_alphanumeric(c) || is_one_of(c, "-_.~")) return false;
+// What needs no escape in `part`, besides letters, digits and "-_.~".
+std::string_view also_plain_in(Part part) {
   switch (part) {
     case Part::kHost:
-    case Part::kZone: return !is_one_of(c, "!$&'()*+,;=:[]<>\"");
-    case Part::kPath: return !is_one_of(c, "$&+,/:;=@");
-    case Part::kUserPassword: return !is_one_of(c, "$&+,;=");
-    case Part::kFragment: return !is_one_of(c, "$&+,/:;=?@!()*");
+    case Part::kZone: return "!$&'()*+,;=:[]<>\"";
+    case Part::kPath: return "$&+,/:;=@";
+    case Part::kUserPassword: return "$&+,;=";
+    case Part::kFragment: return "$&+,/:;=?@!()*";
   }
-  return true;
+  return {};
+}
+
+bool must_escape(char c, Part part) {
+  return !is_alphanumeric(c) && !is_one_of(c, "-_.~") && !is_one_of(c, also_plain_in(part));
 }
 
 Result<std::string> unescape(std::string_view text, Part part) {
@@ -66,20 +70,7 @@ Result<std::string> unescape(std::string_view text, Part part) {
   return out;
 }
 
-std::string escape(std::string_view text, Part part) {
-  std::string out;
-  for (const char c : text) {
-    if (!must_escape(c, part)) {
-      out += c;
-      continue;
-    }
-    const auto byte = static_cast<uint8_t>(c);
-    out += '%';
-    out += "0123456789ABCDEF"[byte >> 4];
-    out += "0123456789ABCDEF"[byte & 15];
-  }
-  return out;
-}
+std::string escape(std::string_view text, Part part) { return base::percent_encoded(text, also_plain_in(part)); }
 
 // The text as it was, where it is a legal spelling of what it means; else our own spelling.
 std::string canonical(std::string_view raw, std::string_view decoded, Part part) {

@@ -35,13 +35,6 @@ constexpr std::array<Unit, 6> kUnits = {{{'n', 1},
 
 bool printable(unsigned char c) { return c >= ' ' && c <= '~'; }
 
-void append_percent(unsigned char c, std::string& out) {
-  constexpr char kHex[] = "0123456789ABCDEF";
-  out += '%';
-  out += kHex[c >> 4];
-  out += kHex[c & 15];
-}
-
 // Length of the UTF-8 sequence at the front of `text`; 0 when it is not one (overlong, surrogate, out of range, cut).
 size_t utf8_length(std::string_view text) {
   const base::Rune rune = base::decode_rune(text);
@@ -93,7 +86,7 @@ std::string encode_message(std::string_view text) {
     } else if (size == 0) {
       out += "%EF%BF%BD";
     } else {
-      for (char part : text.substr(0, size)) append_percent(static_cast<unsigned char>(part), out);
+      out += base::percent_encoded(text.substr(0, size));
     }
     text.remove_prefix(size == 0 ? 1 : size);
   }
