@@ -46,8 +46,6 @@ constexpr int64_t kBumpedRevisionMax = INT64_MAX / 2;   // leaves as many revisi
 
 Status invalid_restore(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
-std::string quoted(const std::string& text) { return '"' + text + '"'; }
-
 // Go's %v of a []byte.
 std::string byte_list(std::string_view bytes) {
   std::string out = "[";
@@ -389,10 +387,10 @@ std::string place_of_log(io::Disk& disk, const RestoreOptions& options) {
 
 Status check_target(io::Disk& disk, const RestoreOptions& options) {
   if (!is_empty_or_missing(disk, options.data_dir, options.wal_dir))
-    return invalid_restore("data-dir " + quoted(options.data_dir) + " not empty or could not be read");
+    return invalid_restore("data-dir \"" + options.data_dir + "\" not empty or could not be read");
   const bool is_data_dir = whole_path(options.wal_dir) == whole_path(options.data_dir);
   if (!is_empty_or_missing(disk, options.wal_dir, options.wal_dir) || (is_data_dir && disk.stat(options.wal_dir).ok()))
-    return invalid_restore("wal-dir " + quoted(options.wal_dir) + " exists");
+    return invalid_restore("wal-dir \"" + options.wal_dir + "\" exists");
   return {};
 }
 

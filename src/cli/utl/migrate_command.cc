@@ -34,12 +34,11 @@ struct MigrateFlags {
   std::string effective_wal_dir() const { return wal_dir.empty() ? data_dir + "/member/wal" : wal_dir; }
 };
 
-std::string in_quotes(const std::string& text) { return '"' + text + '"'; }
 std::string text_of(MinorVersion version) { return std::to_string(version.major) + "." + std::to_string(version.minor); }
 
 Result<MinorVersion> parse_target(const std::string& text) {
   if (std::count(text.begin(), text.end(), '.') != 1) {
-    return Status(Code::kInvalidArgument, "wrong target version format, expected \"X.Y\", got " + in_quotes(text));
+    return Status(Code::kInvalidArgument, "wrong target version format, expected \"X.Y\", got \"" + text + "\"");
   }
   const size_t dot = text.find('.');
   MinorVersion version;
@@ -63,7 +62,7 @@ Result<MinorVersion> detect(const datadir::StoppedMember& member) {
   if (!row.ok()) return row.status();
   if (row->has_value()) {
     if (std::optional<MinorVersion> version = datadir::parse_minor_version(**row)) return *version;
-    return Status(Code::kDataLoss, "the storage version " + in_quotes(**row) + " is not a version");
+    return Status(Code::kDataLoss, "the storage version \"" + **row + "\" is not a version");
   }
   Result<std::optional<std::string>> term = member.meta("term");
   if (!term.ok()) return term.status();
