@@ -7,6 +7,7 @@
 #include "base/flags.h"
 #include "base/json/writer.h"
 #include "base/log.h"
+#include "base/text/plural.h"
 #include "cli/progress_line.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
@@ -35,10 +36,6 @@ struct SalvageFlags {
   bool keep_older = false, without_log = false;
 };
 
-std::string pluralize(size_t count, const char* singular, const char* plural) {
-  return std::to_string(count) + " " + (count == 1 ? singular : plural);
-}
-
 void show_text(const datadir::SalvageReport& report, const std::string& path, bool keep_older, std::ostream& out) {
   size_t readable = 0;
   for (const datadir::LostKey& lost : report.lost) {
@@ -55,13 +52,13 @@ void show_text(const datadir::SalvageReport& report, const std::string& path, bo
   for (const std::string& text : report.other_losses) out << "lost: " << text << "\n";
   for (const std::string& text : report.harmless) out << "not lost: " << text << "\n";
   if (readable > 0) {
-    out << pluralize(readable, "lost key has", "lost keys have")
+    out << base::pluralize(readable, "lost key has", "lost keys have")
         << " an older value that can be read: " << (keep_older ? "it is in the file" : "--keep-older puts it into the file")
         << "\n";
   }
-  out << "Saved " << pluralize(report.keys, "key", "keys") << " of revision " << report.revision << " in " << path << "; ";
+  out << "Saved " << base::pluralize(report.keys, "key") << " of revision " << report.revision << " in " << path << "; ";
   if (report.is_complete()) out << "nothing is lost";
-  if (!report.lost.empty()) out << pluralize(report.lost.size(), "key is lost", "keys are lost");
+  if (!report.lost.empty()) out << base::pluralize(report.lost.size(), "key is lost", "keys are lost");
   if (!report.other_losses.empty()) out << (report.lost.empty() ? "" : ", and ") << "more may be missing, as reported above";
   out << "\n";
 }

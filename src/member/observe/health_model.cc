@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/text/plural.h"
 #include "base/verify.h"
 #include "datadir/repair/repair_history.h"
 #include "member/observe/configuration_rules.h"
@@ -111,10 +112,6 @@ std::string size_text(int64_t bytes) {
     tenths /= 1000;
   }
   return std::to_string(tenths / 10) + " TB";
-}
-
-std::string count_text(int64_t count, const std::string& noun) {
-  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
 }
 
 std::string name_of(const MemberState& state) { return display_name(state.member()); }
@@ -286,8 +283,8 @@ class Assessment {
     report_.set_failures_tolerated(tolerated);
     const std::string outlook = tolerated < 0    ? "the cluster cannot commit writes"
                                 : tolerated == 0 ? "the cluster cannot survive the failure of a voter"
-                                                 : "the cluster can survive " + count_text(tolerated, "more failure");
-    report_.set_summary(std::to_string(working) + " of " + count_text(voters, "voter") + " available; " + outlook);
+                                                 : "the cluster can survive " + base::pluralize(tolerated, "more failure");
+    report_.set_summary(std::to_string(working) + " of " + base::pluralize(voters, "voter") + " available; " + outlook);
   }
 
   void check_topology() {
@@ -458,7 +455,7 @@ class Assessment {
         add("backup_failing", name_of(state), "the backup is failing: " + backup.error(), advice);
       } else if (backup.behind_ms() > kBackupBehindMsMax) {  // older releases report no error
         add("backup_failing", name_of(state),
-            "the backup is failing: it lacks the writes of the last " + count_text(backup.behind_ms() / 1000, "second"),
+            "the backup is failing: it lacks the writes of the last " + base::pluralize(backup.behind_ms() / 1000, "second"),
             advice);
       }
     }
@@ -577,8 +574,9 @@ class Assessment {
           "it may be unable to restart: save a snapshot, check its disk, and replace the member");
     }
     if (repair.total() == 0 || repair.last_age_ms() / 1000 > kRepairShownDays * kSecondsPerDay) return;
-    const std::string last = count_text(repair.last_age_ms() / 60'000, "minute") + " ago from " + repair.last_source() + " (" +
-                             count_text(static_cast<int64_t>(repair.total()), "repair") + " in all): " + repair.last_cause();
+    const std::string last = base::pluralize(repair.last_age_ms() / 60'000, "minute") + " ago from " + repair.last_source() +
+                             " (" + base::pluralize(static_cast<int64_t>(repair.total()), "repair") +
+                             " in all): " + repair.last_cause();
     if (repair.in_last_day() < kRepeatedRepairsMin && repair.last_source() == datadir::kOwnStoreSource) {
       add("repaired", name, "replaced a damaged file " + last, "read the kernel log for disk errors");
     } else if (repair.in_last_day() < kRepeatedRepairsMin) {
