@@ -96,7 +96,7 @@ std::string padded(std::string text, size_t width) {
 }
 
 std::string trim_end(std::string text) {
-  while (!text.empty() && std::isspace(static_cast<unsigned char>(text.back())) != 0) text.pop_back();
+  absl::StripTrailingAsciiWhitespace(&text);
   return text;
 }
 

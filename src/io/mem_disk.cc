@@ -8,6 +8,7 @@
 #include <set>
 
 #include "base/no_wait.h"
+#include "base/text/split.h"
 #include "base/verify.h"
 
 namespace io {
@@ -28,18 +29,6 @@ struct Page {
   std::array<char, kPageBytes> kept{};  // what a power cut cannot take
   uint8_t dirty = 0;                    // one bit per sector written since
 };
-
-std::vector<std::string> split(std::string_view path) {
-  std::vector<std::string> parts;
-  while (!path.empty()) {
-    const size_t slash = path.find('/');
-    const std::string_view part = path.substr(0, slash);
-    if (!part.empty() && part != ".") parts.emplace_back(part);
-    if (slash == std::string_view::npos) break;
-    path.remove_prefix(slash + 1);
-  }
-  return parts;
-}
 
 Status missing(std::string_view call, const std::string& path) {
   return Status(Code::kNotFound, std::string(call) + " " + path + ": no such file or directory", base::Cause::kNoSuchFile);
@@ -116,7 +105,8 @@ struct MemDisk::State {
   // --- names ---
   std::shared_ptr<Node> find(const std::string& path) const {
     std::shared_ptr<Node> at = root;
-    for (const std::string& part : split(path)) {
+    for (const std::string& part : base::split(path, '/')) {
+      if (part.empty() || part == ".") continue;
       if (!at->is_dir) return nullptr;
       const auto it = at->names.find(part);
       if (it == at->names.end()) return nullptr;

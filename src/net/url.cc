@@ -1,5 +1,6 @@
 #include "net/url.h"
 
+#include <absl/strings/ascii.h>
 #include <arpa/inet.h>
 #include <strings.h>
 
@@ -166,8 +167,7 @@ Result<std::string> take_scheme(std::string_view& text) {
     if (c != ':') return std::string();
     if (i == 0) return invalid("missing protocol scheme");
     std::string scheme(text.substr(0, i));
-    std::transform(scheme.begin(), scheme.end(), scheme.begin(),
-                   [](char upper) { return upper >= 'A' && upper <= 'Z' ? static_cast<char>(upper + 32) : upper; });
+    absl::AsciiStrToLower(&scheme);
     text.remove_prefix(i + 1);
     return scheme;
   }
