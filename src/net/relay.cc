@@ -193,7 +193,6 @@ bool Relay::fill(Flow& flow) {
   // Less than asked for: there is no more, and more will be announced (epoll(7)), unless its announcement has been.
   if (bytes < kBufferBytes && !flow.last_read) flow.readable = false;
   flow.full_reads = bytes == kBufferBytes ? flow.full_reads + 1 : 0;
-  bytes_moved_ += bytes;
   if (!send_from_buffer(flow, bytes)) return false;
   if (flow.full_reads >= kBulkReads && !flow.holds_bytes()) flow.pipe = get_pipe();
   return true;
@@ -220,7 +219,6 @@ bool Relay::fill_pipe(Flow& flow) {
   const ssize_t n = ::splice(flow.from, nullptr, flow.pipe->in.fd(), nullptr, kAsked, SPLICE_F_MOVE | SPLICE_F_NONBLOCK);
   if (n > 0) {
     flow.pipe->bytes += static_cast<size_t>(n);
-    bytes_moved_ += static_cast<size_t>(n);
     bytes_spliced_ += static_cast<size_t>(n);
     return true;
   }

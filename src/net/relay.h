@@ -42,8 +42,7 @@ class Relay {
   // Takes both sockets, non-blocking ones. On an error (no memory in the kernel) both are closed.
   base::Status join(Socket client, Socket backend);
   size_t pairs() const { return pairs_.size(); }
-  uint64_t bytes_moved() const { return bytes_moved_; }
-  uint64_t bytes_spliced() const { return bytes_spliced_; }  // of these
+  uint64_t bytes_spliced() const { return bytes_spliced_; }
   // Ends the pairs that moved nothing since then.
   void close_quiet(base::Instant since);
 
@@ -83,7 +82,7 @@ class Relay {
   std::unique_ptr<std::array<char, kBufferBytes>> buffer_;
   std::array<epoll_event, 256> batch_;
   base::Instant now_{};
-  uint64_t bytes_moved_ = 0, bytes_spliced_ = 0;
+  uint64_t bytes_spliced_ = 0;
 };
 
 }  // namespace net

@@ -118,8 +118,6 @@ class Log {
   void accept_applying(Index index, uint64_t bytes, bool allow_unstable);
   void applied_to(Index index, uint64_t bytes);
   uint64_t applying_bytes_max() const { return applying_bytes_max_; }
-  uint64_t applying_bytes() const { return applying_bytes_; }
-  bool applying_paused() const { return applying_paused_; }
 
   const Unstable& unstable() const { return unstable_; }
   std::string to_string() const;

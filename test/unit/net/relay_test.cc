@@ -98,7 +98,6 @@ TEST_CASE("relay: a little and a lot arrive whole, one way after the other ended
     CHECK(pass(setup, setup.backend.fd(), setup.client.fd(), answer) == answer);
     setup.turn();
     CHECK(setup.relay.pairs() == 0);
-    CHECK(setup.relay.bytes_moved() == 2 * size);
     CHECK((setup.relay.bytes_spliced() > 0) == (size > (1 << 20)));
   }
 }

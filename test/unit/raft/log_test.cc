@@ -238,7 +238,15 @@ TEST_CASE("log: what may be applied") {
   CHECK(c.log.next_committed(true).front().index == Index(3));
   c.log.applied_to(Index(2), 10);
   CHECK(c.log.applied() == Index(2));
-  CHECK(c.log.applying_bytes() == 0);
+}
+
+TEST_CASE("log: applied entries no longer count against the limit") {
+  const uint64_t one = encoded_size(entry(1, 1));
+  Case c({1, 1, 1, 1, 1}, {}, 2 * one);
+  c.log.commit_to(Index(5));
+  c.log.accept_applying(Index(2), 2 * one, false);
+  c.log.applied_to(Index(2), 2 * one);
+  CHECK(c.log.next_committed(false).size() == 2);
 }
 
 TEST_CASE("log: applying pauses at its limit") {
@@ -248,16 +256,16 @@ TEST_CASE("log: applying pauses at its limit") {
   std::vector<Entry> batch = c.log.next_committed(false);
   REQUIRE(batch.size() == 2);
   c.log.accept_applying(Index(2), 2 * one, false);
-  CHECK(c.log.applying_paused());
+  CHECK_FALSE(c.log.has_next_committed(false));
   CHECK(c.log.next_committed(false).empty());
   c.log.applied_to(Index(1), one);
-  CHECK_FALSE(c.log.applying_paused());
+  CHECK(c.log.has_next_committed(false));
   batch = c.log.next_committed(false);
   REQUIRE(batch.size() == 1);
   CHECK(batch.front().index == Index(3));
   // Paused as well when the limit is not reached but the next entry would cross it.
   c.log.accept_applying(Index(3), one - 1, false);
-  CHECK(c.log.applying_paused());
+  CHECK_FALSE(c.log.has_next_committed(false));
 }
 
 TEST_CASE("log: a snapshot takes the place of everything, and is applied first") {
