@@ -63,7 +63,7 @@ class Quota {
   void tick(base::Instant now);
 
   const DiskSpace& disk() const { return disk_; }
-  bool is_raising_alarm() const { return raising_; }
+  bool is_raising_alarm_for_test() const { return raising_; }
 
  private:
   bool is_below_limit(uint64_t bytes) const;

@@ -128,7 +128,7 @@ base::Status compare_images(const StoreImage& image, const StoreImage& from_rows
   return compare_leases([&image](std::string_view key) { return find_lease(image, key); }, from_rows);
 }
 
-base::Status compare_with_rows(const Store& store, const LeaseOfKey& lease_of) {
+base::Status compare_with_rows_for_test(const Store& store, const LeaseOfKey& lease_of) {
   VERIFY(store.is_present(store.current_revision()));
   const base::Result<std::unique_ptr<StoreImage>> from_rows = StoreImage::read(*store.backend().view());
   if (!from_rows.ok()) return from_rows.status();

@@ -22,6 +22,6 @@ using LeaseOfKey = std::function<int64_t(std::string_view key)>;
 
 // The same for the in-memory index of a running store. If `lease_of` is given, it is checked for every live key.
 // REQUIRES: no write transaction is open.
-base::Status compare_with_rows(const Store& store, const LeaseOfKey& lease_of = nullptr);
+base::Status compare_with_rows_for_test(const Store& store, const LeaseOfKey& lease_of = nullptr);
 
 }  // namespace mvcc

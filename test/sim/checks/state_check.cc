@@ -30,10 +30,11 @@ std::string compare_keys(member::Node& node) {
     });
   }
   // Each live key takes one entry out, so what remains is attached in error.
-  const base::Status same = mvcc::compare_with_rows(node.components().store, [&attached](std::string_view key) -> int64_t {
-    const auto found = attached.find(key);
-    return found == attached.end() ? 0 : attached.extract(found).mapped();
-  });
+  const base::Status same =
+      mvcc::compare_with_rows_for_test(node.components().store, [&attached](std::string_view key) -> int64_t {
+        const auto found = attached.find(key);
+        return found == attached.end() ? 0 : attached.extract(found).mapped();
+      });
   if (!same.ok()) return std::string(same.text());
   return attached.empty() ? "" : "key " + attached.begin()->first + " is attached to a lease, but not in the rows";
 }

@@ -303,7 +303,7 @@ TEST_CASE("rules: the log begins before the last snapshot that it knows of, when
       cluster.at_once(machine, [&](member::Node& node) {
         const std::string value = std::to_string(++written) + std::string(kSegmentBytes / 2, 'x');
         node.propose_own(Op::kPut, put_request(value).SerializeAsString(),
-                     std::make_unique<sim::ReplyWaiter>([](const Status&, int64_t, const std::string&) {}));
+                         std::make_unique<sim::ReplyWaiter>([](const Status&, int64_t, const std::string&) {}));
       });
       cluster.world().run_for(2ms);
     }
@@ -526,10 +526,10 @@ TEST_CASE("rules: an alarm that got lost on its way is raised again by the next 
     if (machine.get() != &small) group.cluster.network().cut(small.id(), machine->id());
   }
   REQUIRE(group.propose(Op::kPut, put_request("a")).empty());
-  REQUIRE(
-      group.cluster.world().run_while_not(kReadyWithin, [&] { return small.node().components().quota.is_raising_alarm(); }));
-  REQUIRE(
-      group.cluster.world().run_while_not(kReadyWithin, [&] { return !small.node().components().quota.is_raising_alarm(); }));
+  REQUIRE(group.cluster.world().run_while_not(kReadyWithin,
+                                              [&] { return small.node().components().quota.is_raising_alarm_for_test(); }));
+  REQUIRE(group.cluster.world().run_while_not(kReadyWithin,
+                                              [&] { return !small.node().components().quota.is_raising_alarm_for_test(); }));
   group.cluster.network().heal();
   group.settle();
   group.cluster.world().run_for(kPatience);

@@ -6,7 +6,7 @@
 namespace {
 
 std::string difference(const mvcc_test::Fixture& fixture, const mvcc::LeaseOfKey& lease_of = nullptr) {
-  return std::string(mvcc::compare_with_rows(*fixture.store, lease_of).text());
+  return std::string(mvcc::compare_with_rows_for_test(*fixture.store, lease_of).text());
 }
 
 }  // namespace
