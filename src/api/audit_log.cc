@@ -9,9 +9,9 @@
 
 #include "api/audit_text.h"
 #include "auth/errors.h"
-#include "base/flags.h"
 #include "base/log.h"
 #include "base/log_time.h"
+#include "base/text/quote.h"
 #include "base/text/trimmed.h"
 #include "quota.pb.h"
 #include "rpc.pb.h"

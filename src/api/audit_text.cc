@@ -7,7 +7,7 @@
 #include <array>
 
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "rpc.pb.h"
 #include "wire/reader.h"
 

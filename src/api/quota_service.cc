@@ -9,7 +9,7 @@
 #include "api/proto_call.h"
 #include "api/services.h"
 #include "auth/errors.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "member/quota/quota_report.h"
 #include "quota.pb.h"
 

@@ -5,16 +5,11 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "base/status.h"
+#include "base/text/quote.h"
 
 namespace base::flags {
-
-// Go's strconv.Quote (%q): "a\"b\n\x00".
-std::string quote(std::string_view text);
-// %q of a list: ["a" "b"].
-std::string quote_list(const std::vector<std::string>& texts);
 
 // 1 t T TRUE true True, 0 f F FALSE false False.
 Result<bool> parse_bool(std::string_view text);

@@ -24,12 +24,12 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
-#include "base/flags.h"
 #include "base/json/writer.h"
 #include "base/log_handler.h"
 #include "base/log_sinks.h"
 #include "base/log_time.h"
 #include "base/side_log.h"
+#include "base/text/quote.h"
 
 namespace base::log {
 namespace {

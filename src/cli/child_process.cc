@@ -13,8 +13,8 @@
 #include <filesystem>
 #include <string_view>
 
-#include "base/flags.h"
 #include "base/os/signals.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 #include "net/sys.h"
 

@@ -7,8 +7,8 @@
 #include <span>
 #include <utility>
 
-#include "base/flags.h"
 #include "base/log.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 #include "cli/arguments.h"
 #include "cli/full_names.h"

@@ -4,7 +4,7 @@
 #include <array>
 #include <ostream>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 
 namespace cli {
 namespace {

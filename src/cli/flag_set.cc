@@ -10,6 +10,7 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/metrics.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 #include "cli/text.h"
 #include "cluster/config_limits.h"

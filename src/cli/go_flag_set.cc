@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 #include "cli/arguments.h"
 

@@ -8,7 +8,7 @@
 #include <cstdlib>
 
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/text/utf8.h"
 #include "base/verify.h"
 

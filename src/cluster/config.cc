@@ -10,6 +10,7 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/os/cgroup.h"
+#include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/utf8.h"
 #include "cluster/config_limits.h"

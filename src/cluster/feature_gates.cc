@@ -4,6 +4,7 @@
 #include <map>
 
 #include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 

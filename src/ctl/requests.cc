@@ -10,8 +10,8 @@
 #include <iterator>
 #include <ostream>
 
-#include "base/flags.h"
 #include "base/text/prefix.h"
+#include "base/text/quote.h"
 #include "cli/line_reader.h"
 #include "client/key_requests.h"
 

@@ -10,6 +10,7 @@
 
 #include "base/flags.h"
 #include "base/log.h"
+#include "base/text/quote.h"
 #include "base/text/trimmed.h"
 #include "cli/full_names.h"
 #include "cli/password.h"

@@ -9,11 +9,11 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "base/flags.h"
 #include "base/json/document.h"
 #include "base/log.h"
 #include "base/text/clean_path.h"
 #include "base/text/percent.h"
+#include "base/text/quote.h"
 #include "base/text/trimmed.h"
 #include "client/client.h"
 #include "cluster/membership.h"

@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "datadir/database_file.h"
 #include "datadir/found_store.h"
 #include "datadir/received_database.h"

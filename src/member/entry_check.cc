@@ -4,7 +4,7 @@
 
 #include "auth/store.h"
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "cluster/membership.h"
 #include "etcdserver.pb.h"
 #include "raft_internal.pb.h"

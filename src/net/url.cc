@@ -8,8 +8,8 @@
 #include <charconv>
 
 #include "base/bytes.h"
-#include "base/flags.h"
 #include "base/text/percent.h"
+#include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 

@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "raft/logger.h"
 
 namespace raft {

@@ -5,9 +5,9 @@
 #include <algorithm>
 
 #include "base/bytes.h"
-#include "base/flags.h"
 #include "base/text/clean_path.h"
 #include "base/text/percent.h"
+#include "base/text/quote.h"
 
 namespace web {
 

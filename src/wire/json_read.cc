@@ -4,7 +4,7 @@
 #include <bitset>
 #include <charconv>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/text/utf8.h"
 #include "base/varint.h"
 #include "base/verify.h"

@@ -1,6 +1,6 @@
 #include "wire/json_scanner.h"
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 
 namespace wire {
 namespace {

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/varint.h"
 #include "cluster/config.h"
 #include "kv.pb.h"

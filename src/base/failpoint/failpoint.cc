@@ -9,7 +9,7 @@
 #include <thread>
 #include <utility>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 
 namespace base::failpoint {
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/flags.h"
+#include "base/text/quote.h"
 
 namespace base::failpoint {
 

@@ -2,8 +2,8 @@
 #include <ostream>
 #include <set>
 
-#include "base/flags.h"
 #include "base/rng.h"
+#include "base/text/quote.h"
 #include "cli/benchmark/commands.h"
 #include "cli/benchmark/key_maker.h"
 #include "cli/benchmark/load.h"

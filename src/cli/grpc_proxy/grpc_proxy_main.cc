@@ -2,8 +2,8 @@
 
 #include <iostream>
 
-#include "base/flags.h"
 #include "base/log.h"
+#include "base/text/quote.h"
 #include "cli/command.h"
 #include "net/tls/go_compat.h"
 

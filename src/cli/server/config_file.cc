@@ -11,8 +11,8 @@
 #include <cstring>
 #include <filesystem>
 
-#include "base/flags.h"
 #include "base/text/errno_text.h"
+#include "base/text/quote.h"
 #include "cli/server/flag_table.h"
 #include "cli/server/flags.h"
 #include "cli/server/yaml.h"

@@ -7,6 +7,7 @@
 
 #include "base/flags.h"
 #include "base/os/cgroup.h"
+#include "base/text/quote.h"
 #include "base/text/split.h"
 #include "cli/server/net_threads.h"
 

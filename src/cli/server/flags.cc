@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/flags.h"
+#include "base/text/quote.h"
 #include "cli/go_flag_set.h"
 #include "cli/server/flag_table.h"
 #include "cli/subcommands.h"

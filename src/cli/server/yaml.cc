@@ -10,6 +10,7 @@
 #include <span>
 
 #include "base/flags.h"
+#include "base/text/quote.h"
 
 namespace cli {
 namespace {

@@ -7,7 +7,7 @@
 #include <ostream>
 
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "cli/text.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"

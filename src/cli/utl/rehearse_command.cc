@@ -1,7 +1,7 @@
 #include <optional>
 
 #include "backup/rehearsal/rehearsal.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/text/trimmed.h"
 #include "cli/progress_line.h"
 #include "cli/scratch_folder.h"

@@ -6,9 +6,9 @@
 #include <algorithm>
 
 #include "base/bytes.h"
-#include "base/flags.h"
 #include "base/json/document.h"
 #include "base/json/writer.h"
+#include "base/text/quote.h"
 #include "cli/text.h"
 #include "cluster/go_releases.h"
 #include "datadir/bootstrap.h"

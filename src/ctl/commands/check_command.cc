@@ -6,7 +6,7 @@
 #include <optional>
 #include <ostream>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/text/trimmed.h"
 #include "cli/benchmark/key_maker.h"
 #include "cli/benchmark/progress_bar.h"

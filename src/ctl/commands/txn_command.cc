@@ -6,7 +6,7 @@
 #include <ostream>
 #include <sstream>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"

@@ -3,7 +3,7 @@
 #include <optional>
 #include <ostream>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "cli/text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/requests.h"

@@ -1,7 +1,7 @@
 #include <cstdlib>
 #include <ostream>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "cli/child_process.h"
 #include "cli/line_reader.h"
 #include "client/watch_client.h"

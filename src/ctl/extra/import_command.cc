@@ -4,8 +4,8 @@
 #include <set>
 #include <span>
 
-#include "base/flags.h"
 #include "base/json/writer.h"
+#include "base/text/quote.h"
 #include "cli/progress_line.h"
 #include "ctl/commands/mirror.h"
 #include "ctl/extra/changes.h"

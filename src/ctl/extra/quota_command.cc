@@ -1,7 +1,7 @@
 #include <ostream>
 
-#include "base/flags.h"
 #include "base/json/writer.h"
+#include "base/text/quote.h"
 #include "base/text/trimmed.h"
 #include "ctl/extra/checked_output.h"
 #include "ctl/extra/own_commands.h"

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "cli/full_names.h"

@@ -1,7 +1,7 @@
 #include <ostream>
 
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "ctl/print/printer.h"
 #include "member/backup_service.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/flags.h"
 #include "base/log.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 
 namespace member {

@@ -8,7 +8,7 @@
 #include <cstring>
 #include <ctime>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 #include "net/tls/certificate.h"
 #include "net/tls/openssl_types.h"

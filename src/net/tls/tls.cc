@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 #include "net/resolve.h"
 #include "net/sys.h"

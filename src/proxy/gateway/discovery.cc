@@ -1,7 +1,7 @@
 #include "proxy/gateway/discovery.h"
 
-#include "base/flags.h"
 #include "base/log.h"
+#include "base/text/quote.h"
 #include "net/sys.h"
 
 namespace proxy::gateway {

@@ -1,5 +1,5 @@
 #include "script/raft/interaction.h"
-#include "base/flags.h"
+#include "base/text/quote.h"
 
 #include <strings.h>
 #include <algorithm>

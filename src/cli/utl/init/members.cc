@@ -10,7 +10,7 @@
 #include <map>
 #include <set>
 
-#include "base/flags.h"
+#include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
