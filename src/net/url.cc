@@ -1,5 +1,6 @@
 #include "net/url.h"
 
+#include <absl/strings/ascii.h>
 #include <arpa/inet.h>
 #include <strings.h>
 
@@ -7,8 +8,8 @@
 #include <charconv>
 
 #include "base/bytes.h"
-#include "base/flags.h"
 #include "base/text/percent.h"
+#include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 
@@ -29,16 +30,20 @@ bool is_one_of(char c, std::string_view set) { return set.find(c) != std::string
 
 bool is_alphanumeric(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'); }
 
-bool must_escape(char c, Part part) {
-  if (is_alphanumeric(c) || is_one_of(c, "-_.~")) return false;
+// What needs no escape in `part`, besides letters, digits and "-_.~".
+std::string_view also_plain_in(Part part) {
   switch (part) {
     case Part::kHost:
-    case Part::kZone: return !is_one_of(c, "!$&'()*+,;=:[]<>\"");
-    case Part::kPath: return !is_one_of(c, "$&+,/:;=@");
-    case Part::kUserPassword: return !is_one_of(c, "$&+,;=");
-    case Part::kFragment: return !is_one_of(c, "$&+,/:;=?@!()*");
+    case Part::kZone: return "!$&'()*+,;=:[]<>\"";
+    case Part::kPath: return "$&+,/:;=@";
+    case Part::kUserPassword: return "$&+,;=";
+    case Part::kFragment: return "$&+,/:;=?@!()*";
   }
-  return true;
+  return {};
+}
+
+bool must_escape(char c, Part part) {
+  return !is_alphanumeric(c) && !is_one_of(c, "-_.~") && !is_one_of(c, also_plain_in(part));
 }
 
 Result<std::string> unescape(std::string_view text, Part part) {
@@ -66,20 +71,7 @@ Result<std::string> unescape(std::string_view text, Part part) {
   return out;
 }
 
-std::string escape(std::string_view text, Part part) {
-  std::string out;
-  for (const char c : text) {
-    if (!must_escape(c, part)) {
-      out += c;
-      continue;
-    }
-    const auto byte = static_cast<uint8_t>(c);
-    out += '%';
-    out += "0123456789ABCDEF"[byte >> 4];
-    out += "0123456789ABCDEF"[byte & 15];
-  }
-  return out;
-}
+std::string escape(std::string_view text, Part part) { return base::percent_encoded(text, also_plain_in(part)); }
 
 // The text as it was, where it is a legal spelling of what it means; else our own spelling.
 std::string canonical(std::string_view raw, std::string_view decoded, Part part) {
@@ -105,6 +97,14 @@ bool is_ipv6(std::string_view text) {
 bool is_ipv4(std::string_view text) {
   in_addr address;
   return inet_pton(AF_INET, std::string(text).c_str(), &address) == 1;
+}
+
+// An IPv4 address yields its IPv4-mapped form.
+std::optional<in6_addr> parse_as_ipv6(std::string_view text) {
+  const std::string ipv6 = (is_ipv4(text) ? "::ffff:" : "") + std::string(text);
+  in6_addr address;
+  if (inet_pton(AF_INET6, ipv6.c_str(), &address) != 1) return std::nullopt;
+  return address;
 }
 
 Result<std::string> parse_bracketed_host(std::string_view host) {
@@ -167,8 +167,7 @@ Result<std::string> take_scheme(std::string_view& text) {
     if (c != ':') return std::string();
     if (i == 0) return invalid("missing protocol scheme");
     std::string scheme(text.substr(0, i));
-    std::transform(scheme.begin(), scheme.end(), scheme.begin(),
-                   [](char upper) { return upper >= 'A' && upper <= 'Z' ? static_cast<char>(upper + 32) : upper; });
+    absl::AsciiStrToLower(&scheme);
     text.remove_prefix(i + 1);
     return scheme;
   }
@@ -400,5 +399,22 @@ std::optional<uint16_t> parse_port(std::string_view text) {
 }
 
 bool is_ip(std::string_view host) { return is_ipv4(host) || (host.find('%') == std::string_view::npos && is_ipv6(host)); }
+
+bool is_in_network(std::string_view host, std::string_view network) {
+  constexpr size_t kAddressBits = 128, kMappedPrefixBits = 96;
+  const size_t slash = network.find('/');
+  if (slash == std::string_view::npos) return false;
+  const std::string_view first_text = network.substr(0, slash), length = network.substr(slash + 1);
+  const std::optional<in6_addr> address = parse_as_ipv6(host), first = parse_as_ipv6(first_text);
+  uint8_t written_bits = 0;
+  const auto [end, error] = std::from_chars(length.data(), length.data() + length.size(), written_bits);
+  if (!address || !first || error != std::errc() || end != length.data() + length.size()) return false;
+  const size_t bits = written_bits + (is_ipv4(first_text) ? kMappedPrefixBits : 0);
+  if (bits > kAddressBits || (IN6_IS_ADDR_V4MAPPED(&*address) && bits < kMappedPrefixBits)) return false;
+  for (size_t bit = 0; bit < bits; ++bit) {
+    if (((address->s6_addr[bit / 8] ^ first->s6_addr[bit / 8]) & (0x80 >> (bit % 8))) != 0) return false;
+  }
+  return true;
+}
 
 }  // namespace net
