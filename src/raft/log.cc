@@ -53,8 +53,7 @@ void Unstable::accept() {
 void Unstable::stable_to(EntryId id) {
   const std::optional<Term> ours = term(id.index);
   if (!ours.has_value()) {
-    // etcd logs this at level info. Here several writes are in flight, so a response often names entries that are stable.
-    log(*logger_, LogLevel::kDebug, "entry at index ", id.index, " missing from unstable log; ignoring");
+    log(*logger_, LogLevel::kInfo, "entry at index ", id.index, kAlreadyStableSuffix);
     return;
   }
   if (id.index < offset_) {

@@ -13,6 +13,9 @@ namespace raft {
 
 enum class LogLevel : int { kDebug = 0, kInfo = 1, kWarn = 2, kError = 3, kFatal = 4 };
 
+// Ends a line that is routine while several writes are in flight. Its level is info, as etcd's Raft scripts expect.
+inline constexpr std::string_view kAlreadyStableSuffix = " missing from unstable log; ignoring";
+
 class Logger {
  public:
   virtual ~Logger() = default;

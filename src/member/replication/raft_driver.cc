@@ -41,7 +41,10 @@ constexpr uint64_t kSuccessorLagMax = 1000;
 class RaftLogger final : public raft::Logger {
  public:
   bool enabled(raft::LogLevel level) const override { return base::log::enabled(level_of(level)); }
-  void write(raft::LogLevel level, std::string_view text) override { base::log::write_named("raft", level_of(level), text); }
+  void write(raft::LogLevel level, std::string_view text) override {
+    const bool is_routine = text.ends_with(raft::kAlreadyStableSuffix);
+    base::log::write_named("raft", is_routine ? base::log::Level::kDebug : level_of(level), text);
+  }
 
  private:
   static base::log::Level level_of(raft::LogLevel level) {
