@@ -111,6 +111,14 @@ void apply_as_root(member::Node& node, Op op, const google::protobuf::Message& r
   REQUIRE(node.components().access.apply(node.applied_index(), entry).status.ok());
 }
 
+std::string bytes_or_code_of(rpc::PartSource& source) {
+  std::string read;
+  source.next(SIZE_MAX, [&read](base::Result<rpc::PartSource::Part> part) {
+    read = part.ok() ? **part : std::string(base::code_name(part.status().code()));
+  });
+  return read;
+}
+
 }  // namespace
 
 TEST_CASE("watch rules: streams nobody reads share what room there is; who reads again gets all, then as much as before") {
@@ -131,6 +139,28 @@ TEST_CASE("watch rules: streams nobody reads share what room there is; who reads
   crowd.put(kFew);
   crowd.cluster.world().run_for(100ms);
   CHECK(crowd.everybody_has(kMany + kFew));
+}
+
+TEST_CASE("watch rules: full queues share one copy of a long body, and build it again after it was aborted") {
+  const auto budget = std::make_shared<rpc::MemoryBudget>();
+  const auto account = std::make_shared<rpc::MemoryAccount>(budget);
+  std::string text;
+  for (int number = 0; number < 50'000; ++number) text += std::to_string(number);
+  const mvcc::WatchBody body = std::make_shared<const std::string>(text);
+  Crowd crowd(member::kWatchQueuedBytesTotalMax / member::kWatchQueuedBytesMax * 3 / 2);
+  crowd.put(12);
+  crowd.at(crowd.leader, [&](member::Node& node) {
+    member::Watchers& watchers = node.components().watchers;
+    const auto first = watchers.share(account.get(), body);
+    const auto second = watchers.share(account.get(), body);
+    REQUIRE(first != nullptr);
+    CHECK(budget->response_bytes() < 2 * text.size());
+    CHECK(bytes_or_code_of(*first) == text);
+
+    while (!budget->whole().responses.empty()) budget->whole().responses.front()->abort();
+    CHECK(bytes_or_code_of(*second) == "Unavailable");
+    CHECK(bytes_or_code_of(*watchers.share(account.get(), body)) == text);
+  });
 }
 
 TEST_CASE("watch rules: a watch that reuses the id of one that was denied an event is not cancelled for it") {
