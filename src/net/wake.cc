@@ -16,7 +16,7 @@ struct Wake::WaiterOf final : Waiter {
 };
 
 template <class Token>
-auto Wake::sleep(Token&& token) {
+auto Wake::suspend(Token&& token) {
   return asio::async_initiate<Token, void()>(
       [this](auto handler) { waiter_ = std::make_unique<WaiterOf<decltype(handler)>>(std::move(handler)); }, token);
 }
@@ -24,7 +24,7 @@ auto Wake::sleep(Token&& token) {
 asio::awaitable<void> Wake::wait() {
   if (std::exchange(notified_, false)) co_return;
   VERIFY(waiter_ == nullptr);
-  co_await sleep(asio::use_awaitable);
+  co_await suspend(asio::use_awaitable);
 }
 
 void Wake::notify() {

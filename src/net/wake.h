@@ -27,7 +27,7 @@ class Wake {
   template <class Handler>
   struct WaiterOf;
   template <class Token>
-  auto sleep(Token&& token);
+  auto suspend(Token&& token);
 
   asio::io_context& loop_;
   std::unique_ptr<Waiter> waiter_;
