@@ -11,8 +11,8 @@
 #include "rpc/gzip_response.h"
 #include "v3election.pb.h"
 #include "v3lock.pb.h"
-#include "wire/method_kind.h"
 #include "wire/etcd_errors.h"
+#include "wire/method_kind.h"
 
 namespace proxy::grpc {
 
