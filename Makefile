@@ -116,9 +116,9 @@ endef
 # --- objects and libraries ---
 # Headers take most of the compile time, so the .cc files of one module are compiled together, as a unity group. Names in
 # anonymous namespaces must therefore be unique within a module. A group is named after a folder, and its cold files form a
-# second group. The failpoints are compiled apart, to be left out of the program.
+# second group. Two subfolders are compiled apart: one to be left out of the program, one to bound the compiler's memory.
 UNITY ?= $(if $(DEV),folder,module)
-GROUPS_module := src/base/failpoint $(MODULES:%=src/%) test/sim
+GROUPS_module := src/base/failpoint src/member/replication $(MODULES:%=src/%) test/sim
 sources = $(sort $(shell find $(1) -name '*.cc'))
 folder_of = $(firstword $(foreach g,$(GROUPS_$(UNITY)),$(if $(filter $(g)/%,$(1)),$(g))) $(patsubst %/,%,$(dir $(1))))
 group_of = $(call folder_of,$(1))$(if $(filter-out $(HOT),$(filter $(COLD),$(1))),-cold)
