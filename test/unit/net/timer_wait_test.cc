@@ -5,15 +5,27 @@
 #include <chrono>
 #include <optional>
 
-#include "net/run_until.h"
+#include "net/spawn.h"
+
+namespace {
+
+asio::awaitable<void> await_into(asio::steady_timer& timer, std::optional<bool>* has_expired) {
+  *has_expired = co_await net::await_expiry(timer);
+}
+
+}  // namespace
 
 TEST_CASE("timer_wait: a coroutine learns whether the timer expired or was cancelled") {
   for (const bool cancels : {false, true}) {
     CAPTURE(cancels);
     asio::io_context loop{1};
     asio::steady_timer timer(loop, std::chrono::seconds(cancels ? 3600 : 0));
-    if (cancels) asio::post(loop, [&timer] { timer.cancel(); });
-    CHECK(net::run_blocking(loop, "wait", net::await_expiry(timer)) == !cancels);
+    std::optional<bool> has_expired;
+    net::spawn(loop.get_executor(), "wait", await_into(timer, &has_expired));
+    loop.poll();
+    if (cancels) timer.cancel();
+    loop.run();
+    CHECK(has_expired == std::optional(!cancels));
   }
 }
 
