@@ -50,6 +50,7 @@ REFERENCE ?= build/reference
 TEXT_TESTS := test/tidy/tidy test/tidy/canary test/torture/history_test.py
 MODULE_TESTS := $(UNIT_MODULES:%=$(OUT)/test/unit_%) $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
 UNIT_PROGRAMS := $(SIM) $(MODULE_TESTS) $(DAMAGE)
+SHORT_SIM := "$(SIM) '-tc=cluster: every promise*'"
 # The stalled disk is a preloaded library, which a sanitizer does not allow.
 E2E_TESTS := $(filter-out $(if $(SAN),%/stalled_disk_test.py),$(sort $(wildcard test/e2e/*/*_test.py)))
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
@@ -68,7 +69,7 @@ test: deps-test  ## install dependencies, build, and run all tests that need no 
 	@$(E2E_ENV) test/run $(TEXT_TESTS) $(UNIT_PROGRAMS) $(REPLAYS) $(E2E_TESTS) $(ZONES_SAMPLE)
 test-programs: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS) $(BENCHES)
 check: $(UNIT_PROGRAMS) $(REPLAYS)  ## before each commit: tidy, unit and script tests, a short simulation, saved fuzz inputs
-	@$(SAN_ENV) SEEDS=$${SEEDS:-20} test/run $(TEXT_TESTS) $^
+	@$(SAN_ENV) SEEDS=$${SEEDS:-20} test/run $(TEXT_TESTS) $(SHORT_SIM) $(filter-out $(SIM),$^)
 tidy:  ## the rules of the tree (includes, banned calls, dead files), and format and lint of new files
 	$(Q)test/tidy/tidy
 lint: deps-clang  ## clang-tidy over new files; takes minutes
@@ -92,7 +93,7 @@ SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process datadir/restart lif
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory DEV=1 UNITY=module SAN=address,undefined sanitized-tests
 sanitized-tests: all $(SIM) $(MODULE_TESTS) $(CLIENTS)
-	@$(E2E_ENV) SEEDS=3 test/run "$(SIM) '-tc=cluster: every promise*'" $(MODULE_TESTS) $(SANITIZED_E2E)
+	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(MODULE_TESTS) $(SANITIZED_E2E)
 
 ARM64_ROOT := build/arm64/sysroot
 $(ARM64_ROOT)/complete: packaging/sysroot packaging/rules.mk
