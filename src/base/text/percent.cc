@@ -7,7 +7,7 @@
 namespace base {
 
 std::string percent_encoded(std::string_view text, std::string_view also_plain) {
-  constexpr std::string_view kHexDigits = "0123456789ABCDEF";
+  constexpr std::string_view kUpperCaseDigits = "0123456789ABCDEF";
   std::string out;
   for (const char c : text) {
     const bool plain = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
@@ -17,7 +17,7 @@ std::string percent_encoded(std::string_view text, std::string_view also_plain) 
     if (plain) {
       out += c;
     } else {
-      out += {'%', kHexDigits[byte >> 4], kHexDigits[byte & 15]};
+      out += {'%', kUpperCaseDigits[byte >> 4], kUpperCaseDigits[byte & 15]};
     }
   }
   return out;
