@@ -52,13 +52,14 @@ void show_text(const datadir::SalvageReport& report, const std::string& path, bo
   for (const std::string& text : report.other_losses) out << "lost: " << text << "\n";
   for (const std::string& text : report.harmless) out << "not lost: " << text << "\n";
   if (readable > 0) {
-    out << base::pluralize(readable, "lost key has", "lost keys have")
+    out << base::pluralize(static_cast<int64_t>(readable), "lost key has", "lost keys have")
         << " an older value that can be read: " << (keep_older ? "it is in the file" : "--keep-older puts it into the file")
         << "\n";
   }
-  out << "Saved " << base::pluralize(report.keys, "key") << " of revision " << report.revision << " in " << path << "; ";
+  out << "Saved " << base::pluralize(static_cast<int64_t>(report.keys), "key") << " of revision " << report.revision << " in "
+      << path << "; ";
   if (report.is_complete()) out << "nothing is lost";
-  if (!report.lost.empty()) out << base::pluralize(report.lost.size(), "key is lost", "keys are lost");
+  if (!report.lost.empty()) out << base::pluralize(std::ssize(report.lost), "key is lost", "keys are lost");
   if (!report.other_losses.empty()) out << (report.lost.empty() ? "" : ", and ") << "more may be missing, as reported above";
   out << "\n";
 }
