@@ -86,7 +86,7 @@ $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$
 # No request spends its time in these folders, except in the files of HOT.
 COLD := $(addsuffix /%,$(addprefix src/,cluster datadir backup lifecycle cli ctl) \
   $(addprefix src/member/,auto_start history maintenance observe operations repair))
-HOT := src/cli/benchmark/% src/cli/utl/snapshot_status_command.cc \
+HOT := src/cli/benchmark/% src/cli/utl/snapshot_status_command.cc src/lifecycle/call_observer.cc \
   $(patsubst %,src/member/%.cc,$(addprefix maintenance/,checksum_votes maintainer quota) observe/request_log observe/traffic)
 # The other names of the executable, from the table in main.cc.
 NAMES := $(shell sed -n 's/^ *{"\([a-z]*\)", *"[^"]*", *[a-z_:]*_main}.*/\1/p' src/main.cc | grep -v '^etcd$$')
