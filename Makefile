@@ -186,7 +186,8 @@ generated: $(PB_CC) $(PAGE_TEXTS)
 
 # Only files whose text changed are replaced, so that one changed message does not rebuild everything.
 # The dry run that counts the steps cannot see that, so it ignores the stamp's time unless a schema is newer.
-$(PB_CC) $(PB_CC:.cc=.h): $(if $(COUNTING),$(if $(shell find $(PROTOS) -newer $(GEN)/protoc.stamp 2>&1),,|)) $(GEN)/protoc.stamp ;
+NEWER_PROTOS = $(shell find $(PROTOS) -newer $(GEN)/protoc.stamp 2>&1)
+$(PB_CC) $(PB_CC:.cc=.h): $(if $(COUNTING),$(if $(NEWER_PROTOS),,|)) $(GEN)/protoc.stamp ;
 $(GEN)/protoc.stamp: $(PROTOS)
 	$(call begin,PROTO,$(GEN))
 	$(Q)new=$$(mktemp -d); protoc -Iproto --cpp_out=$$new $(PROTOS); \
