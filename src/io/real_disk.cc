@@ -57,6 +57,24 @@ auto retry(Call call) {
   return result;
 }
 
+// How a kernel, a file system or a seccomp profile says that it lacks an optional call.
+bool is_unsupported(int error) { return error == ENOSYS || error == EOPNOTSUPP || error == EINVAL || error == EPERM; }
+
+// The range is one byte past the end of any log segment. It conflicts with Go etcd's lock of the whole file, and on SMB, where
+// locks are mandatory, it leaves the contents readable through other descriptors. Both functions return 0 or an errno.
+int set_range_lock(int fd, short type) {
+  struct flock range = {};
+  range.l_type = type;
+  range.l_whence = SEEK_SET;
+  range.l_start = INT32_MAX - 1;
+  range.l_len = 1;
+  return retry([&] { return ::fcntl(fd, F_OFD_SETLK, &range); }) == 0 ? 0 : errno;
+}
+
+int set_flock(int fd, int type) {
+  return retry([&] { return ::flock(fd, type | LOCK_NB); }) == 0 ? 0 : errno;
+}
+
 // Whether RWF_NOWAIT tells cached reads from others. Most file systems without it fail with EOPNOTSUPP, but some always answer
 // EAGAIN. One answer serves the process, because only the files of the store are read without waiting.
 enum class NoWaitSupport : uint8_t { kUntested, kOnlyRefused, kWorks, kMissing };
@@ -102,7 +120,7 @@ class RealFile final : public File {
     size_t done = 0;
     ssize_t got = 0;
     while (done < n && (got = pread_no_wait(fd_, into + done, n - done, offset + done)) > 0) done += static_cast<size_t>(got);
-    if (got < 0 && (errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL || errno == EPERM)) {
+    if (got < 0 && is_unsupported(errno)) {
       g_no_wait = NoWaitSupport::kMissing;
       return read_timed(offset, into, n);
     }
@@ -152,8 +170,7 @@ class RealFile final : public File {
   Status make_zeros(uint64_t offset, uint64_t n) {
     const auto call = [&] { return ::fallocate(fd_, FALLOC_FL_ZERO_RANGE, static_cast<off_t>(offset), static_cast<off_t>(n)); };
     if (retry(call) == 0) return {};
-    const bool cannot = errno == EOPNOTSUPP || errno == ENOSYS;
-    if (cannot) return Status(Code::kUnimplemented, "fallocate " + path_ + ": cannot zero a range");
+    if (is_unsupported(errno)) return Status(Code::kUnimplemented, "fallocate " + path_ + ": cannot zero a range");
     return trouble("fallocate", path_, errno);
   }
 
@@ -164,35 +181,37 @@ class RealFile final : public File {
 
   Status allocate(uint64_t size_bytes) override {
     if (retry([&] { return ::fallocate(fd_, 0, 0, static_cast<off_t>(size_bytes)); }) == 0) return {};
-    if (errno != EOPNOTSUPP && errno != ENOSYS) return trouble("fallocate", path_, errno);
+    if (!is_unsupported(errno)) return trouble("fallocate", path_, errno);
     const Result<uint64_t> now = size();
     if (!now.ok()) return now.status();
     return *now < size_bytes ? truncate(size_bytes) : Status();
   }
 
-  // Both kinds that there are: with the first Go etcd guards the segments of its log, with the second, through bbolt, its
-  // database. Where the file system lacks the second there is no such database either.
+  // Go etcd guards its log with a range lock, and its database with flock. We take both kinds, or the one that there is.
   Status lock() override {
     const bool shared = (::fcntl(fd_, F_GETFL) & O_ACCMODE) == O_RDONLY;
-    struct flock whole = {};
-    whole.l_type = shared ? F_RDLCK : F_WRLCK;
-    whole.l_whence = SEEK_SET;
-    int failed = retry([&] { return ::fcntl(fd_, F_OFD_SETLK, &whole); });
-    if (failed == 0) {
-      failed = retry([&] { return ::flock(fd_, (shared ? LOCK_SH : LOCK_EX) | LOCK_NB); });
-      if (failed == 0 || errno == ENOSYS || errno == EOPNOTSUPP || errno == ENOLCK) return {};
-      const int error = errno;
-      whole.l_type = F_UNLCK;
-      (void)::fcntl(fd_, F_OFD_SETLK, &whole);
-      errno = error;
-    }
-    if (errno == EAGAIN || errno == EACCES) {
-      return Status(Code::kFailedPrecondition, "lock " + path_ + ": file already locked");
-    }
-    return trouble("lock", path_, errno);
+    const short range_type = shared ? F_RDLCK : F_WRLCK;
+    const int flock_type = shared ? LOCK_SH : LOCK_EX;
+    const int range_error = set_range_lock(fd_, range_type);
+    if (range_error != 0 && !is_unsupported(range_error) && range_error != ENOLCK) return lock_status(range_error);
+    const int flock_error = set_flock(fd_, flock_type);
+    if (range_error != 0) return lock_status(flock_error);
+    if (flock_error != EAGAIN && flock_error != EACCES) return {};
+
+    // On an SMB share flock is a range lock too, so the conflict may be with our own.
+    (void)set_range_lock(fd_, F_UNLCK);
+    if (const int error = set_flock(fd_, flock_type); error != 0) return lock_status(error);
+    if (set_range_lock(fd_, range_type) == 0) return {};  // It was another holder, which has just left.
+    (void)set_flock(fd_, LOCK_UN);
+    return lock_status(set_range_lock(fd_, range_type));
   }
 
  private:
+  Status lock_status(int error) const {
+    if (error == EAGAIN || error == EACCES) return Status(Code::kFailedPrecondition, "lock " + path_ + ": file already locked");
+    return error == 0 ? Status() : trouble("lock", path_, error);
+  }
+
   const int fd_;
   const std::string path_;
 };
@@ -267,10 +286,10 @@ Status RealDisk::rename(const std::string& from, const std::string& to) {
 Status RealDisk::rename_new(const std::string& from, const std::string& to) {
   // A second name excludes as well, on file systems (NFS) that cannot rename so.
   int error = ::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0 ? 0 : errno;
-  if (error == EINVAL || error == ENOSYS || error == EOPNOTSUPP) {
+  if (is_unsupported(error)) {
     error = ::link(from.c_str(), to.c_str()) == 0 ? 0 : errno;
     if (error == 0) return unlink(from);
-    if (error == EPERM || error == ENOSYS || error == EOPNOTSUPP || error == EMLINK) {
+    if (is_unsupported(error) || error == EMLINK) {
       return Status(Code::kUnimplemented, std::string(trouble("link", from + " " + to, error).text()));
     }
   }
