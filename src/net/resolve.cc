@@ -31,7 +31,7 @@ namespace {
 constexpr auto kLookupSharedFor = std::chrono::seconds(1);
 constexpr size_t kThreadsPerNameMax = 4;
 constexpr size_t kLookupsPerCallerMax = 16;
-constexpr size_t kLookupStackBytes = size_t{512} << 10;  // --memory-mlock makes all of it resident
+constexpr size_t kLookupStackBytes = size_t{512} << 10;
 
 struct LookupKey {
   std::string text;  // a host name, or with `is_reverse` a numeric address

@@ -105,8 +105,10 @@ void out_of_memory() {
   std::abort();
 }
 
+// Without MCL_ONFAULT, which needs Linux 4.4, thread stacks and the allocator's reserve become resident in full.
 void lock_memory() {
-  if (::mlockall(MCL_CURRENT | MCL_FUTURE) == 0) return;
+  if (::mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT) == 0) return;
+  if (errno == EINVAL && ::mlockall(MCL_CURRENT | MCL_FUTURE) == 0) return;
   base::log::exit_fatal("memory cannot be locked", {{"error", std::string(std::strerror(errno))}});
 }
 
