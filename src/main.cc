@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/debug/stacks_on_quit.h"
+#include "base/os/clone3.h"
 #include "base/os/signals.h"
 #include "cli/benchmark/benchmark_main.h"
 #include "cli/gateway/gateway_main.h"
@@ -104,6 +105,10 @@ void print_help() {
 // are flags.
 int main(int argc, char** argv) {
   fill_standard_descriptors();
+  if (const base::Status threads = base::fall_back_from_forbidden_clone3(); !threads.ok()) {
+    std::fprintf(stderr, "Error: %s\n", std::string(threads.text()).c_str());
+    return 1;
+  }
   base::survive_stray_signals();
   base::honor_stop_signals_as_init();
   const Mode* mode = mode_of_program(argc > 0 ? base_name(argv[0]) : "");

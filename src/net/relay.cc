@@ -194,7 +194,7 @@ bool Relay::fill(Flow& flow) {
   if (bytes < kBufferBytes && !flow.last_read) flow.readable = false;
   flow.full_reads = bytes == kBufferBytes ? flow.full_reads + 1 : 0;
   if (!send_from_buffer(flow, bytes)) return false;
-  if (flow.full_reads >= kBulkReads && !flow.holds_bytes()) flow.pipe = get_pipe();
+  if (can_splice_ && flow.full_reads >= kBulkReads && !flow.holds_bytes()) flow.pipe = get_pipe();
   return true;
 }
 
@@ -226,6 +226,8 @@ bool Relay::fill_pipe(Flow& flow) {
     flow.ended = true;
   } else if (errno == EAGAIN || errno == EWOULDBLOCK) {  // Of the socket: the pipe is empty.
     flow.readable = false;
+  } else if (errno == ENOSYS || errno == EPERM || errno == EINVAL) {  // Nothing was read; from now on bytes are copied.
+    can_splice_ = false;
   } else if (errno != EINTR) {
     return false;
   }

@@ -79,6 +79,7 @@ class Relay {
   std::vector<Flow*> pumped_;                 // have more to move than their share of a turn
   std::vector<std::unique_ptr<Pipe>> idle_pipes_;
   size_t pipes_ = 0;
+  bool can_splice_ = true;  // until the system refuses
   std::unique_ptr<std::array<char, kBufferBytes>> buffer_;
   std::array<epoll_event, 256> batch_;
   base::Instant now_{};

@@ -31,7 +31,7 @@ constexpr size_t kSkippedFilesMax = 32;
 
 Status check_free_space(const std::string& folder) {
   const Result<uint64_t> left = io::RealDisk().free_bytes(folder);
-  if (!left.ok() || *left >= kFreeBytesMin) return left.status();
+  if (!left.ok() || *left >= kFreeBytesMin) return {};  // Some file systems do not report their free space.
   return Status(Code::kResourceExhausted, "no space left on device: the store of that moment does not fit into " + folder);
 }
 

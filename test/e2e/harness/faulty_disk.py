@@ -12,8 +12,8 @@ SLOW_UNIT_MS = 10
 STALLED = 255
 
 
-def build(library):
-    subprocess.run([os.environ.get("CC", "cc"), "-O2", "-shared", "-fPIC", "-o", library, SOURCE, "-ldl"], check=True)
+def build(library, source=SOURCE):
+    subprocess.run([os.environ.get("CC", "cc"), "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
 
 
 class FaultyDisk:

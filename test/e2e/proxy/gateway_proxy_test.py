@@ -3,6 +3,7 @@
 
 import collections
 import contextlib
+import errno
 import hashlib
 import json
 import os
@@ -16,7 +17,7 @@ import threading
 import unittest
 
 import harness
-from harness import certificates, dns_server
+from harness import certificates, dns_server, seccomp
 
 SECONDS_MAX = 20
 BIG = 24 << 20
@@ -26,11 +27,11 @@ PIECE = os.urandom(1 << 20)
 class Gateway:
     """A running gateway; leaving the block kills it."""
 
-    def __init__(self, *flags, environment=None):
+    def __init__(self, *flags, environment=None, limits=None):
         self.port = harness.free_port()
         self.command = [harness.SERVER, "gateway", "start", f"--listen-addr=127.0.0.1:{self.port}", *flags]
         self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, env=harness.clean_environment(environment))
+                                        stderr=subprocess.STDOUT, env=harness.clean_environment(environment), preexec_fn=limits)
         self.log = harness.Output(self.process.stdout)
 
     def __enter__(self):
@@ -154,7 +155,10 @@ class Bytes(unittest.TestCase):
             with client.makefile("rb") as answer:
                 self.assertEqual(json.loads(answer.read()), list(sent))
 
-    def test_both_ways_at_once(self):
+    def test_without_splice(self):
+        self.test_both_ways_at_once(seccomp.refusing(errno.ENOSYS, "splice"))
+
+    def test_both_ways_at_once(self, limits=None):
         results = queue.Queue()
 
         def serve(connection):
@@ -164,7 +168,8 @@ class Bytes(unittest.TestCase):
             received = digest_to_end(connection)
             sender.join()
             results.put((sent[0], received))
-        with Backend(serve) as backend, Gateway(f"--endpoints={backend.address}") as gateway, gateway.connect() as client:
+        with Backend(serve) as backend, Gateway(f"--endpoints={backend.address}", limits=limits) as gateway, \
+                gateway.connect() as client:
             answers = []
             reader = threading.Thread(target=lambda: answers.append(digest_to_end(client)))
             reader.start()
