@@ -12,6 +12,7 @@ import unittest
 from pathlib import Path
 
 import harness
+from harness.disk_figures import folder_bytes, store_bytes
 
 SEGMENT_BYTES = 64_000_000  # a log segment is made at once at its full size
 FRAME_BYTES = 8
@@ -33,6 +34,11 @@ def frames(data):
 
 def segments(member):
     return sorted((member.data_dir / "member/wal").glob("*.wal"))
+
+
+def has_reclaimed_space(member):
+    """Whether the WAL is down to two segments, and the store to two value files and a few tables."""
+    return folder_bytes(member.data_dir / "member/wal") < 2.5 * SEGMENT_BYTES and store_bytes(member) < 140_000_000
 
 
 class Damage(unittest.TestCase):
@@ -181,12 +187,14 @@ class Full(unittest.TestCase):
         self.addCleanup(member.remove)
         self.small_disk(member.data_dir, "384m")
         member.start()
-        for _ in range(22):
+        for done in range(1, 23):
             subprocess.run([harness.BIN / "benchmark", f"--endpoints={member.client_url}", "put", "--total=20",
                             "--sequential-keys", "--key-space-size=20", "--val-size=1000000"], check=True, capture_output=True,
                            timeout=harness.COMMAND_SECONDS_MAX)
+            self.assertEqual(member.status()["header"]["revision"], str(1 + done * 20), "no put was refused")
             self.compact(member)
-        self.assertEqual(member.status()["header"]["revision"], str(1 + 22 * 20), "no put was refused")
+            # The member reclaims the space in the background, which a fast client would outrun.
+            harness.wait_until("the space is reclaimed", lambda: has_reclaimed_space(member), 120)
         before = member.hash()
         self.assertEqual(member.restart().hash(), before)
 
