@@ -29,7 +29,7 @@ CXX := $(if $(USE_CLANG),clang++-19,$(CROSS:%=%-)g++)
 CC := $(if $(USE_CLANG),clang-19,$(CROSS:%=%-)gcc)
 MACHINE := $(or $(CROSS),$(shell cc -print-multiarch 2>/dev/null))
 CCACHE := $(shell command -v ccache)
-export CCACHE_SLOPPINESS = pch_defines,time_macros,include_file_mtime,include_file_ctime
+export CCACHE_SLOPPINESS = pch_defines,time_macros
 export CCACHE_PCH_EXTSUM = true
 export CCACHE_NOHASHDIR = true
 export CCACHE_DEPEND = true
