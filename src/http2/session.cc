@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstring>
 #include <map>
 #include <optional>
 #include <vector>
@@ -177,13 +176,20 @@ class Session::Impl {
     if (!malformed.empty()) std::erase(malformed, id);
   }
 
+  // The client repeats the requests above the GOAWAY's id, so none of them may begin. nghttp2 accepts them until the frame
+  // has been sent.
+  void submit_goaway(uint32_t error, std::string_view debug) {
+    stream_id_max = std::min(stream_id_max, nghttp2_session_get_last_proc_stream_id(session));
+    (void)nghttp2_submit_goaway(session, NGHTTP2_FLAG_NONE, stream_id_max, error,
+                                reinterpret_cast<const uint8_t*>(debug.data()), debug.size());
+  }
+
   // The connection ends as soon as this has been drained.
   int break_off(uint32_t error, const char* why) {
     if (broken) return 0;
     broken = true;
     broken_why = why;
-    (void)nghttp2_submit_goaway(session, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(session), error,
-                                reinterpret_cast<const uint8_t*>(why), std::strlen(why));
+    submit_goaway(error, why);
     return 0;
   }
 
@@ -194,6 +200,7 @@ class Session::Impl {
   TokenBucket control;
   TokenBucket resets;
   size_t open_streams = 0;
+  StreamId stream_id_max = INT32_MAX;  // the highest that may begin
   bool inside = false;  // feed or drain is running
   bool broken = false;
   bool terminated = false;
@@ -254,7 +261,7 @@ struct Callbacks {
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) return 0;
     const StreamId id = frame->hd.stream_id;
     void* stream = nullptr;
-    if (!me.broken && me.open_streams < me.options.streams_max) stream = me.events.on_stream_begin(id);
+    if (id <= me.stream_id_max && me.open_streams < me.options.streams_max) stream = me.events.on_stream_begin(id);
     if (stream == nullptr) {
       (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
       return 0;
@@ -500,9 +507,7 @@ Status Session::feed(std::string_view bytes, base::Instant now) {
     me.broken = true;
     me.broken_why = nghttp2_strerror(static_cast<int>(taken));
     if (taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_BAD_CLIENT_MAGIC) {
-      (void)nghttp2_submit_goaway(me.session, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(me.session),
-                                  taken == NGHTTP2_ERR_FLOODED ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_PROTOCOL_ERROR, nullptr,
-                                  0);
+      me.submit_goaway(taken == NGHTTP2_ERR_FLOODED ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_PROTOCOL_ERROR, {});
     }
     return Status(Code::kUnavailable, me.broken_why);
   }
@@ -592,10 +597,7 @@ void Session::ping(std::string_view eight_bytes) {
 
 void Session::goaway_notice() { (void)nghttp2_submit_shutdown_notice(impl_->session); }
 
-void Session::goaway(ErrorCode error, std::string_view debug) {
-  (void)nghttp2_submit_goaway(impl_->session, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(impl_->session),
-                              static_cast<uint32_t>(error), reinterpret_cast<const uint8_t*>(debug.data()), debug.size());
-}
+void Session::goaway(ErrorCode error, std::string_view debug) { impl_->submit_goaway(static_cast<uint32_t>(error), debug); }
 
 void Session::terminate(ErrorCode error, std::string_view debug) {
   goaway(error, debug);

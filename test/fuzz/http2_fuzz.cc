@@ -1,10 +1,13 @@
-// Any bytes into a server session: no crash, bounded output and bounded streams. First byte: how the input is cut.
+// Any bytes into a server session: no crash, bounded output and bounded streams. No stream that the output calls unprocessed
+// has begun. First byte: how the input is cut. A PING makes the server end the connection in one of its ways.
 #include <cstdint>
 #include <cstdlib>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 
+#include "base/bytes.h"
 #include "http2/session.h"
 
 namespace {
@@ -43,7 +46,8 @@ class Echo final : public http2::Events {
   Echo() : session(http2::Role::kServer, *this, http2::SessionOptions()) {}
   void* on_stream_begin(StreamId id) override {
     auto [at, added] = streams.emplace(id, Stream{id, Answer()});
-    if (!added) std::abort();
+    if (!added || id > goaway_id || refused.contains(id)) std::abort();
+    begun.insert(id);
     return &at->second;
   }
   void on_header(void* s, std::string_view name, std::string_view value) override {
@@ -63,6 +67,27 @@ class Echo final : public http2::Events {
   void on_stream_close(void* s, ErrorCode) override {
     if (streams.erase(check(s)->id) != 1) std::abort();
   }
+  void on_ping(std::string_view eight_bytes, bool) override {
+    if (eight_bytes[0] % 4 == 1) session.goaway_notice();
+    if (eight_bytes[0] % 4 == 2) session.goaway(ErrorCode::kNoError, "graceful_stop");
+    if (eight_bytes[0] % 4 == 3) session.terminate(ErrorCode::kEnhanceYourCalm, "too_many_pings");
+  }
+  // `frames` are whole.
+  void check_unprocessed(std::string_view frames) {
+    constexpr char kReset = 3, kGoaway = 7;
+    while (!frames.empty()) {
+      const char type = frames[3];
+      const auto id = static_cast<StreamId>(base::load_be32(frames.data() + 5));
+      const std::string_view payload = frames.substr(http2::kFrameHeaderBytes, base::load_be32(frames.data()) >> 8);
+      if (type == kGoaway) goaway_id = std::min(goaway_id, static_cast<StreamId>(base::load_be32(payload.data())));
+      if (type == kReset && ErrorCode{base::load_be32(payload.data())} == ErrorCode::kRefusedStream) {
+        if (begun.contains(id)) std::abort();
+        refused.insert(id);
+      }
+      frames.remove_prefix(http2::kFrameHeaderBytes + payload.size());
+    }
+    if (!begun.empty() && *begun.rbegin() > goaway_id) std::abort();
+  }
   Stream* check(void* s) {
     auto* stream = static_cast<Stream*>(s);
     if (streams.count(stream->id) == 0) std::abort();
@@ -70,6 +95,8 @@ class Echo final : public http2::Events {
   }
 
   std::unordered_map<StreamId, Stream> streams;
+  std::set<StreamId> begun, refused;
+  StreamId goaway_id = INT32_MAX;
   http2::Session session;
 };
 
@@ -89,6 +116,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     std::string out;
     server.session.drain(out, 100000);
     if (out.size() > 100000 + 2 * http2::kFrameBytesMax) std::abort();
+    server.check_unprocessed(out);
     if (!fed.ok() || server.session.finished()) break;
     if (server.session.open_streams() != server.streams.size()) std::abort();
   }
