@@ -23,14 +23,13 @@ void answer_auth(const AuthParts& parts, rpc::UnaryCall& call, member::Outcome o
   call.finish(with_header(parts.consensus.header(outcome.revision), outcome.fields));
 }
 
-class ChangeWaiter final : public member::Waiter {
+class ChangeWaiter : public CallWaiter {
  public:
-  ChangeWaiter(const AuthParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
+  ChangeWaiter(const AuthParts& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
   void done(member::Outcome outcome) override { answer_auth(parts_, call_, std::move(outcome)); }
 
  private:
   const AuthParts& parts_;
-  rpc::UnaryCall call_;
 };
 
 void propose(const AuthParts& parts, const Caller& caller, Op op, const google::protobuf::Message& request,
@@ -124,25 +123,32 @@ void log_in(const AuthParts& parts, Caller, rpc::UnaryCall call) {
 
 // --- permissions ------------------------------------------------------------------------------------------------------------
 
+// The second half of a change, which is proposed even if its client has gone.
+class CompletionWaiter final : public ChangeWaiter {
+ public:
+  using ChangeWaiter::ChangeWaiter;
+  bool abandoned() const override { return false; }
+};
+
 // Go members compare a grant only with the first permission that has the same key, so a later one would stay beside the new
 // one. Revoking it first removes it on all members.
-class GrantAfterRevoke final : public member::Waiter {
+class GrantAfterRevoke final : public CallWaiter {
  public:
   GrantAfterRevoke(const AuthParts& parts, Caller caller, etcdserverpb::AuthRoleGrantPermissionRequest request,
                    rpc::UnaryCall call)
-      : parts_(parts), caller_(std::move(caller)), request_(std::move(request)), call_(std::move(call)) {}
+      : CallWaiter(std::move(call)), parts_(parts), caller_(std::move(caller)), request_(std::move(request)) {}
   void done(member::Outcome outcome) override {
     const Status& status = outcome.status;
     if (!status.ok() && status != auth::errors::permission_not_granted()) return call_.finish(status);
     if (Status allowed = parts_.access.check_admin(caller_); !allowed.ok()) return call_.finish(std::move(allowed));
-    propose(parts_, caller_, Op::kAuthRoleGrantPermission, request_, std::move(call_));
+    propose_for(parts_.consensus, caller_, Op::kAuthRoleGrantPermission, request_.SerializeAsString(),
+                std::make_unique<CompletionWaiter>(parts_, std::move(call_)));
   }
 
  private:
   const AuthParts& parts_;
   Caller caller_;
   const etcdserverpb::AuthRoleGrantPermissionRequest request_;
-  rpc::UnaryCall call_;
 };
 
 void grant_permission(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {

@@ -48,13 +48,13 @@ bool succeeded(const member::Outcome& outcome) {
 // --- Campaign ---
 
 asio::awaitable<Status> run_campaign(const ElectionParts& parts, member::Caller& caller, WaitQueueEntry& queue_entry,
-                                     const v3electionpb::CampaignRequest& request) {
+                                     const v3electionpb::CampaignRequest& request, std::shared_ptr<rpc::ServerStream> stream) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   Status status = co_await queue_entry.enter(request.lease(), request.value());
   if (status.ok() && queue_entry.value() != request.value()) {
     const std::string body =
         proclaim_txn(queue_entry.key(), queue_entry.create_revision(), request.value()).SerializeAsString();
-    Proposal entry(parts.consensus, caller, Op::kTxn, body, executor);
+    Proposal entry(parts.consensus, caller, Op::kTxn, body, stream, executor);
     const member::Outcome outcome = co_await entry.outcome();
     if (!outcome.status.ok()) co_return outcome.status;
     if (!succeeded(outcome)) co_return not_leader_error();
@@ -68,7 +68,7 @@ asio::awaitable<Status> campaign(const ElectionParts& parts, member::Caller call
   Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
   WaitQueueEntry queue_entry(parts.queue, caller, stream, request.name(), "election", co_await asio::this_coro::executor);
-  status = co_await run_campaign(parts, caller, queue_entry, request);
+  status = co_await run_campaign(parts, caller, queue_entry, request, stream);
   if (status.ok()) {
     v3electionpb::CampaignResponse response;
     fill_header(parts.consensus, queue_entry.revision(), response.mutable_header());
@@ -86,10 +86,10 @@ asio::awaitable<Status> campaign(const ElectionParts& parts, member::Caller call
 
 // --- Proclaim, Resign ---
 
-class LeaderTxnWaiter final : public member::Waiter {
+class LeaderTxnWaiter final : public CallWaiter {
  public:
   LeaderTxnWaiter(const ElectionParts& parts, bool must_lead, rpc::UnaryCall call)
-      : parts_(parts), must_lead_(must_lead), call_(std::move(call)) {}
+      : CallWaiter(std::move(call)), parts_(parts), must_lead_(must_lead) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     if (must_lead_ && !succeeded(outcome)) return call_.finish(not_leader_error());
@@ -99,7 +99,6 @@ class LeaderTxnWaiter final : public member::Waiter {
  private:
   const ElectionParts& parts_;
   const bool must_lead_;
-  rpc::UnaryCall call_;
 };
 
 // A key that was never elected, or belongs to another election, cannot be changed here.

@@ -29,10 +29,10 @@ void answer(const KvParts& parts, rpc::UnaryCall& call, int64_t revision, const 
   call.finish(with_header(parts.consensus.header(revision), fields));
 }
 
-class WriteWaiter final : public member::Waiter {
+class WriteWaiter final : public CallWaiter {
  public:
   WriteWaiter(const KvParts& parts, member::ClientKey client, rpc::UnaryCall call)
-      : parts_(parts), client_(client), call_(std::move(call)) {}
+      : CallWaiter(std::move(call)), parts_(parts), client_(client) {}
   bool accepts_deferred() const override { return true; }
   bool has_response_room() const override { return answer_mode(call_.context()) == mvcc::Answer::kDeferrable; }
   void done(member::Outcome outcome) override {
@@ -44,7 +44,6 @@ class WriteWaiter final : public member::Waiter {
  private:
   const KvParts& parts_;
   const member::ClientKey client_;
-  rpc::UnaryCall call_;
 };
 
 // A read-only Txn in progress.
@@ -162,10 +161,10 @@ class KvReader final : public member::Reader {
   const base::Instant began_;
 };
 
-class CompactWaiter final : public member::Waiter {
+class CompactWaiter final : public CallWaiter {
  public:
   CompactWaiter(const KvParts& parts, bool physical, rpc::UnaryCall call)
-      : parts_(parts), physical_(physical), call_(std::move(call)) {}
+      : CallWaiter(std::move(call)), parts_(parts), physical_(physical) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     if (!physical_) return answer(parts_, call_, outcome.revision, outcome.fields);
@@ -179,7 +178,6 @@ class CompactWaiter final : public member::Waiter {
  private:
   const KvParts& parts_;
   const bool physical_;
-  rpc::UnaryCall call_;
 };
 
 // The request as a network thread has checked it. If none has, checks it now and stores the result in `local`.

@@ -31,9 +31,9 @@ constexpr size_t kUnreservedListBytesMax = 64 << 10;
 
 constexpr auth::KeyRange kAllKeys{{"\0", 1}, {"\0", 1}};
 
-class LeaseWaiter final : public member::Waiter {
+class LeaseWaiter final : public CallWaiter {
  public:
-  LeaseWaiter(const LeaseParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
+  LeaseWaiter(const LeaseParts& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     call_.finish(with_header(parts_.consensus.header(outcome.revision), outcome.fields));
@@ -41,7 +41,6 @@ class LeaseWaiter final : public member::Waiter {
 
  private:
   const LeaseParts& parts_;
-  rpc::UnaryCall call_;
 };
 
 void grant(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {

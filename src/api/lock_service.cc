@@ -28,9 +28,9 @@ asio::awaitable<Status> lock(const QueueParts& parts, member::Caller caller, std
   co_return status;
 }
 
-class UnlockWaiter final : public member::Waiter {
+class UnlockWaiter final : public CallWaiter {
  public:
-  UnlockWaiter(const QueueParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
+  UnlockWaiter(const QueueParts& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     call_.finish(header_only_response(parts_.consensus, outcome.revision));
@@ -38,7 +38,6 @@ class UnlockWaiter final : public member::Waiter {
 
  private:
   const QueueParts& parts_;
-  rpc::UnaryCall call_;
 };
 
 void unlock(const QueueParts& parts, member::Caller caller, rpc::UnaryCall call) {

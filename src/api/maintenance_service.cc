@@ -107,9 +107,9 @@ void answer_downgrade(const MaintenanceParts& parts, member::Caller, rpc::UnaryC
 }
 
 // The answer of an applied alarm request; the header's revision is the store's.
-class AlarmWaiter final : public member::Waiter {
+class AlarmWaiter final : public CallWaiter {
  public:
-  AlarmWaiter(const MaintenanceParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
+  AlarmWaiter(const MaintenanceParts& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     etcdserverpb::AlarmResponse response;
@@ -120,7 +120,6 @@ class AlarmWaiter final : public member::Waiter {
 
  private:
   const MaintenanceParts& parts_;
-  rpc::UnaryCall call_;
 };
 
 void propose_alarm(const MaintenanceParts& parts, member::Caller caller, rpc::UnaryCall call) {

@@ -29,6 +29,16 @@ inline asio::awaitable<base::Status> read_single_request(std::shared_ptr<rpc::Se
   co_return request->ParseFromString(**first) ? base::Status() : member::errors::unmarshal();
 }
 
+// The waiter of a proposal that answers a unary call.
+class CallWaiter : public member::Waiter {
+ public:
+  explicit CallWaiter(rpc::UnaryCall call) : call_(std::move(call)) {}
+  bool abandoned() const override { return call_.cancelled(); }
+
+ protected:
+  rpc::UnaryCall call_;
+};
+
 // Consensus::propose() on behalf of a caller.
 inline void propose_for(member::Consensus& consensus, const member::Caller& caller, wire::Op op, std::string_view body,
                         std::unique_ptr<member::Waiter> waiter) {

@@ -39,13 +39,13 @@ class Signal {
   bool notified_ = false;
 };
 
-// A proposal on behalf of a caller. It is proposed on construction and awaited when its outcome is needed.
+// A proposal on behalf of the caller of `stream`. It is proposed on construction and awaited when its outcome is needed.
 class Proposal {
  public:
   Proposal(member::Consensus& consensus, const member::Caller& caller, wire::Op op, std::string_view body,
-           asio::any_io_executor executor)
+           std::shared_ptr<const rpc::ServerStream> stream, asio::any_io_executor executor)
       : state_(std::make_shared<State>(std::move(executor))) {
-    propose_for(consensus, caller, op, body, std::make_unique<Waiter>(state_));
+    propose_for(consensus, caller, op, body, std::make_unique<Waiter>(state_, std::move(stream)));
   }
 
   asio::awaitable<member::Outcome> outcome() {
@@ -61,12 +61,15 @@ class Proposal {
     std::optional<member::Outcome> outcome;
   };
   struct Waiter final : member::Waiter {
-    explicit Waiter(std::shared_ptr<State> s) : state(std::move(s)) {}
+    Waiter(std::shared_ptr<State> s, std::shared_ptr<const rpc::ServerStream> of)
+        : state(std::move(s)), stream(std::move(of)) {}
+    bool abandoned() const override { return stream->closed(); }
     void done(member::Outcome outcome) override {
       state->outcome = std::move(outcome);
       state->signal.notify();
     }
     const std::shared_ptr<State> state;
+    const std::shared_ptr<const rpc::ServerStream> stream;
   };
   std::shared_ptr<State> state_;
 };

@@ -117,7 +117,7 @@ asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) 
     etcdserverpb::LeaseGrantRequest request;
     request.set_id(lease_);
     request.set_ttl(kImplicitLeaseSeconds);
-    grant.emplace(parts_.consensus, caller_, Op::kLeaseGrant, request.SerializeAsString(), executor_);
+    grant.emplace(parts_.consensus, caller_, Op::kLeaseGrant, request.SerializeAsString(), stream_, executor_);
     granted_lease_ = true;
   }
   etcdserverpb::TxnRequest request;
@@ -129,7 +129,7 @@ asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) 
   request.add_failure()->mutable_request_range()->set_key(key_);
   const std::string body = request.SerializeAsString();
   const int64_t revision_before = parts_.store.current_revision();
-  Proposal entry(parts_.consensus, caller_, Op::kTxn, body, executor_);
+  Proposal entry(parts_.consensus, caller_, Op::kTxn, body, stream_, executor_);
   if (grant) {
     const member::Outcome granted = co_await grant->outcome();
     if (!granted.status.ok()) co_return granted.status;
@@ -137,7 +137,7 @@ asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) 
   member::Outcome entered = co_await entry.outcome();
   if (grant && entered.status.code() == Code::kNotFound) {
     // The two proposals reached a new leader in the wrong order.
-    Proposal retry(parts_.consensus, caller_, Op::kTxn, body, executor_);
+    Proposal retry(parts_.consensus, caller_, Op::kTxn, body, stream_, executor_);
     entered = co_await retry.outcome();
   }
   if (!entered.status.ok()) {

@@ -14,6 +14,7 @@ inline Status not_leader() { return Status(Code::kFailedPrecondition, "etcdserve
 inline Status bad_leader_transferee() { return Status(Code::kFailedPrecondition, "etcdserver: bad leader transferee"); }
 inline Status leader_changed() { return Status(Code::kUnavailable, "etcdserver: leader changed"); }
 inline Status stopped() { return Status(Code::kUnavailable, "etcdserver: server stopped"); }
+inline Status cancelled() { return Status(Code::kCancelled, "context canceled"); }
 inline Status timeout() { return Status(Code::kUnavailable, "etcdserver: request timed out"); }
 inline Status timeout_leader_fail() {
   return Status(Code::kUnavailable, "etcdserver: request timed out, possibly due to previous leader failure");

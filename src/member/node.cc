@@ -417,12 +417,25 @@ void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
   auto data = std::make_shared<const std::string>(wire::encode_internal_request(request.header, op, request.body));
   const uint64_t id = request.header.id;
   if (!proposal.is_for_this_term) {
-    driver_->propose_or_hold(id, std::move(data), [this, id] { return waiters_.contains(id); });
+    driver_->propose_or_hold(id, std::move(data), [this, id] { return is_awaited(waiters_, id); });
   } else if (Status status = driver_->leads() ? driver_->propose(std::move(data)) : errors::not_leader(); !status.ok()) {
     return refuse(std::move(status));
   }
   waiters_.add(id, std::move(waiter), environment_.loop.clock().now() + request_timeout(), cost);
   environment_.metrics.proposals_pending.set(static_cast<double>(waiters_.size()));
+}
+
+// Asked just before a proposal enters Raft. If its client has gone, the driver drops it and the waiter is failed.
+bool Node::is_awaited(Waiters& waiters, uint64_t id) {
+  const Waiter* waiter = waiters.find(id);
+  if (waiter == nullptr || !waiter->abandoned()) return waiter != nullptr;
+  environment_.loop.post([this, &waiters, id] {  // Posted, because a waiter may propose again.
+    const std::unique_ptr<Waiter> abandoned = waiters.take(id);
+    if (abandoned == nullptr) return;
+    environment_.metrics.proposals_failed.add();
+    abandoned->done({errors::cancelled(), 0, {}});
+  });
+  return false;
 }
 
 wire::UnknownFields Node::loggable_unknown_fields() const {
@@ -436,7 +449,7 @@ void Node::propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> 
   change.id = request_ids_.next();
   conf_change_waiters_.add(change.id, std::move(waiter), environment_.loop.clock().now() + kConfChangeWaitMax);
   const uint64_t id = change.id;
-  driver_->propose_or_hold(change, [this, id] { return conf_change_waiters_.contains(id); });
+  driver_->propose_or_hold(change, [this, id] { return is_awaited(conf_change_waiters_, id); });
 }
 
 void Node::on_removed(base::Duration delay) {

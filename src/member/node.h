@@ -224,6 +224,7 @@ class Node final : public Consensus {
     bool is_for_this_term = false;
   };
   void submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter);
+  bool is_awaited(Waiters& waiters, uint64_t id);
 
   const cluster::Config config_;
   Environment environment_;

@@ -30,6 +30,11 @@ std::unique_ptr<Waiter> Waiters::take(uint64_t id, base::Instant* deadline) {
   return waiter;
 }
 
+const Waiter* Waiters::find(uint64_t id) const {
+  const auto found = waiting_.find(id);
+  return found == waiting_.end() ? nullptr : found->second.waiter.get();
+}
+
 void Waiters::fail_all(const base::Status& status) {
   auto all = std::exchange(waiting_, {});
   total_cost_ = 0;

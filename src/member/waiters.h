@@ -31,7 +31,7 @@ class Waiter {
   virtual ~Waiter() = default;
   // Called exactly once: with the outcome, or with the reason why it will remain unknown.
   virtual void done(Outcome outcome) = 0;
-  // Whether the client has gone. Checked only for requests that may wait for long.
+  // Whether the client has gone. The request is then dropped, unless it has entered Raft already.
   virtual bool abandoned() const { return false; }
   // Whether it completes the long reads of a transaction itself, after the entry has been applied.
   virtual bool accepts_deferred() const { return false; }
@@ -61,6 +61,8 @@ class Waiters {
   size_t size() const { return waiting_.size(); }
   uint64_t total_cost() const { return total_cost_; }
   bool contains(uint64_t id) const { return waiting_.contains(id); }
+  // Null if no request waits for `id`.
+  const Waiter* find(uint64_t id) const;
 
  private:
   void drop_finished();

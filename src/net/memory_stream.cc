@@ -62,6 +62,7 @@ class MemoryStream final : public Stream {
     for (Wake* wake : {&in_->has_bytes, &in_->has_room, &out_->has_bytes, &out_->has_room}) wake->notify();
   }
   bool closed() const override { return closed_; }
+  bool has_peer_closed() const override { return in_->ended; }
   Status error() const override {
     return Status(Code::kUnavailable, closed_ ? "use of closed network connection" : "broken pipe");
   }

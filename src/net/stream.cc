@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -120,6 +121,10 @@ class SocketStream final : public Stream {
     descriptor_.close(ignored);
   }
   bool closed() const override { return closed_; }
+  bool has_peer_closed() const override {
+    pollfd state{fd_, POLLRDHUP, 0};
+    return closed_ || ::poll(&state, 1, 0) > 0;
+  }
   Status error() const override {
     if (error_ == 0) return Status(Code::kUnavailable, "use of closed network connection");
     return Status(Code::kUnavailable, errno_text(error_));

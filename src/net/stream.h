@@ -51,6 +51,8 @@ class Stream {
   // Idempotent. Ends both waits.
   virtual void close() = 0;
   virtual bool closed() const = 0;
+  // The peer has closed or reset the connection, even if some of its bytes are still unread. A system call.
+  virtual bool has_peer_closed() const = 0;
 
   // Why the last try_... said kFailed; kUnavailable with Go's text ("connection reset by peer").
   virtual base::Status error() const = 0;

@@ -248,6 +248,7 @@ void Call::dispatch() {
     if (!far) loop_->timers().arm(deadline_, *context_.deadline);
   }
   if (method_->stream) {
+    if (connection_->has_client_left()) return end_with(client_gone());
     phase_ = Phase::kStreaming;
     connection_->backlog().add_urgent_stream(id_);
     home_active_ = true;
@@ -409,6 +410,8 @@ void Call::request_broken(Status why) {
 
 void Call::dispatch_unary() {
   count_incomplete(0);
+  // A write that has waited in the socket must not overtake what its client has done since it gave up.
+  if (!method_->is_safe_to_retry && connection_->has_client_left()) return end_with(client_gone());
   if (!hold_request_bytes(request_.size() + kCallBytes, 0)) return;
   unanswered_bytes_ = held_bytes_;
   connection_->add_unanswered(unanswered_bytes_);
@@ -786,7 +789,7 @@ void Call::receive_at_owner(CallMessage message) {
       break;
     case Kind::kSource:
       has_source_ = true;
-      if (connection_ == nullptr) return tell_dead(Status(Code::kCancelled, "context canceled"));
+      if (connection_ == nullptr) return tell_dead(client_gone());
       if (!open) break;  // Reset already; kDead follows when the stream closes.
       begin_long_message(message.number, {});
       if (source_left_ == 0) end_with(Status());

@@ -27,6 +27,12 @@ inline const base::Status& server_stopped() {
   return status;
 }
 
+// What calls end with when their client has reset the stream or closed the connection.
+inline const base::Status& client_gone() {
+  static const base::Status status(base::Code::kCancelled, "context canceled");
+  return status;
+}
+
 // Read-only for net loops but for the atomics.
 struct ServerCore {
   Registry registry;

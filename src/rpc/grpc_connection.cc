@@ -6,7 +6,6 @@
 
 namespace rpc {
 
-using base::Code;
 using base::Status;
 using http2::ErrorCode;
 
@@ -15,11 +14,6 @@ namespace {
 // The ping between the two GOAWAYs of a drain carries the same bytes as grpc-go's, so that traces look alike.
 constexpr std::string_view kDrainPing("\x01\x06\x01\x08\x00\x03\x03\x09", 8);
 constexpr std::string_view kAlivePing("\0\0\0\0\0\0\0\0", 8);
-
-const Status& cancelled() {
-  static const Status status(Code::kCancelled, "context canceled");
-  return status;
-}
 
 // A client may fill the window of each stream that it opens, so a small budget needs small windows.
 uint32_t stream_window_for(const MemoryBudget& budget) {
@@ -102,7 +96,7 @@ asio::awaitable<void> GrpcConnection::run(std::string first) {
       reading = read_some();
     }
   }
-  close_all(cancelled());
+  close_all(client_gone());
   if (!closed_) co_await linger();
   abort();
   loop_->remove(this);
@@ -142,6 +136,7 @@ bool GrpcConnection::feed(std::string_view bytes) {
 
 bool GrpcConnection::feed_session(std::string_view bytes) {
   in_turn_ = true;
+  has_client_left_.reset();
   const Status fed = session_.feed(bytes, last_read_);
   if (fed.ok() && should_narrow_windows()) narrow_windows();
   in_turn_ = false;
@@ -307,7 +302,7 @@ void GrpcConnection::on_stream_close(void* stream, ErrorCode) {
   calls_[call->list_slot] = last;
   last->list_slot = call->list_slot;
   calls_.pop_back();
-  call->stream_closed(cancelled());
+  call->stream_closed(client_gone());
 }
 
 void GrpcConnection::on_settings(uint32_t) {

@@ -4,6 +4,7 @@
 
 #include <list>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -54,6 +55,11 @@ class GrpcConnection final : public Connection, private http2::Events {
   }
   const ServerOptions& options() const { return *options_; }
   bool is_tls() const { return stream_->is_tls(); }
+  // Whether the client has closed the connection behind the bytes that are being read. Asks the socket once for each read.
+  bool has_client_left() {
+    if (!has_client_left_) has_client_left_ = stream_->has_peer_closed();
+    return *has_client_left_;
+  }
   void mark_dirty();
   MemoryAccount& account() { return *peer_->account; }
   // The window that a stream starts with, and that of a stream which is not held back. They differ after narrow_windows().
@@ -132,6 +138,7 @@ class GrpcConnection final : public Connection, private http2::Events {
   size_t backlog_held_bytes_ = 0;  // counted in the account
   bool is_backlog_due_ = false;    // backlog_timer_ is set to the shorter of its delays
 
+  std::optional<bool> has_client_left_;
   bool reading_ = false;  // go_on() has not seen the end
   bool in_turn_ = false;  // feed or drain is running: no second one inside
   bool blocked_ = false;  // rest_ waits for the socket

@@ -192,9 +192,10 @@ asio::awaitable<bool> HttpConnection::exchange(HttpRequest request) {
   streams_body_ = request.streamed;
   handler_busy_ = false;
   if (!core_->http_handler) co_return false;
+  // The reader may notice the end of the connection only after a write has been proposed.
+  const bool gone = peer_ended_ || (!request.streamed && request.method != "GET" && stream_->has_peer_closed());
   std::shared_ptr<HttpCarrier> self = std::static_pointer_cast<HttpConnection>(shared_from_this());
   current_ = std::make_shared<HttpExchange>(loop_, std::move(self), std::move(request));
-  const bool gone = peer_ended_;
   hand_over(*loop_, core_, current_);
   if (gone) loop_->on_home([exchange = current_] { exchange->peer_gone(); });
   bool alive = true;

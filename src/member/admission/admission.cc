@@ -33,8 +33,6 @@ constexpr size_t kResponseAverageWeight = 8;
 constexpr size_t kIdleCallsMax = 2048;
 constexpr size_t kNearlyEmptyRequests = 64;  // so few do not lengthen a request noticeably
 
-Status cancelled_by_client() { return Status(base::Code::kCancelled, "context canceled"); }
-
 }  // namespace
 
 // --- slots ---
@@ -271,7 +269,7 @@ void Admission::dispatch(LaneState& state) {
     auto& job = static_cast<Job&>(*taken.item);
     if (job.abandoned()) {
       FairQueue::release(taken.flow);
-      job.refuse(cancelled_by_client());
+      job.refuse(errors::cancelled());
     } else {
       metrics_.request_queue_wait.observe_ns(std::max<int64_t>((began - job.queued_at_).count(), 0));
       job.start(take_slot(job.demand_, taken.flow, began));
@@ -311,7 +309,7 @@ void Admission::begin_batch(LaneState& state) {
 
 Status Admission::reason_to_drop(const Job& job, base::Instant now) const {
   if (stopped_) return errors::stopped();
-  if (job.abandoned()) return cancelled_by_client();
+  if (job.abandoned()) return errors::cancelled();
   const bool overdue = now - job.queued_at_ >= wait_timeout_;
   if (!parts_.has_leader()) {
     if (job.needs_leader()) return errors::no_leader();

@@ -40,7 +40,7 @@ class ProposalBatch {
     has_grown_ = true;
   }
   // Call once per turn. Whether the batch should wait for another one.
-  bool keeps_growing() { return std::exchange(has_grown_, false) && clock_.now() - began_ < kBatchTimeMax; }
+  bool keeps_growing() { return std::exchange(has_grown_, false) && !full() && clock_.now() - began_ < kBatchTimeMax; }
   std::vector<Proposal> take() {
     bytes_ = 0;
     has_grown_ = false;

@@ -321,6 +321,7 @@ Status RaftDriver::propose_now(std::vector<raft::Data> entries) {
 // REQUIRES: a turn follows.
 void RaftDriver::propose_batch() {
   std::vector<ProposalBatch::Proposal> proposals = batch_.take();
+  std::erase_if(proposals, [](const ProposalBatch::Proposal& proposal) { return !proposal.awaited(); });
   if (proposals.empty()) return;
   std::vector<raft::Data> entries(proposals.size());
   std::ranges::transform(proposals, entries.begin(), &ProposalBatch::Proposal::data);
@@ -353,9 +354,10 @@ bool RaftDriver::is_transferring() const { return raft_->raft().lead_transferee(
 bool RaftDriver::leads() const { return raft_->raft().role() == raft::Role::kLeader && !is_transferring(); }
 
 void RaftDriver::propose_or_hold(uint64_t id, std::shared_ptr<const std::string> data, std::function<bool()> awaited) {
+  // The newest proposal always waits for the end of the turn, because the same read may cancel it.
+  if (batch_.full()) propose_batch();
   if (!held_proposals_.empty() && batch_.proposals().empty()) return hold({id, std::move(data), std::move(awaited)});
   batch_.add({id, std::move(data), std::move(awaited)});
-  if (batch_.full()) propose_batch();
   wake();
 }
 

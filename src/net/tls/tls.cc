@@ -326,6 +326,7 @@ class TlsStream final : public Stream {
   }
   void close() override { below_->close(); }
   bool closed() const override { return below_->closed(); }
+  bool has_peer_closed() const override { return below_->has_peer_closed(); }
   Status error() const override { return error_.ok() ? below_->error() : error_; }
   const std::string& peer() const override { return below_->peer(); }
   std::string local() const override { return below_->local(); }

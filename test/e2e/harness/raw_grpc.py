@@ -126,7 +126,8 @@ class Connection:
         data = bytearray()
         while True:
             got = self.read_frame()
-            if got is None or got[0] == GOAWAY or got[0] == RST_STREAM and got[2] == stream:
+            is_abandoned = got is not None and got[0] == GOAWAY and int.from_bytes(got[3][:4], "big") < 2 ** 31 - 1
+            if got is None or is_abandoned or got[0] == RST_STREAM and got[2] == stream:
                 raise AssertionError(f"no answer: {got}")
             kind, flags, number, payload = got
             if number == stream and kind == DATA:

@@ -22,6 +22,8 @@ TEST_CASE("proposal batch: it ends with a turn that adds nothing, or at its time
   add(1);
   CHECK_FALSE(batch.full());
   CHECK(batch.keeps_growing());
+  add(kBatchBytesMax);
+  CHECK_FALSE(batch.keeps_growing());
 }
 
 }  // namespace member
