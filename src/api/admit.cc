@@ -5,6 +5,7 @@
 #include "api/prepared_request.h"
 #include "api/services.h"
 #include "api/signal.h"
+#include "api/stale_refusal.h"
 #include "base/text/utf8.h"
 #include "member/admission/admission.h"
 #include "member/errors.h"
@@ -56,42 +57,105 @@ void attach_audit(AuditLog* audit, rpc::UnaryCall& call, const std::string& user
   if (audit != nullptr) call = audit->wrap(std::move(call), user);
 }
 
+// One run of a call. The first run of a member with peers may end in a stale refusal (stale_refusal.h).
+struct Attempt {
+  const EntryParts& parts;
+  const Method& method;
+  AuditLog* audit;
+  bool is_final;
+};
+
+void serve_attempt(const Attempt& attempt, rpc::UnaryCall call);
+
+// Keeps a stale refusal from the client and from the audit log. Owns itself until it is finished.
+class UnconfirmedCall final : public rpc::detail::UnaryState {
+ public:
+  UnconfirmedCall(const Attempt& attempt, rpc::UnaryCall call, const std::string& user)
+      : attempt_(attempt),
+        call_(std::move(call)),
+        user_(attempt.audit != nullptr ? user : std::string()),
+        auth_changes_(attempt.parts.access.changes()),
+        applied_(attempt.parts.consensus.applied_index()) {}
+
+  const rpc::CallContext& context() const override { return call_.context(); }
+  std::string_view request() const override { return call_.request(); }
+  bool cancelled() const override { return call_.cancelled(); }
+  void finish(std::string message) override { take_audited().finish(std::move(message)); }
+  void finish(std::unique_ptr<rpc::ChunkSource> source) override { take_audited().finish(std::move(source)); }
+  void finish(Status status) override {
+    if (!may_be_stale(status)) return take_audited().finish(std::move(status));
+    attempt_.parts.consensus.catch_up([this, status](const Status& caught_up) {
+      if (!caught_up.ok() || cancelled() || !has_changed(status)) {
+        return take_audited().finish(caught_up.ok() ? status : caught_up);
+      }
+      const std::unique_ptr<UnconfirmedCall> self(this);
+      attempt_.is_final = status != member::errors::no_leader();  // A call that waited for a leader has not run yet.
+      serve_attempt(attempt_, std::move(call_));
+    });
+  }
+
+ private:
+  bool has_changed(const Status& refusal) const {
+    const EntryParts& parts = attempt_.parts;
+    return is_auth_refusal(refusal) ? parts.access.changes() != auth_changes_ : parts.consensus.applied_index() != applied_;
+  }
+  // Destroys this object.
+  rpc::UnaryCall take_audited() {
+    const std::unique_ptr<UnconfirmedCall> self(this);
+    attach_audit(attempt_.audit, call_, user_);
+    return std::move(call_);
+  }
+
+  Attempt attempt_;
+  rpc::UnaryCall call_;
+  const std::string user_;
+  const uint64_t auth_changes_;
+  const base::Index applied_;
+};
+
+// Called once for each attempt, as soon as its user is known.
+void attach_user(const Attempt& attempt, rpc::UnaryCall& call, const std::string& user) {
+  if (attempt.is_final) return attach_audit(attempt.audit, call, user);
+  call = rpc::UnaryCall(rpc::detail::UnaryHold(new UnconfirmedCall(attempt, std::move(call), user)));
+}
+
 // `identified` is the result of identifying the caller.
-void serve_identified(const EntryParts& parts, const Method& method, AuditLog* audit, const Status& identified, Caller&& caller,
-                      rpc::UnaryCall&& call) {
-  attach_audit(audit, call, caller.who.user);
+void serve_identified(const Attempt& attempt, const Status& identified, Caller&& caller, rpc::UnaryCall&& call) {
+  const Method& method = attempt.method;
+  Access& access = attempt.parts.access;
+  attach_user(attempt, call, caller.who.user);
   if (!identified.ok()) return call.finish(identified);
-  caller.context = &call.context();
-  if (method.needs == Needs::kRoot) return run_if_root(parts.access, std::move(caller), std::move(call), method.unary);
+  if (method.needs == Needs::kRoot) return run_if_root(access, std::move(caller), std::move(call), method.unary);
   if (method.needs == Needs::kLogin) {
-    if (Status logged_in = parts.access.check_login(caller); !logged_in.ok()) return call.finish(std::move(logged_in));
+    if (Status logged_in = access.check_login(caller); !logged_in.ok()) return call.finish(std::move(logged_in));
   }
   method.unary(std::move(caller), std::move(call));
 }
 
-void serve_unary(const EntryParts& parts, const Method& method, AuditLog* audit, rpc::UnaryCall call) {
-  if (Status admitted = admit_method("unary", parts, call.context(), method); !admitted.ok()) {
-    attach_audit(audit, call, {});
+void serve_attempt(const Attempt& attempt, rpc::UnaryCall call) {
+  const Method& method = attempt.method;
+  if (Status admitted = admit_method("unary", attempt.parts, call.context(), method); !admitted.ok()) {
+    attach_user(attempt, call, {});
     return call.finish(std::move(admitted));
   }
-  Access& access = parts.access;
-  if (!access.enabled() || method.needs == Needs::kNothing) {
-    attach_audit(audit, call, {});
-    Caller anonymous{&call.context(), {}};
-    return method.unary(std::move(anonymous), std::move(call));
-  }
+  Access& access = attempt.parts.access;
   Caller caller{&call.context(), {}};
+  if (!access.enabled() || method.needs == Needs::kNothing) {
+    attach_user(attempt, call, {});
+    return method.unary(std::move(caller), std::move(call));
+  }
   if (const std::optional<Status> identified = access.identify(call.context(), &caller.who)) {
-    if (identified->ok() && method.needs == Needs::kPermission && audit == nullptr) {  // most calls
-      return method.unary(std::move(caller), std::move(call));
-    }
-    return serve_identified(parts, method, audit, *identified, std::move(caller), std::move(call));
+    return serve_identified(attempt, *identified, std::move(caller), std::move(call));
   }
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  access.identify_later(shared->context(), [&parts, &method, audit, shared](Access::IdentityResult identity) {
+  access.identify_later(shared->context(), [attempt, shared](Access::IdentityResult identity) {
     Caller late_caller{&shared->context(), identity.ok() ? std::move(*identity) : auth::Identity()};
-    serve_identified(parts, method, audit, identity.status(), std::move(late_caller), std::move(*shared));
+    serve_identified(attempt, identity.status(), std::move(late_caller), std::move(*shared));
   });
+}
+
+void serve_unary(const EntryParts& parts, const Method& method, AuditLog* audit, rpc::UnaryCall call) {
+  serve_attempt({parts, method, audit, /*is_final=*/parts.membership.members().size() == 1}, std::move(call));
 }
 
 // --- the admission queue ---
@@ -169,33 +233,43 @@ Status check_requirement(Access& access, Needs needs, Caller& caller) {
   return {};
 }
 
+// The checks before a stream's handler runs. Sets `caller.who`.
+asio::awaitable<Status> admit_stream(const EntryParts& parts, const Method& method, std::shared_ptr<rpc::ServerStream> stream,
+                                     Caller& caller) {
+  Access& access = parts.access;
+  Status status = admit_method("stream", parts, stream->context(), method);
+  if (!status.ok() || method.needs == Needs::kNothing) co_return status;
+  // A lagging member may have missed the revocation of the root role, or the `auth enable` after which the token was issued.
+  if (access.enabled() ? method.needs == Needs::kRoot : !member::token_of(stream->context()).empty()) {
+    status = co_await catch_up(parts.consensus);
+  }
+  if (!status.ok() || !access.enabled()) co_return status;
+  std::optional<Status> identified = access.identify(stream->context(), &caller.who);
+  if (!identified) {
+    const auto who = std::make_shared<std::optional<Access::IdentityResult>>();
+    co_await identify_async(access, stream, who, asio::use_awaitable);
+    identified = (*who)->status();
+    if (identified->ok()) caller.who = std::move(***who);
+  }
+  // With kPermission the handler reports the error itself; Watch does so in a response.
+  if (!identified->ok() && method.needs != Needs::kPermission) co_return *identified;
+  co_return check_requirement(access, method.needs, caller);
+}
+
 // Stores the caller's name in `user`, unless that is null.
 asio::awaitable<Status> serve_stream(const EntryParts& parts, std::shared_ptr<const Method> method,
                                      std::shared_ptr<rpc::ServerStream> stream, std::string* user) {
-  Status admitted = admit_method("stream", parts, stream->context(), *method);
+  Access& access = parts.access;
+  Caller caller{&stream->context(), {}};
+  Status admitted = co_await admit_stream(parts, *method, stream, caller);
+  if (may_be_stale(admitted)) {
+    admitted = co_await catch_up(parts.consensus);
+    if (admitted.ok()) admitted = co_await admit_stream(parts, *method, stream, caller);
+  }
+  if (user != nullptr) *user = caller.who.user;
   if (!admitted.ok()) co_return admitted;
   if (!is_diagnostic(method->path)) parts.health.end_on_failure(stream);
   if (member::needs_leader(stream->context())) parts.leader_guard.add(stream);
-  Access& access = parts.access;
-  Caller caller{&stream->context(), {}};
-  if (access.enabled() && method->needs != Needs::kNothing) {
-    std::optional<Status> identified = access.identify(stream->context(), &caller.who);
-    if (!identified) {
-      const auto who = std::make_shared<std::optional<Access::IdentityResult>>();
-      co_await identify_async(access, stream, who, asio::use_awaitable);
-      identified = (*who)->status();
-      if (identified->ok()) caller.who = std::move(***who);
-    }
-    if (user != nullptr) *user = caller.who.user;
-    // With kPermission the handler reports the error itself; Watch does so in a response.
-    if (!identified->ok() && method->needs != Needs::kPermission) co_return *identified;
-    if (method->needs == Needs::kRoot && parts.consensus.leader() != base::kNoNode) {
-      Status read = co_await read_barrier(parts.consensus);
-      if (!read.ok() && (parts.consensus.stopping() || parts.consensus.leader() != base::kNoNode)) co_return read;
-    }
-    Status allowed = check_requirement(access, method->needs, caller);
-    if (!allowed.ok()) co_return allowed;
-  }
   Access::Subscription guard;
   if (method->needs == Needs::kLogin || method->needs == Needs::kRoot) {
     const std::function<Status()> check = [&access, needs = method->needs, owned_caller = Caller(caller)]() mutable {
@@ -248,18 +322,7 @@ Access::Subscription end_when_denied(Access& access, const std::shared_ptr<rpc::
 }
 
 asio::awaitable<Status> read_barrier(member::Consensus& consensus) {
-  struct Barrier {
-    explicit Barrier(const asio::any_io_executor& executor) : signal(executor) {}
-    Signal signal;
-    std::optional<Status> read;
-  };
-  auto barrier = std::make_shared<Barrier>(co_await asio::this_coro::executor);
-  consensus.linearizable_barrier([barrier](const Status& status) {
-    barrier->read = status;
-    barrier->signal.notify();
-  });
-  while (!barrier->read) co_await barrier->signal.wait();
-  co_return *barrier->read;
+  return await_barrier(consensus, &member::Consensus::linearizable_barrier);
 }
 
 Services::Services(rpc::Server& server, const EntryParts& parts, AuditLog* audit, rpc::Tracer* tracer)

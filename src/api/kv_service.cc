@@ -198,7 +198,7 @@ void range(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   parts.consensus.linearizable_read(std::make_unique<KvReader>(parts, Op::kRange, std::move(caller), std::move(call)));
 }
 
-template <Op op>
+template <Op op, bool has_caught_up = false>
 void write(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   KvRequest local;
   const KvRequest& request = kv_request(parts, call, op, local);
@@ -212,7 +212,14 @@ void write(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   }
   const std::string_view body = call.request();
   if (op == Op::kTxn && member::rules_of(parts.membership) == mvcc::Rules::kUpTo36) {
-    if (Status status = mvcc::check_ranges(parts.store, body); !status.ok()) return call.finish(std::move(status));
+    Status status = mvcc::check_ranges(parts.store, body);
+    if (!status.ok() && has_caught_up) return call.finish(std::move(status));
+    if (!status.ok()) {  // A revision may be in the future only for this member.
+      const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
+      return parts.consensus.catch_up([&parts, caller, waiting](const Status& caught_up) {
+        caught_up.ok() ? write<Op::kTxn, true>(parts, caller, std::move(*waiting)) : waiting->finish(caught_up);
+      });
+    }
   }
   std::unique_ptr<member::Waiter> waiter;
   if (op == Op::kCompaction) {

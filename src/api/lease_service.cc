@@ -10,6 +10,7 @@
 #include "api/request_spans.h"
 #include "api/services.h"
 #include "api/signal.h"
+#include "api/stale_refusal.h"
 #include "base/log.h"
 #include "base/varint.h"
 #include "member/errors.h"
@@ -331,7 +332,9 @@ asio::awaitable<Status> start_renewals(const LeaseParts& parts, member::Caller& 
     std::optional<std::string> user;
     if (member::Access& access = parts.access; access.enabled()) {
       Status allowed = access.check_token(caller);
-      if (allowed.ok()) allowed = access.check_lease(caller, auth::Right::kWrite, id);
+      if (!allowed.ok()) co_return allowed;
+      const auto check = [&access, &caller, id] { return access.check_lease(caller, auth::Right::kWrite, id); };
+      if (!check().ok()) allowed = co_await confirm(parts.consensus, check);
       if (!allowed.ok()) co_return allowed;
       guard.renewed(id);
       user = caller.who.user;

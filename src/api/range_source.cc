@@ -8,6 +8,7 @@
 #include "api/response_producer.h"
 #include "api/services.h"
 #include "api/signal.h"
+#include "api/stale_refusal.h"
 #include "base/fiber.h"
 #include "base/spare_buffer.h"
 #include "member/admission/admission.h"
@@ -349,7 +350,8 @@ asio::awaitable<Status> serve_range_stream(const KvParts& parts, member::Caller 
   };
   const member::Access::Subscription guard = end_when_denied(parts.access, stream, check);
   const std::function<bool()> still_needed = [&parts, stream] { return !parts.consensus.stopping() && !stream->closed(); };
-  if (Status allowed = check(); !allowed.ok()) co_return allowed;
+  checked = co_await confirm(parts.consensus, check);
+  if (!checked.ok()) co_return checked;
   const auto producer = std::make_shared<ResponseProducer>(parts, client_of(caller), range);
   const auto chunk_ended = std::make_shared<Signal>(co_await asio::this_coro::executor);
   stream->on_closed([chunk_ended] { chunk_ended->notify(); });

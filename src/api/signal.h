@@ -39,6 +39,19 @@ class Signal {
   bool notified_ = false;
 };
 
+// Starts one of the barriers of `consensus`, and waits for its result.
+inline asio::awaitable<base::Status> await_barrier(member::Consensus& consensus,
+                                                   void (member::Consensus::*start)(member::Consensus::Done)) {
+  const auto signal = std::make_shared<Signal>(co_await asio::this_coro::executor);
+  const auto result = std::make_shared<std::optional<base::Status>>();
+  (consensus.*start)([signal, result](const base::Status& status) {
+    *result = status;
+    signal->notify();
+  });
+  while (!*result) co_await signal->wait();
+  co_return **result;
+}
+
 // A proposal on behalf of the caller of `stream`. It is proposed on construction and awaited when its outcome is needed.
 class Proposal {
  public:

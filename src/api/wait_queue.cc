@@ -1,5 +1,6 @@
 #include "api/wait_queue.h"
 
+#include "api/stale_refusal.h"
 #include "base/bytes.h"
 #include "member/errors.h"
 #include "member/leases.h"
@@ -104,6 +105,16 @@ Status WaitQueueEntry::session_expired() const { return Status(Code::kUnknown, s
 // --- entering ---
 
 asio::awaitable<Status> WaitQueueEntry::enter(int64_t lease, std::string value) {
+  Status status = co_await try_enter(lease, value);
+  if (!is_auth_refusal(status)) co_return status;
+  leave();
+  granted_lease_ = false;
+  status = co_await catch_up(parts_.consensus);
+  if (status.ok()) status = co_await try_enter(lease, std::move(value));
+  co_return status;
+}
+
+asio::awaitable<Status> WaitQueueEntry::try_enter(int64_t lease, std::string value) {
   const int64_t id = lease != 0 ? lease : parts_.consensus.new_lease_id().value();
   key_ = prefix_ + base::signed_hex(id);
   Status allowed = check_read_permission();

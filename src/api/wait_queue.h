@@ -55,6 +55,7 @@ class WaitQueueEntry {
   int64_t revision() const { return revision_; }
 
  private:
+  asio::awaitable<base::Status> try_enter(int64_t lease, std::string value);
   base::Status check_read_permission();
   bool holds_key() const;
   base::Status session_expired() const;

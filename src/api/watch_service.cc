@@ -2,6 +2,7 @@
 // v3rpc/watch.go.
 #include "api/request_spans.h"
 #include "api/services.h"
+#include "api/stale_refusal.h"
 #include "auth/errors.h"
 #include "base/log.h"
 #include "client/go_client.h"
@@ -48,7 +49,11 @@ asio::awaitable<Status> serve(const WatchParts& parts, member::Caller caller, st
       co_return end.status();
     }
     if (needs_new_token(parts, caller, **message)) co_return auth::errors::stream_token_expired();
-    Result<std::string> answer = session->handle(**message);
+    Result<std::string> answer = session->handle(**message, /*is_final=*/false);
+    if (is_auth_refusal(answer.status())) {
+      (void)co_await catch_up(parts.consensus);  // An error would end the stream's other watches too.
+      answer = session->handle(**message);
+    }
     if (!answer.ok()) {
       base::log::warn("failed to receive watch request from gRPC stream", {{"error", answer.status()}});
       parts.environment.metrics.stream_failures.with({"receive", "watch"}).add();

@@ -54,11 +54,16 @@ class Consensus {
   // These run their argument once this member has applied everything that was acknowledged before the call.
   virtual void linearizable_read(std::unique_ptr<Reader> reader) = 0;
   virtual void linearizable_barrier(Done done) = 0;
+  // A barrier for decisions that need an answer without a quorum too: it also succeeds as soon as is_leaderless(). It may
+  // complete before it returns.
+  virtual void catch_up(Done done) = 0;
 
   // --- state ---
   virtual wire::ResponseHeader header(int64_t revision) const = 0;
   virtual base::NodeId id() const = 0;
   virtual base::NodeId leader() const = 0;  // kNoNode: none is known
+  // No leader is known, and the time that an election may take has passed. Only then do clients get `no leader`.
+  virtual bool is_leaderless() const = 0;
   bool is_leader() const { return leader() == id(); }
   virtual bool is_learner() const = 0;
   virtual base::Term term() const = 0;

@@ -77,11 +77,14 @@ class CallbackWaiter final : public Waiter {
 
 class CallbackReader final : public Reader {
  public:
-  explicit CallbackReader(std::function<void(const Status&)> done) : done_(std::move(done)) {}
+  CallbackReader(std::function<void(const Status&)> done, bool needs_quorum)
+      : done_(std::move(done)), needs_quorum_(needs_quorum) {}
   void read(const Status& status) override { done_(status); }
+  bool needs_quorum() const override { return needs_quorum_; }
 
  private:
   std::function<void(const Status&)> done_;
+  const bool needs_quorum_;
 };
 
 // Requests that members make about themselves. They are exempt from the size limit, or a member could never become ready.
@@ -288,7 +291,7 @@ void Node::tick() {
   admission_->tick();
   access_->tick(now);
   leases_->tick(now);
-  leader_guard_->tick(now, leader() != base::kNoNode);
+  leader_guard_->tick(now, !is_leaderless());
   quota_->tick(now);
   repair_->tick(now);
   // The WAL pauses while a snapshot is installed.
@@ -345,6 +348,7 @@ void Node::expire_waits(base::Instant now) {
   const auto reason = [](base::Instant) { return errors::timeout(); };
   conf_change_waiters_.expire(now, reason);
   conf_change_waiters_.drop_abandoned(errors::timeout());
+  if (is_leaderless()) reads_.run_without_quorum();
   reads_.expire(now, errors::timeout());
   driver_->drop_expired_proposals();
 }
@@ -399,19 +403,24 @@ void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
     return refuse(errors::request_too_large());
   }
 
-  if (Status safe = check_for_older_members(request); !safe.ok()) return refuse(std::move(safe));
+  // The remaining refusals depend on replicated state, of which this member may have an old copy.
+  const bool is_final = proposal.has_caught_up || proposal.is_for_this_term;
+  const auto refuse_if_final = [&](Status status) {
+    is_final ? refuse(std::move(status)) : submit_after_catching_up(proposal, std::move(waiter));
+  };
+  if (Status safe = check_for_older_members(request); !safe.ok()) return refuse_if_final(std::move(safe));
 
   // Prefix quotas come first: a write that they refuse must not raise the alarm of the whole store.
   if (!prefix_quotas_->all().empty()) {
     const auto permitted = [&] { return check_permissions(request).ok(); };
-    Status admitted = admit_to_quotas(*prefix_quotas_, op, request.body, permitted, waiter);
-    if (!admitted.ok()) return refuse(std::move(admitted));
+    Status admitted = admit_to_quotas(*prefix_quotas_, op, request.body, permitted, is_final, waiter);
+    if (!admitted.ok()) return refuse_if_final(std::move(admitted));
   }
 
   // The writes in flight count against the quota too. One without permission will fail at apply, and must not raise the alarm.
   const auto cost = static_cast<uint64_t>(proposal.cost ? *proposal.cost : mvcc::request_cost(op, request.body));
   if (cost > 0 && !quota_->has_room_for(waiters_.total_cost() + cost) && check_permissions(request).ok()) {
-    return quota_->refuse(cost, std::move(waiter));
+    return is_final ? quota_->refuse(cost, std::move(waiter)) : submit_after_catching_up(proposal, std::move(waiter));
   }
 
   auto data = std::make_shared<const std::string>(wire::encode_internal_request(request.header, op, request.body));
@@ -423,6 +432,14 @@ void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
   }
   waiters_.add(id, std::move(waiter), environment_.loop.clock().now() + request_timeout(), cost);
   environment_.metrics.proposals_pending.set(static_cast<double>(waiters_.size()));
+}
+
+void Node::submit_after_catching_up(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
+  catch_up([this, who = proposal.who, op = proposal.op, body = std::string(proposal.body), cost = proposal.cost,
+            waiting = std::make_shared<std::unique_ptr<Waiter>>(std::move(waiter))](const Status& status) {
+    if (!status.ok()) return (*waiting)->done({status, 0, {}});
+    submit({.who = who, .op = op, .body = body, .cost = cost, .has_caught_up = true}, std::move(*waiting));
+  });
 }
 
 // Asked just before a proposal enters Raft. If its client has gone, the driver drops it and the waiter is failed.
@@ -470,7 +487,12 @@ void Node::linearizable_read(std::unique_ptr<Reader> reader) {
 
 // Never completes inline unless it fails, so callers need not be reentrant.
 void Node::linearizable_barrier(std::function<void(const Status&)> done) {
-  read_when_confirmed(std::make_unique<CallbackReader>(std::move(done)), false);
+  read_when_confirmed(std::make_unique<CallbackReader>(std::move(done), /*needs_quorum=*/true), false);
+}
+
+void Node::catch_up(Done done) {
+  read_when_confirmed(std::make_unique<CallbackReader>(std::move(done), /*needs_quorum=*/false),
+                      driver_->can_skip_read_index() || is_leaderless());
 }
 
 void Node::read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed) {
@@ -506,6 +528,7 @@ LeaseId Node::new_lease_id() {
 }
 
 NodeId Node::leader() const { return driver_->leader(); }
+bool Node::is_leaderless() const { return driver_->is_leaderless(); }
 Term Node::term() const { return driver_->term(); }
 Index Node::committed_index() const { return driver_->committed(); }
 Index Node::applied_index() const { return driver_->applied(); }

@@ -143,9 +143,11 @@ class Node final : public Consensus {
   base::Duration request_timeout() const override;
   void linearizable_read(std::unique_ptr<Reader> reader) override;
   void linearizable_barrier(Done done) override;
+  void catch_up(Done done) override;
   wire::ResponseHeader header(int64_t revision) const override;
   base::NodeId id() const override { return membership_.self(); }
   base::NodeId leader() const override;
+  bool is_leaderless() const override;
   bool is_learner() const override { return membership_.is_learner(id()); }
   base::Term term() const override;
   base::Index committed_index() const override;
@@ -222,8 +224,10 @@ class Node final : public Consensus {
     std::string_view body;
     std::optional<int64_t> cost = std::nullopt;  // set only for a body in the canonical encoding
     bool is_for_this_term = false;
+    bool has_caught_up = false;  // a refusal is final
   };
   void submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter);
+  void submit_after_catching_up(const Proposal& proposal, std::unique_ptr<Waiter> waiter);
   bool is_awaited(Waiters& waiters, uint64_t id);
 
   const cluster::Config config_;

@@ -68,7 +68,7 @@ Admission::Parts Node::admission_parts() {
   const auto backlog = [this]() -> uint64_t { return driver_->committed() - driver_->applied(); };
   return {.loop = environment_.loop,
           .metrics = environment_.metrics,
-          .has_leader = [this] { return driver_->leader() != base::kNoNode; },
+          .has_leader = [this] { return !driver_->is_leaderless(); },
           .has_room_for_writes = [this, backlog] { return backlog() <= kCommitApplyGapMax / 2 && !driver_->full(); },
           .apply_backlog = backlog,
           .store_room_bytes = [this] { return backend_.room_bytes(); }};

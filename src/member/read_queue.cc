@@ -67,33 +67,40 @@ void ReadQueue::run(base::Index applied) {
   for (const Waiting& waiting : ready) waiting.reader->read(base::Status());
 }
 
-void ReadQueue::fail(const Reads& all, const base::Status& status) {
+void ReadQueue::finish(const Reads& all, const base::Status& status) {
   for (const Waiting& waiting : all) waiting.reader->read(status);
 }
 
 void ReadQueue::fail_all(const base::Status& status) {
   if (!requested_.empty()) ++failed_;
-  fail(std::exchange(requested_, {}), status);
-  fail(std::exchange(confirmed_, {}), status);
-  fail(std::exchange(next_, {}), status);
+  finish(std::exchange(requested_, {}), status);
+  finish(std::exchange(confirmed_, {}), status);
+  finish(std::exchange(next_, {}), status);
 }
 
-size_t ReadQueue::expire(Reads& some, base::Instant now, const base::Status& status) {
-  Reads over;
-  const auto first = std::stable_partition(some.begin(), some.end(), [&](const Waiting& w) { return w.deadline > now; });
-  std::move(first, some.end(), std::back_inserter(over));
+ReadQueue::Reads ReadQueue::take_if(Reads& some, const std::function<bool(const Waiting&)>& is_taken) {
+  Reads taken;
+  const auto first = std::stable_partition(some.begin(), some.end(), std::not_fn(is_taken));
+  std::move(first, some.end(), std::back_inserter(taken));
   some.erase(first, some.end());
-  fail(over, status);
-  return over.size();
+  return taken;
 }
 
 void ReadQueue::expire(base::Instant now, const base::Status& status) {
-  if (expire(requested_, now, status) > 0) {
+  const auto is_due = [now](const Waiting& waiting) { return waiting.deadline <= now; };
+  if (const Reads unconfirmed = take_if(requested_, is_due); !unconfirmed.empty()) {
+    finish(unconfirmed, status);
     base::log::warn("timed out waiting for read index response (local node might have slow network)");
     ++slow_;
   }
-  expire(confirmed_, now, status);
-  expire(next_, now, status);
+  finish(take_if(confirmed_, is_due), status);
+  finish(take_if(next_, is_due), status);
+}
+
+void ReadQueue::run_without_quorum() {
+  const auto needs_no_quorum = [](const Waiting& waiting) { return !waiting.reader->needs_quorum(); };
+  finish(take_if(requested_, needs_no_quorum), base::Status());
+  finish(take_if(next_, needs_no_quorum), base::Status());
 }
 
 }  // namespace member

@@ -26,6 +26,8 @@ class Reader {
  public:
   virtual ~Reader() = default;
   virtual void read(const base::Status& status) = 0;
+  // False: the local state will do when there is no leader to confirm it.
+  virtual bool needs_quorum() const { return true; }
 };
 
 class ReadQueue {
@@ -51,6 +53,8 @@ class ReadQueue {
   void run(base::Index applied);
   // Fails the reads whose deadline has passed.
   void expire(base::Instant now, const base::Status& status);
+  // Runs the unconfirmed readers that need no quorum.
+  void run_without_quorum();
   // Totals of late or missing responses, and of failed rounds.
   uint64_t slow() const { return slow_; }
   uint64_t failed() const { return failed_; }
@@ -64,9 +68,9 @@ class ReadQueue {
   };
   using Reads = std::deque<Waiting>;
 
-  static void fail(const Reads& all, const base::Status& status);
-  // Returns the number that expired.
-  static size_t expire(Reads& some, base::Instant now, const base::Status& status);
+  static void finish(const Reads& all, const base::Status& status);
+  // Removes and returns the reads that `is_taken` selects.
+  static Reads take_if(Reads& some, const std::function<bool(const Waiting&)>& is_taken);
 
   RequestIds& ids_;
   Reads next_;                   // for the next round

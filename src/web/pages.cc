@@ -304,7 +304,6 @@ void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
     etcdserverpb::LeaseKeepAliveRequest asked;
     if (!asked.ParseFromString(request.body)) return call->finish(plain_error(400, "error unmarshalling request"));
     const base::LeaseId id(asked.id());
-    if (!may_renew(parts_.access, request, id)) return call->finish(plain_error(403, "permission denied"));
     const auto respond = [answer, refuse, id](base::Result<int64_t> ttl) {
       if (!ttl.ok()) return refuse(ttl.status(), 400);
       etcdserverpb::LeaseKeepAliveResponse response;
@@ -312,6 +311,13 @@ void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
       response.set_ttl(*ttl);
       answer(response);
     };
+    if (!may_renew(parts_.access, request, id)) {  // The sender may have applied a grant that this member has not.
+      return parts_.consensus.catch_up([this, call, id, respond](const Status& status) {
+        if (!status.ok()) return respond(status);
+        if (!may_renew(parts_.access, call->request(), id)) return call->finish(plain_error(403, "permission denied"));
+        parts_.leases.renew_here(id, respond);
+      });
+    }
     // A renewal need not wait for our backlog of entries, unless the sender may have applied a revoke that is among them.
     const bool may_overtake = !request.headers.find(member::Leases::kLeaseExistsField).empty();
     const std::optional<base::Result<int64_t>> ttl = may_overtake ? parts_.leases.renew_now(id) : std::nullopt;
@@ -407,6 +413,11 @@ void Pages::serve_health(const HttpExchange& exchange) {
   }
   if (const Status& failure = parts_.health.failure(); !failure.ok()) return answer(std::string(failure.text()));
   if (!serializable && parts_.consensus.leader() == base::kNoNode) {
+    if (!parts_.consensus.is_leaderless()) {  // The election decides.
+      return parts_.consensus.catch_up([this, exchange, answer](const Status& status) {
+        status.ok() ? serve_health(exchange) : answer("RANGE ERROR:" + std::string(status.text()));
+      });
+    }
     base::log::warn("serving /health false; no leader");
     return answer("RAFT NO LEADER");
   }

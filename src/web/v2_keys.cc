@@ -215,6 +215,12 @@ void V2Keys::answer(const V2Call& v2_call, V2Response answer) const {
 }
 
 void V2Keys::serve(const std::shared_ptr<HttpCall>& call, const Target& target, const rpc::Metadata& cors) {
+  if (!parts_.access.enabled()) return route(call, target, cors);
+  // Another member may have acknowledged `auth disable` already.
+  parts_.consensus.catch_up([this, call, target, cors](const base::Status&) { route(call, target, cors); });
+}
+
+void V2Keys::route(const std::shared_ptr<HttpCall>& call, const Target& target, const rpc::Metadata& cors) {
   V2Call v2_call{call, cors, {}, false};
   const std::string& path = target.path;
   const std::string& method = call->request().method;

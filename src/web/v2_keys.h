@@ -57,6 +57,8 @@ class V2Keys {
   void serve(const std::shared_ptr<rpc::HttpCall>& call, const Target& target, const rpc::Metadata& cors);
 
  private:
+  void route(const std::shared_ptr<rpc::HttpCall>& call, const Target& target, const rpc::Metadata& cors);
+
   struct V2Call {
     std::shared_ptr<rpc::HttpCall> call;
     rpc::Metadata cors;

@@ -195,24 +195,25 @@ Status Access::check_lease(Caller& caller, Right right, base::LeaseId lease) {
 
 void Access::check_admin_after_barrier(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
-  // A caller that is refused locally does not wait for a barrier.
-  if (Status local = check_admin(*caller); !local.ok() || parts_.consensus.leader() == base::kNoNode) return done(local);
-  parts_.consensus.linearizable_barrier([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
-    const bool leaderless = !read.ok() && !parts_.consensus.stopping() && parts_.consensus.leader() == base::kNoNode;
-    done(read.ok() || leaderless ? check_admin(*caller) : read);
+  parts_.consensus.catch_up([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
+    done(read.ok() ? check_admin(*caller) : read);
   });
 }
 
 void Access::check_admin_after_barrier(const rpc::CallContext& context, std::function<void(const Status&)> done) {
   if (!enabled()) return done(Status());
-  auto on_identified = [this, &context, done = std::move(done)](IdentityResult who) {
+  const auto on_identified = [this, &context, done](IdentityResult who) {
     if (!who.ok()) return done(who.status());
-    check_admin_after_barrier(std::make_shared<Caller>(Caller{&context, std::move(*who)}), done);
+    Caller caller{&context, std::move(*who)};
+    done(check_admin(caller));
   };
-  Identity who;
-  const std::optional<Status> status = identify(context, &who);
-  if (!status) return identify_later(context, std::move(on_identified));
-  on_identified(status->ok() ? IdentityResult(std::move(who)) : IdentityResult(*status));
+  parts_.consensus.catch_up([this, &context, done = std::move(done), on_identified](const Status& read) {
+    if (!read.ok()) return done(read);
+    Identity who;
+    const std::optional<Status> status = identify(context, &who);
+    if (!status) return identify_later(context, on_identified);
+    on_identified(status->ok() ? IdentityResult(std::move(who)) : IdentityResult(*status));
+  });
 }
 
 void Access::token_for_members(const Caller& caller, std::function<void(const base::Result<std::string>&)> done) {

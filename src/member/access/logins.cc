@@ -73,16 +73,12 @@ void Logins::hash(std::string password, std::function<void(Result<std::string>)>
 void Logins::log_in(std::string user, std::string password, const rpc::CallContext& context, Done done) {
   auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(context.peer), std::move(done)});
   const bool for_snapshot = context.metadata != nullptr && !context.metadata->find(rpc::kSnapshotLoginField).empty();
-  const auto may_be_local = [this, for_snapshot] {
-    return for_snapshot && parts_.consensus.leader() == base::kNoNode && !parts_.consensus.stopping();
-  };
-  login->is_local = may_be_local();
-  if (login->is_local) return check(login);
   // A lagging member may not know the user yet, or may still have the old password.
-  parts_.consensus.linearizable_barrier([this, login = std::move(login), may_be_local](const Status& read) {
-    login->is_local = !read.ok() && may_be_local();
-    read.ok() || login->is_local ? check(login) : login->done({read, 0, {}});
-  });
+  const auto on_read = [this, login = std::move(login), for_snapshot](const Status& read) {
+    login->is_local = for_snapshot && parts_.consensus.is_leaderless();
+    read.ok() ? check(login) : login->done({read, 0, {}});
+  };
+  for_snapshot ? parts_.consensus.catch_up(on_read) : parts_.consensus.linearizable_barrier(on_read);
 }
 
 // Checks against the current state. Runs again if the credentials change during the login.

@@ -413,7 +413,7 @@ etcdserverpb::StatusResponse status_of(const ReportParts& parts) {
   const std::string& downgrade = parts.membership.downgrade_target();
   response.mutable_downgradeinfo()->set_enabled(!downgrade.empty());
   response.mutable_downgradeinfo()->set_targetversion(downgrade);
-  if (parts.consensus.leader() == base::kNoNode) response.add_errors(std::string(errors::no_leader().text()));
+  if (parts.consensus.is_leaderless()) response.add_errors(std::string(errors::no_leader().text()));
   for (const Alarm& alarm : parts.alarms.all()) {
     // Protobuf's text format omits a field that is zero.
     const std::string member = alarm.member == base::kNoNode ? "" : "memberID:" + std::to_string(alarm.member.value()) + " ";

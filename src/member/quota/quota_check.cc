@@ -101,19 +101,22 @@ class ReservingWaiter final : public Waiter {
 }  // namespace
 
 base::Status admit_to_quotas(QuotaTable& table, wire::Op op, std::string_view body, const std::function<bool()>& permitted,
-                             std::unique_ptr<Waiter>& waiter) {
+                             bool is_final, std::unique_ptr<Waiter>& waiter) {
   // A request that is proposed again, after an auth change made its entry fail, still holds its room.
   if (table.all().empty() || dynamic_cast<const ReservingWaiter*>(waiter.get()) != nullptr) return {};
   Claims claims = claims_of(table, op, body);
   if (claims.empty() || !permitted()) return {};
   const base::Instant now = table.now();
   base::Status verdict;
-  for (const auto& [quota, demand] : claims) {
-    const std::optional<PrefixQuota::Limit> limit = quota->exceeded_limit(demand, now);
+  std::vector<std::pair<const Claim*, PrefixQuota::Limit>> exceeded;
+  for (const Claim& claim : claims) {
+    const std::optional<PrefixQuota::Limit> limit = claim.quota->exceeded_limit(claim.demand, now);
     if (!limit) continue;
-    quota->record_exceeded(*limit, demand, now);
-    if (verdict.ok() && !quota->definition().observe) verdict = quota->refusal(*limit, demand);
+    exceeded.emplace_back(&claim, *limit);
+    if (verdict.ok() && !claim.quota->definition().observe) verdict = claim.quota->refusal(*limit, claim.demand);
   }
+  if (!verdict.ok() && !is_final) return verdict;
+  for (const auto& [claim, limit] : exceeded) claim->quota->record_exceeded(limit, claim->demand, now);
   if (verdict.ok()) waiter = std::make_unique<ReservingWaiter>(std::move(claims), table.store().index(), std::move(waiter));
   return verdict;
 }

@@ -17,8 +17,8 @@ namespace member {
 
 // Returns kResourceExhausted, naming the quota, if the request must not be proposed. Otherwise `waiter` may be replaced by one
 // that holds the request's room until it is done. A request that is not `permitted` will fail at apply: it takes no room, and
-// learns nothing about the quota.
+// learns nothing about the quota. Unless `is_final`, a refused request is checked again, and this refusal is not recorded.
 base::Status admit_to_quotas(QuotaTable& table, wire::Op op, std::string_view body, const std::function<bool()>& permitted,
-                             std::unique_ptr<Waiter>& waiter);
+                             bool is_final, std::unique_ptr<Waiter>& waiter);
 
 }  // namespace member

@@ -69,10 +69,22 @@ void Elections::on_gone(NodeId id) {
   if (id != parts_.leader || !parts_.config.pre_vote || parts_.raw_node.raft().role() != raft::Role::kFollower) return;
   if (!parts_.raw_node.forget_leader().ok()) return;
   parts_.wake();
+  // A Go follower notices nothing for up to two election timeouts, and its clients get no error in that time.
+  leader_expected_until_ = parts_.environment.loop.clock().now() + 2 * election_timeout();
   const auto range = static_cast<uint64_t>(base::Duration(kDeadLeaderWaitMax - kDeadLeaderWaitMin).count());
   const base::Duration wait = kDeadLeaderWaitMin + base::Duration(rng_.below(range));
   parts_.environment.loop.after(wait,
                                 [this, id, term = parts_.raw_node.raft().term()] { campaign_after_leader_exit(id, term); });
+}
+
+// Half an election timeout covers the votes and their syncs.
+void Elections::on_leader_change() {
+  const base::Instant votes_due = parts_.environment.loop.clock().now() + election_timeout() / 2;
+  leader_expected_until_ = parts_.leader == base::kNoNode ? std::max(leader_expected_until_, votes_due) : base::Instant{};
+}
+
+bool Elections::is_leaderless() const {
+  return parts_.leader == base::kNoNode && parts_.environment.loop.clock().now() >= leader_expected_until_;
 }
 
 void Elections::campaign_after_leader_exit(NodeId dead_leader, Term term) {

@@ -48,8 +48,13 @@ class Elections {
   void start(bool founding);
   // The process of another member has ended.
   void on_gone(base::NodeId id);
+  // Parts::leader has changed.
+  void on_leader_change();
+  // No leader is known, and none is expected from an election that has just begun.
+  bool is_leaderless() const;
 
  private:
+  base::Duration election_timeout() const { return std::chrono::milliseconds(parts_.config.election_ms); }
   void fast_start(base::Instant deadline);
   void start_first_election(base::Instant deadline, std::optional<base::Instant> quorum_since);
   void campaign_after_leader_exit(base::NodeId dead_leader, base::Term term);
@@ -57,6 +62,7 @@ class Elections {
   const Parts parts_;
   const base::NodeId self_;
   base::Rng rng_;
+  base::Instant leader_expected_until_{};
 };
 
 }  // namespace member

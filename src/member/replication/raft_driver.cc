@@ -472,6 +472,7 @@ bool RaftDriver::handle_ready() {
     if (ready.soft_state && ready.soft_state->leader != leader_) {
       const NodeId before = std::exchange(leader_, ready.soft_state->leader);
       leader_since_ = environment_.loop.clock().now();
+      elections_->on_leader_change();
       log_leader(before, leader_);
       heartbeats_.clear();
       responded_at_.clear();

@@ -132,6 +132,7 @@ class RaftDriver final : public peer::Events {
   // A leadership transfer is in progress, so another member may already be the leader.
   bool is_transferring() const;
   base::NodeId leader() const { return leader_; }
+  bool is_leaderless() const { return elections_->is_leaderless(); }
   // There is a leader, and a connection to it.
   bool reaches_leader() const;
 

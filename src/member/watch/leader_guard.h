@@ -1,5 +1,5 @@
-// Ends the streams that require a leader (metadata `hasleader: true`) after three election timeouts without one, so that their
-// clients move to another member. Owner: core loop. Source: etcd v3rpc/interceptor.go, monitorLeader.
+// Ends the streams that require a leader (metadata `hasleader: true`) when the member stays without one, so that their clients
+// move to another member. Owner: core loop. Source: etcd v3rpc/interceptor.go, monitorLeader.
 #pragma once
 
 #include <memory>
@@ -15,11 +15,10 @@ bool needs_leader(const rpc::CallContext& context);
 
 class LeaderGuard {
  public:
-  static constexpr int kElectionTimeoutsMax = 3;
-
-  explicit LeaderGuard(base::Duration election_timeout) : patience_(kElectionTimeoutsMax * election_timeout) {}
+  // etcd waits for two to three election timeouts.
+  explicit LeaderGuard(base::Duration election_timeout) : patience_(5 * election_timeout / 2) {}
   void add(const std::shared_ptr<rpc::ServerStream>& stream);
-  // Called every tick of raft's clock.
+  // Called every tick of raft's clock. `has_leader`: also while an election is expected to bring one.
   void tick(base::Instant now, bool has_leader);
   size_t size() const { return streams_.size(); }
 

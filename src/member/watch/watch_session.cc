@@ -113,7 +113,7 @@ void WatchSession::close() {
 
 // --- requests ---
 
-Result<std::string> WatchSession::handle(std::string_view message) {
+Result<std::string> WatchSession::handle(std::string_view message, bool is_final) {
   etcdserverpb::WatchRequest request;
   if (!request.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
     return Status(Code::kInternal,
@@ -124,7 +124,7 @@ Result<std::string> WatchSession::handle(std::string_view message) {
     case etcdserverpb::WatchRequest::kCreateRequest: {
       const base::Clock& clock = parts_.environment.loop.clock();
       const base::Instant before = clock.now();
-      std::string response = create(request.create_request());
+      Result<std::string> response = create(request.create_request(), is_final);
       parts_.environment.metrics.watch_control_duration.observe_ns((clock.now() - before).count());
       return response;
     }
@@ -143,7 +143,7 @@ Result<std::string> WatchSession::handle(std::string_view message) {
   return std::string();
 }
 
-std::string WatchSession::create(const etcdserverpb::WatchCreateRequest& request) {
+Result<std::string> WatchSession::create(const etcdserverpb::WatchCreateRequest& request, bool is_final) {
   static constexpr std::string_view kSmallestKey("\0", 1);
   mvcc::WatchRequest watch;
   watch.range = {request.key().empty() ? kSmallestKey : std::string_view(request.key()), request.range_end()};
@@ -152,6 +152,7 @@ std::string WatchSession::create(const etcdserverpb::WatchCreateRequest& request
   if (allowed.ok()) {
     allowed = parts_.access.check_keys(caller_, auth::Right::kRead, {watch.range.begin, watch.range.range_end});
   }
+  if (!allowed.ok() && !is_final) return allowed;
   if (!allowed.ok()) return refuse(cancel_reason(allowed));
   watch.start_revision = request.start_revision();
   watch.watch_id = request.watch_id();

@@ -33,7 +33,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
     Watchers& watchers;
     Access& access;
     Turns& turns;
-    const Consensus& consensus;
+    Consensus& consensus;
   };
 
   // The permissions of `caller` are checked for each watcher throughout its lifetime.
@@ -41,7 +41,8 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   ~WatchSession() override;
 
   // Handles a WatchRequest and returns the response, or "" if there is none. kInternal: the message does not parse.
-  base::Result<std::string> handle(std::string_view message);
+  // Unless `is_final`, a watch that lacks permission gets no response, and the refusal is returned as the error.
+  base::Result<std::string> handle(std::string_view message, bool is_final = true);
   // Removes the session's watchers from the hub.
   void close();
 
@@ -64,7 +65,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   void drained();
 
  private:
-  std::string create(const etcdserverpb::WatchCreateRequest& request);
+  base::Result<std::string> create(const etcdserverpb::WatchCreateRequest& request, bool is_final);
   std::string refuse(std::string_view reason) const;
   // Cancels the watchers that have lost their read permission. Returns how many were checked.
   size_t check_permissions();

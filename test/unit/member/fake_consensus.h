@@ -26,10 +26,12 @@ struct FakeConsensus : Consensus {
   base::Duration request_timeout() const override { return timeout; }
   void linearizable_read(std::unique_ptr<Reader>) override { unexpected(); }
   void linearizable_barrier(Done) override { unexpected(); }
+  void catch_up(Done) override { unexpected(); }
 
   wire::ResponseHeader header(int64_t revision) const override { return {1, 1, revision, 1}; }
   base::NodeId id() const override { return base::NodeId(1); }
   base::NodeId leader() const override { return base::kNoNode; }
+  bool is_leaderless() const override { return leader() == base::kNoNode; }
   bool is_learner() const override { return false; }
   base::Term term() const override { return base::Term(1); }
   base::Index committed_index() const override { return {}; }

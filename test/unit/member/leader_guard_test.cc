@@ -29,18 +29,18 @@ class Stream final : public rpc::ServerStream {
 
 }  // namespace
 
-TEST_CASE("leader guard: streams that want a leader end after three election timeouts without one") {
+TEST_CASE("leader guard: streams that want a leader end after two and a half election timeouts without one") {
   member::LeaderGuard guard(1s);
   base::Instant now{100s};
   const auto stream = std::make_shared<Stream>();
   guard.add(stream);
   guard.tick(now, true);
   guard.tick(now += 2s, false);
-  guard.tick(now += 2900ms, false);
+  guard.tick(now += 2400ms, false);
   CHECK_FALSE(stream->closed());
   guard.tick(now += 1ms, true);  // One came: the time begins anew.
   guard.tick(now += 1s, false);
-  guard.tick(now += 2999ms, false);
+  guard.tick(now += 2499ms, false);
   CHECK_FALSE(stream->closed());
   guard.tick(now += 1ms, false);
   CHECK(stream->why == member::errors::no_leader());

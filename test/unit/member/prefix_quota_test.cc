@@ -52,7 +52,8 @@ struct QuotaWorld : mvcc_test::Fixture {
   // The text of the refusal; empty if the request is admitted.
   std::string propose(wire::Op op, const google::protobuf::Message& request, bool permitted = true) {
     Proposal proposal{op, request.SerializeAsString(), std::make_unique<IgnoringWaiter>()};
-    const base::Status status = member::admit_to_quotas(table, op, proposal.body, [=] { return permitted; }, proposal.waiter);
+    const base::Status status =
+        member::admit_to_quotas(table, op, proposal.body, [=] { return permitted; }, /*is_final=*/true, proposal.waiter);
     if (status.ok()) in_flight.push_back(std::move(proposal));
     return std::string(status.text());
   }
@@ -242,7 +243,7 @@ TEST_CASE("prefix quota: a request takes room once if it is proposed again, and 
   CHECK(world.propose_put("a/1", 900, /*permitted=*/false).empty());
   CHECK(world.propose_put("a/1", 900).empty());
   QuotaWorld::Proposal& again = world.in_flight.back();
-  CHECK(member::admit_to_quotas(world.table, again.op, again.body, [] { return true; }, again.waiter).ok());
+  CHECK(member::admit_to_quotas(world.table, again.op, again.body, [] { return true; }, /*is_final=*/true, again.waiter).ok());
   world.delete_role({"a/", 1000, 0, 0, false, 1});
   world.apply_all();
 }
