@@ -3,14 +3,11 @@
 #include "api/request_spans.h"
 #include "api/services.h"
 #include "api/stale_refusal.h"
-#include "auth/errors.h"
 #include "base/log.h"
-#include "client/go_client.h"
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "member/watch/watch_session.h"
 #include "net/timer_wait.h"
-#include "rpc.pb.h"
 
 namespace api {
 namespace {
@@ -26,18 +23,8 @@ asio::awaitable<void> wait_for_end(std::shared_ptr<rpc::ServerStream> stream) {
   if (!stream->closed()) co_await net::await_expiry(*end);
 }
 
-// Whether `message` asks for a new watch on a stream that has outlived its JWT. A refusal would make the Go client give that
-// watch up for good, so the stream is ended instead: the client logs in again and resumes all of its watches. Other clients
-// would lose their open watches that way, so they get etcd's refusal. So does a stream that starts with an expired token: a
-// client that does not log in cannot loop.
-bool needs_new_token(const WatchParts& parts, const member::Caller& caller, const std::string& message) {
-  if (parts.access.check_token(caller).ok() || !client::is_go_client(caller.context->metadata)) return false;
-  etcdserverpb::WatchRequest request;
-  return request.ParseFromString(message) && request.has_create_request();
-}
-
 // Handles requests in order until the stream ends, and returns why it ended.
-asio::awaitable<Status> serve(const WatchParts& parts, member::Caller caller, std::shared_ptr<member::WatchSession> session,
+asio::awaitable<Status> serve(const WatchParts& parts, std::shared_ptr<member::WatchSession> session,
                               std::shared_ptr<rpc::ServerStream> stream) {
   WatchSpans spans(stream->context());
   for (;;) {
@@ -48,7 +35,6 @@ asio::awaitable<Status> serve(const WatchParts& parts, member::Caller caller, st
       Result<std::optional<std::string>> end = co_await stream->read();
       co_return end.status();
     }
-    if (needs_new_token(parts, caller, **message)) co_return auth::errors::stream_token_expired();
     Result<std::string> answer = session->handle(**message, /*is_final=*/false);
     if (is_auth_refusal(answer.status())) {
       (void)co_await catch_up(parts.consensus);  // An error would end the stream's other watches too.
@@ -68,14 +54,14 @@ asio::awaitable<Status> serve(const WatchParts& parts, member::Caller caller, st
 }
 
 asio::awaitable<Status> serve_watch(const WatchParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
-  auto session = std::make_shared<member::WatchSession>(parts, stream, caller);
+  auto session = std::make_shared<member::WatchSession>(parts, stream, std::move(caller));
   // Posted, because the hub may be in the middle of writing to the stream.
   stream->on_drained([&loop = parts.environment.loop, weak = std::weak_ptr<member::WatchSession>(session)] {
     loop.post([weak] {
       if (const auto alive = weak.lock()) alive->drained();
     });
   });
-  Status ended = co_await serve(parts, std::move(caller), session, stream);
+  Status ended = co_await serve(parts, session, stream);
   session->close();
   if (ended.code() == Code::kCancelled) co_return Status(Code::kCancelled, "etcdserver: watch canceled");
   co_return ended;

@@ -33,9 +33,6 @@ inline Status bad_token() { return Status(Code::kUnauthenticated, "etcdserver: i
 inline Status bad_management() { return Status(Code::kInvalidArgument, "etcdserver: invalid auth management"); }
 inline Status old_revision() { return Status(Code::kInvalidArgument, "etcdserver: revision of auth store is old"); }
 
-// Ends a watch stream whose JWT has expired. Clients reopen a stream only after kUnavailable, and log in again when they do.
-inline Status stream_token_expired() { return Status(Code::kUnavailable, "etcdserver: invalid auth token"); }
-
 // etcd has no error for most of these: it crashes or accepts the request.
 inline Status name_too_long() {
   return Status(Code::kInvalidArgument, "etcdserver: the name of a user or role is longer than 32768 bytes");

@@ -78,7 +78,7 @@ class Access {
   base::Status check_login(Caller& caller);
   // Like check_login(), but also refuses a certificate whose name is no user. etcd counts that as a login.
   base::Status check_user(Caller& caller);
-  // Fails once the caller's JWT has expired. A stream may then start nothing new, but what it has started goes on, as in etcd.
+  // Fails once the caller's JWT has expired. Its stream may then renew no lease, as in etcd.
   base::Status check_token(const Caller& caller) const;
   base::Status check_admin(Caller& caller);
   base::Status check_keys(Caller& caller, auth::Right right, const auth::KeyRange& range);

@@ -148,10 +148,8 @@ Result<std::string> WatchSession::create(const etcdserverpb::WatchCreateRequest&
   mvcc::WatchRequest watch;
   watch.range = {request.key().empty() ? kSmallestKey : std::string_view(request.key()), request.range_end()};
   if (request.start_revision() < 0) return refuse(mvcc::errors::compacted().text());
-  Status allowed = parts_.access.check_token(caller_);
-  if (allowed.ok()) {
-    allowed = parts_.access.check_keys(caller_, auth::Right::kRead, {watch.range.begin, watch.range.range_end});
-  }
+  // The token may have expired since the stream began. Clients cannot send a new one, and give up a refused watch for good.
+  const Status allowed = parts_.access.check_keys(caller_, auth::Right::kRead, {watch.range.begin, watch.range.range_end});
   if (!allowed.ok() && !is_final) return allowed;
   if (!allowed.ok()) return refuse(cancel_reason(allowed));
   watch.start_revision = request.start_revision();

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "client/client.h"
-#include "client/go_client.h"
 #include "net/spawn.h"
 #include "wire/etcd_errors.h"
 
@@ -35,10 +34,9 @@ std::string feed_key(pb::WatchCreateRequest request, const rpc::CallContext& con
   return out;
 }
 
-// The Go client gives up a refused watch for good, but logs in again and resumes when its stream ends. A stream without watches
-// gets the refusal, so that a client with a bad token does not reconnect in a loop. Other clients always get it.
-Status end_for_expired_token(const rpc::ServerStream& stream, bool has_watches, std::string_view refusal) {
-  if (!client::is_go_client(stream.context().metadata)) return Status();
+// Clients give up a refused watch for good, but log in again and resume when their stream ends. A stream without watches gets
+// the refusal, so that a client with a bad token does not reconnect in a loop.
+Status end_for_expired_token(bool has_watches, std::string_view refusal) {
   return has_watches && wire::etcd_errors::kInvalidToken.matches(refusal)
              ? Status(Code::kUnavailable, std::string(wire::etcd_errors::kInvalidToken.text))
              : Status();
@@ -232,7 +230,7 @@ asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateReques
     }
     const Result<pb::ResponseHeader> allowed = co_await ask_permission(session, request);
     if (!allowed.ok() && allowed.status().code() == Code::kUnavailable) co_return allowed.status();
-    const Status expired = end_for_expired_token(*session.client, !session.watches.empty(), allowed.status().text());
+    const Status expired = end_for_expired_token(!session.watches.empty(), allowed.status().text());
     if (!expired.ok()) co_return expired;
     if (!allowed.ok()) co_return co_await refuse(session, *feed, client::rpc_error_text(allowed.status()));
     if (feed->state() == WatchFeed::State::kOver) continue;
@@ -275,7 +273,7 @@ asio::awaitable<Status> WatchHub::found(Session& session, int64_t id, pb::WatchC
   leave(watch);
   pb::WatchResponse response = feed->first_answer();
   if (!response.canceled()) co_return Status();
-  const Status expired = end_for_expired_token(*session.client, !session.watches.empty(), response.cancel_reason());
+  const Status expired = end_for_expired_token(!session.watches.empty(), response.cancel_reason());
   if (!expired.ok()) co_return expired;
   response.set_watch_id(kNoWatch);
   std::string bytes = response.SerializeAsString();

@@ -8,6 +8,7 @@ import unittest
 import harness
 from harness import Cluster, Member, certificates, watch_client
 from harness.auth_client import Refused, User, enable, text
+from harness.grpc_proxy import Proxy
 from harness.raw_grpc import (
     DATA,
     END_HEADERS,
@@ -159,7 +160,7 @@ class OneMember(unittest.TestCase):
                 root.revoke("writer", "a", "c")
                 self.assertEqual(next_kind(), HEADERS)  # without a further request
 
-    def test_streams_refuse_new_requests_once_their_jwt_has_expired(self):
+    def test_streams_that_are_older_than_their_jwt(self):
         member = Member(FAST_BCRYPT)
         self.addCleanup(member.remove)
         key = member.root / "key"
@@ -169,33 +170,31 @@ class OneMember(unittest.TestCase):
         root.call("lease/grant", TTL=100, ID=7)
         extra = [(b"token", root.token.encode())]
         renewal = frame(DATA, 0, 1, grpc(field(1, 7)))
-        as_go_client = [*extra, (b"client-api-version", b"3.7.5")]
-        with Connection(member.client_url) as lease, \
-                watch_client.Watch(member.client_url, create(b"a"), extra=extra) as other, \
-                watch_client.Watch(member.client_url, create(b"a"), extra=as_go_client) as watch:
+        with Connection(member.client_url) as lease, Proxy(member) as proxy, \
+                watch_client.Watch(member.client_url, create(b"a"), extra=extra) as watch, \
+                watch_client.Watch(proxy.url, create(b"a"), extra=extra) as proxied:
             lease.send(frame(HEADERS, END_HEADERS, 1, call_headers("/etcdserverpb.Lease/LeaseKeepAlive", extra)), renewal)
             next_data(lease)
-            self.assertFalse(watch.next().canceled or other.next().canceled)
+            self.assertFalse(watch.next().canceled or proxied.next().canceled)
             harness.wait_until("the token expires", lambda: root.refusal("kv/range", key="YQ==") == INVALID_TOKEN)
-            with watch_client.Watch(member.client_url, create(b"b"), extra=as_go_client) as another:
-                refused = another.next()  # a client that reconnects without logging in must not loop
-                self.assertEqual((refused.id, refused.created, refused.canceled), (-1, True, True))
-                self.assertIn(INVALID_TOKEN, refused.reason)
+            for url in member.client_url, proxy.url:
+                with watch_client.Watch(url, create(b"b"), extra=extra) as another:
+                    refused = another.next()  # a client that reconnects without logging in must not loop
+                    self.assertEqual((refused.id, refused.created, refused.canceled), (-1, True, True))
+                    self.assertIn(INVALID_TOKEN, refused.reason)
             lease.send(renewal)
             while lease.read_frame()[:2] != (HEADERS, END_HEADERS | END_STREAM):
                 pass
-            other.send(create(b"b"))  # only the Go client is known to resume a stream that was ended
-            self.assertIn(INVALID_TOKEN, other.next().reason)
+            watch.send(create(b"b"))
+            self.assertFalse(watch.next().canceled)
             root.log_in()
             root.put("a")
-            for stream in (watch, other):
-                self.assertEqual(stream.next().events[0][1][0], b"a")  # existing watches go on
-            watch.send(create(b"b"))
-            self.assertIsNone(watch.next())
-            self.assertIsNotNone(watch.trailers)
-            # Unavailable is the code after which clients log in again and resume their watches.
-            self.assertRegex(member.get("/metrics")[2].decode(),
-                             r'handled_total{grpc_code="Unavailable",grpc_method="Watch".*} 1\n')
+            root.put("b")
+            self.assertEqual([watch.next().events[0][1][0] for _ in range(2)], [b"a", b"b"])
+            self.assertEqual(proxied.next().events[0][1][0], b"a")
+            proxied.send(create(b"b"))  # The proxy needs a new stream to the member, so its client must log in again.
+            self.assertIsNone(proxied.next())
+            self.assertIsNotNone(proxied.trailers)
 
     def test_a_waiting_v2_watch_gets_no_key_once_auth_is_enabled(self):
         with Member(FAST_BCRYPT, "--enable-v2") as member:

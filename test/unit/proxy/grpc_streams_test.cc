@@ -216,7 +216,7 @@ TEST_CASE("proxy: clients must recreate a watch that a member refuses after a re
   CHECK(client->next() == "Unavailable: the member refused to resume the watch: etcdserver: invalid auth token");
 }
 
-TEST_CASE("proxy: a new watch with an expired token ends a Go client's stream that has other watches") {
+TEST_CASE("proxy: a new watch with an expired token ends a stream that has other watches") {
   const Responder respond = [](const pb::WatchCreateRequest& request) {
     std::vector<pb::WatchResponse> out(1, created());
     if (request.key() == "a") return out;
@@ -228,20 +228,13 @@ TEST_CASE("proxy: a new watch with an expired token ends a Go client's stream th
   World world;
   add_watch_service(world, respond);
   world.start_member();
-  for (const bool is_go_client : {true, false}) {
-    CAPTURE(is_go_client);
-    rpc::CallOptions options;
-    if (is_go_client) options.metadata.add("client-api-version", "3.7");
-    const auto client = world.client(kWatch, options);
-    client->watch("b");
-    CHECK(!client->next().starts_with("Unavailable"));
-    client->watch("a");
-    CHECK(client->next() == "created 0");
-    client->watch("b");
-    CHECK(client->next() == (is_go_client
-                                 ? "Unavailable: etcdserver: invalid auth token"
-                                 : "canceled -1: rpc error: code = Unauthenticated desc = etcdserver: invalid auth token"));
-  }
+  const auto client = world.client(kWatch);
+  client->watch("b");
+  CHECK(client->next() == "canceled -1: rpc error: code = Unauthenticated desc = etcdserver: invalid auth token");
+  client->watch("a");
+  CHECK(client->next() == "created 0");
+  client->watch("b");
+  CHECK(client->next() == "Unavailable: etcdserver: invalid auth token");
 }
 
 TEST_CASE("proxy: clients get the reason why a member ends their watches, even after a half-close") {
