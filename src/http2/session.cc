@@ -206,6 +206,7 @@ class Session::Impl {
   bool terminated = false;
   bool goaway_received = false;
   const char* broken_why = "";
+  std::string ping_after_notice;  // submitted once the notice is sent, because nghttp2 lets a PING overtake it
   std::string* out = nullptr;
   SharedParts* shared = nullptr;  // null: all is copied
   size_t shared_bytes = 0;
@@ -372,6 +373,10 @@ struct Callbacks {
 
   static int on_sent(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
     Session::Impl& me = impl(user);
+    if (frame->hd.type == NGHTTP2_GOAWAY && !me.ping_after_notice.empty()) {
+      (void)nghttp2_submit_ping(session, NGHTTP2_FLAG_NONE, reinterpret_cast<const uint8_t*>(me.ping_after_notice.data()));
+      me.ping_after_notice.clear();
+    }
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) return 0;
     me.control.give(kControlFramesPerMessage);
     if (frame->hd.type == NGHTTP2_HEADERS) me.resets.give(1);
@@ -595,7 +600,11 @@ void Session::ping(std::string_view eight_bytes) {
   (void)nghttp2_submit_ping(impl_->session, NGHTTP2_FLAG_NONE, reinterpret_cast<const uint8_t*>(eight_bytes.data()));
 }
 
-void Session::goaway_notice() { (void)nghttp2_submit_shutdown_notice(impl_->session); }
+void Session::goaway_notice(std::string_view eight_bytes) {
+  VERIFY(eight_bytes.size() == 8);
+  impl_->ping_after_notice = eight_bytes;
+  (void)nghttp2_submit_shutdown_notice(impl_->session);
+}
 
 void Session::goaway(ErrorCode error, std::string_view debug) { impl_->submit_goaway(static_cast<uint32_t>(error), debug); }
 

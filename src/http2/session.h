@@ -153,8 +153,9 @@ class Session {
   void reset(StreamId id, ErrorCode error);
 
   void ping(std::string_view eight_bytes);
-  // First half of a graceful end (server): GOAWAY with the largest id, new streams are still served.
-  void goaway_notice();
+  // First half of a graceful end (server): GOAWAY with the largest id, new streams are still served. A PING follows it, whose
+  // acknowledgement shows that the client has seen it.
+  void goaway_notice(std::string_view eight_bytes);
   // No stream above those already begun will be served. Streams under way go on.
   void goaway(ErrorCode error, std::string_view debug);
   // GOAWAY, and the session ends as soon as it is drained.

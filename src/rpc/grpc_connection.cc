@@ -462,8 +462,7 @@ void GrpcConnection::fire_timer() {
 void GrpcConnection::drain() {
   if (stage_ >= Stage::kDraining || closed_) return;
   stage_ = Stage::kDraining;
-  session_.goaway_notice();
-  session_.ping(kDrainPing);
+  session_.goaway_notice(kDrainPing);
   loop_->timers().arm(timer_, loop_->clock().now() + kDrainPingTimeout);
   for (Call* call : std::vector<Call*>(calls_)) call->stop(server_stopped());
   mark_dirty();

@@ -68,7 +68,7 @@ class Echo final : public http2::Events {
     if (streams.erase(check(s)->id) != 1) std::abort();
   }
   void on_ping(std::string_view eight_bytes, bool) override {
-    if (eight_bytes[0] % 4 == 1) session.goaway_notice();
+    if (eight_bytes[0] % 4 == 1) session.goaway_notice(eight_bytes);
     if (eight_bytes[0] % 4 == 2) session.goaway(ErrorCode::kNoError, "graceful_stop");
     if (eight_bytes[0] % 4 == 3) session.terminate(ErrorCode::kEnhanceYourCalm, "too_many_pings");
   }

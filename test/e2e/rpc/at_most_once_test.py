@@ -58,7 +58,8 @@ class Goaway(unittest.TestCase):
     def test_a_write_behind_the_last_ping_of_a_graceful_stop_runs_only_if_the_goaway_covers_it(self):
         with Member() as member, opened(member) as connection, opened(member) as slow:
             member.process.send_signal(signal.SIGTERM)
-            ping = next_frame(connection, PING)
+            self.assertEqual(last_stream_of_goaway(connection), 2 ** 31 - 1)
+            ping = next_frame(connection, PING)  # after the first GOAWAY, or its answer would not show that this was seen
             connection.send(frame(PING, ACK, 0, ping[3]), request(3, PUT, put_op(b"late")))
             last = last_stream_of_goaway(connection)
             self.assertTrue(connection.closed_by_server())

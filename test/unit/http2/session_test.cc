@@ -382,9 +382,10 @@ TEST_CASE("http2: refused, reset, ping and goaway reach the other side") {
   Peer::Stream& third = client.add(5);  // Stays open: a client without streams is done at the first GOAWAY.
   REQUIRE(client.session.submit_request(kRequest, nullptr, &third) == 5);
   CHECK(talk(client, server).ok());
-  server.session.goaway_notice();
+  server.session.goaway_notice("drainnow");
   CHECK(talk(client, server).ok());
   CHECK(client.goaway_last == 0x7fffffff);
+  CHECK(server.pongs == 1);
   CHECK_FALSE(server.session.finished());
   server.session.goaway(ErrorCode::kNoError, "bye");
   CHECK(talk(client, server).ok());
