@@ -57,6 +57,9 @@ class RangeSource final : public rpc::ChunkSource {
   int64_t count() const override { return count_; }
   std::string_view outline() const override { return outline_; }
   void next(size_t max, Done done) override { producer_->next(max, std::move(done)); }
+  std::unique_ptr<rpc::ChunkSource> preview() override {
+    return producer_->repeat() ? std::make_unique<RangeSource>(*this) : nullptr;
+  }
 
  private:
   const std::shared_ptr<ResponseProducer> producer_;

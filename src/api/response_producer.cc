@@ -6,6 +6,7 @@
 #include "base/fiber.h"
 #include "base/no_wait.h"
 #include "base/spare_buffer.h"
+#include "base/verify.h"
 #include "member/admission/admission.h"
 
 namespace api {
@@ -69,7 +70,18 @@ uint64_t ResponseProducer::begin(std::string head) {
   return undelivered_bytes_;
 }
 
+bool ResponseProducer::repeat() {
+  if (!reader_->prepare_rewind()) return false;
+  repeated_head_ = buffer_;
+  return true;
+}
+
 void ResponseProducer::next(size_t max, rpc::ChunkSource::Done done) {
+  if (undelivered_bytes_ == 0 && !has_more_) {
+    VERIFY(repeated_head_.has_value());
+    reader_->rewind();
+    (void)begin(*std::exchange(repeated_head_, std::nullopt));
+  }
   is_busy_ = true;
   if (!has_more_ || reader_->measured()) {
     return parts_.turns.add(client_, [self = shared_from_this(), max, done = std::move(done)] { self->produce(max, done); });

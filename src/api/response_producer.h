@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "api/long_read.h"
@@ -40,6 +41,8 @@ class ResponseProducer : public std::enable_shared_from_this<ResponseProducer> {
 
   // Begins a message: `head`, then the reader's bytes. Returns its size. REQUIRES: the reader is measured.
   uint64_t begin(std::string head);
+  // Makes next() produce that message twice. False: the reader cannot. REQUIRES: after begin(), before next().
+  bool repeat();
   // As rpc::ChunkSource::next().
   void next(size_t max, rpc::ChunkSource::Done done);
 
@@ -58,6 +61,7 @@ class ResponseProducer : public std::enable_shared_from_this<ResponseProducer> {
   base::Instant sorted_at_{}, idle_since_{};
   base::TimerId trim_timer_ = base::kNoTimer;
   std::string buffer_;  // read, but not yet delivered
+  std::optional<std::string> repeated_head_;  // set until the message begins again
   uint64_t undelivered_bytes_ = 0;
   bool has_more_ = false;  // the reader has
   bool is_busy_ = false;

@@ -155,17 +155,21 @@ WebSocketParser::Event WebSocketParser::end_close() {
   return Event::kClose;
 }
 
-void append_websocket_frame(WebSocketOpcode opcode, std::string_view payload, std::string* out, bool is_final) {
-  out->push_back(static_cast<char>((is_final ? 0x80 : 0) | static_cast<uint8_t>(opcode)));
-  if (payload.size() <= kWebSocketControlBytesMax) {
-    out->push_back(static_cast<char>(payload.size()));
-  } else if (payload.size() <= 0xffff) {
+void append_websocket_frame_head(WebSocketOpcode opcode, uint64_t payload_bytes, std::string* out) {
+  out->push_back(static_cast<char>(0x80 | static_cast<uint8_t>(opcode)));
+  if (payload_bytes <= kWebSocketControlBytesMax) {
+    out->push_back(static_cast<char>(payload_bytes));
+  } else if (payload_bytes <= 0xffff) {
     out->push_back(126);
-    append_big_endian(payload.size(), 2, out);
+    append_big_endian(payload_bytes, 2, out);
   } else {
     out->push_back(127);
-    append_big_endian(payload.size(), 8, out);
+    append_big_endian(payload_bytes, 8, out);
   }
+}
+
+void append_websocket_frame(WebSocketOpcode opcode, std::string_view payload, std::string* out) {
+  append_websocket_frame_head(opcode, payload.size(), out);
   *out += payload;
 }
 

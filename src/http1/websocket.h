@@ -61,8 +61,10 @@ class WebSocketParser {
   bool failed_ = false;
 };
 
-// One unmasked frame that is a whole message, or a fragment of one.
-void append_websocket_frame(WebSocketOpcode opcode, std::string_view payload, std::string* out, bool is_final = true);
+// One unmasked frame that is a whole message.
+void append_websocket_frame(WebSocketOpcode opcode, std::string_view payload, std::string* out);
+// The same without its payload, which must follow.
+void append_websocket_frame_head(WebSocketOpcode opcode, uint64_t payload_bytes, std::string* out);
 // kWebSocketNoStatus: an empty close frame. `reason` is cut to what fits.
 void append_websocket_close(uint16_t code, std::string_view reason, std::string* out);
 

@@ -1,5 +1,7 @@
 #include "lifecycle/ports.h"
 
+#include <absl/strings/ascii.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -8,6 +10,7 @@
 #include "cluster/descriptors.h"
 #include "cluster/transport_security.h"
 #include "net/sys.h"
+#include "web/http_access.h"
 #include "web/peer_port.h"
 
 namespace lifecycle {
@@ -18,6 +21,15 @@ using base::Status;
 // An append holds up to 1 MiB of entries, or a single larger one, up to the request limit of this member or of a sender with
 // different flags.
 constexpr size_t kPeerBodyBytesMin = 16u << 20;
+
+// What Go's HTTP server adds to the response of a gRPC call without an Origin header.
+std::vector<std::pair<std::string, std::string>> tls_call_headers(const cluster::Config& config) {
+  std::vector<std::pair<std::string, std::string>> headers;
+  const rpc::Metadata cors = web::cors_headers(config.cors, {});
+  for (const auto& [name, value] : cors.fields()) headers.emplace_back(absl::AsciiStrToLower(name), value);
+  for (const char* name : {"Grpc-Status", "Grpc-Message", "Grpc-Status-Details-Bin"}) headers.emplace_back("trailer", name);
+  return headers;
+}
 
 rpc::ServerOptions rpc_options(const cluster::Config& config, web::Port kind, bool grpc, bool http) {
   rpc::ServerOptions options;
@@ -36,6 +48,7 @@ rpc::ServerOptions rpc_options(const cluster::Config& config, web::Port kind, bo
     options.streams_body = &web::PeerPort::streams_body;
   }
   if (kind == web::Port::kClient) options.is_duplex = &web::Gateway::is_duplex;
+  if (kind == web::Port::kClient && http) options.tls_call_headers = tls_call_headers(config);
   return options;
 }
 

@@ -106,14 +106,30 @@ base::Status DeferredReply::measure_all() {
 base::Result<bool> DeferredReply::read(std::string* out, size_t bytes_max) {
   for (; next_ < parts_.size(); ++next_) {
     Part& part = parts_[next_];
-    out->append(std::exchange(part.bytes, {}));
+    if (!has_begun_part_) out->append(part.bytes);
+    if (!will_rewind_) part.bytes = std::string();
     if (part.reader == nullptr) continue;
     const base::Result<bool> more = part.reader->read(out, bytes_max);
-    if (!more.ok() || *more) return more;
-    part.reader.reset();
+    has_begun_part_ = !more.ok() || *more;
+    if (has_begun_part_) return more;
+    if (!will_rewind_) part.reader.reset();
     return ++next_ < parts_.size();
   }
   return false;
+}
+
+bool DeferredReply::prepare_rewind() {
+  will_rewind_ =
+      std::ranges::all_of(parts_, [](const Part& part) { return part.reader == nullptr || part.reader->prepare_rewind(); });
+  return will_rewind_;
+}
+
+void DeferredReply::rewind() {
+  for (const Part& part : parts_) {
+    if (part.reader != nullptr) part.reader->rewind();
+  }
+  next_ = 0;
+  will_rewind_ = false;
 }
 
 size_t DeferredReply::held_bytes() const {

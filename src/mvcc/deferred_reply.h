@@ -36,6 +36,8 @@ class DeferredReply final : public ResponseReader {
   uint64_t size() const override { return size_; }
   base::Result<bool> read(std::string* out, size_t bytes_max) override;
   std::shared_ptr<ColdRows> cold_rows() override { return parts_.at(next_).reader->cold_rows(); }
+  bool prepare_rewind() override;
+  void rewind() override;
   size_t held_bytes() const override;
   void trim(Trim level) override;
 
@@ -53,7 +55,9 @@ class DeferredReply final : public ResponseReader {
   std::vector<Part> parts_;
   bool has_lengths_ = false;  // in the parts that open a field
   uint64_t size_ = 0;
-  size_t next_ = 0;  // the part that read() continues with
+  size_t next_ = 0;              // the part that read() continues with
+  bool has_begun_part_ = false;  // its bytes have been read
+  bool will_rewind_ = false;
 };
 
 // The encoded response without its header field. REQUIRES: the header is empty.

@@ -805,8 +805,15 @@ Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   if (!through.ok() || !*through) return through.ok() ? Result<bool>(true) : through;
   rest();
   if (layout_ == Layout::kRange) wire::append_range_tail(more_, count_, *out);
-  done_ = produced_ == pairs_;
+  done_ = produced_ == pairs_ && !will_rewind_;
   return false;
+}
+
+void RangeReader::rewind() {
+  VERIFY(std::exchange(will_rewind_, false) && split_ == nullptr);
+  trim(Trim::kBuffers);
+  place_ = {};
+  produced_ = 0;
 }
 
 Result<RangeReader::Section> RangeReader::begin_section(size_t bytes_max) {

@@ -107,6 +107,8 @@ class RangeReader final : public ResponseReader {
   uint64_t pairs() const { return pairs_; }
 
   base::Result<bool> read(std::string* out, size_t bytes_max) override;
+  bool prepare_rewind() override { return will_rewind_ = true; }
+  void rewind() override;
   size_t held_bytes() const override;
   void trim(Trim level) override;
 
@@ -237,7 +239,8 @@ class RangeReader final : public ResponseReader {
 
   bool measured_ = false;
   bool counted_ = false;  // count_ is known
-  bool done_ = false;
+  bool done_ = false;  // its versions need not outlive a compaction any more
+  bool will_rewind_ = false;
   std::shared_ptr<const ReplacedIndex> replaced_;  // null: the store is still the one that it was opened on
   uint64_t size_ = 0;
   uint64_t field_bytes_ = 0;

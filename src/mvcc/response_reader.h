@@ -45,6 +45,11 @@ class ResponseReader {
   // The rows that the next step waits for; null: none.
   virtual std::shared_ptr<ColdRows> cold_rows() = 0;
 
+  // Lets rewind() begin the reading again, once, after read() has returned false. False: this reader cannot.
+  // REQUIRES: before read().
+  virtual bool prepare_rewind() { return false; }
+  virtual void rewind() {}
+
   // An estimate of the memory that it holds between two steps.
   virtual size_t held_bytes() const = 0;
   // REQUIRES: not while measure_all() is paused.

@@ -23,7 +23,7 @@ namespace {
 constexpr Header kStatus200 = {":status", "200", true};
 constexpr Header kPlainContentType = {"content-type", "application/grpc", true};
 constexpr Header kGzipEncoding = {"grpc-encoding", "gzip", true};
-constexpr std::array<Header, 1> kOkTrailers = {{{"grpc-status", "0", true}}};
+constexpr std::array<Header, 2> kOkTrailers = {{{"grpc-status", "0", true}, {"grpc-message", "", true}}};
 constexpr size_t kHoldStepBytes = 16 * 1024;  // request bytes are counted against the server in steps of this
 constexpr size_t kGrowAtOnceBytes = 32 * 1024;  // a buffer that has this much is grown to what may arrive
 constexpr size_t kSharedBytesMin = 4096;      // a shorter part costs less to copy than to name
@@ -483,8 +483,8 @@ void Call::end_stream() {
 // --- answer -------------------------------------------------------------------------------------------------------------
 
 // An answer is a queue of pieces, from which the HTTP/2 session takes as the client's window allows: ready() says how much
-// there is, take() copies it into frames, whose borders have nothing to do with those of the pieces. share() copies all but
-// long parts of what is shared: those are sent from where they are.
+// there is of the first message, take() copies it into frames. share() copies all but long parts of what is shared: those are
+// sent from where they are.
 //
 //   pieces_   [5 bytes of prefix | own | shared] [prefix | own] ...      `shared`: bytes that many watchers are sent
 //                            ^ piece_offset_: so much of the first is sent
@@ -582,16 +582,24 @@ void Call::wake_sender() {
   connection_->mark_dirty();
 }
 
+bool Call::answers_like_http_server() const {
+  return !connection_->options().tls_call_headers.empty() && connection_->is_tls();
+}
+
 // `only`: nothing but a status follows, so it goes with the headers ("trailers-only").
 void Call::send_headers(bool only) {
   headers_sent_ = true;
-  std::array<Header, 4> fields = {kStatus200, kPlainContentType};
+  std::array<Header, 10> fields = {kStatus200, kPlainContentType};
   size_t n = 2;
+  if (answers_like_http_server()) {
+    only = false;
+    for (const auto& [name, value] : connection_->options().tls_call_headers) fields.at(n++) = {name, value, true};
+  }
   if (!subtype_.empty()) {
     content_type_ = content_type(subtype_);
     fields[1] = {"content-type", content_type_};
   }
-  if (!only && compresses()) fields[n++] = kGzipEncoding;
+  if (!only && compresses()) fields.at(n++) = kGzipEncoding;
   if (only) {
     for (const Header& field : trailers()) fields[n++] = field;
   }
@@ -642,7 +650,7 @@ void Call::early_abort(int http_status, Status status) {
 }
 
 std::span<const Header> Call::trailers() {
-  if (status_.ok()) return kOkTrailers;
+  if (status_.ok()) return std::span(kOkTrailers).first(answers_like_http_server() ? 1 : 2);
   status_number_ = std::to_string(static_cast<int>(status_.code()));
   status_text_ = encode_message(status_.text());
   // The text travels in a header block, which is bounded.
@@ -659,10 +667,20 @@ http2::Body::Ready Call::ready() {
     connection_->want_chunk(this, /*goes_first=*/!unbegun_ && source_left_ <= kNearlyDoneBytes);
   }
   Ready now;
-  now.bytes = queued_;
-  now.end = ended_;
+  now.bytes = next_frame_bytes();
+  now.end = ended_ && now.bytes == queued_;
   deferred_ = now.bytes == 0 && !now.end;
   return now;
+}
+
+// A DATA frame ends with its message, as in grpc-go. Hand-written clients decode one message from each frame.
+size_t Call::next_frame_bytes() const {
+  size_t end = 0;
+  for (size_t i = first_piece_; i < pieces_.size() && end < piece_offset_ + http2::kFrameBytesMax; ++i) {
+    if (i > first_piece_ && pieces_[i].prefix_bytes != 0) break;
+    end += pieces_[i].size();
+  }
+  return end - piece_offset_;
 }
 
 void Call::give(size_t size, std::string& out, http2::SharedParts* shared) {

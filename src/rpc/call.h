@@ -137,11 +137,13 @@ class Call final : public detail::UnaryState, public http2::Body {
   void give_back_reservation();
   void dispatch_unary();
   void queue(Piece piece);
+  size_t next_frame_bytes() const;
   void give(size_t size, std::string& out, http2::SharedParts* shared);
   void queue_message(std::string bytes, std::shared_ptr<const std::string> shared);
   void begin_long_message(uint64_t size, std::string head);
   void queue_chunk(std::string own, std::shared_ptr<const std::string> shared);
   void set_ahead(size_t requested, size_t promised);
+  bool answers_like_http_server() const;
   void send_headers(bool only);
   void end_with(base::Status status);
   void drop_unsent();
@@ -154,7 +156,7 @@ class Call final : public detail::UnaryState, public http2::Body {
   void note_answered();
   void count_unsent();
 
-  void pull(size_t max);
+  void pull(size_t max, std::string gathered = {});
   void chunk_done(base::Result<std::string> chunk);
   void begin_observed();
   void observe_end(const base::Status& status, std::string_view response, const ChunkSource* source);

@@ -119,10 +119,16 @@ void Call::finish(std::unique_ptr<ChunkSource> source) {
   send_to_owner(Kind::kSource, size);
 }
 
-void Call::pull(size_t max) {
+// A message that fits a DATA frame is gathered, so that it is sent in one.
+void Call::pull(size_t max, std::string gathered) {
   if (source_dead_) return;
   source_busy_ = true;
-  source_->next(max, [this](Result<std::string> chunk) { chunk_done(std::move(chunk)); });
+  const size_t wanted = max - gathered.size();
+  source_->next(wanted, [this, max, gathered = std::move(gathered)](Result<std::string> chunk) {
+    if (!chunk.ok() || source_dead_ || source_->size() > http2::kFrameBytesMax) return chunk_done(std::move(chunk));
+    chunk->insert(0, gathered);
+    chunk->size() < max ? pull(max, std::move(*chunk)) : chunk_done(std::move(chunk));
+  });
 }
 
 void Call::chunk_done(Result<std::string> chunk) {

@@ -102,7 +102,7 @@ std::optional<std::string> content_subtype(std::string_view content_type) {
   if (lower.size() == kGrpcType.size()) return std::string();
   const char next = lower[kGrpcType.size()];
   if (next != '+' && next != ';') return std::nullopt;
-  return lower.substr(kGrpcType.size() + 1);
+  return std::string(content_type.substr(kGrpcType.size() + 1));
 }
 
 std::string content_type(std::string_view subtype) {

@@ -127,7 +127,7 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
           refuse(413, kHttpBodyTooLarge);
           co_return false;
         }
-        if (head.expect_continue && unparsed_.empty() && input_.empty()) {
+        if (head.expect_continue && (head.chunked || head.content_length.value_or(0) > 0)) {
           http1::append_continue(output_);
           if (!co_await send_output()) co_return false;
         }

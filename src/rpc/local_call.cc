@@ -207,6 +207,11 @@ class LocalStream::OutboundSource final : public ChunkSource {
         rest_(std::move(rest)) {}
 
   uint64_t size() const override { return size_; }
+  std::unique_ptr<ChunkSource> preview() override {
+    std::unique_ptr<PartSource> copy = rest_ ? rest_->copy() : nullptr;
+    if (rest_ && !copy) return nullptr;
+    return std::make_unique<OutboundSource>(nullptr, part_, next_part_, std::move(copy));
+  }
   void next(size_t max, Done done) override {
     if (offset_ == part_->size() && next_part_ != nullptr) begin_part(std::move(next_part_));
     if (offset_ < part_->size()) return give(max, done);
@@ -239,7 +244,7 @@ class LocalStream::OutboundSource final : public ChunkSource {
   const std::unique_ptr<PartSource> rest_;
 };
 
-asio::awaitable<std::optional<LocalAnswer>> LocalStream::receive_in_chunks(std::unique_ptr<ChunkSource>* preview) {
+asio::awaitable<std::optional<LocalAnswer>> LocalStream::receive_in_chunks() {
   while (outbox_.empty() && !ended_) co_await answered_.wait();
   if (outbox_.empty()) co_return std::nullopt;
   Outbound first = std::move(outbox_.front());
@@ -254,10 +259,6 @@ asio::awaitable<std::optional<LocalAnswer>> LocalStream::receive_in_chunks(std::
     co_return answer;
   }
   const auto own = std::make_shared<const std::string>(std::move(first.own));
-  if (preview != nullptr) {
-    std::unique_ptr<PartSource> copy = first.rest ? first.rest->copy() : nullptr;
-    preview->reset(first.rest && !copy ? nullptr : new OutboundSource(nullptr, own, first.shared, std::move(copy)));
-  }
   answer->source = std::make_unique<OutboundSource>(shared_from_this(), own, std::move(first.shared), std::move(first.rest));
   co_return answer;
 }

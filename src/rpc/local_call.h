@@ -66,8 +66,8 @@ class LocalStream final : public ServerStream, public std::enable_shared_from_th
   // The next answer; nullopt when the handler has returned and all was taken: see status(). One at a time.
   asio::awaitable<std::optional<std::string>> receive();
   // The same without holding a long message in memory: that comes as a source, which must be read to its end or dropped
-  // before the next call. `preview`, unless null, receives a second source of the same bytes, or null if there can be none.
-  asio::awaitable<std::optional<LocalAnswer>> receive_in_chunks(std::unique_ptr<ChunkSource>* preview = nullptr);
+  // before the next call.
+  asio::awaitable<std::optional<LocalAnswer>> receive_in_chunks();
   // REQUIRES: receive() gave nullopt.
   const base::Status& status() const { return status_; }
   // The caller has gone or the deadline has passed: the handler finds the stream dead, answers not yet taken are dropped.

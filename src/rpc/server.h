@@ -36,6 +36,9 @@ class ChunkSource {
   // Hands over the next 1..max bytes (at most `max`), at once or later, on the home loop. Never called while one is under
   // way, nor after size() bytes. An error ends the call; see is_safe_to_retry().
   virtual void next(size_t max, Done done) = 0;
+  // Another source of the same bytes, or null if there can be none. It must be read to its end before this one is read.
+  // REQUIRES: before next(), and only once.
+  virtual std::unique_ptr<ChunkSource> preview() { return nullptr; }
   // How many things the message tells of, for logs.
   virtual int64_t count() const { return 0; }
   // The message without its key-value pairs, for the audit log; may be empty.
@@ -254,6 +257,9 @@ struct ServerOptions {
   bool reuse_port = false;
   bool reuse_address = true;
   std::shared_ptr<net::TlsPolicy> tls;  // null: clear text
+  // Go etcd serves gRPC through its HTTP server on a TLS port that has both. If these are given, calls over TLS are answered
+  // like that: with these further headers, the status always in trailers, and no empty grpc-message. Lower-case names.
+  std::vector<std::pair<std::string, std::string>> tls_call_headers;
   bool or_clear_text = false;           // with `tls`: who does not begin with a handshake is served without
   const char* rejected_text = "rejected connection";  // of the log line when a handshake fails
 };

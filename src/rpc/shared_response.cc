@@ -124,9 +124,9 @@ void SharedResponse::next(size_t max, PartSource::Done done) {
   done(std::make_shared<const std::string>(std::move(*chunk)));
 }
 
-std::unique_ptr<PartSource> SharedResponse::copy_for(const MemoryAccount& account) const {
+std::unique_ptr<SharedResponse> SharedResponse::copy_for(const MemoryAccount& account) const {
   VERIFY(left_ == size_);
-  return std::unique_ptr<PartSource>(new SharedResponse(account, blocks_, size_));
+  return std::unique_ptr<SharedResponse>(new SharedResponse(account, blocks_, size_));
 }
 
 }  // namespace rpc

@@ -57,8 +57,9 @@ class SharedResponse final : public ChunkSource, public PartSource {
   void next(size_t max, ChunkSource::Done done) override { done(take(max)); }
   void next(size_t max, PartSource::Done done) override;
   // A copy is in no connection's backlog. REQUIRES: nothing has been taken.
-  std::unique_ptr<PartSource> copy_for(const MemoryAccount& account) const;
+  std::unique_ptr<SharedResponse> copy_for(const MemoryAccount& account) const;
   std::unique_ptr<PartSource> copy() const override { return copy_for(*account_); }
+  std::unique_ptr<ChunkSource> preview() override { return copy_for(*account_); }
 
  private:
   using Blocks = std::vector<std::shared_ptr<const ResponseBlock>>;

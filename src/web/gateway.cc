@@ -288,37 +288,27 @@ asio::awaitable<void> send_source(std::shared_ptr<Exchange> exchange, std::uniqu
   exchange->call->begin(200, exchange->answer_headers());
   JsonFormat format;
   format.type = exchange->route.response;
-  const Status sent = co_await send_json(exchange->call, std::move(source), format);
+  // Measuring reads the response twice, and delays its first byte.
+  constexpr uint64_t kMeasuredBytesMax = 4u << 20;
+  const auto send = source->size() <= kMeasuredBytesMax ? send_json : send_json_in_chunks;
+  const Status sent = co_await send(exchange->call, std::move(source), format);
   if (sent.ok()) exchange->call->end();
-}
-
-// Some clients parse each HTTP chunk as one document, so the JSON's length is found first, from the preview.
-asio::awaitable<Status> send_long_answer(std::shared_ptr<Exchange> exchange, std::unique_ptr<rpc::ChunkSource> source,
-                                         std::unique_ptr<rpc::ChunkSource> preview) {
-  const JsonFormat format = stream_result_format(exchange->route.response, false);
-  if (preview != nullptr) {
-    const Result<uint64_t> bytes = co_await measure_json(exchange->call, std::move(preview), format);
-    if (!bytes.ok()) co_return bytes.status();
-    exchange->call->join_chunks(*bytes);
-  }
-  co_return co_await send_json(exchange->call, std::move(source), format);
 }
 
 asio::awaitable<void> send_answers(std::shared_ptr<Exchange> exchange, std::shared_ptr<rpc::LocalStream> stream) {
   bool begun = false;
   for (;;) {
-    std::unique_ptr<rpc::ChunkSource> preview;
-    std::optional<rpc::LocalAnswer> answer = co_await stream->receive_in_chunks(&preview);
+    std::optional<rpc::LocalAnswer> answer = co_await stream->receive_in_chunks();
     if (!answer) break;
+    const JsonFormat format = stream_result_format(exchange->route.response, false);
     if (answer->source != nullptr) {
       if (!std::exchange(begun, true)) exchange->call->begin(200, exchange->answer_headers());
-      const Status sent = co_await send_long_answer(exchange, std::move(answer->source), std::move(preview));
+      const Status sent = co_await send_json(exchange->call, std::move(answer->source), format);
       if (sent.ok()) continue;
       stream->cancel(sent);
       co_return exchange->call->break_off();
     }
-    Result<std::string> json =
-        format_json(std::exchange(answer->message, std::string()), stream_result_format(exchange->route.response, false));
+    Result<std::string> json = format_json(std::exchange(answer->message, std::string()), format);
     if (!json.ok()) {
       stream->cancel(json.status());
       break;
@@ -503,7 +493,7 @@ void Gateway::serve(std::shared_ptr<HttpCall> call, const Target& target, Metada
   const GatewayRoute* const route = routes_->find(target.path);
   const rpc::HttpRequest& request = call->request();
   if (request.upgrade) {
-    return serve_gateway_socket(executor_, calls_, routes_, route, std::move(call), body_bytes_max_, by_certificate);
+    return serve_gateway_socket(executor_, calls_, routes_, route, std::move(call), cors, body_bytes_max_, by_certificate);
   }
   static const GatewayRoute kNowhere;
   const auto exchange = std::make_shared<Exchange>(std::move(call), route == nullptr ? kNowhere : *route, std::move(cors));

@@ -68,7 +68,7 @@ base::Result<rpc::LocalCaller> gateway_caller(const rpc::HttpRequest& request, b
 // Serves a WebSocket: frames become requests of `route` (null: Not Found) and responses become frames, until either side
 // closes. REQUIRES: request().upgrade.
 void serve_gateway_socket(asio::any_io_executor executor, rpc::LocalCalls& calls, std::shared_ptr<const GatewayRoutes> routes,
-                          const GatewayRoute* route, std::shared_ptr<rpc::HttpCall> call, size_t message_bytes_max,
-                          bool by_certificate);
+                          const GatewayRoute* route, std::shared_ptr<rpc::HttpCall> call, const rpc::Metadata& cors,
+                          size_t message_bytes_max, bool by_certificate);
 
 }  // namespace web

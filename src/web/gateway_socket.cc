@@ -105,7 +105,6 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   // Returns false when the socket should close.
   bool take(http1::WebSocketParser::Event event) {
     using Event = http1::WebSocketParser::Event;
-    std::string out;
     switch (event) {
       case Event::kMessage:
         documents_.append(frames_.payload());
@@ -113,8 +112,9 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
         documents_.append("\n");
         return true;
       case Event::kPing:
-        http1::append_websocket_frame(WebSocketOpcode::kPong, frames_.payload(), &out);
-        (void)call_->try_write(std::move(out));  // A client that does not read needs no pongs.
+        pong_.clear();  // Only the latest ping needs an answer (RFC 6455 5.5.3).
+        http1::append_websocket_frame(WebSocketOpcode::kPong, frames_.payload(), &pong_);
+        send_pong();
         return true;
       case Event::kClose:
         close(frames_.code(), "");
@@ -173,8 +173,9 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   static asio::awaitable<void> write_unary(std::shared_ptr<GatewaySocket> self, rpc::LocalAnswer answer) {
     if (answer.source) {
       const JsonFormat format{self->route_.response, {}, {}, {}, true};
-      const Status sent = co_await send_json(self->call_, std::move(answer.source), format);
-      co_return self->close(sent.ok() ? http1::kWebSocketNormal : kWebSocketInternalError, sent.text());
+      const Status sent = co_await self->send_long(std::move(answer.source), format);
+      if (sent.ok()) self->close(http1::kWebSocketNormal, "");
+      co_return;
     }
     std::string json;
     const Status printed = wire::message_to_json(answer.message, *self->route_.response, {}, &json);
@@ -196,10 +197,9 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
       if (!answer) break;
       const JsonFormat format = stream_result_format(self->route_.response, true);
       if (answer->source != nullptr) {
-        const Status sent = co_await send_json(self->call_, std::move(answer->source), format);
+        const Status sent = co_await self->send_long(std::move(answer->source), format);
         if (sent.ok()) continue;
-        self->stream_->cancel(sent);
-        co_return self->close(kWebSocketInternalError, sent.text());
+        co_return self->stream_->cancel(sent);
       }
       const base::Result<std::string> json = format_json(answer->message, format);
       if (!json.ok()) {
@@ -219,6 +219,23 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
     self->close(http1::kWebSocketNormal, "");
   }
 
+  // No other frame may be written until this one is complete. After an error the connection is broken off.
+  asio::awaitable<Status> send_long(std::unique_ptr<rpc::ChunkSource> source, JsonFormat format) {
+    is_in_frame_ = true;
+    Status sent = co_await send_json(call_, std::move(source), format);
+    if (!sent.ok()) {
+      call_->break_off();
+      co_return sent;
+    }
+    is_in_frame_ = false;
+    send_pong();
+    co_return sent;
+  }
+
+  void send_pong() {
+    if (!is_in_frame_) (void)call_->try_write(std::exchange(pong_, std::string()));  // A client that does not read needs none.
+  }
+
   void send_text(const std::string& json) {
     std::string frame;
     http1::append_websocket_frame(WebSocketOpcode::kText, json, &frame);
@@ -234,13 +251,12 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   // Also ends read_frames().
   void close(uint16_t code, std::string_view reason) {
     if (std::exchange(closed_, true)) return;
+    if (is_in_frame_) return call_->break_off();
     std::string frame;
     http1::append_websocket_close(code, reason, &frame);
     (void)call_->try_write(std::move(frame));
     call_->end();
   }
-
-  static constexpr uint16_t kWebSocketInternalError = 1011;
 
   const asio::any_io_executor executor_;
   rpc::LocalCalls& calls_;
@@ -254,23 +270,25 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   std::shared_ptr<rpc::LocalUnary> unary_;    // of a unary method, while it is in progress
   bool half_closed_ = false;                  // no more requests are accepted
   bool closed_ = false;
+  bool is_in_frame_ = false;  // of a long response
+  std::string pong_;          // waits for the end of that frame
 };
 
 // gorilla/websocket's response to an invalid handshake.
-void refuse_upgrade(rpc::HttpCall& call, int status) {
-  rpc::HttpResponse response = plain_error(status, status == 405 ? "Method Not Allowed" : "Bad Request");
+void refuse_upgrade(rpc::HttpCall& call, const rpc::Metadata& cors) {
+  rpc::HttpResponse response = plain_error(400, "Bad Request");
   response.headers.add("Sec-Websocket-Version", "13");
-  call.finish(std::move(response));
+  finish_with(call, cors, std::move(response));
 }
 
 }  // namespace
 
 void serve_gateway_socket(asio::any_io_executor executor, rpc::LocalCalls& calls, std::shared_ptr<const GatewayRoutes> routes,
-                          const GatewayRoute* route, std::shared_ptr<rpc::HttpCall> call, size_t message_bytes_max,
-                          bool by_certificate) {
+                          const GatewayRoute* route, std::shared_ptr<rpc::HttpCall> call, const rpc::Metadata& cors,
+                          size_t message_bytes_max, bool by_certificate) {
   const rpc::HttpRequest& request = call->request();
   const std::optional<std::string> accept = http1::websocket_accept(request.headers.find("sec-websocket-key"));
-  if (request.headers.find("sec-websocket-version") != "13" || !accept) return refuse_upgrade(*call, 400);
+  if (request.headers.find("sec-websocket-version") != "13" || !accept) return refuse_upgrade(*call, cors);
   rpc::Metadata headers;
   headers.add("Upgrade", "websocket");
   headers.add("Connection", "Upgrade");

@@ -36,25 +36,6 @@ class JsonPieces {
   bool has_begun_ = false;
 };
 
-}  // namespace
-
-asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::ChunkSource> source,
-                                        JsonFormat format) {
-  const asio::any_io_executor executor = co_await asio::this_coro::executor;
-  JsonPieces pieces(std::make_shared<SourceReader>(executor, std::move(source), call->request()), format);
-  for (auto opcode = http1::WebSocketOpcode::kText; pieces.has_more(); opcode = http1::WebSocketOpcode::kContinuation) {
-    base::Result<std::string> piece = co_await pieces.next();
-    if (!piece.ok()) co_return piece.status();
-    if (format.is_websocket) {
-      const std::string payload = std::exchange(*piece, std::string());
-      http1::append_websocket_frame(opcode, payload, &*piece, /*is_final=*/!pieces.has_more());
-    }
-    base::Status written = co_await call->write(std::move(*piece));
-    if (!written.ok()) co_return written;
-  }
-  co_return base::Status();
-}
-
 asio::awaitable<base::Result<uint64_t>> measure_json(std::shared_ptr<rpc::HttpCall> call,
                                                      std::unique_ptr<rpc::ChunkSource> source, JsonFormat format) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
@@ -68,6 +49,38 @@ asio::awaitable<base::Result<uint64_t>> measure_json(std::shared_ptr<rpc::HttpCa
     bytes += piece->size();
   }
   co_return bytes;
+}
+
+}  // namespace
+
+asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::ChunkSource> source,
+                                        JsonFormat format) {
+  std::unique_ptr<rpc::ChunkSource> preview = source->preview();
+  if (preview == nullptr) co_return base::Status(base::Code::kInternal, "the length of the response is unknown");
+  const base::Result<uint64_t> bytes = co_await measure_json(call, std::move(preview), format);
+  if (!bytes.ok()) co_return bytes.status();
+  if (format.is_websocket) {
+    std::string head;
+    http1::append_websocket_frame_head(http1::WebSocketOpcode::kText, *bytes, &head);
+    base::Status written = co_await call->write(std::move(head));
+    if (!written.ok()) co_return written;
+  } else {
+    call->join_chunks(*bytes);
+  }
+  co_return co_await send_json_in_chunks(call, std::move(source), format);
+}
+
+asio::awaitable<base::Status> send_json_in_chunks(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::ChunkSource> source,
+                                                  JsonFormat format) {
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  JsonPieces pieces(std::make_shared<SourceReader>(executor, std::move(source), call->request()), format);
+  while (pieces.has_more()) {
+    base::Result<std::string> piece = co_await pieces.next();
+    if (!piece.ok()) co_return piece.status();
+    base::Status written = co_await call->write(std::move(*piece));
+    if (!written.ok()) co_return written;
+  }
+  co_return base::Status();
 }
 
 JsonFormat stream_result_format(const wire::JsonType* type, bool is_websocket) {

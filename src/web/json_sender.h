@@ -16,7 +16,7 @@ struct JsonFormat {
   const wire::JsonType* type = nullptr;
   wire::JsonStyle style;
   std::string_view prefix, suffix;  // literals that surround the message
-  bool is_websocket = false;        // one text message in fragments
+  bool is_websocket = false;        // one text frame
 };
 
 // A response of a streaming method is sent as {"result":RESPONSE}. Outside a WebSocket, a newline follows.
@@ -24,11 +24,13 @@ JsonFormat stream_result_format(const wire::JsonType* type, bool is_websocket);
 // The whole document for a message that is in memory.
 base::Result<std::string> format_json(std::string_view message, const JsonFormat& format);
 
-// After an error the client has an incomplete document, so the caller must break off the connection.
+// Sends the document as one HTTP chunk or WebSocket frame, because some clients parse each of those alone. Its length is
+// measured on the source's preview first. After an error the client may have an incomplete document, so the caller must break
+// off the connection.
 asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::ChunkSource> source,
                                         JsonFormat format);
-// The bytes that send_json() would write without WebSocket frames.
-asio::awaitable<base::Result<uint64_t>> measure_json(std::shared_ptr<rpc::HttpCall> call,
-                                                     std::unique_ptr<rpc::ChunkSource> source, JsonFormat format);
+// The same in HTTP chunks of any size, which reads the source only once.
+asio::awaitable<base::Status> send_json_in_chunks(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::ChunkSource> source,
+                                                  JsonFormat format);
 
 }  // namespace web

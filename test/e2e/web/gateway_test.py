@@ -5,7 +5,6 @@ import base64
 import concurrent.futures
 import http.client
 import json
-import os
 import re
 import socket
 import struct
@@ -14,6 +13,7 @@ import unittest
 
 import harness
 from harness import gateway_cases
+from harness.websocket import WebSocket
 
 RECORDED = harness.TOP / "test/e2e/web/gateway_answers.txt"
 
@@ -27,66 +27,12 @@ def endpoint(url):
     return host, int(port)
 
 
+def connect(url):
+    return socket.create_connection(endpoint(url), timeout=10)
+
+
 def post(url, path, body="{}", headers=None):
     return harness.http_request(url, path, method="POST", body=body.encode(), headers=headers or {})
-
-
-class WebSocket:
-    """A client of RFC 6455, just enough for these tests."""
-
-    def __init__(self, url, path, headers=()):
-        self.socket = socket.create_connection(endpoint(url), timeout=10)
-        key = base64.b64encode(os.urandom(16)).decode()
-        lines = [f"GET {path} HTTP/1.1", "Host: x", "Connection: Upgrade", "Upgrade: websocket", f"Sec-WebSocket-Key: {key}",
-                 "Sec-WebSocket-Version: 13", *headers, "", ""]
-        self.socket.sendall("\r\n".join(lines).encode())
-        self.data = b""
-        while b"\r\n\r\n" not in self.data:
-            self.data += self.socket.recv(4096) or self.fail()
-        self.head, self.data = self.data.split(b"\r\n\r\n", 1)
-
-    def fail(self):
-        raise AssertionError("closed")
-
-    def send(self, payload, opcode=1, fin=True, mask=b"abcd"):
-        payload = payload.encode() if isinstance(payload, str) else payload
-        head = bytes([(0x80 if fin else 0) | opcode])
-        marked = 0x80 if mask else 0
-        if len(payload) < 126:
-            head += bytes([marked | len(payload)])
-        elif len(payload) < 65536:
-            head += bytes([marked | 126]) + struct.pack(">H", len(payload))
-        else:
-            head += bytes([marked | 127]) + struct.pack(">Q", len(payload))
-        masked = bytes(byte ^ mask[i % 4] for i, byte in enumerate(payload)) if mask else payload
-        self.socket.sendall(head + mask + masked)
-
-    def take(self, size):
-        while len(self.data) < size:
-            self.data += self.socket.recv(65536) or self.fail()
-        taken, self.data = self.data[:size], self.data[size:]
-        return taken
-
-    def receive(self):
-        """Opcode and payload of the next frame."""
-        first, second = self.take(2)
-        size = second & 127
-        if size == 126:
-            size = struct.unpack(">H", self.take(2))[0]
-        elif size == 127:
-            size = struct.unpack(">Q", self.take(8))[0]
-        return first & 15, self.take(size)
-
-    def json(self):
-        opcode, payload = self.receive()
-        assert opcode == 1, (opcode, payload)
-        return json.loads(payload)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.socket.close()
 
 
 class Recorded(unittest.TestCase):
@@ -134,7 +80,7 @@ class Gateway(unittest.TestCase):
                               json.dumps({"key": b64("large/"), "range_end": b64("large0")}))[0], 200)
 
     def test_web_socket_watch(self):
-        with WebSocket(self.url, "/v3/watch", ["Sec-WebSocket-Protocol: Bearer, token"]) as client:
+        with WebSocket(connect(self.url), "/v3/watch", ["Sec-WebSocket-Protocol: Bearer, token"]) as client:
             self.assertTrue(client.head.startswith(b"HTTP/1.1 101 "), client.head)
             self.assertIn(b"Sec-WebSocket-Protocol: Bearer", client.head)
             # Two documents in three frames, one of them fragmented.
@@ -151,25 +97,25 @@ class Gateway(unittest.TestCase):
             self.assertEqual(client.receive(), (8, struct.pack(">H", 1000)))
 
     def test_web_socket_unary_and_errors(self):
-        with WebSocket(self.url, "/v3/kv/put") as client:
+        with WebSocket(connect(self.url), "/v3/kv/put") as client:
             client.send(json.dumps({"key": b64("ws3"), "value": b64("v" * 100_000)}))
             self.assertIn("header", client.json())
             self.assertEqual(client.receive()[0], 8)
-        with WebSocket(self.url, "/v3/kv/put") as client:
+        with WebSocket(connect(self.url), "/v3/kv/put") as client:
             client.send("x")
             self.assertEqual(client.json(), {"code": 3, "message": "invalid character 'x' looking for beginning of value"})
-        with WebSocket(self.url, "/v3/nothing") as client:
+        with WebSocket(connect(self.url), "/v3/nothing") as client:
             self.assertEqual(client.json(), {"code": 5, "message": "Not Found"})
         broken = {"unmasked": ((b"{}",), {"mask": b""}, b"bad MASK"), "bad opcode": ((b"{}", 3), {}, b"bad opcode 3"),
                   "a long ping": ((b"x" * 126, 9), {}, b"len > 125 for control"),
                   "a continuation of nothing": ((b"{}", 0), {}, b"continuation after FIN")}
         for what, (arguments, options, reason) in broken.items():
-            with self.subTest(what), WebSocket(self.url, "/v3/watch") as client:
+            with self.subTest(what), WebSocket(connect(self.url), "/v3/watch") as client:
                 client.send(*arguments, **options)
                 self.assertEqual(client.receive(), (8, struct.pack(">H", 1002) + reason))
 
     def test_web_socket_frames_are_bounded(self):
-        with WebSocket(self.url, "/v3/watch") as client:
+        with WebSocket(connect(self.url), "/v3/watch") as client:
             client.socket.sendall(b"\x81\xff" + struct.pack(">Q", 1 << 62) + b"abcd")
             self.assertEqual(client.receive(), (8, struct.pack(">H", 1009)))
 

@@ -31,6 +31,7 @@ struct FakeHttpCall final : rpc::HttpCall {
     written.push_back(std::move(chunk));
     co_return base::Status();
   }
+  void join_chunks(uint64_t bytes) override { joined_bytes = bytes; }
   bool closed() const override { return is_closed; }
 
   void finish(rpc::HttpResponse) override { unexpected(); }
@@ -47,7 +48,7 @@ struct FakeHttpCall final : rpc::HttpCall {
   rpc::HttpRequest http;
   std::deque<std::string> unread;
   std::vector<std::string> written;
-  size_t held_bytes = 0;
+  size_t held_bytes = 0, joined_bytes = 0;
   bool is_closed = false;
 };
 

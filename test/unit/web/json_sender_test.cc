@@ -24,6 +24,7 @@ constexpr std::string_view kUsersResult = R"({"result":{"users":["a\u003cb","c"]
 struct SteppedSource final : rpc::ChunkSource {
   SteppedSource(std::string_view message, size_t step, size_t size) : rest(message), step_bytes(step), size_bytes(size) {}
   uint64_t size() const override { return size_bytes; }
+  std::unique_ptr<rpc::ChunkSource> preview() override { return std::make_unique<SteppedSource>(*this); }
   void next(size_t max, Done done) override {
     if (rest.empty()) return done(base::Status(Code::kUnavailable, "aborted"));
     const std::string chunk(rest.substr(0, std::min(max, step_bytes)));
@@ -43,10 +44,6 @@ struct JsonClient {
     auto source = std::make_unique<SteppedSource>(message, step, message.size() + missing_bytes);
     return rpc_test::wait_for(loop, web::send_json(call, std::move(source), format));
   }
-  base::Result<uint64_t> measure(std::string_view message, size_t step, size_t missing_bytes = 0) {
-    auto source = std::make_unique<SteppedSource>(message, step, message.size() + missing_bytes);
-    return rpc_test::wait_for(loop, web::measure_json(call, std::move(source), format));
-  }
   std::string received() const { return std::accumulate(call->written.begin(), call->written.end(), std::string()); }
 
   asio::io_context loop;
@@ -62,38 +59,26 @@ TEST_CASE("JSON sender: the document and its size do not depend on the chunks") 
       CAPTURE(step);
       JsonClient client;
       CHECK(web::format_json(row.first, client.format).value() == row.second);
-      CHECK(client.measure(row.first, step).value() == row.second.size());
-      CHECK(client.call->written.empty());
       REQUIRE(client.send(row.first, step).ok());
       CHECK(client.received() == row.second);
+      CHECK(client.call->joined_bytes == row.second.size());
     }
   }
 }
 
-TEST_CASE("JSON sender: a WebSocket gets one text message in fragments, without a newline") {
-  // The first byte of each frame has the FIN bit and the opcode (RFC 6455 5.2).
-  using Row = std::pair<size_t, std::vector<int>>;
-  for (const Row& row : {Row{8, {0x81}}, Row{4, {0x01, 0x80}}, Row{3, {0x01, 0x00, 0x80}}}) {
-    CAPTURE(row.first);
+TEST_CASE("JSON sender: a WebSocket gets one text frame, without a newline") {
+  for (size_t step = 1; step <= kUsers.size(); ++step) {
+    CAPTURE(step);
     JsonClient client(/*is_websocket=*/true);
-    REQUIRE(client.send(kUsers, row.first).ok());
-    std::vector<int> first_bytes;
-    std::string payload;
-    for (const std::string& frame : client.call->written) {
-      first_bytes.push_back(static_cast<uint8_t>(frame.at(0)));
-      CHECK(static_cast<size_t>(frame.at(1)) == frame.size() - 2);
-      payload += frame.substr(2);
-    }
-    CHECK(first_bytes == row.second);
-    CHECK(payload == kUsersResult);
-    CHECK(client.measure(kUsers, row.first).value() == payload.size());
+    REQUIRE(client.send(kUsers, step).ok());
+    // The FIN bit and the opcode, then the length (RFC 6455 5.2).
+    CHECK(client.received() == "\x81" + std::string(1, static_cast<char>(kUsersResult.size())) + std::string(kUsersResult));
   }
 }
 
 TEST_CASE("JSON sender: after an error the client has no complete document") {
   JsonClient client;
   SUBCASE("the source fails") {
-    CHECK(client.measure(kUsers, 5, 1).status().code() == Code::kUnavailable);
     CHECK(client.send(kUsers, 5, 1).code() == Code::kUnavailable);
   }
   SUBCASE("the message ends inside a field") {
@@ -102,7 +87,6 @@ TEST_CASE("JSON sender: after an error the client has no complete document") {
   }
   SUBCASE("the client has gone") {
     client.call->is_closed = true;
-    CHECK(client.measure(kUsers, 5).status().code() == Code::kCancelled);
     CHECK(client.send(kUsers, 5).code() == Code::kCancelled);
   }
   CHECK(client.received().find('}') == std::string::npos);
