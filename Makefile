@@ -2,6 +2,7 @@
 # Tests are in test/rules.mk; dependencies, installation and packages in packaging/rules.mk.
 #
 #   DEV=1          for editing: clang and mold, no optimization (build/dev)
+#   SHIP=1         all of the program with -O2, as it ships; the default for packages, installation and benchmarks
 #   UNITY=module | folder     the size of a unity group; folder, the default with DEV=1, rebuilds less after an edit
 #   ALONE=files    compile these .cc files outside of their unity groups, which is faster while you edit them
 #   SAN=address,undefined | thread     with sanitizers (build/asan, build/tsan); a report fails the tests
@@ -57,10 +58,18 @@ CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT) $(SYSROOT:%=
 GC := $(if $(USE_CLANG),,--param=ggc-min-heapsize=1000000)
 # Without -fvisibility-inlines-hidden, LevelDB and protobuf would call our cold copies of std::string's functions.
 CXXFLAGS = -std=c++20 -fvisibility-inlines-hidden $(GC) $(CFLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(DEFINES) -Isrc -I$(GEN)
-# An object is hot or cold. Cold code gets -Og, which takes 40 % less time to compile than -O2.
+# An object is hot or cold. Cold code gets -Og, which takes 40 % less time to compile than -O2. Whatever is installed, packed or
+# measured has no cold code: with SHIP, the same groups become other objects, which differ from hot ones only in pch.h.
+SHIPPING := install install-library deb deb-package dist dist-tarball release test-release test-guest \
+  bench bench-% callgrind-gate
+ifneq ($(filter $(SHIPPING),$(MAKECMDGOALS)),)
+export SHIP := 1
+endif
+COLD_SUFFIX := $(if $(and $(SHIP),$(if $(DEV)$(SAN),,1)),-ship,-cold)
 LEVEL := hot
 COLD_LEVEL := $(if $(DEV)$(SAN),hot,cold)
 FLAGS_cold := -Og -DETCD_COLD
+FLAGS_ship := -DETCD_COLD
 LDFLAGS := $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack $(if $(DEV),-fuse-ld=mold)
 
 # Debian 12 ships llhttp as sources, Debian 13 as a library. Later releases of Abseil merge some of these libraries.
@@ -121,15 +130,21 @@ UNITY ?= $(if $(DEV),folder,module)
 GROUPS_module := src/base/failpoint src/member/replication $(MODULES:%=src/%) test/sim
 sources = $(sort $(shell find $(1) -name '*.cc'))
 folder_of = $(firstword $(foreach g,$(GROUPS_$(UNITY)),$(if $(filter $(g)/%,$(1)),$(g))) $(patsubst %/,%,$(dir $(1))))
-group_of = $(call folder_of,$(1))$(if $(filter-out $(HOT),$(filter $(COLD),$(1))),-cold)
+group_of = $(call folder_of,$(1))$(if $(filter-out $(HOT),$(filter $(COLD),$(1))),$(COLD_SUFFIX))
 grouped = $(filter-out $(ALONE),$(call sources,$(1)))
 objects = $(sort $(foreach file,$(call grouped,$(1)),$(OUT)/obj/unity/$(call group_of,$(file)).o)) \
   $(patsubst %.cc,$(OUT)/obj/%.o,$(filter $(ALONE),$(call sources,$(1))))
-members = $(foreach file,$(call grouped,$(1:-cold=)),$(if $(filter $(1),$(call group_of,$(file))),$(file)))
+members = $(foreach file,$(call grouped,$(1:$(COLD_SUFFIX)=)),$(if $(filter $(1),$(call group_of,$(file))),$(file)))
+# $(call update,COMMAND) writes the command's output to the target, unless the target has that text already.
+update = @mkdir -p $(@D); text=$$($(1)); [ "$$text" = "$$(cat $@ 2>/dev/null)" ] || echo "$$text" > $@
 $(OUT)/unity/%.cc: $(if $(COUNTING),,FORCE)
-	@mkdir -p $(@D); text=$$(printf '#include "%s"\n' $(call members,$*)); \
-	  [ "$$text" = "$$(cat $@ 2>/dev/null)" ] || echo "$$text" > $@
+	$(call update,printf '#include "%s"\n' $(call members,$*))
+# Both sets of objects may be older than what is linked from the other one.
+LINKED_AS := $(OUT)/linked-as
+$(LINKED_AS): $(if $(COUNTING),,FORCE)
+	$(call update,echo SHIP=$(if $(filter -ship,$(COLD_SUFFIX)),1))
 $(OUT)/obj/unity/%-cold.o: private LEVEL := $(COLD_LEVEL)
+$(OUT)/obj/unity/%-ship.o: private LEVEL := ship
 
 PROTOS := $(sort $(wildcard proto/*.proto))
 PB_CC := $(PROTOS:proto/%.proto=$(GEN)/%.pb.cc)
@@ -140,14 +155,14 @@ OBJECTS_http1 := $(if $(LLHTTP_SRC),$(patsubst %,$(OUT)/obj/llhttp/%.o,api http 
 LEFT_OUT := $(if $(FAILPOINTS),,$(call objects,src/base/failpoint))
 $(foreach m,$(MODULES),$(eval OBJECTS_$(m) += $(filter-out $(LEFT_OUT),$(call objects,src/$(m)))))
 $(foreach m,$(MODULES),$(eval $(OUT)/lib/lib$(m).a: $(OBJECTS_$(m))))
-$(OUT)/lib/%.a:
+$(OUT)/lib/%.a: $(LINKED_AS)
 	$(call begin,AR,$@)
-	$(Q)rm -f $@ && ar rcsT $@ $^
+	$(Q)rm -f $@ && ar rcsT $@ $(filter %.o,$^)
 
 # The linker keeps the first copy of an inline function, so the hot objects come first.
 OBJECTS := $(foreach m,$(MODULES),$(OBJECTS_$(m)))
 PROGRAM := $(filter-out %-cold.o,$(OBJECTS)) $(OUT)/obj/src/main.o $(filter %-cold.o,$(OBJECTS))
-$(OUT)/bin/etcd: $(PROGRAM)
+$(OUT)/bin/etcd: $(PROGRAM) $(LINKED_AS)
 	$(link)
 	$(Q)for name in $(NAMES); do ln -sfn etcd $(@D)/$$name; done
 
@@ -157,7 +172,9 @@ pch_of = $(OUT)/pch/$(1)/pch.h.$(if $(USE_CLANG),pch,gch)
 PCH := $(sort $(call pch_of,hot) $(call pch_of,$(COLD_LEVEL)))
 PCH_USE = $(if $(USE_CLANG),-include-pch $(call pch_of,$(LEVEL)),-include $(basename $(call pch_of,$(LEVEL))))
 $(call pch_of,cold): private LEVEL := cold
-$(PCH): packaging/pch.h $(GEN)/rpc.pb.h
+$(call pch_of,ship): private LEVEL := ship
+$(filter %-ship.o,$(OBJECTS)): $(call pch_of,ship)
+$(PCH) $(call pch_of,ship): packaging/pch.h $(GEN)/rpc.pb.h
 	$(call begin,PCH,$@)
 	$(Q)cp $< $(@D)/pch.h
 	$(Q)$(CXX) $(CXXFLAGS) $(if $(USE_CLANG),-fpch-instantiate-templates -Xclang -fno-pch-timestamp) -x c++-header -o $@ $<
@@ -197,5 +214,7 @@ $(GEN)/protoc.stamp: $(PROTOS)
 $(GEN)/page/%.inc: src/web/page/%
 	$(Q)mkdir -p $(@D); { printf 'R"~~~('; cat $<; printf ')~~~"\n'; } > $@
 
+# The same objects, linked statically. The sanitizers do not allow that.
+STATIC := $(OUT)/static/bin/etcd
 include test/rules.mk packaging/rules.mk
 -include $(shell find $(OUT)/obj -name '*.d' 2>/dev/null)

@@ -44,6 +44,7 @@ $(REPLAYS): $(OUT)/test/replay_%: $(OUT)/obj/test/fuzz/%_fuzz.o $(OUT)/obj/test/
 $(OUT)/test/fuzz_%: private LDFLAGS += -fsanitize=fuzzer
 $(FUZZERS:%=$(OUT)/test/fuzz_%): $(OUT)/test/fuzz_%: $(OUT)/obj/test/fuzz/%_fuzz.o $(LIBS)
 	$(link)
+MUTANTS_CHECKED := $(OUT)/obj/mutants-checked
 
 # --- running them ---
 REFERENCE ?= build/reference
@@ -56,6 +57,10 @@ E2E_TESTS := $(filter-out $(if $(SAN),%/stalled_disk_test.py),$(sort $(wildcard 
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
 ZONES_SAMPLE := "test/e2e/in_zones test/e2e/api/kv_test.py KeyValue"
 ZONES_TESTS := $(ZONES_SAMPLE) $(foreach name,api/watch api/lock auth/auth,"test/e2e/in_zones test/e2e/$(name)_test.py")
+# End-to-end tests also run against the static programs. `make test` runs the sample.
+ON_STATIC = env ETCD_BIN=$(abspath $(dir $(STATIC)))
+STATIC_SAMPLE = "$(ON_STATIC) test/e2e/api/kv_test.py KeyValue" "$(ON_STATIC) test/e2e/net/name_lookup_test.py" \
+  "$(ON_STATIC) test/e2e/storage/missing_features_test.py Calls"
 # Options of the sanitizers. test/run adds a folder for their reports and counts each report as a failure.
 SAN_ENV = $(if $(SAN),SANITIZER=$(SAN) UBSAN_OPTIONS=print_stacktrace=1 \
   ASAN_OPTIONS=detect_stack_use_after_return=1:strict_string_checks=1:check_initialization_order=1 \
@@ -63,11 +68,12 @@ SAN_ENV = $(if $(SAN),SANITIZER=$(SAN) UBSAN_OPTIONS=print_stacktrace=1 \
 E2E_ENV = $(SAN_ENV) ETCD_BIN=$(abspath $(OUT)/bin) \
   ETCD_TEST_PROGRAMS=$(abspath $(OUT)/test) ETCD_REFERENCE=$(abspath $(REFERENCE)/bin)
 
-.PHONY: test test-programs check tidy lint unit script e2e e2e-zones
+.PHONY: test test-programs check tidy lint unit script e2e e2e-zones e2e-static
 test: deps-test  ## install dependencies, build, and run all tests that need no real etcd
 	@$(MAKE) --no-print-directory test-programs
-	@$(E2E_ENV) test/run $(TEXT_TESTS) $(UNIT_PROGRAMS) $(REPLAYS) $(E2E_TESTS) $(ZONES_SAMPLE)
-test-programs: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS) $(BENCHES)
+	@$(E2E_ENV) test/run $(TEXT_TESTS) $(UNIT_PROGRAMS) $(REPLAYS) $(E2E_TESTS) $(ZONES_SAMPLE) \
+	  $(if $(SAN),,$(STATIC_SAMPLE))
+test-programs: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS) $(BENCHES) $(MUTANTS_CHECKED) $(if $(SAN),,$(STATIC))
 check: $(UNIT_PROGRAMS) $(REPLAYS)  ## before each commit: tidy, unit and script tests, a short simulation, saved fuzz inputs
 	@$(SAN_ENV) SEEDS=$${SEEDS:-20} test/run $(TEXT_TESTS) $(SHORT_SIM) $(filter-out $(SIM),$^)
 tidy:  ## the rules of the tree (includes, banned calls, dead files), and format and lint of new files
@@ -81,6 +87,12 @@ e2e: all $(CLIENTS)  ## end-to-end tests; for one: make e2e E2E_TESTS=test/e2e/a
 	@$(E2E_ENV) test/run $(E2E_TESTS)
 e2e-zones: all $(CLIENTS)  ## some of them at a follower of three members: ROUND_TRIP_MS=20 apart, SYNC_MS=10 more per sync
 	@$(E2E_ENV) test/run $(ZONES_TESTS)
+e2e-static: $(STATIC) $(CLIENTS)  ## all of them against the static programs
+	@$(E2E_ENV) $(ON_STATIC) test/run $(E2E_TESTS)
+
+.PHONY: qualify
+qualify:  ## all that CI does not run, on the program as it ships; takes hours and resumes; PARTS="name..." runs only those
+	@test/qualify $(PARTS)
 
 .PHONY: test-browser
 test-browser: deps-browser  ## the console in Chromium, with TLS and authentication; SCREENSHOTS=dir saves pictures
@@ -133,10 +145,17 @@ $(OUT)/mutants/%.o: $(OUT)/mutants/%.cc $(PCH) | generated
 	$(compile)
 $(OUT)/test/sim_mutants: $(DOCTEST_MAIN) $(call objects,test/sim) $(MUTANT_FILES:%.cc=$(OUT)/mutants/%.o) $(LIBS)
 	$(link)
-sim-mutants:  ## show that the simulator finds each bug of test/sim/mutants; slow
+sim-mutants:  ## show that the simulator finds each bug of test/sim/mutants, or those of MUTANTS="name..."; slow
 	$(Q)test/sim/mutants/plant $(OUT)/mutants
 	$(Q)$(MAKE) --no-print-directory ALONE="$(MUTANT_FILES)" $(OUT)/test/sim_mutants
-	$(Q)test/sim/mutants/hunt $(OUT)/test/sim_mutants
+	$(Q)test/sim/mutants/hunt $(OUT)/test/sim_mutants $(MUTANTS)
+# `make test` only checks that the copies still compile, as one unit and without generating code.
+$(MUTANTS_CHECKED): private LEVEL := $(COLD_LEVEL)
+$(MUTANTS_CHECKED): $(filter-out src/switch.cc,$(MUTANT_FILES)) $(wildcard test/sim/mutants/*) $(PCH) | generated
+	$(call begin,CHECK,test/sim/mutants)
+	$(Q)test/sim/mutants/plant $(OUT)/mutants
+	$(Q)printf '#include "%s"\n' $(MUTANT_FILES) > $(OUT)/mutants/all.cc
+	$(Q)$(CXX) $(CXXFLAGS) $(PCH_USE) -w -fsyntax-only -MMD -MP -MT $@ -MF $@.d $(OUT)/mutants/all.cc && touch $@
 
 # --- fuzzing and damage ---
 FUZZ_SECONDS ?= 60
@@ -175,9 +194,14 @@ failpoints:  ## a build with etcd's failpoints in build/failpoints, and their te
 	@ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/storage/failpoints.py
 
 # --- comparison with real etcd ---
-.PHONY: reference interop interop-quick raft-scripts bench bench-cluster bench-zones callgrind-gate fresh-machine
+.PHONY: reference test-acceptance interop interop-quick raft-scripts fresh-machine
+.PHONY: bench bench-cluster bench-zones callgrind-gate
 reference:  ## build real etcd 3.7.5, 3.6 and 3.5 with Go into build/reference, for interop and bench
 	@test/e2e/interop/build_reference $(REFERENCE)
+test-acceptance: deps-interop  ## etcd's own acceptance tests, or those of ARGS="TestName..."; needs root and Go
+	@$(MAKE) --no-print-directory all reference
+	@$(MAKE) --no-print-directory FAILPOINTS=1 all
+	@$(E2E_ENV) ETCD_FAILPOINTS_BIN=$(abspath $(OUT)/failpoints/bin) test/e2e/interop/acceptance.py $(ARGS)
 interop: deps-interop  ## what needs Go and Python: real etcdctl, differential runs, client libraries, the fresh machine
 	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
 	@$(E2E_ENV) test/e2e/interop/run all

@@ -196,7 +196,7 @@ void Profiles::serve_cpu(std::shared_ptr<HttpCall> call, const Target& target, c
   if (cpu_busy_) return refuse("cpu profiling already in use");
   const CpuProfiler& profiler = cpu_profiler();
   if (profiler.start == nullptr || profiler.stop == nullptr) {
-    return refuse("libprofiler.so.0 is not installed (Debian: libgoogle-perftools4)");
+    return refuse("libprofiler.so.0 is not installed (Debian: libgoogle-perftools4), or this is the static program");
   }
   const char* folder = std::getenv("TMPDIR");
   std::string path = std::string(folder != nullptr && *folder != '\0' ? folder : "/tmp") + "/etcd-profile-XXXXXX";

@@ -55,6 +55,13 @@ def is_ours():
     return os.path.realpath(SERVER) != os.path.realpath(Path(os.environ.get("ETCD_REFERENCE", "/nonexistent")) / "etcd")
 
 
+def is_static():
+    """Whether the server is linked statically, and so loads no library."""
+    with open(SERVER, "rb") as file:
+        start = file.read(4096)
+    return start.startswith(b"\x7fELF") and b"/ld-linux" not in start
+
+
 def own_flags():
     """The server flags that Go etcd refuses, from the manual. A unit test compares that list with the flag table."""
     section = (TOP / "man/migration.md").read_text().split("### Flags that Go etcd refuses")[1].split("\n#")[0]

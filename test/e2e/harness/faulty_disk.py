@@ -3,7 +3,10 @@ does not work with real etcd, whose programs load no shared libraries."""
 
 import os
 import subprocess
+import unittest
 from pathlib import Path
+
+import harness
 
 SOURCE = Path(__file__).resolve().parents[2] / "torture/faults.c"
 CONTROL_BYTES, FULL, SLOW, READS = 4, 1, 2, 3
@@ -13,6 +16,8 @@ STALLED = 255
 
 
 def build(library, source=SOURCE):
+    if harness.is_ours() and harness.is_static():
+        raise unittest.SkipTest("the static program loads no preloaded library")
     subprocess.run([os.environ.get("CC", "cc"), "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
 
 

@@ -16,7 +16,9 @@ OUT = harness.BIN.parent
 
 def make(*words):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
-    done = subprocess.run(["make", "-C", harness.TOP, f"OUT={OUT}", *words], env=environment, capture_output=True, text=True)
+    as_built = (OUT / "linked-as").read_text().strip()  # Other tests are running this program, so it must not be rebuilt.
+    done = subprocess.run(["make", "-C", harness.TOP, f"OUT={OUT}", as_built, *words], env=environment, capture_output=True,
+                          text=True)
     if done.returncode != 0:
         raise AssertionError(done.stdout + done.stderr)
 
@@ -65,6 +67,16 @@ class Install(unittest.TestCase):
             self.assertRegex(elf, mark)
         if not harness.SANITIZED:
             self.assertRegex(elf, r"__\w+printf_chk")
+
+    def test_everything_that_ships_is_compiled_with_o2(self):
+        environment = {name: value for name, value in os.environ.items() if not name.startswith(("MAKE", "SHIP"))}
+        for target in ("install", "install-library", "deb-package", "dist-tarball"):
+            with self.subTest(target), tempfile.TemporaryDirectory(prefix="etcd-install-") as out:
+                planned = subprocess.run(["make", "-C", harness.TOP, "-n", "COUNTING=1", "DEV=", "SAN=", f"OUT={out}", target],
+                                         env=environment, capture_output=True, text=True, check=True).stdout
+                levels = [re.findall(r" -O\w+", line)[-1] for line in re.findall(r".* -c -o .*\.cc", planned)]
+                self.assertGreater(len(levels), 20)
+                self.assertEqual(set(levels), {" -O2"})
 
     def test_renamed_copies(self):
         """The program is in the name, whatever stands around it."""

@@ -1,5 +1,5 @@
 // A preloaded library that gives flock() the behaviour that it has on an SMB share: it locks the file's whole byte range, and so
-// conflicts with a lock from fcntl(), even with one on the same descriptor. test/guest has a test on a real share.
+// conflicts with a lock from fcntl(), even with one on the same descriptor.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>

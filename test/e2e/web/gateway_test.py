@@ -182,6 +182,16 @@ class Gateway(unittest.TestCase):
             for line in stacks[1:]:
                 self.assertRegex(line, rb"^(#.*|\d+ @( 0x[0-9a-f]+)+|)$")
         self.assertRegex(self.member.get("/debug/pprof/goroutine")[2], rb"\tcli::server_main\(int, char\*\*\)\n")
+        self.member.ctl("put", "big", stdin="v" * 1000000)
+        for name in ("heap", "allocs"):
+            status, headers, profile = self.member.get("/debug/pprof/" + name)
+            self.assertEqual((status, headers["Content-Type"]), (200, "application/octet-stream"))
+            self.assertRegex(profile, rb"^heap profile: \d+: \d+ \[\d+: \d+\] @ heap_v2/524288\n")
+            self.assertIn(b"MAPPED_LIBRARIES:\n", profile)
+        self.assertEqual(self.member.get("/debug/pprof/nothing")[0], 404)
+
+    @unittest.skipIf(harness.is_static(), "the static program cannot load the profiler")
+    def test_cpu_profile(self):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             asked = pool.submit(self.member.get, "/debug/pprof/profile?seconds=1")
             while not asked.done():
@@ -193,13 +203,6 @@ class Gateway(unittest.TestCase):
         self.assertEqual(words[:3], (0, 3, 0))
         self.assertGreater(words[5], 0)
         self.assertIn(b"/etcd", profile)
-        self.member.ctl("put", "big", stdin="v" * 1000000)
-        for name in ("heap", "allocs"):
-            status, headers, profile = self.member.get("/debug/pprof/" + name)
-            self.assertEqual((status, headers["Content-Type"]), (200, "application/octet-stream"))
-            self.assertRegex(profile, rb"^heap profile: \d+: \d+ \[\d+: \d+\] @ heap_v2/524288\n")
-            self.assertIn(b"MAPPED_LIBRARIES:\n", profile)
-        self.assertEqual(self.member.get("/debug/pprof/nothing")[0], 404)
 
 
 class WhoMayAsk(unittest.TestCase):
