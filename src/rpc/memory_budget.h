@@ -55,7 +55,7 @@ struct WholeResponses {
 class MemoryBudget {
  public:
   // `limit_bytes` 0: kMemoryBudgetDefaultMax. Other values below kMemoryBudgetMin are raised to it.
-  // `response_share_max` lowers the share of responses.
+  // `response_share_max` lowers the share of responses, and with it the point from which shared responses wait.
   explicit MemoryBudget(size_t limit_bytes = 0, size_t response_share_max = SIZE_MAX);
 
   size_t limit_bytes() const { return limit_bytes_; }
@@ -65,7 +65,7 @@ class MemoryBudget {
   // The part of the request share for messages that are larger than a stream's window.
   size_t reserved_bytes_max() const { return limit_bytes_ / 16; }
   // Shared responses wait while they take the first amount. Those that cannot wait abort others beyond the second.
-  size_t whole_bytes_before_wait() const { return limit_bytes_ / 2; }
+  size_t whole_bytes_before_wait() const { return 2 * response_bytes_max_; }
   size_t whole_bytes_max() const { return limit_bytes_ / 4 * 3; }
   WholeResponses& whole() const { return whole_; }
 

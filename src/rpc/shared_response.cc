@@ -12,12 +12,12 @@ namespace rpc {
 class ResponseBlock {
  public:
   ResponseBlock(std::shared_ptr<MemoryBudget> budget, std::string_view content)
-      : bytes_(content), budget_(std::move(budget)), held_(budget_) {
+      : bytes_(content.begin(), content.end()), budget_(std::move(budget)), held_(budget_) {
     held_.resize(bytes_.size());
     budget_->whole().block_bytes += bytes_.size();
   }
   ~ResponseBlock() {
-    budget_->whole().blocks.erase(bytes_);
+    budget_->whole().blocks.erase(bytes());
     budget_->whole().block_bytes -= bytes_.size();
   }
   ResponseBlock(const ResponseBlock&) = delete;
@@ -30,10 +30,11 @@ class ResponseBlock {
     blocks.emplace(block->bytes(), block);
     return block;
   }
-  std::string_view bytes() const { return bytes_; }
+  std::string_view bytes() const { return {bytes_.data(), bytes_.size()}; }
 
  private:
-  const std::string bytes_;
+  // The terminator of a string would put a full block into the allocator's next size class, which is a quarter larger.
+  const std::vector<char> bytes_;
   const std::shared_ptr<MemoryBudget> budget_;
   HeldBytes held_;
 };

@@ -68,7 +68,8 @@ void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request)
     forget_written(method, call->request());
     source->set_safe_to_retry(is_read(method, call->request()));
     if (may_relay(method)) return call->finish(std::move(source));
-    collect(std::move(source), [this, call, method](Result<std::string> answer) { finish(*call, method, std::move(answer)); });
+    const auto collected = [this, call, method](Result<std::string> answer) { finish(*call, method, std::move(answer)); };
+    collect(std::make_shared<Uncollected>(Uncollected{call, false, std::move(source), collected}));
   };
   members_.channel().unary(method, std::move(request), std::move(options), done);
 }
@@ -84,8 +85,8 @@ bool Forwarder::may_relay(std::string_view method) const {
   return method.starts_with("/etcdserverpb.KV/") && !keys_.translates(method);
 }
 
-void Forwarder::collect(std::unique_ptr<rpc::ChunkSource> source, rpc::Channel::UnaryDone done) {
-  uncollected_.push_back({std::move(source), std::move(done)});
+void Forwarder::collect(std::shared_ptr<Uncollected> response) {
+  uncollected_.push_back(std::move(response));
   if (collectors_ == kCollectorsMax) return;
   ++collectors_;
   net::spawn(loop_.get_executor(), "response collector", run_collector());
@@ -93,12 +94,27 @@ void Forwarder::collect(std::unique_ptr<rpc::ChunkSource> source, rpc::Channel::
 
 asio::awaitable<void> Forwarder::run_collector() {
   while (!uncollected_.empty()) {
-    const Uncollected next = std::move(uncollected_.front());
+    const std::shared_ptr<Uncollected> next = std::move(uncollected_.front());
     uncollected_.pop_front();
-    Result<std::string> answer = co_await rpc::read_whole(loop_, *next.source);
-    next.done(std::move(answer));
+    const rpc::MemoryAccount* account = next->call->context().connection;
+    if (next->room == nullptr && !rpc::ResponseQueue::has_room(account) && !account->has_response_room()) {
+      wait_for_room(next);
+      continue;
+    }
+    Result<std::string> answer = co_await rpc::read_whole(loop_, *next->source);
+    next->done(std::move(answer));
   }
   --collectors_;
+}
+
+void Forwarder::wait_for_room(const std::shared_ptr<Uncollected>& response) {
+  const auto is_wanted = [response] { return response->is_shared || !response->call->cancelled(); };
+  rpc::ResponseQueue::wait(*response->call->context().connection, response->source->size(), is_wanted,
+                           [this, response, is_wanted](rpc::ResponseQueue::Reservation room) {
+                             if (!is_wanted()) return response->done(Status(Code::kCancelled, "context canceled"));
+                             response->room = std::move(room);
+                             collect(response);
+                           });
 }
 
 // Invalidates the cache before the client gets the result of a write, even a failed one, so that it reads its own writes.
@@ -192,7 +208,8 @@ void Forwarder::on_long_shared_read(const std::string& question, std::unique_ptr
   const std::shared_ptr<SharedRead> reading = shared_reads_.at(question);
   const bool may_be_cached = reading->cacheable && source->size() <= RangeCache::kAnswerBytesMax;
   if (reading->calls.size() > 1 || may_be_cached || config_.ordered_reads || !may_relay(kRange)) {
-    return collect(std::move(source), [this, question](const Result<std::string>& answer) { answered(question, answer); });
+    const auto collected = [this, question](const Result<std::string>& answer) { answered(question, answer); };
+    return collect(std::make_shared<Uncollected>(Uncollected{reading->calls.front(), true, std::move(source), collected}));
   }
   shared_reads_.erase(question);
   source->set_safe_to_retry(true);

@@ -16,6 +16,7 @@
 #include "proxy/grpc/members.h"
 #include "proxy/grpc/open_access.h"
 #include "proxy/grpc/range_cache.h"
+#include "rpc/response_queue.h"
 
 namespace proxy::grpc {
 
@@ -52,13 +53,18 @@ class Forwarder {
     bool cacheable = false;  // in the cache
   };
   struct Uncollected {
+    std::shared_ptr<rpc::UnaryCall> call;  // the first of those that wait for it
+    bool is_shared = false;                // further calls may join
     std::unique_ptr<rpc::ChunkSource> source;
     rpc::Channel::UnaryDone done;
+    rpc::ResponseQueue::Reservation room = nullptr;
   };
   void finish(rpc::UnaryCall& call, std::string_view method, base::Result<std::string> answer);
   bool may_relay(std::string_view method) const;
-  // Reads a long response that is needed whole. Only a few are read at a time; the others wait at their members.
-  void collect(std::unique_ptr<rpc::ChunkSource> source, rpc::Channel::UnaryDone done);
+  // Reads a long response that is needed whole. Only a few are read at a time, and only while there is room to keep them for
+  // clients that do not read; the others wait at their members.
+  void collect(std::shared_ptr<Uncollected> response);
+  void wait_for_room(const std::shared_ptr<Uncollected>& response);
   asio::awaitable<void> run_collector();
   void on_long_shared_read(const std::string& question, std::unique_ptr<rpc::ChunkSource> source);
   void start(std::shared_ptr<rpc::UnaryCall> call, std::string request);
@@ -79,7 +85,7 @@ class Forwarder {
   ReadMetrics& metrics_;
   std::map<std::string, std::shared_ptr<SharedRead>> shared_reads_;  // by metadata and request
   int64_t newest_revision_ = 0;                                      // the highest that a serializable read has returned
-  std::deque<Uncollected> uncollected_;
+  std::deque<std::shared_ptr<Uncollected>> uncollected_;
   size_t collectors_ = 0;
 };
 

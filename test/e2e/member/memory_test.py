@@ -490,12 +490,17 @@ class DifferentResponses(BudgetCase):
         self.fill()
         self.fill_leases()
         self.fill_v2()
-        proxy = self.start_proxy("--namespace=e")
         self.check_rows(self.rows() | {
             # The v2 store is small. Each directory has the same value, but at another offset, so that no block is shared.
             "v2 get": lambda i: self.by_http("GET", "/v2/keys" + "/d" * (i % self.V2_DEPTH + 1) + "?recursive=true"),
-            "proxy get in a namespace": lambda i: self.by_grpc(proxy, KV + "Range", field(1, b"%d/1" % i)),
         }, sample=("keys of a lease", "v2 get", "observe", "REST watch"))
+
+    def test_a_proxy_with_a_namespace(self):
+        self.start(values=0)
+        self.fill()
+        proxy = self.start_proxy("--namespace=e")
+        rows = {"proxy get in a namespace": lambda i: self.by_grpc(proxy, KV + "Range", field(1, b"%d/1" % i))}
+        self.check_rows(rows, sample=rows)
 
     def test_a_follower_with_tls_and_authentication(self):
         authority = Authority(Path(self.enterContext(tempfile.TemporaryDirectory())))
