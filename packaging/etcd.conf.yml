@@ -99,6 +99,9 @@
 # The caught-up member with the highest priority becomes the leader (0: lead only if no other member can).
 #leader-priority: 1
 
+# Memory from which caches, buffers and the log in memory are sized (0: the limit of the cgroup or machine).
+#memory-limit-bytes: 0
+
 # Memory for requests in flight, responses and watch queues (0: a quarter of the memory limit, at most 1 GiB).
 #memory-budget-bytes: 0
 

@@ -243,7 +243,7 @@ groups:
           action: "Replace or correct the files. etcdctl doctor names them."
       - alert: EtcdResourcesLow
         expr: >-
-          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"quota_nearly_full|disk_nearly_full|fragmented|slow_disk|file_descriptors"})
+          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"quota_nearly_full|disk_nearly_full|fragmented|slow_disk|file_descriptors|memory_limit"})
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -582,12 +582,13 @@ namespace {
 // All outputs of a side log as one sink, which accounts for each line from when it is queued until it is written or lost.
 class CountingSink final : public Sink {
  public:
-  CountingSink(std::string name, std::vector<std::unique_ptr<Sink>> sinks) : name_(std::move(name)), sinks_(std::move(sinks)) {}
+  CountingSink(std::string name, std::vector<std::unique_ptr<Sink>> sinks, size_t queue_bytes_max)
+      : name_(std::move(name)), sinks_(std::move(sinks)), queue_bytes_max_(queue_bytes_max) {}
 
   // Reserves room in the queue. False: the line is lost. Any thread.
   bool admit(size_t bytes) {
     const size_t lines_queued = ++queued_lines_, bytes_queued = queued_bytes_ += bytes;
-    if (lines_queued <= SideLog::kQueueLinesMax && bytes_queued <= SideLog::kQueueBytesMax) return true;
+    if (lines_queued <= SideLog::kQueueLinesMax && bytes_queued <= queue_bytes_max_) return true;
     release(bytes);
     lose(Status(Code::kResourceExhausted, "the queue is full: the outputs are too slow"));
     return false;
@@ -621,6 +622,7 @@ class CountingSink final : public Sink {
 
   const std::string name_;
   const std::vector<std::unique_ptr<Sink>> sinks_;
+  const size_t queue_bytes_max_;
   std::atomic<size_t> queued_lines_{0}, queued_bytes_{0};
   std::atomic<uint64_t> lost_{0};
   std::atomic<std::chrono::steady_clock::time_point> next_warning_{};
@@ -642,10 +644,10 @@ SideLog::~SideLog() {
   if (!pipeline_->flush()) (void)pipeline_.release();
 }
 
-Result<std::unique_ptr<SideLog>> SideLog::open(std::string name, const Options& options) {
+Result<std::unique_ptr<SideLog>> SideLog::open(std::string name, const Options& options, size_t queue_bytes_max) {
   Result<std::vector<std::unique_ptr<Sink>>> outputs = open_outputs(options, FileAccess::kPrivate);
   if (!outputs.ok()) return outputs.status();
-  auto owned = std::make_unique<CountingSink>(std::move(name), std::move(outputs).value());
+  auto owned = std::make_unique<CountingSink>(std::move(name), std::move(outputs).value(), queue_bytes_max);
   CountingSink& counting = *owned;
   std::vector<std::unique_ptr<Sink>> sinks;
   sinks.push_back(std::move(owned));

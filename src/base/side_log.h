@@ -21,7 +21,8 @@ class SideLog {
   static constexpr std::chrono::seconds kWarningInterval{60};
 
   // `name` starts the warning: "audit log". Ignores the level and console options. Errors: as configure().
-  static Result<std::unique_ptr<SideLog>> open(std::string name, const Options& options);
+  static Result<std::unique_ptr<SideLog>> open(std::string name, const Options& options,
+                                               size_t queue_bytes_max = kQueueBytesMax);
   // Waits at most two seconds for the queue to drain.
   ~SideLog();
   SideLog(const SideLog&) = delete;

@@ -96,6 +96,7 @@ struct Config {
   std::string effective_wal_dir() const { return wal_dir.empty() ? data_dir + "/member/wal" : wal_dir; }
   bool force_new_cluster = false;
   bool was_forced = false;                          // the flag as given; force_new_cluster is cleared after its effect
+  uint64_t memory_limit_bytes = 0;   // ours: see memory_plan.h; 0: none. A starting member lowers it to what it may use
   uint64_t memory_budget_bytes = 0;  // ours: for requests, responses and watch queues; 0: automatic
   bool unsafe_no_fsync = false;
   bool memory_mlock = false;

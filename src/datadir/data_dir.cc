@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/descriptors.h"
+#include "cluster/memory_plan.h"
 #include "datadir/auto_start/exclusion.h"
 #include "datadir/auto_start/volume.h"
 #include "datadir/directory_state.h"
@@ -36,10 +37,6 @@ using base::Code;
 using base::NodeId;
 using base::Result;
 using base::Status;
-
-// Engine sizes of a member: small enough for 20 MB idle, large enough that LevelDB writes each byte few times.
-constexpr size_t kWriteBufferBytes = 8u << 20;
-constexpr size_t kBlockCacheBytes = 16u << 20;
 
 // Go etcd uses the same name for its probe, and removes the file.
 std::string probe_path(const cluster::Config& config) { return config.snap_dir() + "/.touch"; }
@@ -256,10 +253,11 @@ storage::WalOptions wal_options(const cluster::Config& config) {
   return options;
 }
 
-storage::LevelDbOptions store_options() {
+storage::LevelDbOptions store_options(const cluster::Config& config) {
+  const cluster::MemoryPlan memory = cluster::plan_memory(config);
   storage::LevelDbOptions options = g_store_options;
-  options.write_buffer_bytes = kWriteBufferBytes;
-  options.block_cache_bytes = kBlockCacheBytes;
+  options.write_buffer_bytes = memory.write_buffer;
+  options.block_cache_bytes = memory.block_cache;
   options.open_files_max =
       cluster::share_descriptors(std::max(net::descriptor_limit(), cluster::kDescriptorsReserved + 1)).store_files;
   return options;
@@ -310,7 +308,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (*initialized && store->kind == FoundStore::Kind::kDatabase) {
     if (Status taken = take_over(*store, disk, store_dir, &legacy); !taken.ok()) return taken;
   }
-  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, store_options());
+  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, store_options(config));
   if (!engine.ok()) return engine.status();
   out->store = engine->get();
   out->engine = std::move(*engine);

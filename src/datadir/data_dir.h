@@ -42,7 +42,7 @@ inline constexpr const char* kImportingSuffix = ".importing";  // suffix of a st
 
 // The options with which a member opens its log and its store.
 storage::WalOptions wal_options(const cluster::Config& config);
-storage::LevelDbOptions store_options();
+storage::LevelDbOptions store_options(const cluster::Config& config);
 
 // Whether `config.data_dir` holds a member's log.
 base::Result<bool> has_log(const cluster::Config& config, io::Disk& disk);

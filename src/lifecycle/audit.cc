@@ -6,7 +6,7 @@
 
 namespace lifecycle {
 
-base::Result<std::unique_ptr<Audit>> Audit::open(cluster::AuditConfig config, const base::Clock& clock,
+base::Result<std::unique_ptr<Audit>> Audit::open(cluster::AuditConfig config, size_t queue_bytes_max, const base::Clock& clock,
                                                  base::metrics::Registry& registry) {
   const auto flag_error = [](const std::string& flag, const base::Status& cause) {
     return base::Status(cause.code(), flag + ": " + std::string(cause.text()));
@@ -30,7 +30,7 @@ base::Result<std::unique_ptr<Audit>> Audit::open(cluster::AuditConfig config, co
     if (!rotation.ok()) return flag_error("--audit-log-rotation-config-json", rotation.status());
     options.rotation = *rotation;
   }
-  base::Result<std::unique_ptr<base::log::SideLog>> lines = base::log::SideLog::open("audit log", options);
+  base::Result<std::unique_ptr<base::log::SideLog>> lines = base::log::SideLog::open("audit log", options, queue_bytes_max);
   if (!lines.ok()) return flag_error("--audit-log-outputs", lines.status());
   return std::make_unique<Audit>(std::move(*lines), std::move(filter), clock, registry);
 }

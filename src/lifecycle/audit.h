@@ -18,8 +18,8 @@ namespace lifecycle {
 class Audit {
  public:
   // Null: no output is configured. Errors name the flag. The result must live for as long as `registry` is exposed.
-  static base::Result<std::unique_ptr<Audit>> open(cluster::AuditConfig config, const base::Clock& clock,
-                                                   base::metrics::Registry& registry);
+  static base::Result<std::unique_ptr<Audit>> open(cluster::AuditConfig config, size_t queue_bytes_max,
+                                                   const base::Clock& clock, base::metrics::Registry& registry);
   Audit(std::unique_ptr<base::log::SideLog> lines, api::AuditLog::Filter filter, const base::Clock& clock,
         base::metrics::Registry& registry);
 

@@ -12,6 +12,7 @@
 #include "base/os/cgroup.h"
 #include "base/os/huge_pages.h"
 #include "base/os/scheduling.h"
+#include "cluster/memory_plan.h"
 #include "datadir/auto_start/volume.h"
 #include "datadir/force_new_cluster.h"
 #include "lifecycle/probes.h"
@@ -91,7 +92,8 @@ Service::~Service() {
 // --- opening ---
 
 Event Service::open() {
-  base::Result<std::unique_ptr<Audit>> audit = Audit::open(config_.audit, runtime_.clock(), metrics_.registry);
+  base::Result<std::unique_ptr<Audit>> audit =
+      Audit::open(config_.audit, cluster::plan_memory(config_).audit_queue, runtime_.clock(), metrics_.registry);
   if (!audit.ok()) return Failure{audit.status()};
   audit_ = std::move(*audit);
   for (const Ports::Group& group : context_.ports.groups()) {

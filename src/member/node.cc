@@ -12,6 +12,7 @@
 #include "base/text/utf8.h"
 #include "base/verify.h"
 #include "cluster/conf_state_json.h"
+#include "cluster/memory_plan.h"
 #include "cluster/v2_store.h"
 #include "datadir/auto_start/exclusion.h"
 #include "datadir/takeover/downgrade_guard.h"
@@ -199,6 +200,14 @@ Status Node::recover_store() {
     return status;
   }
   base::log::info("kvstore restored", {{"current-rev", store_->current_revision()}});
+  if (const uint64_t needed = cluster::memory_limit_needed(config_, store_->index_bytes());
+      needed > config_.memory_limit_bytes) {
+    base::log::warn("the memory limit is too small for the keys; the member may be killed under load",
+                    {{"memory-limit-bytes", config_.memory_limit_bytes},
+                     {"needed-memory-limit-bytes", needed},
+                     {"keys", store_->keys()},
+                     {"key-index-bytes", store_->index_bytes()}});
+  }
   return {};
 }
 

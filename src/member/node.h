@@ -69,7 +69,7 @@ class Watchers;
 
 // etcd's backpressure limit on entries that are committed but not applied. Revokes get twice that with PriorityRequest.
 inline constexpr uint64_t kCommitApplyGapMax = 5000;
-// Proposals that wait for their entry; further ones get `too many requests`. kUncommittedBytesMax bounds their bytes.
+// Proposals that wait for their entry; further ones get `too many requests`. MemoryPlan::uncommitted bounds their bytes.
 inline constexpr size_t kProposalsMax = 200'000;
 inline constexpr size_t kReadsMax = 500'000;
 // A membership change waits as long as its client does, but no longer than this.

@@ -4,6 +4,7 @@
 #include <functional>
 #include <utility>
 
+#include "cluster/memory_plan.h"
 #include "cluster/v2_store.h"
 #include "member/access/access.h"
 #include "member/entry_check.h"
@@ -33,10 +34,12 @@
 namespace member {
 namespace {
 
-constexpr size_t kValueCacheDivisor = 4;  // the value cache may grow to this fraction of the memory budget
+constexpr size_t kCommitsPerPendingBatch = 4;  // so that applying goes on while a commit is written
 
 storage::BackendOptions backend_options(const cluster::Config& config) {
   storage::BackendOptions options;
+  options.pending_bytes_max = cluster::plan_memory(config).pending_batch;
+  options.commit_bytes_max = options.pending_bytes_max / kCommitsPerPendingBatch;
   if (config.backend_batch_interval > base::Duration(0)) options.commit_interval = config.backend_batch_interval;
   if (config.backend_batch_limit > 0) options.commit_changes_max = static_cast<uint64_t>(config.backend_batch_limit);
   return options;
@@ -49,7 +52,7 @@ storage::BackendOptions backend_options(const cluster::Config& config) {
 Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
     : config_(config),
       environment_(environment),
-      admission_(std::make_unique<Admission>(admission_parts(), config.memory_budget_bytes, request_timeout())),
+      admission_(std::make_unique<Admission>(admission_parts(), cluster::plan_memory(config), request_timeout())),
       engine_(std::move(data.engine)),
       backend_(*engine_, backend_options(config)),
       membership_(backend_, data.self, data.cluster_id, static_cast<size_t>(std::max<int64_t>(config.max_learners, 0))),
@@ -69,7 +72,7 @@ Admission::Parts Node::admission_parts() {
   return {.loop = environment_.loop,
           .metrics = environment_.metrics,
           .has_leader = [this] { return !driver_->is_leaderless(); },
-          .has_room_for_writes = [this, backlog] { return backlog() <= kCommitApplyGapMax / 2 && !driver_->full(); },
+          .has_room_for_writes = [this, backlog] { return backlog() <= kCommitApplyGapMax / 2 && driver_->has_room(); },
           .apply_backlog = backlog,
           .store_room_bytes = [this] { return backend_.room_bytes(); }};
 }
@@ -107,9 +110,11 @@ SnapshotInstallation::Parts Node::installation_parts() {
 }
 
 void Node::create_store() {
+  const cluster::MemoryPlan memory = cluster::plan_memory(config_);
   mvcc::Options options;
   if (config_.compaction_batch_limit > 0) options.compaction_batch_rows = static_cast<size_t>(config_.compaction_batch_limit);
-  options.hot_bytes_max = environment_.value_cache_bytes.value_or(admission_->budget()->limit_bytes() / kValueCacheDivisor);
+  options.hot_bytes_max = environment_.value_cache_bytes.value_or(memory.value_cache);
+  options.sorted_value_bytes_max = memory.sorted_values;
   store_ = std::make_unique<mvcc::Store>(backend_, options);
   if (environment_.add_read_worker) store_->set_fetcher(&read_pool_);
   leases_ = std::make_unique<Leases>(Leases::Parts{
@@ -136,7 +141,7 @@ void Node::create_store() {
       .are_watchers_busy = [this] { return watchers_->is_busy(); },
       .on_rebuilt = [this](const base::Status& damage) { repair_->on_file_replaced("rebuilt the index", damage); },
   };
-  index_ = std::make_unique<IndexKeeper>(std::move(index_parts), config_.member_dir());
+  index_ = std::make_unique<IndexKeeper>(std::move(index_parts), config_.member_dir(), memory.index_file_keys);
 }
 
 // The functions that run for every entry are lambdas, which the compiler can see through.
@@ -245,8 +250,8 @@ void Node::create_repair(const datadir::DataDir& data) {
 
 void Node::create_replication() {
   // A very large entry is written in parts. While the engine writes one part, at most one more is built in memory.
-  const auto must_pause_entry = [this] {
-    return backend_.commit_running() && backend_.pending_bytes() >= 2 * storage::BackendOptions().commit_bytes_max;
+  const auto must_pause_entry = [this, part_bytes = backend_options(config_).commit_bytes_max] {
+    return backend_.commit_running() && backend_.pending_bytes() >= 2 * part_bytes;
   };
   const auto open_snapshot = [this]() -> base::Result<std::unique_ptr<peer::SnapshotBody>> {
     if (base::Status source = divergence_->check_source(); !source.ok()) return source;

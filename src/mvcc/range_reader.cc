@@ -529,6 +529,7 @@ Result<bool> RangeReader::measure() {
 Status RangeReader::collect(const Pair& pair) {
   if (sorter_ == nullptr) {
     sorter_ = std::make_unique<RangeSorter>(request_, counted_ ? static_cast<uint64_t>(count_) : 0,
+                                            store_.options().sorted_value_bytes_max,
                                             [this](const SortedPair& again) { return fetch(again.record, again.version); });
   }
   Result<PairBytes> whole = request_.sort_target == SortTarget::kValue ? fetch(pair.record, pair.at.version) : PairBytes();

@@ -23,11 +23,12 @@ std::string_view value_in(const std::string& pair) {
 
 }  // namespace
 
-RangeSorter::RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expected, Load load)
+RangeSorter::RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expected, size_t kept_bytes_max, Load load)
     : target_(request.sort_target),
       descending_(request.sort_order == wire::SortOrder::kDescend),
       limit_(request.limit > 0 ? static_cast<uint64_t>(request.limit) : UINT64_MAX),
       pairs_expected_(pairs_expected),
+      kept_bytes_max_(kept_bytes_max),
       load_(std::move(load)),
       keeps_all_(request.limit <= 0) {}
 
@@ -87,7 +88,7 @@ bool RangeSorter::is_lower(const Item& a, const Item& b) {
 // --- selecting ---
 
 void RangeSorter::keep(Item item) {
-  if (item.encoded != nullptr && cached_bytes_ + item.encoded->size() > kKeptBytesMax) item.encoded.reset();
+  if (item.encoded != nullptr && cached_bytes_ + item.encoded->size() > kept_bytes_max_) item.encoded.reset();
   if (item.encoded != nullptr) cached_bytes_ += item.encoded->size();
   items_.push_back(std::move(item));
 }

@@ -32,11 +32,10 @@ class RangeSorter {
   using Bytes = std::shared_ptr<const std::string>;
   // Reads a whole pair.
   using Load = std::function<base::Result<Bytes>(const SortedPair&)>;
-  // Values that may have to be compared in full stay in memory up to this bound; the others are read again.
-  static constexpr size_t kKeptBytesMax = 32u << 20;
 
   // `pairs_expected`: a hint for the size of the input. REQUIRES: the target is not the key.
-  RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expected, Load load);
+  // Values that may have to be compared in full stay in memory up to `kept_bytes_max`; the others are read again.
+  RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expected, size_t kept_bytes_max, Load load);
 
   // Never pauses. `response_bytes`: the size of the pair in the response. `encoded`: the pair, for a sort by value.
   void add(const KeyRecord* record, const Located& at, size_t response_bytes, Bytes encoded);
@@ -82,6 +81,7 @@ class RangeSorter {
   const bool descending_;
   const uint64_t limit_;
   const uint64_t pairs_expected_;
+  const size_t kept_bytes_max_;
   const Load load_;
   base::Status status_;
   bool keeps_all_;

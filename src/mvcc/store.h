@@ -46,6 +46,7 @@ using PairBytes = std::shared_ptr<const std::string>;
 struct Options {
   size_t hot_bytes_max = 32u << 20;  // newest values kept in memory; 0: none
   size_t compaction_batch_rows = 0;  // --compaction-batch-limit; 0: as many as take about a millisecond
+  size_t sorted_value_bytes_max = 32u << 20;  // see RangeSorter
 };
 
 // What the store needs of the lessor. Called from the core loop, in log order.
@@ -143,6 +144,7 @@ class Store {
   size_t versions() const { return index_.versions(); }            // rows in memory's view, tombstones included
   uint64_t row_bytes() const { return index_.row_bytes(); }        // bytes of their values
   const Statistics& statistics() const { return statistics_; }
+  uint64_t index_bytes() const { return index_.memory_bytes(); }
   size_t hot_bytes() const { return hot_.bytes(); }
 
   // --- compaction ---------------------------------------------------------------------------------------------------------

@@ -4,12 +4,8 @@
 
 namespace rpc {
 
-size_t default_memory_budget(uint64_t memory_bytes) {
-  return std::clamp<uint64_t>(memory_bytes / 4, kMemoryBudgetMin, kMemoryBudgetDefaultMax);
-}
-
 MemoryBudget::MemoryBudget(size_t limit_bytes, size_t response_share_max)
-    : limit_bytes_(limit_bytes == 0 ? kMemoryBudgetDefaultMax : std::max(limit_bytes, kMemoryBudgetMin)),
+    : limit_bytes_(limit_bytes == 0 ? kMemoryBudgetDefaultMax : limit_bytes),
       response_bytes_max_(std::min(limit_bytes_ / 4, response_share_max)) {}
 
 bool CacheReservation::resize(size_t bytes) {

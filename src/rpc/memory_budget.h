@@ -31,13 +31,9 @@
 namespace rpc {
 
 inline constexpr size_t kMemoryBudgetDefaultMax = size_t{1} << 30;
-inline constexpr size_t kMemoryBudgetMin = size_t{64} << 20;
 // A connection that holds fewer request bytes is never slowed down or refused.
 inline constexpr size_t kLightConnectionBytes = size_t{128} << 10;
 inline constexpr size_t kChunkBytesMax = size_t{128} << 10, kChunkBytesMin = size_t{16} << 10;
-
-// The budget for a process that may use `memory_bytes`.
-size_t default_memory_budget(uint64_t memory_bytes);
 
 class ResponseBlock;
 class ResponseQueue;
@@ -54,7 +50,7 @@ struct WholeResponses {
 // Any thread.
 class MemoryBudget {
  public:
-  // `limit_bytes` 0: kMemoryBudgetDefaultMax. Other values below kMemoryBudgetMin are raised to it.
+  // `limit_bytes` 0: kMemoryBudgetDefaultMax.
   // `response_share_max` lowers the share of responses, and with it the point from which shared responses wait.
   explicit MemoryBudget(size_t limit_bytes = 0, size_t response_share_max = SIZE_MAX);
 

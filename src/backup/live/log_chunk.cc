@@ -2,9 +2,6 @@
 
 #include <algorithm>
 
-#include "member/replication/log_entries.h"
-#include "storage/wal/wal.h"
-
 namespace backup {
 namespace {
 
@@ -35,44 +32,40 @@ void LogChunk::end_at_last_mark() {
   header.clock_epoch = std::max<uint64_t>(before.clock_epoch, 1) + (mark.unix_ms < before.unix_ms ? 1 : 0);
 }
 
-// The WAL also has entries that were overwritten later. An entry that matches a mark in index and term was applied, so it and
-// all entries before it are committed.
-Status LogChunk::read_wal(const WalLocation& wal) {
-  uint64_t read_bytes = 0;
-  auto end = marks.begin();
-  auto read = storage::Wal::entries_from(*wal.disk, wal.dir, header.first, [&](std::span<const storage::WalEntry> so_far) {
-    const storage::WalEntry& newest = so_far.back();
-    read_bytes += newest.data == nullptr ? 0 : newest.data->size();
-    const auto mark = std::ranges::lower_bound(marks, newest.index, {}, &Mark::index);
-    const bool is_marked = mark != marks.end() && mark->index == newest.index && mark->term == newest.term;
-    if (is_marked) end = mark + 1;
-    return read_bytes > kWalReadBytesMax || (is_marked && (read_bytes >= kWalReadBytes || end == marks.end()));
-  });
-  if (!read.ok()) return read.status();
-  if (read_bytes > kWalReadBytesMax || end == marks.begin()) {
-    return Status(base::Code::kResourceExhausted, "it is unknown when the entries in the WAL were applied");
-  }
-  entries = member::to_raft(std::move(*read));
-  marks.erase(end, marks.end());
+void LogChunk::find_in_wal(const WalLocation& wal) {
+  std::vector<raft::EntryId> ends;
+  ends.reserve(marks.size());
+  for (const Mark& mark : marks) ends.push_back({mark.term, mark.index});
+  Result<WalRange> found = WalRange::find(wal, header.first, ends, kWalChunkBytes);
+  wal_error = found.status();
+  if (!found.ok()) return;
+  std::erase_if(marks, [last = found->last().index](const Mark& mark) { return mark.index > last; });
   end_at_last_mark();
-  return {};
+  in_wal = std::move(*found);
 }
 
 Result<std::string> LogChunk::write(Archive& archive) {
-  VERIFY(!entries.empty() && entries.front().index == header.first && entries.back().index == header.last);
-  header.last_term = entries.back().term;
+  VERIFY(in_wal || (!entries.empty() && entries.front().index == header.first && entries.back().index == header.last));
+  header.last_term = in_wal ? in_wal->last().term : entries.back().term;
   Result<std::unique_ptr<Writer>> writer = archive.create(header, false);
   if (!writer.ok()) return writer.status();
   std::string records;
   auto mark = marks.begin();
-  for (const raft::Entry& entry : entries) {
+  Status written;
+  const auto append = [&](const raft::Entry& entry) {
     append_entry(records, entry);
     if (mark != marks.end() && mark->index == entry.index) append_mark(records, *mark++);
-    if (records.size() < kAppendBytes && entry.index != header.last) continue;
-    if (Status written = (*writer)->append(records); !written.ok()) return written;
+    if (records.size() < kAppendBytes && entry.index != header.last) return Status();
+    written = (*writer)->append(records);
     bytes += records.size();
     records.clear();
-  }
+    return written;
+  };
+  for (auto entry = entries.begin(); entry != entries.end() && written.ok(); ++entry) (void)append(*entry);
+  const Status read = in_wal ? in_wal->read(append) : Status();
+  if (!written.ok()) return written;
+  wal_error = read;
+  if (!read.ok()) return read;
   return archive.finish_and_read_back(**writer, header);
 }
 

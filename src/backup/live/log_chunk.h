@@ -1,39 +1,37 @@
 // One chunk on its way from the member's log to the store. The core loop fills it and then hands it to an IoWorker.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "backup/archive.h"
+#include "backup/live/wal_range.h"
 #include "backup/records.h"
-#include "io/disk.h"
 
 namespace backup {
 
-// A chunk that is read from the WAL ends at the first mark after kWalReadBytes. It fails if there is no mark within
-// kWalReadBytesMax, as can happen when a member restarts during an outage of the store.
-inline constexpr uint64_t kWalReadBytes = 32u << 20, kWalReadBytesMax = 512u << 20;
-
-struct WalLocation {
-  io::Disk* disk = nullptr;
-  std::string dir;
-};
+// A chunk that is read from the WAL ends at the first mark after this many bytes.
+inline constexpr uint64_t kWalChunkBytes = 32u << 20;
 
 struct LogChunk {
   // Follows the file with the header `previous` and this digest. REQUIRES: at least one mark, all after previous.last.
   LogChunk(const Header& previous, const std::string& digest, base::Term writer_term, std::vector<Mark> chunk_marks);
 
   // --- blocking ---
-  // Takes the entries from the WAL, and may end the chunk at an earlier mark. REQUIRES: all marks have a term.
-  base::Status read_wal(const WalLocation& wal);
-  // Writes the file and reads it back. Returns its digest.
+  // Finds the entries in the WAL, from where write() then streams them. It may end the chunk at an earlier mark.
+  // REQUIRES: the last mark has a term.
+  void find_in_wal(const WalLocation& wal);
+  // Writes the file and reads it back. Returns its digest. REQUIRES: `entries` or `in_wal`.
   base::Result<std::string> write(Archive& archive);
 
   const Header before;
   Header header;
   std::vector<Mark> marks;
-  std::vector<raft::Entry> entries;
-  uint64_t bytes = 0;  // before compression; set by write()
+  std::vector<raft::Entry> entries;  // if they come from memory
+  std::optional<WalRange> in_wal;
+  base::Status wal_error;  // why find_in_wal() or write() could not read the WAL
+  uint64_t bytes = 0;      // before compression; set by write()
 
  private:
   void end_at_last_mark();

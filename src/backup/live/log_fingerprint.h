@@ -3,7 +3,6 @@
 #pragma once
 
 #include <algorithm>
-#include <span>
 #include <string>
 #include <vector>
 
@@ -15,13 +14,18 @@ namespace backup {
 
 inline constexpr uint64_t kFingerprintEntries = 8;  // more than one, because a leader's first entry is empty
 
-inline std::string fingerprint_of(std::span<const raft::Entry> entries) {
-  std::string records;
-  for (const raft::Entry& entry : entries) append_entry(records, entry);
-  datadir::Sha256 digest;
-  digest.add(records);
-  return digest.finish();
-}
+class Fingerprint {
+ public:
+  void add(const raft::Entry& entry) {
+    std::string record;
+    append_entry(record, entry);
+    digest_.add(record);
+  }
+  std::string finish() { return digest_.finish(); }
+
+ private:
+  datadir::Sha256 digest_;
+};
 
 // The fingerprint of the `count` entries that end at `last`; zeros if the log does not have them all.
 inline std::string fingerprint_of(const raft::MemoryLog& log, base::Index last, uint64_t count = kFingerprintEntries) {
@@ -30,7 +34,9 @@ inline std::string fingerprint_of(const raft::MemoryLog& log, base::Index last, 
   std::vector<raft::Entry> entries;
   if (count == 0 || first < log.first_index() || last > log.last_index()) return std::string(kDigestBytes, '\0');
   VERIFY(log.entries(first, last + 1, raft::kNoLimit, entries));
-  return fingerprint_of(entries);
+  Fingerprint fingerprint;
+  for (const raft::Entry& entry : entries) fingerprint.add(entry);
+  return fingerprint.finish();
 }
 
 }  // namespace backup

@@ -2,6 +2,7 @@
 
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
+#include "cluster/memory_plan.h"
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/maintenance/maintainer.h"
@@ -49,7 +50,7 @@ class RunningMember final : public LocalMember {
   }
 
   const raft::MemoryLog& log() const override { return parts_.driver.log(); }
-  void keep_log_after(base::Index index) override { parts_.driver.retain_log_after(index); }
+  void keep_wal_after(base::Index index) override { parts_.driver.retain_wal_after(index); }
   void catch_up(std::function<void(const Status&)> done) override { parts_.consensus.linearizable_barrier(std::move(done)); }
   Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot(base::Worker& worker) override {
     return member::open_snapshot_body(parts_.maintainer, parts_.divergence, worker);
@@ -97,7 +98,8 @@ std::unique_ptr<BackupScheduler> make_scheduler(const MemberParts& parts, Backup
                                      config.effective_wal_dir(),
                                      config.member_dir() + "/backup-marks",
                                      config.backup_keep,
-                                     std::chrono::milliseconds(config.election_ms)};
+                                     std::chrono::milliseconds(config.election_ms),
+                                     cluster::plan_memory(config).backup_chunk};
   return std::make_unique<BackupScheduler>(std::make_unique<RunningMember>(parts), std::move(workers), setup);
 }
 

@@ -41,7 +41,7 @@ BackupScheduler::BackupScheduler(std::unique_ptr<LocalMember> member, Workers wo
       failures_(registry_, "etcd_server_backup_failures_total", "Failed writes to the backup storage, and damage found in it."),
       marks_(*member_, setup.disk, setup.helper, setup.mark_file),
       role_(*member_, workers_.chunks->key_id() != 0),
-      writer_(*member_, *workers_.chunks, marks_, {&setup.disk, setup.wal_dir}, failures_,
+      writer_(*member_, *workers_.chunks, marks_, {&setup.disk, setup.wal_dir}, setup.chunk_memory_bytes, failures_,
               [this] {
                 update_reach();
                 copy_if_due();
@@ -72,7 +72,7 @@ void BackupScheduler::tick() {
   record_leadership();
   update_reach();
   marks_.trim(reach_, writer_.position() == nullptr);
-  member_->keep_log_after(reach_);
+  member_->keep_wal_after(reach_);
   update_role();
   if (is_writing_) {
     wrote_at_ = member_->now();
@@ -87,7 +87,7 @@ void BackupScheduler::tick() {
   log_lag();
 }
 
-// A member that has just started knows no reach, so its log keeps everything until it learns one.
+// A member that has just started knows no reach, so its WAL keeps everything until it learns one.
 void BackupScheduler::update_reach() {
   const Position* position = writer_.position();
   if (position == nullptr) return;

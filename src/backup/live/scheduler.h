@@ -48,6 +48,7 @@ class BackupScheduler final : public member::BackupService {
     std::string wal_dir, mark_file;
     base::Duration keep;  // 0: forever
     base::Duration election_timeout;
+    uint64_t chunk_memory_bytes;  // a longer chunk is streamed from the WAL
   };
 
   BackupScheduler(std::unique_ptr<LocalMember> member, Workers workers, const Setup& setup);

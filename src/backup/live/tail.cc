@@ -1,12 +1,9 @@
 #include "backup/live/tail.h"
 
 #include <algorithm>
-#include <deque>
 
 #include "backup/lineage.h"
 #include "backup/live/log_fingerprint.h"
-#include "member/replication/log_entries.h"
-#include "storage/wal/wal.h"
 
 namespace backup {
 namespace {
@@ -26,16 +23,17 @@ Status read_last_file(Archive& archive, const Timeline& timeline, Tail& tail) {
     tail.fingerprint_entries = kFingerprintEntries;
     return {};
   }
-  std::deque<raft::Entry> newest;
-  Status read = read_to_end(**reader, [&newest](Records::Kind kind, const Records& records) {
-    if (kind == Records::Kind::kEntry) newest.push_back(records.entry());
-    if (newest.size() > kFingerprintEntries) newest.pop_front();
+  Fingerprint newest;
+  Status read = read_to_end(**reader, [&](Records::Kind kind, const Records& records) {
+    if (kind == Records::Kind::kEntry && records.entry().index + kFingerprintEntries > tail.position.last.last) {
+      newest.add(records.entry());
+      ++tail.fingerprint_entries;
+    }
     return Status();
   });
   if (!read.ok()) return read;
   tail.position.digest = (*reader)->digest();
-  tail.fingerprint = fingerprint_of(std::vector(newest.begin(), newest.end()));
-  tail.fingerprint_entries = newest.size();
+  tail.fingerprint = newest.finish();
   return {};
 }
 
@@ -77,24 +75,19 @@ Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, siz
   return std::optional(std::move(tail));
 }
 
-void read_wal_entries(const WalLocation& wal, Tail& tail) {
+void find_in_wal(const WalLocation& wal, Tail& tail) {
   const Header& last = tail.position.last;
   const uint64_t count = std::max<uint64_t>(std::min(tail.fingerprint_entries, last.last.value()), 1);
+  const raft::EntryId end{last.last_term, last.last};
+  const Result<WalRange> range = WalRange::find(wal, last.last - (count - 1), std::span(&end, 1), 0);
+  Fingerprint fingerprint;
+  const auto add = [&fingerprint](const raft::Entry& entry) {
+    fingerprint.add(entry);
+    return Status();
+  };
+  if (range.ok() && range->read(add).ok()) tail.wal_fingerprint = fingerprint.finish();
   // If the WAL does not have all of them, the last one alone still shows the term.
-  for (const uint64_t before : {count - 1, uint64_t{0}}) {
-    uint64_t bytes = 0;
-    bool found = false;
-    auto read =
-        storage::Wal::entries_from(*wal.disk, wal.dir, last.last - before, [&](std::span<const storage::WalEntry> so_far) {
-          const storage::WalEntry& newest = so_far.back();
-          bytes += newest.data == nullptr ? 0 : newest.data->size();
-          found = newest.index == last.last && newest.term == last.last_term;
-          return found || bytes > kWalReadBytesMax;
-        });
-    if (!read.ok() || !found) continue;
-    tail.wal_entries = member::to_raft(std::move(*read));
-    return;
-  }
+  tail.is_in_wal = range.ok() || WalRange::find(wal, last.last, std::span(&end, 1), 0).ok();
 }
 
 HistoryMatch compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied) {
@@ -103,15 +96,13 @@ HistoryMatch compare_with_log(const Tail& tail, const raft::MemoryLog& log, base
   if (last.last > applied) return HistoryMatch::kForeign;
   const std::string unknown(kDigestBytes, '\0');
   std::string own_fingerprint = fingerprint_of(log, last.last, tail.fingerprint_entries);
-  if (own_fingerprint == unknown && tail.wal_entries.size() == std::min(tail.fingerprint_entries, last.last.value())) {
-    own_fingerprint = fingerprint_of(tail.wal_entries);
-  }
+  if (own_fingerprint == unknown) own_fingerprint = tail.wal_fingerprint.value_or(unknown);
   if (own_fingerprint != unknown && tail.fingerprint != unknown && own_fingerprint != tail.fingerprint)
     return HistoryMatch::kForeign;
   if (const std::optional<base::Term> term = log.term(last.last)) {
     return *term == last.last_term ? HistoryMatch::kOurs : HistoryMatch::kForeign;
   }
-  return tail.wal_entries.empty() ? HistoryMatch::kUnknown : HistoryMatch::kOurs;
+  return tail.is_in_wal ? HistoryMatch::kOurs : HistoryMatch::kUnknown;
 }
 
 }  // namespace backup

@@ -3,7 +3,6 @@
 
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "backup/coverage.h"
 #include "backup/live/log_chunk.h"
@@ -34,14 +33,15 @@ struct Tail {
   std::optional<Span> replacement;  // of the cluster that was restored in this timeline's place
   std::string fingerprint;          // of the last `fingerprint_entries` entries; zeros if unknown
   uint64_t fingerprint_entries = 0;
-  std::vector<raft::Entry> wal_entries;  // the same entries from this member's WAL, as far as it has them
+  bool is_in_wal = false;                      // this member's WAL has the last entry's index and term
+  std::optional<std::string> wal_fingerprint;  // of the same entries there, if it has them all
 };
 
 // Blocking. `age` 0 is the newest timeline, 1 the one before it. nullopt if there is none. A timeline that reaches `live_ms`
 // counts as running, and so has no replacement. Errors: the store's.
 base::Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, size_t age, int64_t live_ms = 0);
-// Blocking. Fills tail.wal_entries.
-void read_wal_entries(const WalLocation& wal, Tail& tail);
+// Blocking. Sets tail.is_in_wal and tail.wal_fingerprint.
+void find_in_wal(const WalLocation& wal, Tail& tail);
 
 enum class HistoryMatch {
   kOurs,     // the tail is part of this member's log, which can continue it

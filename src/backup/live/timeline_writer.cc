@@ -149,7 +149,7 @@ void TimelineWriter::compare(const std::shared_ptr<Tail>& tail, size_t age) {
   if (last > member_.log().last_index() && last <= member_.state().applied) return;  // not stored yet; the next step() retries
   const bool is_in_memory = last + 1 >= member_.log().first_index() + std::min(tail->fingerprint_entries, last.value());
   if (!tail->unreadable.ok() || is_in_memory) return resolve(*tail, age);
-  run([tail, wal = wal_](Archive&) { read_wal_entries(wal, *tail); }, [this, tail, age] { resolve(*tail, age); });
+  run([tail, wal = wal_](Archive&) { find_in_wal(wal, *tail); }, [this, tail, age] { resolve(*tail, age); });
 }
 
 void TimelineWriter::resolve(const Tail& tail, size_t age) {
@@ -269,21 +269,26 @@ void TimelineWriter::begin_chunk() {
   chunk_begun_ = member_.now();
   const auto chunk = std::make_shared<LogChunk>(position_->last, position_->digest, state.term, std::move(marks));
   VERIFY(chunk->header.last <= state.applied);  // invariant 1
-  collect_entries(chunk);
+  collect_entries(chunk, chunk_memory_bytes_);
 }
 
-// Takes the entries from memory in bounded turns of the loop.
-void TimelineWriter::collect_entries(const std::shared_ptr<LogChunk>& chunk) {
+// Takes the entries from memory in bounded turns of the loop. They stay there for as long as the store takes.
+void TimelineWriter::collect_entries(const std::shared_ptr<LogChunk>& chunk, uint64_t room_bytes) {
   const raft::MemoryLog& log = member_.log();
   const Index next = chunk->header.first + chunk->entries.size();
   if (next < log.first_index()) return begin_chunk_from_wal();
   const Index last = std::min(chunk->header.last, next + (kEntriesPerTurn - 1));
-  VERIFY(log.entries(next, last + 1, raft::kNoLimit, chunk->entries));
-  if (last == chunk->header.last) return submit(chunk, false);
+  const size_t before = chunk->entries.size();
+  VERIFY(log.entries(next, last + 1, room_bytes, chunk->entries));
+  if (chunk->entries.back().index < last) return begin_chunk_from_wal();
+  if (last == chunk->header.last) return submit(chunk);
+  for (const raft::Entry& entry : std::span(chunk->entries).subspan(before)) {
+    room_bytes -= std::min(room_bytes, raft::encoded_size(entry));
+  }
   busy_ = true;
-  member_.loop().post([this, chunk, generation = generation_] {
+  member_.loop().post([this, chunk, room_bytes, generation = generation_] {
     busy_ = false;
-    if (generation == generation_) collect_entries(chunk);
+    if (generation == generation_) collect_entries(chunk, room_bytes);
   });
 }
 
@@ -291,28 +296,28 @@ void TimelineWriter::begin_chunk_from_wal() {
   const LocalMemberState state = member_.state();
   std::vector<Mark> marks = marks_.after(position_->last.last);
   while (!marks.empty() && (marks.back().index > state.saved || marks.back().term == base::Term(0))) marks.pop_back();
-  if (!marks.empty())
-    submit(std::make_shared<LogChunk>(position_->last, position_->digest, state.term, std::move(marks)), true);
+  if (!marks.empty()) submit(std::make_shared<LogChunk>(position_->last, position_->digest, state.term, std::move(marks)));
 }
 
-void TimelineWriter::submit(const std::shared_ptr<LogChunk>& chunk, bool from_wal) {
-  const auto wal_read = std::make_shared<Status>();
+// A chunk without entries is read from the WAL.
+void TimelineWriter::submit(const std::shared_ptr<LogChunk>& chunk) {
   const auto digest = std::make_shared<Result<std::string>>(std::string());
   run(
-      [chunk, wal_read, digest, from_wal, wal = wal_](Archive& archive) {
-        if (from_wal) *wal_read = chunk->read_wal(wal);
-        if (wal_read->ok()) *digest = chunk->write(archive);
+      [chunk, digest, wal = wal_](Archive& archive) {
+        if (chunk->entries.empty()) chunk->find_in_wal(wal);
+        if (chunk->wal_error.ok()) *digest = chunk->write(archive);
       },
-      [this, chunk, wal_read, digest, from_wal] {
-        if (wal_read->ok()) return finish_chunk(*chunk, *digest, from_wal);
+      [this, chunk, digest, wanted_last = chunk->header.last] {
+        const Status& error = chunk->wal_error;
+        if (error.ok()) return finish_chunk(*chunk, *digest, chunk->header.last < wanted_last);
         // The first full copy must finish first, or a store that is slower than the cluster would never get one.
-        if (!position_->copy) return record_failure(*wal_read);
-        restart_timeline(Status(wal_read->code(), "the storage was unreachable or too slow for longer than the log is kept: " +
-                                                      std::string(wal_read->text())));
+        if (!position_->copy) return record_failure(error);
+        restart_timeline(Status(error.code(), "the storage was unreachable or too slow for longer than the log is kept: " +
+                                                  std::string(error.text())));
       });
 }
 
-void TimelineWriter::finish_chunk(const LogChunk& chunk, const Result<std::string>& digest, bool from_wal) {
+void TimelineWriter::finish_chunk(const LogChunk& chunk, const Result<std::string>& digest, bool is_backlog) {
   if (!digest.ok()) {
     const Code code = digest.status().code();
     if (code == Code::kAlreadyExists || code == Code::kNotFound || code == Code::kDataLoss) drop_position();  // invariant 3
@@ -323,14 +328,15 @@ void TimelineWriter::finish_chunk(const LogChunk& chunk, const Result<std::strin
   position_->last = chunk.header;
   position_->digest = *digest;
   position_->bytes_since_copy += chunk.bytes;
+  if (chunk.in_wal) wal_.cursor = chunk.in_wal->end_cursor();
   collisions_ = 0;
   record_success();
   next_heartbeat_ = member_.now() + kFirstHeartbeatAfter;
   // The next chunk should be stored when the end of this one is kChunkInterval old. A backlog is written without a pause.
   const base::Duration took = member_.now() - chunk_begun_;
   const base::Duration pause = std::max<base::Duration>(kChunkInterval - kMarkInterval - took, kChunkIntervalMin);
-  next_step_ = from_wal ? member_.now() : chunk_begun_ + pause;
-  if (from_wal) step();
+  next_step_ = is_backlog ? member_.now() : chunk_begun_ + pause;
+  if (is_backlog) step();
 }
 
 // --- heartbeats ---

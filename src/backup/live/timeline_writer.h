@@ -1,5 +1,6 @@
-// Appends the member's log to a timeline: a chunk each second, or a heartbeat when there is nothing to write. Entries come from
-// the log in memory, or from the WAL if the store was too slow for that. One operation runs at a time. Owner: core loop.
+// Appends the member's log to a timeline: a chunk each second, or a heartbeat when there is nothing to write. A short chunk
+// comes from the log in memory, if that still has it; any other is streamed from the WAL. If the WAL no longer has it either, a
+// new timeline starts. One operation runs at a time. Owner: core loop.
 //
 // Fencing. Several members may write at once: a deposed leader, a follower that has taken over, or members that flush as they
 // stop. The timeline still never forks, because of these invariants:
@@ -33,12 +34,13 @@ inline constexpr auto kRetryMin = std::chrono::seconds(1), kRetryMax = std::chro
 class TimelineWriter {
  public:
   // `on_new_timeline` is called when a timeline has been started, and so needs a full copy.
-  TimelineWriter(LocalMember& member, IoWorker& io, Marks& marks, WalLocation wal, base::metrics::Counter& failures,
-                 std::function<void()> on_new_timeline)
+  TimelineWriter(LocalMember& member, IoWorker& io, Marks& marks, WalLocation wal, uint64_t chunk_memory_bytes,
+                 base::metrics::Counter& failures, std::function<void()> on_new_timeline)
       : member_(member),
         io_(io),
         marks_(marks),
         wal_(std::move(wal)),
+        chunk_memory_bytes_(chunk_memory_bytes),
         failures_(failures),
         on_new_timeline_(std::move(on_new_timeline)),
         created_ms_(unix_ms(member.loop().clock())) {}
@@ -88,17 +90,18 @@ class TimelineWriter {
   void move_to_applied(Position& position);
 
   void begin_chunk();
-  void collect_entries(const std::shared_ptr<LogChunk>& chunk);
+  void collect_entries(const std::shared_ptr<LogChunk>& chunk, uint64_t room_bytes);
   void begin_chunk_from_wal();
-  void submit(const std::shared_ptr<LogChunk>& chunk, bool from_wal);
-  void finish_chunk(const LogChunk& chunk, const base::Result<std::string>& digest, bool from_wal);
+  void submit(const std::shared_ptr<LogChunk>& chunk);
+  void finish_chunk(const LogChunk& chunk, const base::Result<std::string>& digest, bool is_backlog);
   void begin_heartbeat();
   void submit_heartbeat(int64_t unix_ms, bool stopped);
 
   LocalMember& member_;
   IoWorker& io_;
   Marks& marks_;
-  const WalLocation wal_;
+  WalLocation wal_;
+  const uint64_t chunk_memory_bytes_;
   base::metrics::Counter& failures_;
   const std::function<void()> on_new_timeline_;
   const int64_t created_ms_;

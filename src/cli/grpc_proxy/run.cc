@@ -9,6 +9,7 @@
 #include "cli/stop_signal.h"
 #include "client/client_tls.h"
 #include "client/srv_endpoints.h"
+#include "cluster/memory_plan.h"
 #include "net/asio_loop.h"
 #include "net/listener.h"
 #include "net/spawn.h"
@@ -63,8 +64,9 @@ class Process {
   std::unique_ptr<proxy::grpc::Proxy> proxy_;
   std::unique_ptr<rpc::Server> server_;
   // The proxy relays long responses, so it needs little room for whole ones.
-  const std::shared_ptr<rpc::MemoryBudget> budget_ =
-      std::make_shared<rpc::MemoryBudget>(rpc::default_memory_budget(base::usable_memory_bytes()), rpc::kMemoryBudgetMin / 4);
+  static constexpr size_t kResponseShareBytesMax = 16u << 20;
+  const std::shared_ptr<rpc::MemoryBudget> budget_ = std::make_shared<rpc::MemoryBudget>(
+      cluster::plan_memory(base::usable_memory_bytes()).client_budget, kResponseShareBytesMax);
   net::AsioLoop tasks_{loop_, clock_};
   rpc::ResponseQueue response_queue_{tasks_, budget_};
   int stop_signal_ = 0;

@@ -130,7 +130,7 @@ class StoreReplacement {
     if (!file.ok()) return file.status();
     const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
     if (!rows.ok()) return rows.status();
-    const auto engine = storage::LevelDbEngine::open(disk_, importing_, store_options());
+    const auto engine = storage::LevelDbEngine::open(disk_, importing_, store_options(config_));
     if (!engine.ok()) return engine.status();
     return storage::bolt::import_rows(**rows, **engine).status();
   }

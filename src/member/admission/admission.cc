@@ -177,17 +177,20 @@ void Admission::leave_lane(const Slot::Hold& hold) {
 
 // --- starting requests ---
 
-Admission::Admission(Parts parts, size_t budget_bytes, base::Duration wait_timeout)
+Admission::Admission(Parts parts, const cluster::MemoryPlan& memory, base::Duration wait_timeout)
     : loop_(parts.loop),
       clock_(loop_.clock()),
       metrics_(parts.metrics),
       parts_(std::move(parts)),
       wait_timeout_(wait_timeout),
-      budget_(std::make_shared<rpc::MemoryBudget>(budget_bytes)) {
+      store_reserve_bytes_(memory.pending_batch / kStoreReserveDivisor),
+      budget_(std::make_shared<rpc::MemoryBudget>(memory.client_budget)) {
   for (size_t i = 0; i < kLanes; ++i) {
     lanes_[i].lane = static_cast<Lane>(i);
     lanes_[i].limits = kLaneLimits[i];
   }
+  size_t& write_bytes = state_of(Lane::kWrite).limits.running_bytes;
+  write_bytes = std::min<size_t>(write_bytes, memory.running_writes);
 }
 
 Admission::~Admission() = default;
@@ -206,7 +209,7 @@ bool Admission::has_room(const LaneState& state) const {
 bool Admission::flow_may_run(const LaneState& state, const Demand& demand) const {
   if (demand.is_built_whole && demand.connection != nullptr && demand.connection->has_response_backlog()) return false;
   const bool is_large_write = state.lane == Lane::kWrite && demand.bytes > kSmallWriteBytes;
-  if (is_large_write && parts_.store_room_bytes() < state.running.bytes + kStoreReserveBytes) return false;
+  if (is_large_write && parts_.store_room_bytes() < state.running.bytes + store_reserve_bytes_) return false;
   if (state.lane == Lane::kWrite && !deferred_by_flow_.empty()) {
     const auto deferred = deferred_by_flow_.find(flow_of(demand));
     if (deferred != deferred_by_flow_.end() && deferred->second >= kDeferredPerFlowMax) return false;

@@ -20,6 +20,7 @@
 
 #include "base/loop.h"
 #include "base/status.h"
+#include "cluster/memory_plan.h"
 #include "member/admission/demand.h"
 #include "member/admission/fair_queue.h"
 #include "member/admission/pipeline_estimate.h"
@@ -45,6 +46,7 @@ struct LaneLimits {
   // the lane's other requests may last long.
   size_t running_per_flow;
 };
+// A small memory limit lowers the running bytes of writes.
 inline constexpr std::array<LaneLimits, kLanes> kLaneLimits = {{
     {64, 4u << 20, 1024, SIZE_MAX, 0},      // Lane::kRevoke
     {512, 4u << 20, 400'000, SIZE_MAX, 0},  // Lane::kGet
@@ -62,9 +64,9 @@ inline constexpr size_t kBuiltWholePerFlowMax = 8;
 inline constexpr uint64_t kApplyBacklogMax = 128;
 inline constexpr size_t kBackloggedWritesMax = 64;
 // A full store stops the applying of all writes until its next commit. Writes above kSmallWriteBytes therefore wait in the
-// queue unless the store has room for those in progress and for this reserve.
+// queue unless the store has room for those in progress and for a reserve, which is this fraction of the pending batch.
 inline constexpr size_t kSmallWriteBytes = 4096;
-inline constexpr size_t kStoreReserveBytes = 4u << 20;
+inline constexpr size_t kStoreReserveDivisor = 8;
 
 // What visiting a row costs, in bytes.
 inline constexpr uint64_t kRowCost = 32;
@@ -124,7 +126,7 @@ class Admission {
   };
 
   // `wait_timeout`: how long a request waits for a member that cannot serve it.
-  Admission(Parts parts, size_t budget_bytes, base::Duration wait_timeout);
+  Admission(Parts parts, const cluster::MemoryPlan& memory, base::Duration wait_timeout);
   ~Admission();
   Admission(const Admission&) = delete;
   Admission& operator=(const Admission&) = delete;
@@ -197,6 +199,7 @@ class Admission {
   Metrics& metrics_;
   const Parts parts_;
   const base::Duration wait_timeout_;
+  const size_t store_reserve_bytes_;
   const std::shared_ptr<rpc::MemoryBudget> budget_;
   std::vector<std::unique_ptr<AttachedCall>> idle_calls_;
   std::vector<AttachedCall*> writes_;  // the unfinished calls that were attached in the write lane

@@ -11,6 +11,12 @@ namespace {
 
 IndexOptions g_options;
 
+IndexOptions options_within(size_t key_bytes_max) {
+  IndexOptions options = g_options;
+  options.run_key_bytes = std::min(options.run_key_bytes, key_bytes_max);
+  return options;
+}
+
 constexpr auto kPostponementDelay = std::chrono::seconds(1);
 constexpr int kPostponementsMax = 10;
 
@@ -78,9 +84,9 @@ class IndexKeeper::Task final : public mvcc::Task {
   const base::Status status_;
 };
 
-IndexKeeper::IndexKeeper(Parts parts, std::string dir)
+IndexKeeper::IndexKeeper(Parts parts, std::string dir, size_t key_bytes_max)
     : parts_(std::move(parts)),
-      options_(g_options),
+      options_(options_within(key_bytes_max)),
       files_(store_.backend(), parts_.environment.files, std::move(dir), options_) {}
 
 IndexKeeper::~IndexKeeper() { loop_.cancel(timer_); }

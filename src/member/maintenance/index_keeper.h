@@ -35,8 +35,8 @@ class IndexKeeper {
     std::function<void(const base::Status& damage)> on_rebuilt;
   };
 
-  // `dir` holds the files.
-  IndexKeeper(Parts parts, std::string dir);
+  // `dir` holds the files. `key_bytes_max` lowers IndexOptions::run_key_bytes.
+  IndexKeeper(Parts parts, std::string dir, size_t key_bytes_max);
   ~IndexKeeper();
   IndexKeeper(const IndexKeeper&) = delete;
   IndexKeeper& operator=(const IndexKeeper&) = delete;

@@ -61,6 +61,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"slow_disk", Severity::kWarning},
     {"repeated_repairs", Severity::kWarning},
     {"file_descriptors", Severity::kWarning},
+    {"memory_limit", Severity::kWarning},
     {"clock_skew", Severity::kWarning},
     {"certificate_expiring", Severity::kWarning},
     {"certificate_unreadable", Severity::kWarning},
@@ -625,6 +626,12 @@ class Assessment {
       add("file_descriptors", name_of(state),
           "uses " + std::to_string(state.open_fds()) + " of " + std::to_string(state.max_fds()) + " file descriptors",
           "raise the limit (LimitNOFILE), or find the client that leaks connections");
+    }
+    if (state.memory_needed_bytes() > state.memory_limit_bytes()) {
+      add("memory_limit", name_of(state),
+          "its memory limit of " + std::to_string(state.memory_limit_bytes() >> 20) + " MiB is too small for its keys",
+          "raise the limit to " + std::to_string(state.memory_needed_bytes() >> 20) +
+              " MiB, or delete keys and compact the history: see operations.md#memory in the manual");
     }
     if (const int64_t ahead = state.clock_ahead_ms(); std::abs(ahead) > kClockSkewMsMax) {
       add("clock_skew", name_of(state),

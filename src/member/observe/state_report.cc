@@ -13,6 +13,7 @@
 #include "cluster/config.h"
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
+#include "cluster/memory_plan.h"
 #include "member/access/access.h"
 #include "member/alarms.h"
 #include "member/backup_service.h"
@@ -166,6 +167,8 @@ MemberState state_in_memory(const ReportParts& parts) {
   const base::metrics::ProcessFigures process = base::metrics::read_process_figures();
   state.set_open_fds(process.open_fds);
   state.set_max_fds(process.max_fds);
+  state.set_memory_limit_bytes(parts.config.memory_limit_bytes);
+  state.set_memory_needed_bytes(cluster::memory_limit_needed(parts.config, parts.store.index_bytes()));
   fill_repairs(parts.repair, state.unix_ms(), *state.mutable_repair());
   state.mutable_repair()->set_automatic(parts.config.self_repair);
   *state.mutable_condition() = parts.fitness.condition();

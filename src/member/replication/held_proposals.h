@@ -1,5 +1,5 @@
-// A bounded FIFO of proposals that no leader can take now, because there is none, it is unreachable, or it is transferring the
-// leadership. It holds this member's own proposals and forwarded ones. Owner: core loop.
+// A bounded FIFO of proposals that no leader can take now, because there is none, it is unreachable, its log is full, or it is
+// transferring the leadership. It holds this member's own proposals and forwarded ones. Owner: core loop.
 #pragma once
 
 #include <cstddef>
@@ -11,9 +11,8 @@
 
 namespace member {
 
-// Proposals beyond these bounds are dropped, and their clients time out.
+// Proposals beyond this number, or beyond the bound in bytes, are dropped, and their clients time out.
 inline constexpr size_t kHeldProposalsMax = 10'000;
-inline constexpr size_t kHeldBytesMax = 64u << 20;
 
 class HeldProposals {
  public:
@@ -24,9 +23,11 @@ class HeldProposals {
     uint64_t id = 0;                // of this member's request; 0: a forwarded proposal
   };
 
+  explicit HeldProposals(size_t bytes_max) : bytes_max_(bytes_max) {}
+
   bool empty() const { return held_.empty(); }
   void add(Held held) {
-    if (held_.size() >= kHeldProposalsMax || bytes_ + held.bytes > kHeldBytesMax) return;
+    if (held_.size() >= kHeldProposalsMax || bytes_ + held.bytes > bytes_max_) return;
     bytes_ += held.bytes;
     held_.push_back(std::move(held));
   }
@@ -50,6 +51,7 @@ class HeldProposals {
     held_.pop_front();
   }
 
+  const size_t bytes_max_;
   std::deque<Held> held_;
   size_t bytes_ = 0;
 };

@@ -38,22 +38,15 @@ LogSnapshots::LogSnapshots(Parts parts, Index index)
 
 bool LogSnapshots::is_due(Index index) const {
   if (index <= index_) return false;
-  return index - index_ > parts_.config.snapshot_count || (forced_ > index_ && index >= forced_);
+  return index - index_ > parts_.config.snapshot_count || (forced_ > index_ && index >= forced_) || is_full();
 }
 
 void LogSnapshots::take_if_due() {
   if (is_saving_ || parts_.installing()) return;
   const bool due_by_size = durable_ > index_ && bytes_applied_ > limits_.snapshot_after_bytes;
-  const bool forced = forced_ > index_ && durable_ >= forced_;
-  const bool urgent = forced || parts_.log.size_bytes() > limits_.held_bytes_max;
-  if (postponed_ != nullptr && (urgent || postponed_->index <= index_)) postponed_.reset();
-  if (postponed_ == nullptr) {
-    if (!is_due(durable_) && !due_by_size) return;
-    bytes_applied_ = 0;
-    postponed_ = make_snap_file();
-  }
-  // A restart loads only the entries after the last snapshot, so the snapshot waits for the backup.
-  if (postponed_->index <= retained_after_ || urgent) save(std::exchange(postponed_, nullptr));
+  if (!is_due(durable_) && !due_by_size) return;
+  bytes_applied_ = 0;
+  save(make_snap_file());
 }
 
 std::shared_ptr<storage::SnapFile> LogSnapshots::make_snap_file() const {
@@ -112,7 +105,6 @@ void LogSnapshots::purge_later() {
 //   |  may be dropped  |                   must stay                                 |
 void LogSnapshots::compact_log(Index snapshot_index) {
   snapshot_index = std::min(snapshot_index, parts_.raft_state.log().applied());
-  if (parts_.log.size_bytes() <= limits_.held_bytes_max) snapshot_index = std::min(snapshot_index, retained_after_);
   const bool alone = parts_.membership.members().size() <= 1;
   const uint64_t keep = alone ? std::min(kSingleMemberEntriesKept, parts_.config.snapshot_catchup_entries)
                               : parts_.config.snapshot_catchup_entries;
@@ -120,19 +112,21 @@ void LogSnapshots::compact_log(Index snapshot_index) {
   if (parts_.environment.peers != nullptr && !alone) {
     const bool leads = parts_.raft_state.role() == raft::Role::kLeader;
     if (leads) to = last_unneeded(parts_.raft_state, *parts_.environment.peers, parts_.log, to);
-    if (!leads && parts_.log.size_bytes() <= limits_.follower_kept_bytes) to = Index(0);
+    if (!leads && memory_bytes_of(parts_.log) <= limits_.follower_kept_bytes) to = Index(0);
   }
   drop_entries(to, snapshot_index);
 }
 
 // Drops a limited number per turn, because freeing ten thousand entries takes many milliseconds.
 void LogSnapshots::drop_entries(Index to, Index snapshot_index) {
-  if (to < parts_.log.first_index() && parts_.log.size_bytes() > limits_.kept_bytes_max &&
-      parts_.log.first_index() < snapshot_index) {
+  if (to < parts_.log.first_index() && memory_bytes_of(parts_.log) > limits_.kept_bytes_max &&
+      parts_.log.first_index() <= snapshot_index) {
     to = parts_.log.first_index() + (snapshot_index - parts_.log.first_index() + 1) / 2;
   }
   if (to < parts_.log.first_index()) return base::log::info("compacted Raft logs", {{"compact-index", to.value()}});
-  (void)parts_.log.compact(std::min(to, parts_.log.first_index() + (kEntriesDroppedPerTurn - 1)));
+  const Index last = std::min(to, parts_.log.first_index() + (kEntriesDroppedPerTurn - 1));
+  parts_.before_dropping(last);
+  (void)parts_.log.compact(last);
   parts_.environment.loop.post([this, to, snapshot_index] { drop_entries(to, snapshot_index); });
 }
 

@@ -41,6 +41,8 @@ class LogSnapshots {
     std::function<bool()> installing;
     // The .snap file is durable; `record` must go into the WAL.
     std::function<void(storage::WalSnapshot record)> on_snapshot_taken;
+    // The entries up to `last` are about to leave memory.
+    std::function<void(base::Index last)> before_dropping;
   };
 
   // `index`: that of the snapshot which the WAL starts from.
@@ -58,13 +60,13 @@ class LogSnapshots {
   // Makes the next snapshot due as soon as `index` is durable.
   void force(base::Index index) { forced_ = std::max(forced_, index); }
   // A snapshot is due for what is applied, and waits for the engine's next commit.
-  bool awaits_commit(base::Index applied) const { return !is_saving_ && postponed_ == nullptr && is_due(applied); }
+  bool awaits_commit(base::Index applied) const { return !is_saving_ && is_due(applied); }
 
-  // The backup has read the log up to `index`. Later entries are kept, up to LogLimits::held_bytes_max.
-  void retain_after(base::Index index) { retained_after_ = index; }
-  base::Index retained_after() const { return retained_after_; }
+  // The log is full, and a snapshot of the entries up to `committed` will make room. That needs no other member.
+  bool is_backlogged(base::Index committed) const { return committed > index_ && is_full(); }
 
  private:
+  bool is_full() const { return memory_bytes_of(parts_.log) >= limits_.bytes_max; }
   bool is_due(base::Index index) const;
   std::shared_ptr<storage::SnapFile> make_snap_file() const;
   void save(std::shared_ptr<storage::SnapFile> snap);
@@ -73,15 +75,13 @@ class LogSnapshots {
   void drop_entries(base::Index to, base::Index snapshot_index);
 
   const Parts parts_;
-  const LogLimits limits_ = log_limits();
+  const LogLimits limits_ = log_limits(cluster::plan_memory(parts_.config));
   storage::SnapDir dir_;
   base::Index index_;  // of the newest snapshot
   base::Index durable_;
   base::Term durable_term_;
-  base::Index forced_;  // pending while it is above index_
-  base::Index retained_after_{UINT64_MAX};
-  uint64_t bytes_applied_ = 0;                    // since the last snapshot
-  std::shared_ptr<storage::SnapFile> postponed_;  // due, but the backup has not read the log up to it; or null
+  base::Index forced_;          // pending while it is above index_
+  uint64_t bytes_applied_ = 0;  // since the last snapshot
   bool is_saving_ = false;
 };
 

@@ -28,8 +28,6 @@ using base::Term;
 // etcd's settings of raft (wire-and-disk 4.2).
 constexpr uint64_t kMessageBytesMax = 1u << 20;
 constexpr uint64_t kInflightMessagesMax = 512;
-// Bytes in flight to one follower. This must stay below the transport's queue limit.
-constexpr uint64_t kInflightBytesMax = 32u << 20;
 // In election timeouts: when a leader with a stalled disk first transfers the leadership, and how often it retries.
 constexpr uint64_t kElectionsBeforeTransfer = 2, kElectionsBetweenTransfers = 10;
 // Followers wait this many heartbeat intervals before they forward membership changes to a new leader.
@@ -98,7 +96,7 @@ std::string describe_position() {
 RaftDriver::RaftDriver(Parts parts)
     : parts_(std::move(parts)),
       logger_(std::make_unique<RaftLogger>()),
-      catch_up_(environment_, config_.effective_wal_dir(), log_limits().catch_up_read_bytes, log_,
+      catch_up_(environment_, config_.effective_wal_dir(), log_limits(memory_).catch_up_read_bytes, log_,
                 [this](NodeId follower) {
                   raft_->resume_appends(follower);
                   wake();
@@ -147,7 +145,7 @@ raft::Config RaftDriver::raft_config() const {
   options.election_ticks = static_cast<int>(config_.election_ticks());
   options.message_bytes_max = kMessageBytesMax;
   options.inflight_messages_max = kInflightMessagesMax;
-  options.inflight_bytes_max = kInflightBytesMax;
+  options.inflight_bytes_max = memory_.in_flight;  // This must stay below the transport's queue limit.
   options.check_quorum = true;
   options.pre_vote = config_.pre_vote;
   options.async_storage_writes = true;
@@ -195,7 +193,8 @@ Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_ter
                                      .log = log_,
                                      .conf_state = conf_state_,
                                      .installing = [this] { return installing(); },
-                                     .on_snapshot_taken = std::bind_front(&RaftDriver::on_snapshot_taken, this)};
+                                     .on_snapshot_taken = std::bind_front(&RaftDriver::on_snapshot_taken, this),
+                                     .before_dropping = std::bind_front(&RaftDriver::before_dropping_entries, this)};
   snapshots_ = std::make_unique<LogSnapshots>(std::move(snapshot_parts), data.snapshot.index);
   snapshots_->set_durable(applied, applied_term);
   roster_ = std::make_unique<PeerRoster>(environment_, membership_, std::move(data.existing_members));
@@ -343,10 +342,12 @@ bool RaftDriver::reaches_leader() const {
   return leader == membership_.self() || (leader != base::kNoNode && environment_.peers->reaches(leader));
 }
 
-bool RaftDriver::full() const {
-  const raft::Raft& raft = raft_->raft();
-  return raft.role() == raft::Role::kLeader && raft.uncommitted_bytes() >= kUncommittedBytesMax;
+uint64_t RaftDriver::uncommitted_bytes() const {
+  return raft_->raft().role() == raft::Role::kLeader ? raft_->raft().uncommitted_bytes() : 0;
 }
+
+bool RaftDriver::full() const { return uncommitted_bytes() >= memory_.uncommitted; }
+bool RaftDriver::has_room() const { return uncommitted_bytes() < memory_.uncommitted / 2 && !is_backlogged(); }
 
 bool RaftDriver::accepts_proposals() const { return raft_->raft().leader() != base::kNoNode && !is_transferring() && !full(); }
 
@@ -409,8 +410,9 @@ HeldProposals::Held RaftDriver::hold_forwarded(raft::Message message) {
   const size_t bytes = sizeof message + raft::payload_size(message.entries);
   const base::Clock& clock = environment_.loop.clock();
   const auto awaited = [&clock, deadline = clock.now() + parts_.consensus.request_timeout()] { return clock.now() < deadline; };
-  return {bytes, awaited, [this, message = std::move(message)] {
-            if (!accepts_proposals()) return false;
+  const bool needs_room = !first_conf_change(message.entries).has_value();
+  return {bytes, awaited, [this, needs_room, message = std::move(message)] {
+            if (!accepts_proposals() || (needs_room && !has_room())) return false;
             (void)raft_->step(raft::Message(message));
             wake();
             return true;
@@ -446,6 +448,7 @@ void RaftDriver::request_read_index(std::string context) {
 // Handles everything that arrived since the last turn as one batch.
 void RaftDriver::turn() {
   if (paused_by_failpoint()) return;
+  step_early_appends(raft_->raft().log().last_index());  // The log may have room again.
   // 1. Raft's output: messages leave, new entries are queued for the WAL and committed ones for the store.
   const bool any = handle_ready() || before_save_.reopened();
   if (any && !FAILPOINT_PASS(raftBeforeSave, before_save_, environment_.loop, [this] { wake(); })) return;
@@ -559,6 +562,11 @@ void RaftDriver::on_snapshot_taken(storage::WalSnapshot record) {
   wake();
 }
 
+void RaftDriver::before_dropping_entries(Index last) {
+  catch_up_.track_lagging(raft_->raft(), last);
+  wake();  // Proposals and appends may have waited for the room.
+}
+
 void RaftDriver::shrink_wal() {
   if (wal_->holds_old_segment()) snapshots_->force(applied());
   wal_->purge();
@@ -566,7 +574,7 @@ void RaftDriver::shrink_wal() {
 
 uint64_t RaftDriver::wal_segment_bytes_left() const { return wal_->bytes_left_in_segment(); }
 
-Index RaftDriver::wal_needed_from() const { return std::min(snapshots_->retained_after(), catch_up_.needed_from()); }
+Index RaftDriver::wal_needed_from() const { return std::min(wal_retained_after_, catch_up_.needed_from()); }
 
 // --- applying ---
 
@@ -733,12 +741,14 @@ void RaftDriver::on_messages(std::vector<raft::Message> messages) {
       propose_or_hold_change(hold_forwarded(std::move(message)), *change);
       continue;
     }
-    if (is_proposal && !accepts_proposals()) {
+    if (is_proposal && (!accepts_proposals() || !has_room())) {
       held_proposals_.add(hold_forwarded(std::move(message)));
       continue;
     }
-    if (is_early_append(message)) {
-      hold_early_append(std::move(message));
+    // An append that cannot be held is dropped, and the leader sends it again.
+    const bool needs_room = message.type == raft::MessageType::kApp && !message.entries.empty() && is_backlogged();
+    if (needs_room || is_early_append(message)) {
+      if (!early_appends_.full()) hold_early_append(std::move(message));
       continue;
     }
     // A rejected message, such as the response of a non-member, needs no reply.
@@ -756,17 +766,20 @@ bool RaftDriver::is_early_append(const raft::Message& message) const {
 }
 
 void RaftDriver::hold_early_append(raft::Message message) {
-  if (early_appends_.empty()) {
-    early_appends_timer_ = environment_.loop.after(kEarlyAppendWait, [this] {
-      step_early_appends(Index(UINT64_MAX));  // Raft rejects them, and the leader sends the missing entries.
-      wake();
-    });
-  }
+  if (early_appends_.empty()) expire_early_appends_later();
   early_appends_.hold(std::move(message));
 }
 
+void RaftDriver::expire_early_appends_later() {
+  early_appends_timer_ = environment_.loop.after(kEarlyAppendWait, [this] {
+    step_early_appends(Index(UINT64_MAX));  // Raft rejects those after a gap, and the leader sends the missing entries.
+    if (!early_appends_.empty()) expire_early_appends_later();
+    wake();
+  });
+}
+
 void RaftDriver::step_early_appends(Index last) {
-  if (early_appends_.empty()) return;
+  if (early_appends_.empty() || is_backlogged()) return;
   while (std::optional<raft::Message> append = early_appends_.take(last)) {
     (void)raft_->step(std::move(*append));
     last = std::max(last, raft_->raft().log().last_index());

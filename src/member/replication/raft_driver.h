@@ -7,6 +7,9 @@
 //                         --> peer::Transport (messages), OutgoingSnapshots
 //
 // Invariant: no vote, acknowledgement or commit that needs an entry on disk leaves before its sync has returned.
+//
+// Backpressure: entries stay in memory until a snapshot covers them. While the log is full of entries that wait for the store
+// or for that snapshot, writes, forwarded proposals and the leader's appends wait too.
 #pragma once
 
 #include <functional>
@@ -21,6 +24,7 @@
 #include "base/failpoint/failpoint.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
+#include "cluster/memory_plan.h"
 #include "datadir/data_dir.h"
 #include "member/consensus.h"
 #include "member/environment.h"
@@ -39,9 +43,6 @@
 #include "raft/raw_node.h"
 
 namespace member {
-
-// Proposals that a leader accepts while nothing commits, because its disk or those of its followers stall. etcd has no bound.
-inline constexpr uint64_t kUncommittedBytesMax = 1u << 30;
 
 // How long an out-of-order append waits for its predecessors. Leaders of etcd 3.7.0 to 3.7.2 send the last one first, and a
 // rejection would make them send all of them again.
@@ -151,8 +152,10 @@ class RaftDriver final : public peer::Events {
   // A copy. On a leader it includes the progress of all members.
   raft::NodeStatus status() const { return raft_->status(); }
   std::string status_json() const;  // as /debug/vars shows it
-  // The leader has reached kUncommittedBytesMax and takes no proposals.
+  // The leader has reached MemoryPlan::uncommitted and takes no proposals, because its disk or those of its followers stall.
   bool full() const;
+  // False: writes should wait. That begins well before full().
+  bool has_room() const;
   base::Term term() const;
   base::Index committed() const { return committed_; }
   base::Index applied() const { return apply_.applied(); }
@@ -172,9 +175,8 @@ class RaftDriver final : public peer::Events {
   // --- log retention ---
   // The entries in memory.
   const raft::MemoryLog& log() const { return log_; }
-  // Keeps the entries after `index` for the backup: in memory up to LogLimits::held_bytes_max, and in the WAL up to
-  // storage::kWalSegmentsHeldMax.
-  void retain_log_after(base::Index index) { snapshots_->retain_after(index); }
+  // Keeps the entries after `index` in the WAL for the backup, up to storage::kWalSegmentsHeldMax.
+  void retain_wal_after(base::Index index) { wal_retained_after_ = index; }
   // The engine durably holds everything up to `index`, so a snapshot may be due.
   void on_durable(base::Index index, base::Term term);
   // Takes a snapshot as soon as `index` is durable. After a downgrade, the older etcd cannot replay that entry.
@@ -191,6 +193,7 @@ class RaftDriver final : public peer::Events {
   void deliver(raft::Message response);
   bool installing() const { return installing_ != nullptr; }
   void on_snapshot_taken(storage::WalSnapshot record);
+  void before_dropping_entries(base::Index last);
   void report_snapshot(base::NodeId to, base::Term term, bool failed);
   void on_store_unreadable(const base::Status& error);
   void on_batch_saved(std::vector<raft::Message> responses);
@@ -216,8 +219,11 @@ class RaftDriver final : public peer::Events {
   bool accepts_conf_changes() const;
   HeldProposals::Held hold_forwarded(raft::Message message);
   void propose_or_hold_change(HeldProposals::Held held, const raft::ConfChange& change);
+  bool is_backlogged() const { return snapshots_->is_backlogged(committed_); }
+  uint64_t uncommitted_bytes() const;
   bool is_early_append(const raft::Message& message) const;
   void hold_early_append(raft::Message message);
+  void expire_early_appends_later();
   void step_early_appends(base::Index last);
   void send(raft::Message message);
   void flush_outbox();
@@ -230,6 +236,7 @@ class RaftDriver final : public peer::Events {
   const cluster::Config& config_ = parts_.config;
   const Environment& environment_ = parts_.environment;
   const cluster::Membership& membership_ = parts_.membership;
+  const cluster::MemoryPlan memory_ = cluster::plan_memory(config_);
   const std::unique_ptr<raft::Logger> logger_;
   raft::MemoryLog log_;
   WalCatchUp catch_up_;
@@ -246,6 +253,7 @@ class RaftDriver final : public peer::Events {
   base::NodeId leader_ = base::kNoNode;
   base::Instant leader_since_{};
   base::Index committed_;
+  base::Index wal_retained_after_{UINT64_MAX};
   base::Index commit_at_conf_change_;  // members that were removed by it may have acknowledged writes up to here
   raft::SnapshotPtr installing_;       // null: no install is in progress
   uint64_t stalled_ticks_ = 0;         // leader: ticks without a finished WAL batch while a quorum is ahead of the WAL
@@ -256,8 +264,8 @@ class RaftDriver final : public peer::Events {
   bool founding_ = false;  // the cluster has never had a leader
 
   ProposalBatch batch_{environment_.loop.clock()};
-  HeldProposals held_proposals_, held_changes_;  // requests; membership changes
-  EarlyAppends early_appends_;
+  HeldProposals held_proposals_{memory_.held_proposals}, held_changes_{memory_.held_proposals};  // requests; membership changes
+  EarlyAppends early_appends_{memory_.in_flight};
   base::TimerId early_appends_timer_ = base::kNoTimer;
   std::vector<raft::Message> outbox_;                 // of this turn
   std::map<base::NodeId, base::Instant> heartbeats_;  // leader: when each member was last sent one

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/verify.h"
 #include "member/replication/log_entries.h"
+#include "peer/transport.h"
 #include "raft/memory_log.h"
 #include "raft/raft.h"
 #include "storage/wal/wal.h"
@@ -21,8 +22,8 @@ using base::Term;
 
 struct WalCatchUp::Follower {
   Term leader_term;
-  raft::EntryId snapshot;
-  Index acknowledged;  // the snapshot's index at first
+  raft::EntryId start;  // its snapshot, or its last entry when the tracking began
+  Index acknowledged;   // the start at first
   Index commit_at_last_tick{UINT64_MAX};
   base::Instant last_active_at;
   std::unique_ptr<raft::MemoryLog> chunk;  // the result of the last read, or null
@@ -65,10 +66,24 @@ WalCatchUp::WalCatchUp(const Environment& environment, std::string wal_dir, uint
 WalCatchUp::~WalCatchUp() = default;
 
 void WalCatchUp::track(NodeId id, const raft::Snapshot& snapshot, Term leader_term) {
+  track_from(id, {snapshot.term, snapshot.index}, leader_term);
+}
+
+void WalCatchUp::track_lagging(const raft::Raft& raft, Index last) {
+  if (raft.role() != raft::Role::kLeader || environment_.peers == nullptr) return;
+  for (const auto& [id, progress] : raft.group().progress()) {
+    if (id == raft.id() || progress.match >= last || progress.state == raft::ProgressState::kSnapshot) continue;
+    const std::optional<Term> term = memory_.term(progress.match);
+    if (!term || !environment_.peers->reaches(id) || covers(id, raft.term(), progress.match)) continue;
+    track_from(id, {*term, progress.match}, raft.term());
+  }
+}
+
+void WalCatchUp::track_from(NodeId id, raft::EntryId start, Term leader_term) {
   auto follower = std::make_shared<Follower>();
   follower->leader_term = leader_term;
-  follower->snapshot = {snapshot.term, snapshot.index};
-  follower->acknowledged = snapshot.index;
+  follower->start = start;
+  follower->acknowledged = start.index;
   follower->last_active_at = environment_.loop.clock().now();
   followers_[id] = std::move(follower);
 }
@@ -85,7 +100,7 @@ bool WalCatchUp::update_and_check_done(NodeId id, Follower& follower, const raft
   const base::Instant now = environment_.loop.clock().now();
   // Heartbeat responses may queue behind the snapshot on a slow link. A transfer that stalls ends by its own timeout.
   if (progress->recent_active || progress->state == raft::ProgressState::kSnapshot) follower.last_active_at = now;
-  follower.acknowledged = std::max(follower.snapshot.index, progress->match);
+  follower.acknowledged = std::max(follower.start.index, progress->match);
   const bool caught_up = progress->match >= std::exchange(follower.commit_at_last_tick, raft.log().committed());
   return (caught_up && progress->match + 1 >= memory_.first_index()) || now - follower.last_active_at > kCatchUpSilenceMax;
 }
@@ -100,7 +115,7 @@ bool WalCatchUp::covers(NodeId id, Term leader_term, Index prev) const {
   const auto found = followers_.find(id);
   if (found == followers_.end()) return false;
   const Follower& follower = *found->second;
-  return !follower.failed && follower.leader_term == leader_term && prev >= follower.snapshot.index;
+  return !follower.failed && follower.leader_term == leader_term && prev >= follower.start.index;
 }
 
 const raft::LogStorage* WalCatchUp::load(NodeId id, Index prev) {
@@ -116,7 +131,7 @@ void WalCatchUp::start_read(NodeId id, const std::shared_ptr<Follower>& follower
   read->prev = prev;
   if (follower->chunk != nullptr) read->prev_term = follower->chunk->term(prev);
   // The snapshot's own entry is not in the WAL if this member received that state as a snapshot itself.
-  if (prev == follower->snapshot.index) read->prev_term = follower->snapshot.term;
+  if (prev == follower->start.index) read->prev_term = follower->start.term;
   const Index last = memory_.first_index() - 1;
   const std::optional<Term> last_term = memory_.term(last);
   VERIFY(prev < last && last_term.has_value());

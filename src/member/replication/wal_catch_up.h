@@ -1,11 +1,12 @@
-// Lets a follower catch up from the leader's WAL files after a snapshot. While the snapshot is sent and installed, the leader
-// may write more than it keeps in memory; without the WAL the follower would need another snapshot, and so on forever. Owner:
-// core loop. The files are read on the helper thread, which also purges them, so a read never sees a recycled segment.
+// Lets a follower catch up from the leader's WAL files: after a snapshot, or when it lags by more than the leader keeps in
+// memory. While a snapshot is sent and installed, the leader may write that much; without the WAL the follower would need
+// another snapshot, and so on forever. Owner: core loop. The files are read on the helper thread, which also purges them, so a
+// read never sees a recycled segment.
 //
 //   snapshot ........ follower's match ........ first entry in memory ........ last entry
 //                     | segments are kept and read from here |
 //
-// A follower is tracked from the start of its snapshot until it has caught up, has been silent for kCatchUpSilenceMax, a read
+// A follower is tracked from then on until it has caught up, has been silent for kCatchUpSilenceMax, a read
 // fails, or the leader's term ends. It costs one chunk of memory (LogLimits::catch_up_read_bytes) and keeps at most
 // storage::kWalSegmentsHeldMax segments on disk. Beyond that the read fails and Raft sends a new snapshot.
 #pragma once
@@ -17,6 +18,7 @@
 #include <string>
 
 #include "member/environment.h"
+#include "raft/log.h"
 #include "raft/log_storage.h"
 
 namespace raft {
@@ -37,6 +39,8 @@ class WalCatchUp final : public raft::LogArchive {
 
   // The leader of `leader_term` begins to send `snapshot` to the follower.
   void track(base::NodeId follower, const raft::Snapshot& snapshot, base::Term leader_term);
+  // Tracks the connected followers that still need some of the entries up to `last`, which are about to leave memory.
+  void track_lagging(const raft::Raft& raft, base::Index last);
   // Stops tracking the followers that no longer need it. True if there were any, so that segments may be purged.
   bool tick(const raft::Raft& raft);
   // The oldest entry that may still be read; UINT64_MAX if there is none.
@@ -48,6 +52,7 @@ class WalCatchUp final : public raft::LogArchive {
  private:
   struct Follower;
   struct Read;
+  void track_from(base::NodeId id, raft::EntryId start, base::Term leader_term);
   void start_read(base::NodeId id, const std::shared_ptr<Follower>& follower, base::Index prev);
   void finish_read(base::NodeId id, Follower& follower, Read& read);
   bool update_and_check_done(base::NodeId id, Follower& follower, const raft::Raft& raft) const;

@@ -4,6 +4,7 @@
 #include <unordered_set>
 
 #include "base/log.h"
+#include "cluster/memory_plan.h"
 #include "member/metrics.h"
 #include "member/read_pool.h"
 #include "member/watch/key_watch.h"
@@ -29,13 +30,22 @@ bool is_same_body(const std::weak_ptr<const std::string>& known, const mvcc::Wat
   return !known.owner_before(body) && !body.owner_before(known);
 }
 
+mvcc::WatchLimits watch_limits(const cluster::MemoryPlan& memory) {
+  mvcc::WatchLimits limits;
+  limits.bytes_max = memory.watchers;
+  limits.delivery_bytes = memory.watch_catch_up;
+  limits.prev_bytes = limits.tail_bytes_max = memory.watch_catch_up / 2;
+  limits.pages_bytes = memory.watch_pages;
+  return limits;
+}
+
 }  // namespace
 
 Watchers::Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store, ReadPool& read_pool,
                    size_t queued_bytes_max)
     : environment_(environment),
       read_pool_(read_pool),
-      hub_(store, environment.seed),
+      hub_(store, environment.seed, watch_limits(cluster::plan_memory(config))),
       rng_(environment.seed),
       progress_interval_(progress_interval(config)),
       queued_bytes_max_(queued_bytes_max) {

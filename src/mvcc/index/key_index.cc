@@ -247,7 +247,7 @@ void KeyIndex::clear() {
   height_ = 0;
   totals_ = Totals();
   records_ = versions_ = 0;
-  row_bytes_ = 0;
+  row_bytes_ = key_bytes_ = 0;
   path_record_ = nullptr;
 }
 
@@ -258,7 +258,14 @@ void KeyIndex::swap(KeyIndex& other) noexcept {
   std::swap(records_, other.records_);
   std::swap(versions_, other.versions_);
   std::swap(row_bytes_, other.row_bytes_);
+  std::swap(key_bytes_, other.key_bytes_);
   path_record_ = other.path_record_ = nullptr;
+}
+
+uint64_t KeyIndex::memory_bytes() const {
+  // A record with its share of the tree, and an older version with the spare room of its history.
+  constexpr uint64_t kRecordBytes = 86, kOlderVersionBytes = 24;
+  return key_bytes_ + records_ * kRecordBytes + (versions_ - std::min(versions_, records_)) * kOlderVersionBytes;
 }
 
 // --- records in order ---
@@ -278,6 +285,7 @@ void KeyIndex::append(KeyRecord* record) {
   if (record->live()) leaf.live |= uint64_t{1} << leaf.count;
   leaf.record[leaf.count++] = record;
   ++records_;
+  key_bytes_ += record->key_bytes;
   versions_ += record->versions();
   for (size_t i = 0; i < record->versions(); ++i) row_bytes_ += record->version(i).size;
 }
@@ -294,6 +302,7 @@ void KeyIndex::append(KeyIndex&& more) {
   records_ += std::exchange(more.records_, 0);
   versions_ += std::exchange(more.versions_, 0);
   row_bytes_ += std::exchange(more.row_bytes_, 0);
+  key_bytes_ += std::exchange(more.key_bytes_, 0);
 }
 
 void KeyIndex::finish() {
@@ -364,6 +373,7 @@ KeyRecord& KeyIndex::find_or_make(std::string_view key) {
 // At path_. Leaves path_->node[0] null if the path is no longer true.
 void KeyIndex::insert(KeyRecord* record) {
   ++records_;
+  key_bytes_ += record->key_bytes;
   Path& path = *path_;
   auto* leaf = as_leaf(path.node[0]);
   bool moved = false;
@@ -544,6 +554,7 @@ void KeyIndex::erase(KeyRecord& record) {
   const Path path = path_to(record);
   path_record_ = nullptr;
   versions_ -= record.versions();
+  key_bytes_ -= record.key_bytes;
   for (size_t i = 0; i < record.versions(); ++i) row_bytes_ -= record.version(i).size;
   const Totals was = weight(record);
   if (was.live != 0) {

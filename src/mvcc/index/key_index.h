@@ -58,6 +58,7 @@ class KeyIndex {
   size_t size() const { return records_; }           // records, also of deleted keys
   size_t versions() const { return versions_; }      // of all records
   uint64_t row_bytes() const { return row_bytes_; }  // of the values of all versions
+  uint64_t memory_bytes() const;                     // an estimate
   // Of the keys below `key`.
   Totals before(std::string_view key) const;
   uint64_t live_before(std::string_view key) const;  // the same without sizes, which cost a look at the records of a leaf
@@ -133,6 +134,7 @@ class KeyIndex {
   size_t records_ = 0;
   size_t versions_ = 0;
   uint64_t row_bytes_ = 0;
+  uint64_t key_bytes_ = 0;
   Observer* observer_ = nullptr;
   // The way to the record found last by a write: what is written next, mostly.
   std::unique_ptr<Path> path_;

@@ -250,6 +250,26 @@ Wal::~Wal() {
 
 Result<std::vector<WalEntry>> Wal::entries_from(io::Disk& disk, const std::string& dir, Index first, const Enough& enough,
                                                 WalCursor* cursor) {
+  std::vector<WalEntry> entries;
+  const auto on_entry = [&](WalEntry entry) -> Result<bool> {
+    // An entry replaces all from its index on: a new leader overwrote them.
+    const Index index = entry.index;
+    entries.resize(index < first ? 0 : std::min<size_t>(entries.size(), index - first));
+    if (index < first) return false;
+    if (index > first + entries.size()) {
+      return Status(Code::kNotFound, "wal: entries missing in " + dir + " before index " + std::to_string(index.value()));
+    }
+    entries.push_back(std::move(entry));
+    return enough(entries);
+  };
+  const auto on_snapshot = [&](const WalSnapshot& snapshot) {
+    if (wal::contradicts(snapshot, entries, first)) entries.clear();  // What follows does not go on behind them.
+  };
+  if (Status scanned = scan(disk, dir, first, {on_entry, on_snapshot}, cursor); !scanned.ok()) return scanned;
+  return entries;
+}
+
+Status Wal::scan(io::Disk& disk, const std::string& dir, Index first, const Visitor& visitor, WalCursor* cursor) {
   const Result<std::vector<SegmentName>> names = list_from(disk, dir, first);
   if (!names.ok()) return Status(Code::kNotFound, std::string(names.status().text()), names.status().cause());
   std::vector<std::unique_ptr<io::File>> files;
@@ -261,34 +281,31 @@ Result<std::vector<WalEntry>> Wal::entries_from(io::Disk& disk, const std::strin
     sources.push_back({std::move(path), file->get()});
     files.push_back(std::move(*file));
   }
-  std::vector<WalEntry> entries;
+  Index next;
   bool done = false;
   LogReader reader(std::move(sources));
-  if (cursor != nullptr && cursor->next == first && cursor->sequence == names->front().sequence) {
+  if (cursor != nullptr && cursor->next != Index(0) && cursor->next <= first && cursor->sequence == names->front().sequence) {
     reader.start_at(cursor->offset, cursor->crc);
   }
   const Status read = reader.read_all([&](uint32_t type, std::string_view data) {
     if (type == wal::kSnapshot) {
       const Result<WalSnapshot> snapshot = decode_wal_snapshot(data);
       if (!snapshot.ok()) return data_loss("bad snapshot record in " + reader.position());
-      if (wal::contradicts(*snapshot, entries, first)) entries.clear();  // What follows does not go on behind them.
+      visitor.on_snapshot(*snapshot);
     }
     if (type != wal::kEntry) return Status();
     Result<WalEntry> entry = decode_entry(data);
     if (!entry.ok()) return data_loss("bad entry in " + reader.position());
-    // An entry replaces all from its index on: a new leader overwrote them.
-    const Index index = entry->index;
-    entries.resize(index < first ? 0 : std::min<size_t>(entries.size(), index - first));
-    if (index < first) return Status();
-    if (index > first + entries.size()) return Status(Code::kNotFound, "wal: entries missing before " + reader.position());
-    entries.push_back(std::move(*entry));
-    done = enough(entries);
+    next = entry->index + 1;
+    const Result<bool> enough = visitor.on_entry(std::move(*entry));
+    if (!enough.ok()) return enough.status();
+    done = *enough;
     return done ? Status(Code::kCancelled, "that is enough") : Status();
   });
   if (done && cursor != nullptr) {
-    *cursor = {entries.back().index + 1, (*names)[reader.segment()].sequence, reader.record_end(), reader.crc()};
+    *cursor = {next, (*names)[reader.segment()].sequence, reader.record_end(), reader.crc()};
   }
-  if (done) return entries;
+  if (done) return {};
   return read.ok() ? Status(Code::kNotFound, "wal: the log ends at " + reader.position()) : read;
 }
 

@@ -116,10 +116,17 @@ class Wal {
   static base::Result<WalSnapshot> newest_snapshot(io::Disk& disk, const std::string& dir);
   // Entries from `first` on, each as it was last written, until `enough` says so of those read; another thread may write to the
   // log meanwhile. Takes no lock, changes nothing. Errors: kNotFound: it begins or ends before that; as open().
-  // `cursor` is used if it stands at `first`, and is moved past the returned entries.
+  // `cursor` is used if it stands at `first` or before it in that segment, and is moved past the returned entries.
   using Enough = std::function<bool(std::span<const WalEntry> read)>;
   static base::Result<std::vector<WalEntry>> entries_from(io::Disk& disk, const std::string& dir, base::Index first,
                                                           const Enough& enough, WalCursor* cursor = nullptr);
+  // The same without collecting: visits the records as they were written, also entries before `first` and replaced ones.
+  struct Visitor {
+    std::function<base::Result<bool>(WalEntry entry)> on_entry;  // true: that is enough
+    std::function<void(const WalSnapshot& snapshot)> on_snapshot;
+  };
+  static base::Status scan(io::Disk& disk, const std::string& dir, base::Index first, const Visitor& visitor,
+                           WalCursor* cursor = nullptr);
   // Whether the folder holds at least one segment.
   static base::Result<bool> exists(io::Disk& disk, const std::string& dir);
 

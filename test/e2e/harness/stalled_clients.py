@@ -14,6 +14,16 @@ def metric(member, name):
     return float(re.search(rf"^{re.escape(name)} (\S+)$", member.get("/metrics")[2].decode(), re.M)[1])
 
 
+def anonymous_bytes(process):
+    """0 once the process has ended."""
+    try:
+        with open(f"/proc/{process.pid}/status", encoding="ascii") as status:
+            found = re.search(r"RssAnon:\s+(\d+)", status.read())
+    except (FileNotFoundError, ProcessLookupError):
+        return 0
+    return 1024 * int(found[1]) if found else 0
+
+
 def text(data):
     return base64.b64encode(data).decode()
 

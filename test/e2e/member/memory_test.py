@@ -22,7 +22,7 @@ import harness
 from harness.certificates import Authority
 from harness.raw_grpc import (DATA, END_HEADERS, END_STREAM, HEADERS, INITIAL_WINDOW_SIZE, RST_STREAM, SETTINGS, Connection,
                               call_at_once, call_headers, field, frame, grpc, http_headers)
-from harness.stalled_clients import MB, metric, open_window, put_values, text, wait_for_headers
+from harness.stalled_clients import MB, anonymous_bytes, metric, open_window, put_values, text, wait_for_headers
 from harness.tls_client import LOCAL, context_for
 from harness.watch_client import DELETE, PUT, TXN, Watch, create, put_op, txn_of
 
@@ -39,11 +39,6 @@ RESPONSES = 'etcd_server_memory_budget_used_bytes{kind="responses"}'
 RUNNING_GETS = 'etcd_server_request_queue_running{lane="get"}'
 ALL, ONE = field(1, b"k") + field(2, b"l"), field(1, b"k00003")
 ALL_JSON = {"key": text(b"k"), "range_end": text(b"l")}
-
-
-def anonymous_bytes(process):
-    with open(f"/proc/{process.pid}/status", encoding="ascii") as status:
-        return 1024 * int(re.search(r"RssAnon:\s+(\d+)", status.read())[1])
 
 
 def reported_bytes(member):

@@ -44,7 +44,7 @@ member::LogLimits draw_log_limits(base::Rng& rng) {
   member::LogLimits limits;
   limits.kept_bytes_max = draw_size(rng, 16 << 10, 4);
   limits.follower_kept_bytes = rng.one_in(2) ? 0 : draw_size(rng, 4 << 10, 4);
-  limits.held_bytes_max = 2 * limits.kept_bytes_max;
+  limits.bytes_max = 2 * limits.kept_bytes_max;
   limits.snapshot_after_bytes = draw_size(rng, 16 << 10, 4);
   limits.catch_up_read_bytes = draw_size(rng, 1 << 10, 5);
   return limits;

@@ -138,7 +138,7 @@ TEST_CASE("rules: room for proposals that wait for a leader is had again when th
   Three group;
   constexpr size_t kValueBytes = 1 << 20;
   constexpr int kRounds = 4, kEach = 17;  // together more than the room there is
-  static_assert(kRounds * kEach * kValueBytes > member::kHeldBytesMax);
+  REQUIRE(kRounds * kEach * kValueBytes > cluster::plan_memory(0).held_proposals);
   Machine& asked = group.follower();
   const auto ask = [&] {
     for (int i = 0; i < kEach; ++i) {
@@ -198,10 +198,11 @@ TEST_CASE("rules: what a leader cannot commit has a bound, and who comes then he
   const std::shared_ptr<const std::string> data = entry_of(1, kValueBytes);
   uint64_t taken = 0;
   group.at(leader, [&](member::Node& node) {
-    while (taken < 2 * member::kUncommittedBytesMax && node.components().driver.propose(data).ok()) taken += data->size();
+    while (taken < 2 * cluster::plan_memory(0).uncommitted && node.components().driver.propose(data).ok())
+      taken += data->size();
   });
-  CHECK(taken >= member::kUncommittedBytesMax - kValueBytes);
-  CHECK(taken <= member::kUncommittedBytesMax + kValueBytes);
+  CHECK(taken >= cluster::plan_memory(0).uncommitted - kValueBytes);
+  CHECK(taken <= cluster::plan_memory(0).uncommitted + kValueBytes);
   REQUIRE(group.cluster.leader() == &leader);
   group.ask(leader, Op::kPut, put_request("x"), [&error](const sim::Answer& answer) { error = answer.error; });
   group.cluster.world().run_for(50ms);
@@ -232,7 +233,7 @@ TEST_CASE("rules: what other members propose to one that knows no leader is kept
   REQUIRE(written() == 1);
 
   constexpr size_t kLarge = 4 << 20;
-  constexpr int kRoom = member::kHeldBytesMax / kLarge;
+  const int kRoom = static_cast<int>(cluster::plan_memory(0).held_proposals / kLarge);
   group.leave_alone(asked);
   hand(kRoom + 1, kLarge);
   CHECK(written() == kRoom - 1);  // They are a little larger than their values.

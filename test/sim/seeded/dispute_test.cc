@@ -48,8 +48,8 @@ class Dispute : public Three {
   // The value keeps its size, so only HashKV shows the change.
   void alter_wrong_store() {
     wrong.kill();
-    const auto engine =
-        storage::LevelDbEngine::open(wrong.disk(), wrong.config().member_dir() + "/store", datadir::store_options());
+    const auto engine = storage::LevelDbEngine::open(wrong.disk(), wrong.config().member_dir() + "/store",
+                                                     datadir::store_options(wrong.config()));
     REQUIRE(engine.ok());
     storage::WriteBatch batch;
     const std::unique_ptr<storage::EngineIterator> row = (*engine)->iterate();

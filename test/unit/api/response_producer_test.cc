@@ -101,7 +101,7 @@ struct ProducerRig {
   cluster::Membership membership{backend, base::NodeId(1), 7, 1};
   mvcc::Store store{backend};
   member::Access access{{machine.config, machine.environment, backend, consensus}};
-  member::Admission admission{{time.loop, machine.metrics}, rpc::kMemoryBudgetMin, std::chrono::seconds(5)};
+  member::Admission admission{{time.loop, machine.metrics}, cluster::plan_memory(256 << 20), std::chrono::seconds(5)};
   member::Turns turns{time.loop};
   member::ReadSlots slots{turns};
   member::ReadPool pool{machine.environment, turns};

@@ -88,6 +88,44 @@ std::vector<Sabotage> sabotages() {
   };
 }
 
+TEST_CASE("backup: the backlog of an outage comes from the WAL, or a new timeline starts if that has lost it") {
+  SimWorld world;
+  SimCluster cluster(world, world.storage, 3);
+  cluster.start_all();
+  cluster.run_with_load(5);
+  world.storage.unreachable = true;
+  for (int second = 0; second < 10; ++second) {
+    for (int i = 0; i < 50; ++i) cluster.put();
+    world.run(1s);
+  }
+  CHECK(cluster.drop_log_from_memory());
+  size_t timelines = 1;
+  SUBCASE("the same writer") {}
+  SUBCASE("another writer") { cluster.elect(base::NodeId(2)); }
+  SUBCASE("the WAL is purged") {
+    cluster.purge_wal();
+    timelines = 2;
+  }
+  world.storage.unreachable = false;
+  cluster.run_with_load(20);
+  world.run(30s);
+  check_all_healthy(cluster);
+  CHECK(world.storage.names(".base").size() == timelines);
+}
+
+TEST_CASE("backup: a long chunk holds no entries in memory while it is written") {
+  SimWorld world;
+  SimCluster cluster(world, world.storage, 1);
+  cluster.start_all();
+  world.run(5s);
+  for (int i = 0; i < 100; ++i) cluster.put();
+  const size_t chunks = world.storage.names(".piece").size();
+  while (world.storage.names(".piece").size() == chunks) REQUIRE(world.loop.step());
+  CHECK(cluster.drop_log_from_memory());  // The writer has not got the result yet.
+  world.run(30s);
+  check_all_healthy(cluster);
+}
+
 }  // namespace
 
 // The shipped alert fires after 30 s of etcd_server_backup_healthy == 0. SEED=n repeats one run.

@@ -1,4 +1,5 @@
-// Backup schedulers in virtual time. The members share one committed log and a store in memory; there is no Raft.
+// Backup schedulers in virtual time. The members share one committed log, of which each has a WAL, and a store in memory; there is
+// no Raft.
 #pragma once
 
 #include <doctest/doctest.h>
@@ -88,6 +89,7 @@ struct SimTime {
 class SimCluster {
  public:
   static constexpr uint64_t kId = 5;
+  static constexpr uint64_t kChunkMemoryBytes = 1000;  // about 35 entries
 
   struct Member {
     base::NodeId id;
@@ -97,6 +99,7 @@ class SimCluster {
     bool is_slow = false;  // messages to it time out
     member::BackupService* service = nullptr;
     io::MemDisk disk;
+    std::unique_ptr<storage::Wal> wal = std::move(*storage::Wal::create(disk, "/wal", "", {.segment_bytes = 4096}));
     base::metrics::Registry registry;
     std::vector<std::unique_ptr<sim::SimWorker>> threads;
     std::unique_ptr<BackupScheduler> scheduler;
@@ -127,7 +130,8 @@ class SimCluster {
     };
     const auto io_worker = [&] { return std::make_unique<IoWorker>(thread(), archive_of(member)); };
     BackupScheduler::Workers workers{io_worker(), io_worker(), io_worker()};
-    const BackupScheduler::Setup setup{member.disk, thread(), member.registry, "/wal", "/marks", {}, std::chrono::seconds(1)};
+    const BackupScheduler::Setup setup{member.disk, thread(), member.registry, "/wal", "/marks", {}, std::chrono::seconds(1),
+                                       kChunkMemoryBytes};
     member.scheduler =
         std::make_unique<BackupScheduler>(std::make_unique<FakeMember>(*this, member), std::move(workers), setup);
     member.scheduler->start();
@@ -159,6 +163,27 @@ class SimCluster {
     entry.term = term_;
     entry.index = applied() + 1;
     log_.append(std::span(&entry, 1));
+    history_.append(std::span(&entry, 1));
+    const storage::WalEntry saved{entry.term, entry.index, storage::kEntryNormal, entry.data};
+    for (const auto& member : members) {
+      storage::WalBatch batch;
+      member->wal->encode(std::span(&saved, 1), {}, &batch);
+      REQUIRE(member->wal->write(batch).ok());
+    }
+  }
+  // As after a snapshot. Returns whether that freed the newest entry, or something else still holds it.
+  bool drop_log_from_memory() {
+    std::vector<raft::Entry> newest;
+    REQUIRE(log_.entries(applied(), applied() + 1, raft::kNoLimit, newest));
+    REQUIRE(log_.compact(applied()).ok());
+    return newest.front().data.use_count() == 2;  // with history_
+  }
+  // As when the WAL has reached its bound.
+  void purge_wal() {
+    for (const auto& member : members) {
+      REQUIRE(member->wal->release_to(applied()).ok());
+      REQUIRE(*storage::Wal::purge(member->disk, "/wal", 1, member->wal->first_locked()) > 0);
+    }
   }
   void run_with_load(int seconds) {
     for (int i = 0; i < seconds; ++i) {
@@ -174,7 +199,7 @@ class SimCluster {
     const base::Result<Report> report = cluster.ok() ? check(*archive, *cluster) : cluster.status();
     if (!report.ok() || !report->restores_newest || report->ranges.back().to.last != applied()) return false;
     const base::Result<std::optional<Tail>> tail = read_tail(*archive, kId, 0);
-    return tail.ok() && compare_with_log(tail->value(), log_, applied()) == HistoryMatch::kOurs;
+    return tail.ok() && compare_with_log(tail->value(), history_, applied()) == HistoryMatch::kOurs;
   }
 
  private:
@@ -207,7 +232,7 @@ class SimCluster {
     }
     void attach(member::BackupService* service) override { member_.service = service; }
     const raft::MemoryLog& log() const override { return cluster_.log_; }
-    void keep_log_after(base::Index) override {}
+    void keep_wal_after(base::Index) override {}
     void catch_up(std::function<void(const base::Status&)> done) override {
       const bool has_quorum = cluster_.leader_ != base::kNoNode;
       loop().post(
@@ -243,7 +268,7 @@ class SimCluster {
 
   SimTime& time_;
   base::Rng rng_;
-  raft::MemoryLog log_;
+  raft::MemoryLog log_, history_;  // the second is never compacted
   base::Term term_{1};
   base::NodeId leader_{1};
 };

@@ -73,7 +73,7 @@ struct AdmissionRig {
                                   [this] { return has_room; },
                                   [this] { return backlog; },
                                   [this] { return store_room; }};
-  Admission admission{parts, 0, kQueueTimeout};
+  Admission admission{parts, cluster::plan_memory(0), kQueueTimeout};
   std::map<std::string_view, Client> clients;
 };
 
@@ -158,7 +158,7 @@ TEST_CASE("admission: few writes are in progress while applying is behind") {
 TEST_CASE("admission: large writes wait for room in the store, and small ones pass them") {
   constexpr size_t kLarge = size_t{1} << 20;
   AdmissionRig rig;
-  rig.store_room = member::kStoreReserveBytes + kLarge;
+  rig.store_room = cluster::plan_memory(0).pending_batch / member::kStoreReserveDivisor + kLarge;
   const AdmissionRig::Client& flood = rig.send("a:1", Lane::kWrite, 3, kLarge);
   const AdmissionRig::Client& polite = rig.send("a:2", Lane::kWrite, 1, member::kSmallWriteBytes);
   rig.run_for(std::chrono::seconds(10));

@@ -182,6 +182,8 @@ TEST_CASE("health model: each fault of one member in three is reported exactly o
        "m2: slow disk: 10 of 1000 WAL syncs took longer than 512 ms"},
       {[](ClusterFacts&, MemberState& m) { m.set_open_fds(1000), m.set_max_fds(1024); },
        "m2: uses 1000 of 1024 file descriptors"},
+      {[](ClusterFacts&, MemberState& m) { m.set_memory_limit_bytes(128 << 20), m.set_memory_needed_bytes(160 << 20); },
+       "m2: its memory limit of 128 MiB is too small for its keys"},
       {[](ClusterFacts&, MemberState& m) { m.set_clock_ahead_ms(-60'000); }, "m2: its clock is 60 s behind this machine's"},
       {[](ClusterFacts&, MemberState& m) { add_certificate(m, "clients", 3 * kDay + 5); },
        "m2: its certificate ends in 3 days"},

@@ -7,8 +7,10 @@
 namespace member {
 namespace {
 
+constexpr size_t kHeldBytesMax = 64u << 20;
+
 TEST_CASE("held proposals: released in order up to the first refusal; expired ones are dropped") {
-  HeldProposals held;
+  HeldProposals held(kHeldBytesMax);
   std::string proposed;
   bool has_leader = false, expired = false;
   const auto add = [&](char name, bool* is_expired) {
@@ -30,7 +32,7 @@ TEST_CASE("held proposals: released in order up to the first refusal; expired on
 }
 
 TEST_CASE("held proposals: proposals beyond a bound are dropped; expired ones free their space") {
-  HeldProposals held;
+  HeldProposals held(kHeldBytesMax);
   size_t proposed = 0;
   bool expired = false;
   const auto add = [&](size_t bytes) {
@@ -48,7 +50,7 @@ TEST_CASE("held proposals: proposals beyond a bound are dropped; expired ones fr
 }
 
 TEST_CASE("held proposals: request ids are listed until they are proposed") {
-  HeldProposals held;
+  HeldProposals held(kHeldBytesMax);
   bool has_leader = false;
   const auto add = [&](uint64_t id) { held.add({1, [] { return true; }, [&has_leader] { return has_leader; }, id}); };
   add(7);

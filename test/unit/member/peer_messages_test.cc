@@ -12,6 +12,8 @@ struct MessageFields {
 
 }  // namespace
 
+constexpr size_t kEarlyBytesMax = 1u << 20;
+
 TEST_CASE("messages: the appends of a batch are sorted; other messages keep their positions") {
   constexpr auto kApp = raft::MessageType::kApp, kBeat = raft::MessageType::kHeartbeat;
   std::vector<raft::Message> messages;
@@ -33,7 +35,7 @@ TEST_CASE("messages: the appends of a batch are sorted; other messages keep thei
 }
 
 TEST_CASE("messages: an append waits for its predecessors") {
-  member::EarlyAppends early;
+  member::EarlyAppends early(kEarlyBytesMax);
   for (const uint64_t index : {12, 10, 11}) {
     raft::Message append;
     append.type = raft::MessageType::kApp;
@@ -48,8 +50,8 @@ TEST_CASE("messages: an append waits for its predecessors") {
   CHECK(early.empty());
 
   raft::Message large;
-  large.entries.push_back({raft::EntryType::kNormal, base::Term(1), base::Index(2),
-                           std::make_shared<const std::string>(member::EarlyAppends::kBytesMax, 'x')});
+  large.entries.push_back(
+      {raft::EntryType::kNormal, base::Term(1), base::Index(2), std::make_shared<const std::string>(kEarlyBytesMax, 'x')});
   early.hold(std::move(large));
   CHECK(early.full());
   (void)early.take(base::Index(9));

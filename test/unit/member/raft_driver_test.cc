@@ -88,7 +88,7 @@ struct Replica {
                              .apply = std::bind_front(&Replica::apply, this),
                              .apply_conf_change = std::bind_front(&Replica::apply_conf_change, this),
                              .save_conf_state = [](const raft::ConfState&) {},
-                             .store_is_full = [] { return false; },
+                             .store_is_full = [this] { return store_is_full; },
                              .must_pause_entry = [] { return false; },
                              .open_snapshot = std::bind_front(&Replica::open_snapshot, this),
                              .install_snapshot = std::bind_front(&Replica::install_snapshot, this),
@@ -100,6 +100,7 @@ struct Replica {
                              .after_turn = [] {}}};
   uint64_t checksum = 0, received_checksum = 0;
   bool cut_off = false, installing = false, reported_corrupt = false, rejects_snapshots = false;
+  bool store_is_full = false;
   Status read_error;
   int snapshots_sent = 0, snapshots_installed = 0;
   std::vector<size_t> proposals_sent, appends_sent;  // the number of entries in each message
@@ -107,11 +108,11 @@ struct Replica {
 
 struct Group {
   Group() {
-    member::set_log_limits_for_test({.kept_bytes_max = 20'000,
-                                     .follower_kept_bytes = 0,
-                                     .held_bytes_max = 40'000,
-                                     .snapshot_after_bytes = 10'000,
-                                     .catch_up_read_bytes = 4000});
+    member::set_log_limits_for_test(member::LogLimits{.kept_bytes_max = 20'000,
+                                                      .follower_kept_bytes = 0,
+                                                      .bytes_max = 40'000,
+                                                      .snapshot_after_bytes = 10'000,
+                                                      .catch_up_read_bytes = 4000});
     for (uint64_t number = 1; number <= 3; ++number) replicas.try_emplace(NodeId(number), *this, time, NodeId(number));
     member::set_log_limits_for_test({});
     REQUIRE(time.run_until([this] { return leader() != nullptr; }));
@@ -272,6 +273,47 @@ TEST_CASE("raft driver: one snapshot is enough although the log in memory moves 
   CHECK(leader.snapshots_sent == 1);
   CHECK(follower.snapshots_installed == 1);
   CHECK(leader.machine.wal_segments() <= 4);
+}
+
+TEST_CASE("raft driver: a follower whose store stalls takes no more than its log holds, and catches up from the WAL") {
+  Group group;
+  Replica& leader = *group.leader();
+  Replica& follower = group.replicas.at(&leader == &group.replicas.begin()->second ? NodeId(2) : NodeId(1));
+  follower.store_is_full = true;
+  group.write(300);
+  CHECK(follower.driver.log().size_bytes() < 41'000);
+  CHECK(leader.driver.log().size_bytes() < 41'000);
+  CHECK(leader.driver.log().first_index() > follower.driver.saved() + 1);
+  follower.store_is_full = false;
+  CHECK(group.converges());
+  CHECK(leader.snapshots_sent == 0);
+}
+
+TEST_CASE("raft driver: a leader whose store stalls holds forwarded proposals until its log has room") {
+  Group group;
+  Replica& leader = *group.leader();
+  Replica& follower = group.replicas.at(&leader == &group.replicas.begin()->second ? NodeId(2) : NodeId(1));
+  const base::Index before = leader.driver.applied();
+  leader.store_is_full = true;
+  for (int i = 0; i < 150; ++i) {
+    REQUIRE(follower.driver.propose(entry_at(0, 0, 500).data).ok());
+    group.time.run_for(5ms);
+  }
+  CHECK(!leader.driver.has_room());
+  CHECK(leader.driver.log().size_bytes() < 42'000);
+  leader.store_is_full = false;
+  CHECK(group.time.run_until([&] { return follower.driver.applied() == before + 150; }));
+  CHECK(group.converges());
+}
+
+TEST_CASE("raft driver: the backup keeps the WAL, but neither entries in memory nor a snapshot from being taken") {
+  Group group;
+  Replica& leader = *group.leader();
+  leader.driver.retain_wal_after(leader.driver.applied());
+  group.write(250);
+  CHECK(leader.driver.log().size_bytes() < 20'000);
+  CHECK(leader.driver.log().snapshot()->index + 40 > leader.driver.applied());
+  CHECK(leader.machine.wal_segments() > 6);
 }
 
 TEST_CASE("raft driver: a follower gets a second snapshot if the WAL cannot serve it") {

@@ -86,7 +86,7 @@ TEST_CASE("range sorter: a limit keeps only the best pairs if they differ, or if
 TEST_CASE("range sorter: values beyond the memory bound are read again") {
   std::vector<std::string> values;
   for (size_t i = 0; i < 14; ++i) {
-    values.push_back(std::string(mvcc::RangeSorter::kKeptBytesMax / 10, 'v') + std::to_string(i * 5 % 14));
+    values.push_back(std::string(mvcc::Options().sorted_value_bytes_max / 10, 'v') + std::to_string(i * 5 % 14));
   }
   for (const int64_t limit : {0, 11}) CHECK(sort_values(values, limit, true).order == reference_sort(values, limit, true));
 }

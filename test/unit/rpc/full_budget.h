@@ -33,7 +33,7 @@ struct FullBudget {
 
   sim::SimClock clock;
   sim::SimLoop loop{clock};
-  const std::shared_ptr<rpc::MemoryBudget> budget = std::make_shared<rpc::MemoryBudget>(rpc::kMemoryBudgetMin);
+  const std::shared_ptr<rpc::MemoryBudget> budget = std::make_shared<rpc::MemoryBudget>(size_t{64} << 20);
   rpc::ResponseQueue queue{loop, budget};
   std::deque<rpc::SharedResponse> unread;
   size_t blocks = 0;

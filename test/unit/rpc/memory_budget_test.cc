@@ -39,19 +39,12 @@ struct BudgetRig {
   }
 
   rpc_test::World world;
-  const std::shared_ptr<rpc::MemoryBudget> budget = std::make_shared<rpc::MemoryBudget>(rpc::kMemoryBudgetMin);
+  const std::shared_ptr<rpc::MemoryBudget> budget = std::make_shared<rpc::MemoryBudget>(64 * kMiB);
   decltype(world.make_server()) server = world.make_server();
   std::vector<rpc::UnaryCall> held;
 };
 
 }  // namespace
-
-TEST_CASE("memory budget: the default is a quarter of the memory, within bounds") {
-  CHECK(rpc::default_memory_budget(512 * kMiB) == 128 * kMiB);
-  CHECK(rpc::default_memory_budget(100 * kMiB) == rpc::kMemoryBudgetMin);
-  CHECK(rpc::default_memory_budget(UINT64_MAX) == rpc::kMemoryBudgetDefaultMax);
-  CHECK(rpc::MemoryBudget(1).limit_bytes() == rpc::kMemoryBudgetMin);
-}
 
 TEST_CASE("memory budget: only the connection that holds the most is refused") {
   const auto budget = std::make_shared<rpc::MemoryBudget>();
@@ -97,7 +90,7 @@ TEST_CASE("memory budget: more first windows than fit are delayed, and streams g
     round_trip(earlier);
 
     constexpr size_t kCalls = 700, kBytes = 70'000;
-    static_assert(kCalls * 64 * 1024 > rpc::kMemoryBudgetMin / 2);
+    static_assert(kCalls * 64 * 1024 > 64 * kMiB / 2);
     for (size_t i = 0; i < kCalls; ++i) client->call("/t.T/Hold", rpc_test::framed(std::string(kBytes, 'q')));
     REQUIRE(client->pump([&] { return !rig.held.empty(); }, std::chrono::seconds(60)));
     for (int i = 0; i < 1000; ++i) client->turn();
@@ -145,7 +138,7 @@ TEST_CASE("memory budget: small requests wait at their client, and the streams o
   auto client = rpc_test::Client::connect(rig.world, *rig.server);
   const http2::StreamId keep_alive = client->call("/t.T/Acknowledge", "", {}, true);
   constexpr size_t kCalls = 3000, kBytes = 15'000;
-  static_assert(kCalls * kBytes > rpc::kMemoryBudgetMin / 2);
+  static_assert(kCalls * kBytes > 64 * kMiB / 2);
   for (size_t i = 0; i < kCalls; ++i) client->call("/t.T/Hold", rpc_test::framed(std::string(kBytes, 'q')));
   for (int i = 0; i < 2000; ++i) client->turn();
   CHECK(rig.held.size() < kCalls);

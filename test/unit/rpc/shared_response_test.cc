@@ -34,7 +34,7 @@ TEST_CASE("shared response: chunks of any size give the bytes back") {
 }
 
 TEST_CASE("shared response: equal bodies behind different headers are held once, as the backlog of the first connection") {
-  const auto budget = std::make_shared<rpc::MemoryBudget>(rpc::kMemoryBudgetMin);
+  const auto budget = std::make_shared<rpc::MemoryBudget>(size_t{64} << 20);
   const auto first = std::make_shared<rpc::MemoryAccount>(budget), second = std::make_shared<rpc::MemoryAccount>(budget);
   const std::string body = numbered_text(3 << 20);
   auto one = std::make_unique<rpc::SharedResponse>(*first, "header" + body);

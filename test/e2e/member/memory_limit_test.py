@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""Members with a memory limit of 128 MiB and 100,000 keys stay below it, under floods of writes and through outages.
+
+By default they get the limit as a flag, and their anonymous memory is sampled. If CGROUP names a directory of the memory
+controller (v1 or v2) in which the test may create groups, each member runs in a group with that limit instead, and the kernel
+enforces it. SCALE multiplies the load."""
+
+import json
+import os
+import subprocess
+import tempfile
+import threading
+import unittest
+from pathlib import Path
+
+import harness
+from harness.backup_load import backup_lag
+from harness.etcdutl import utl
+from harness.health_reports import doctor
+from harness.raw_grpc import Connection
+from harness.stalled_clients import MB, anonymous_bytes
+from harness.watch_client import TXN, txn_of
+
+LIMIT = 128 * MB
+CODE_BYTES = 12 * MB  # of the limit, for the pages of the program
+KEYS = 100_000
+CGROUP, SCALE = os.environ.get("CGROUP"), int(os.environ.get("SCALE", "1"))
+WARNING = "the memory limit is too small for the keys"
+NEW_TIMELINE = "starting a new one with a full copy"
+
+
+def put_keys(member: harness.Member, count: int, key_bytes: int = 64) -> None:
+    """Each transaction fits into one HTTP/2 frame."""
+    step = max(10_000 // (key_bytes + 36), 1)
+    with Connection(member.client_url, window=1 << 30, seconds=120) as client:
+        for start in range(0, count, step):
+            assert client.call(TXN, txn_of([(b"%0*d" % (key_bytes, i), b"v" * 32) for i in range(start, start + step)]))
+
+
+def revision_of(member: harness.Member) -> int:
+    return int(member.status()["header"]["revision"])
+
+
+@unittest.skipUnless(harness.is_ours(), "etcd has no memory limit")
+class Limited(unittest.TestCase):
+    def limit(self, member: harness.Member) -> None:
+        if CGROUP is None:
+            member.flags.append(f"--memory-limit-bytes={LIMIT}")
+            return
+        group = Path(tempfile.mkdtemp(prefix="etcd-e2e-", dir=CGROUP))
+        self.addCleanup(group.rmdir)
+        (group / ("memory.max" if (group / "memory.max").exists() else "memory.limit_in_bytes")).write_text(str(LIMIT))
+        member.limits = lambda: (group / "cgroup.procs").write_text("0")
+
+    def start(self, *flags: str, size: int) -> harness.Cluster:
+        self.cluster = harness.Cluster("--election-timeout=10000", *flags, size=size)
+        for member in self.cluster.members:
+            self.limit(member)
+        self.peaks = {member.name: 0 for member in self.cluster.members}
+        self.enterContext(self.cluster)
+        stopped = threading.Event()
+        sampler = threading.Thread(target=self.sample, args=(stopped,))
+        sampler.start()
+        self.addCleanup(sampler.join)
+        self.addCleanup(stopped.set)
+        put_keys(self.cluster.leader(), KEYS)
+        return self.cluster
+
+    def sample(self, stopped: threading.Event) -> None:
+        while not stopped.wait(0.01):
+            for member in self.cluster.members:
+                self.peaks[member.name] = max(self.peaks[member.name], anonymous_bytes(member.process))
+
+    def flood(self, members: list[harness.Member], writers: int, value_bytes: int, total_bytes: int) -> None:
+        """Overwrites a few keys, and checks that no put was refused."""
+        before, count = revision_of(members[0]), SCALE * total_bytes // value_bytes
+        command = [harness.BIN / "benchmark", "--endpoints=" + ",".join(member.client_url for member in members), "put",
+                   f"--conns={writers}", f"--clients={writers}", f"--total={count}", "--key-space-size=20",
+                   f"--val-size={value_bytes}"]
+        with tempfile.TemporaryFile("w+") as output, subprocess.Popen(command, stdout=output, stderr=subprocess.DEVNULL) as load:
+            try:  # The benchmark would wait for a killed member forever.
+                harness.wait_until("the load has ended", lambda: load.poll() is not None or not all(
+                    member.runs() for member in members), 300 * SCALE)
+            finally:
+                load.kill()
+            output.seek(0)
+            report = output.read()
+        self.check_memory()
+        members[0].ctl("get", "x", "--command-timeout=60s")  # linearizable: it has applied them all
+        self.assertEqual(revision_of(members[0]), before + count, report[-1000:])
+
+    def check_memory(self) -> None:
+        print(self.id(), {name: f"{peak // MB} MiB" for name, peak in self.peaks.items()}, flush=True)
+        self.assertEqual([member.name for member in self.cluster.members if not member.runs()], [], "no member was killed")
+        if not harness.SANITIZED:
+            self.assertLess(max(self.peaks.values()), LIMIT - CODE_BYTES)
+
+    def test_many_writers_of_large_values(self) -> None:
+        member = self.start(size=1).members[0]
+        self.flood([member], writers=200, value_bytes=1_000_000, total_bytes=300 * MB)
+        member.restart()
+        self.assertNotIn(WARNING, member.log.text())
+        self.check_memory()
+
+    def test_an_outage_of_the_backup_location_and_a_restart_during_it(self) -> None:
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        location, url = folder / "kept", f"file://{folder}/kept"
+        cluster = self.start(f"--backup-url={url}", size=3)
+        harness.wait_until("a complete backup", lambda: all(backup_lag(member) == 0 for member in cluster.members), 120)
+        location.rename(folder / "away")
+        location.symlink_to(location)  # Every access fails, even for root.
+        self.flood(cluster.members, writers=20, value_bytes=200_000, total_bytes=150 * MB)
+        for member in cluster.members:
+            member.kill()
+        cluster.start()
+        location.unlink()
+        (folder / "away").rename(location)
+        cluster.put("after", "the outage")
+        leader = cluster.leader()
+        harness.wait_until("the backlog is written", lambda: backup_lag(leader) == 0, 300)
+        self.check_memory()
+        self.assertFalse([member.name for member in cluster.members if NEW_TIMELINE in member.log.text()])
+        restored = utl("snapshot", "restore", "--from", url, "--output", folder / "restored.db")
+        self.assertEqual(restored.returncode, 0, restored.stderr)
+        hashed = json.loads(utl("hashkv", folder / "restored.db", "-w", "json").stdout)
+        self.assertEqual((hashed["hash"], hashed["hashRevision"]), cluster.wait_for_equal_hashes(120))
+
+
+@unittest.skipUnless(harness.is_ours(), "etcd has no memory limit")
+class TooSmall(unittest.TestCase):
+    def test_a_warning_and_a_finding_name_a_limit_that_is_enough(self) -> None:
+        def findings() -> list[dict[str, str]]:
+            return [one for one in doctor(member)["findings"] if one["check"] == "memory_limit"]
+
+        member = self.enterContext(harness.Member(f"--memory-limit-bytes={LIMIT}"))
+        self.assertEqual(findings(), [])
+        put_keys(member, 3000, key_bytes=10_000)
+        self.assertIn("raise the limit to 160 MiB", findings()[0]["advice"])
+        warning, = (line for line in member.restart().log_objects() if line["msg"].startswith(WARNING))
+        self.assertEqual((warning["keys"], warning["needed-memory-limit-bytes"]), (3000, 160 * MB))
+        member.flags = [f"--memory-limit-bytes={160 * MB}"]
+        self.assertNotIn(WARNING, member.restart().log.text())
+        self.assertEqual(findings(), [])
+
+
+if __name__ == "__main__":
+    harness.main()
