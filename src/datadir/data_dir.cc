@@ -16,6 +16,7 @@
 #include "datadir/repair/damage_mark.h"
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/repair_history.h"
+#include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_repair.h"
 #include "datadir/small_files.h"
 #include "datadir/snapshot_installer.h"
@@ -177,7 +178,13 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   }
   Result<bool> has_outdated = io::exists(disk, store);
   if (!has_outdated.ok()) return has_outdated.status();
-  if (*has_outdated) done = disk.rename(store, outdated);
+  if (*has_outdated && database.displaces_store) {
+    const Result<std::string> aside = set_aside(disk, store);
+    if (!aside.ok()) return aside.status();
+    base::log::warn("the database replaces the store, which was set aside", {{"database", database.path}, {"path", *aside}});
+  } else if (*has_outdated) {
+    done = disk.rename(store, outdated);
+  }
   if (done.ok()) done = disk.rename(unfinished, store);
   if (done.ok()) done = disk.sync_dir(io::parent(store));
   if (done.ok()) done = io::remove_tree(disk, outdated);
@@ -189,7 +196,7 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
 // disk is not mounted, or --wal-dir changed. Bootstrapping on top of that store would serve data that no quorum agreed on. Go
 // etcd creates its database first, so an empty database may be left from a failed start.
 Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store) {
-  // A member that loses its whole directory while it runs writes the mark. It must not begin as a new one.
+  // In earlier releases, a member that lost its whole directory while it ran left the mark. It must not begin as a new one.
   if (store.kind == FoundStore::Kind::kNone && read_damage_mark(disk, config.member_dir())) {
     return Status(Code::kDataLoss, "no log in " + config.effective_wal_dir() + " though " + store.path +
                                        " is marked as damaged: this member has lost its files; mount its disk, or " +
@@ -282,7 +289,7 @@ Result<bool> has_log(const cluster::Config& config, io::Disk& disk) {
 Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, const WaitForLock& wait) {
   Result<bool> initialized = has_log(config, disk);
   if (!initialized.ok()) return initialized.status();
-  Result<FoundStore> store = find_store(disk, config.member_dir(), wait);
+  Result<FoundStore> store = find_store(disk, config, wait);
   if (!store.ok()) return store.status();
   Status checked = *initialized ? Status() : refuse_store_without_log(config, disk, *store);
   if (checked.ok()) checked = check_versions(store->head);

@@ -161,7 +161,7 @@ Result<DirectoryState> classify_without_log(const cluster::Config& config, io::D
 Result<DirectoryState> classify_directory(const cluster::Config& config, io::Disk& disk, const WaitForLock& wait,
                                           const Status& open_error) {
   // This also waits for another process that uses the directory.
-  const Result<FoundStore> store = find_store(disk, config.member_dir(), wait);
+  const Result<FoundStore> store = find_store(disk, config, wait);
   const Code code = store.status().code();
   if (code == Code::kFailedPrecondition || code == Code::kDeadlineExceeded || code == Code::kPermissionDenied) {
     return store.status();

@@ -4,10 +4,13 @@
 #include <span>
 
 #include "base/log.h"
+#include "datadir/directory_state.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/received_database.h"
+#include "datadir/restore.h"
 #include "io/overlay_disk.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/damage.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/recovery_advice.h"
 
@@ -55,6 +58,54 @@ Status check_members(const cluster::Config& config, const FoundStore& store, con
                   ": none of its members is in it");
 }
 
+Result<FoundStore> find_own_store(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait) {
+  FoundStore ours;
+  ours.path = member_dir + "/store";
+  const Result<bool> present = io::exists(disk, ours.path + "/CURRENT");
+  if (!present.ok()) return present.status();
+  if (!*present) return ours;
+  Result<StoreHead> head = head_of_leveldb(disk, ours.path, wait);
+  if (!head.ok()) return head.status();
+  ours.kind = FoundStore::Kind::kOurs;
+  ours.head = std::move(*head);
+  return ours;
+}
+
+// `is_optional`: one that cannot be read counts as none. It is not needed once we have a store, and it may be incomplete.
+Result<FoundStore> find_database(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait, bool is_optional) {
+  FoundStore database;
+  database.path = member_dir + "/snap/db";
+  const Result<bool> present = io::exists(disk, database.path);
+  if (!present.ok()) return present.status();
+  if (!*present) return database;
+  Result<std::unique_ptr<io::File>> file = open_locked(disk, database.path, io::OpenMode::kRead, wait);
+  if (!file.ok()) return file.status();
+  Result<StoreHead> head = head_of_database(disk, database.path);
+  if (!head.ok()) {
+    if (!is_optional) return head.status();
+    base::log::warn("cannot read the database of Go etcd; using the store, which is older if Go etcd ran here last",
+                    {{"store", member_dir + "/store"}, {"error", head.status()}});
+    return database;
+  }
+  database.kind = FoundStore::Kind::kDatabase;
+  database.head = std::move(*head);
+  database.database_lock = std::move(*file);
+  return database;
+}
+
+bool is_snapshot_file(io::Disk& disk, const std::string& path) {
+  const Result<io::FileInfo> info = disk.stat(path);
+  return info.ok() && has_digest(info->size_bytes);
+}
+
+// Not kDataLoss, which would start a repair that leaves the file in place.
+Status unusable_snapshot_file(const std::string& path, const Status& misfit) {
+  return Status(Code::kFailedPrecondition,
+                path + " is a snapshot that this member's log cannot continue (" +
+                    std::string(storage::without_recovery_advice(misfit.text())) +
+                    "); restore it with `etcdutl snapshot restore`, or move it away to start with the member's own data");
+}
+
 }  // namespace
 
 Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path) {
@@ -65,36 +116,35 @@ Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path) {
   return read_store_head(**engine);
 }
 
-Result<FoundStore> find_store(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait) {
-  FoundStore ours, database;
-  ours.path = member_dir + "/store";
-  database.path = member_dir + "/snap/db";
-  Result<bool> present = io::exists(disk, ours.path + "/CURRENT");
-  if (!present.ok()) return present.status();
-  if (*present) {
-    Result<StoreHead> head = head_of_leveldb(disk, ours.path, wait);
-    if (!head.ok()) return head.status();
-    ours.kind = FoundStore::Kind::kOurs;
-    ours.head = std::move(*head);
-  }
-  present = io::exists(disk, database.path);
-  if (!present.ok()) return present.status();
-  if (!*present) return ours;
-  Result<std::unique_ptr<io::File>> file = open_locked(disk, database.path, io::OpenMode::kRead, wait);
-  if (!file.ok()) return file.status();
-  Result<StoreHead> head = head_of_database(disk, database.path);
-  if (!head.ok()) {
-    // The database is not needed once we have a store, and it may be incomplete.
-    if (ours.kind != FoundStore::Kind::kOurs) return head.status();
-    base::log::warn("cannot read the database of Go etcd; using the store, which is older if Go etcd ran here last",
-                    {{"store", ours.path}, {"error", head.status()}});
-    return ours;
-  }
-  if (ours.kind == FoundStore::Kind::kOurs && head->index <= ours.head.index) return ours;
-  database.kind = FoundStore::Kind::kDatabase;
-  database.head = std::move(*head);
-  database.database_lock = std::move(*file);
-  return database;
+Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait) {
+  Result<FoundStore> ours = find_own_store(disk, config.member_dir(), wait);
+  const bool is_snapshot = is_snapshot_file(disk, config.snap_dir() + "/db");
+  if (!ours.ok() && !(is_snapshot && storage::is_unreadable(ours.status()))) return ours;
+  const bool has_store = !ours.ok() || ours->kind == FoundStore::Kind::kOurs;
+  Result<FoundStore> database = find_database(disk, config.member_dir(), wait, has_store && !is_snapshot);
+  if (!database.ok()) return database;
+  if (database->kind == FoundStore::Kind::kNone) return ours;
+  if (!has_store) return database;
+
+  database->displaces_store = is_snapshot || database->head.index < ours->head.index;
+  const bool prefers_database = is_snapshot || database->head.index > ours->head.index;
+  Result<FoundStore>& first = prefers_database ? database : ours;
+  Result<FoundStore>& second = prefers_database ? ours : database;
+  Status misfit;
+  bool takes_second = false;
+  // Opening the log reports what keeps it from being read.
+  (void)visit_log(config, disk, [&](const storage::WalContents& log) {
+    misfit = check_log_of_store(disk, config, *first, log.start, log);
+    if (misfit.code() != Code::kDataLoss || is_snapshot) return Status();
+    takes_second = second->head.holds_data() && check_log_of_store(disk, config, *second, log.start, log).ok();
+    return Status();
+  });
+  if (is_snapshot && !misfit.ok()) return unusable_snapshot_file(database->path, misfit);
+  if (!takes_second) return std::move(first);
+  base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
+                  {{"ignored", first->path}, {"used", second->path}});
+  database->displaces_store = true;
+  return std::move(second);
 }
 
 Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait) {
@@ -102,9 +152,11 @@ Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_di
   if (!present.ok() || !*present) return present;
   present = io::exists(disk, member_dir + "/snap/db");
   if (!present.ok() || !*present) return present.ok() ? Result<bool>(true) : present;
-  const Result<FoundStore> found = find_store(disk, member_dir, wait);
-  if (!found.ok()) return found.status();
-  return found->kind == FoundStore::Kind::kOurs;
+  const Result<FoundStore> ours = find_own_store(disk, member_dir, wait);
+  if (!ours.ok()) return ours.status();
+  const Result<FoundStore> database = find_database(disk, member_dir, wait, true);
+  if (!database.ok()) return database.status();
+  return database->head.index <= ours->head.index;
 }
 
 bool is_database_current(io::Disk& disk, const std::string& member_dir) {

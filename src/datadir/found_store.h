@@ -1,5 +1,8 @@
 // Finds the store that a start would use, without changing the directory: ours (member/store), the database of a Go etcd
-// (member/snap/db), or, if there are both, the one that has applied more entries.
+// (member/snap/db), or, if there are both, the first of these that applies:
+// 1. the database, if it is a snapshot file: only an operator puts one there
+// 2. the one that fits the log: the other is left over from a run after which an earlier copy was put back
+// 3. the one that has applied more entries
 #pragma once
 
 #include <memory>
@@ -20,12 +23,14 @@ struct FoundStore {
   StoreHead head;
   // Held during the import, so that Go etcd waits. Null unless kDatabase.
   std::unique_ptr<io::File> database_lock;
+  bool displaces_store = false;  // kDatabase: member/store may hold data that the database lacks
 };
 
-// `wait` is called while another process has the store open. Errors as for open_locked(); kDataLoss: corrupt.
-base::Result<FoundStore> find_store(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
+// `wait` is called while another process has the store open. Errors as for open_locked(); kDataLoss: corrupt;
+// kFailedPrecondition: a snapshot file that the log cannot continue.
+base::Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait);
 
-// For tools. True: use member/store. False: use member/snap/db, which may not exist. Errors as above.
+// For tools, by rule 3 alone. True: use member/store. False: use member/snap/db, which may not exist. Errors as above.
 base::Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
 
 // Whether member/snap/db has all that member/store has. False if either cannot be read. Does not wait for a running member.

@@ -23,10 +23,15 @@ std::string rooted(const std::string& path) { return path.starts_with('/') ? pat
 
 bool OverlayDisk::is_above(const std::string& path) { return above_.stat(rooted(path)).ok(); }
 
+std::string OverlayDisk::path_below(const std::string& path) const {
+  const auto found = renamed_.find(path);
+  return found == renamed_.end() ? path : found->second;
+}
+
 Status OverlayDisk::make_above(const std::string& dir) { return make_dirs(above_, rooted(dir)); }
 
 Status OverlayDisk::copy_up(const std::string& path) {
-  Result<std::unique_ptr<File>> from = below_.open(path, OpenMode::kRead);
+  Result<std::unique_ptr<File>> from = below_.open(path_below(path), OpenMode::kRead);
   if (!from.ok()) return from.status();
   Result<uint64_t> size = (*from)->size();
   if (!size.ok()) return size.status();
@@ -54,9 +59,9 @@ Result<std::unique_ptr<File>> OverlayDisk::open(const std::string& path, OpenMod
   const std::lock_guard<std::mutex> guard(mutex_);
   const bool above = is_above(path);
   if (!above && gone_.contains(path) && (how == OpenMode::kRead || how == OpenMode::kReadWrite)) return not_found("open", path);
-  if (!above && how == OpenMode::kRead) return below_.open(path, how, mode);
+  if (!above && how == OpenMode::kRead) return below_.open(path_below(path), how, mode);
   if (!above) {
-    Result<bool> there = exists(below_, path);
+    Result<bool> there = exists(below_, path_below(path));
     if (!there.ok()) return there.status();
     if (gone_.contains(path)) there = false;
     if (*there && how == OpenMode::kCreateNew) return Status(Code::kAlreadyExists, "open " + path + ": file exists");
@@ -72,7 +77,7 @@ Result<FileInfo> OverlayDisk::stat(const std::string& path) {
   // A folder above may only be there to hold copies: that of below says more.
   if (info.ok() && !info->is_dir) return info;
   if (gone_.contains(path)) return info.ok() ? std::move(info) : not_found("stat", path);
-  Result<FileInfo> under = below_.stat(path);
+  Result<FileInfo> under = below_.stat(path_below(path));
   return under.ok() || !info.ok() ? std::move(under) : std::move(info);
 }
 
@@ -87,6 +92,9 @@ Result<std::vector<std::string>> OverlayDisk::list(const std::string& dir) {
     for (const std::string& name : *below) {
       if (!gone_.contains(join(dir, name))) names.push_back(name);
     }
+  }
+  for (const auto& [path, source] : renamed_) {
+    if (path == join(dir, base_name(path)) && !gone_.contains(path)) names.push_back(base_name(path));
   }
   std::sort(names.begin(), names.end());
   names.erase(std::unique(names.begin(), names.end()), names.end());
@@ -110,7 +118,14 @@ Status OverlayDisk::remove_dir(const std::string& dir) {
 Status OverlayDisk::rename(const std::string& from, const std::string& to) {
   const std::lock_guard<std::mutex> guard(mutex_);
   if (!is_above(from)) {
-    if (gone_.contains(from) || !below_.stat(from).ok()) return not_found("rename", from);
+    const Result<FileInfo> info = below_.stat(path_below(from));
+    if (gone_.contains(from) || !info.ok()) return not_found("rename", from);
+    if (!info->is_dir && !is_above(to)) {
+      renamed_[to] = path_below(from);
+      gone_.insert(from);
+      gone_.erase(to);
+      return {};
+    }
     if (Status done = copy_up(from); !done.ok()) return done;
   }
   if (Status done = make_above(parent(to)); !done.ok()) return done;
@@ -122,7 +137,7 @@ Status OverlayDisk::unlink(const std::string& path) {
   const std::lock_guard<std::mutex> guard(mutex_);
   const bool above = is_above(path);
   if (!above) {
-    const Result<FileInfo> info = below_.stat(path);
+    const Result<FileInfo> info = below_.stat(path_below(path));
     if (gone_.contains(path) || !info.ok() || info->is_dir) return not_found("remove", path);
   }
   gone_.insert(path);

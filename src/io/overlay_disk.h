@@ -4,6 +4,7 @@
 // renamed folder must be new. Locks are of this disk only: who must keep others out takes theirs below. Thread-safe.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -35,11 +36,13 @@ class OverlayDisk final : public Disk {
   base::Status copy_up(const std::string& path);
   base::Status make_above(const std::string& dir);
   bool is_above(const std::string& path);
+  std::string path_below(const std::string& path) const;
 
   Disk& below_;
   MemDisk above_;
   std::mutex mutex_;
   std::set<std::string> gone_;  // removed or renamed away; there again once above_ has it
+  std::map<std::string, std::string> renamed_;  // the paths below of files that were renamed but not copied
 };
 
 }  // namespace io

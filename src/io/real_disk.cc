@@ -15,6 +15,8 @@
 
 #include "base/no_wait.h"
 #include "base/text/errno_text.h"
+#include "base/verify.h"
+#include "io/held_directories.h"
 #include "io/slow_read_detector.h"
 
 namespace io {
@@ -227,17 +229,40 @@ int flags_of(OpenMode how) {
   return O_RDONLY;
 }
 
+using Place = HeldDirectories::Place;
+
+Place locate(const std::shared_ptr<HeldDirectories>& held, const std::string& path) {
+  return held == nullptr ? Place{nullptr, path} : held->locate(path);
+}
+
+Place locate_name(const std::shared_ptr<HeldDirectories>& held, const std::string& path) {
+  return held == nullptr ? Place{nullptr, path} : held->locate_name(path);
+}
+
+// `call` returns -1 on failure. Returns 0 or the errno value.
+template <class Call>
+int change_name(const std::shared_ptr<HeldDirectories>& held, const std::string& path, const Call& call) {
+  const auto change = [&call](const Place& place) { return call(place) == 0 ? 0 : errno; };
+  return held == nullptr ? change(Place{nullptr, path}) : held->change_name(path, change);
+}
+
+int open_at(const Place& place, int flags, uint32_t mode = 0) {
+  return retry([&] { return ::openat(place.fd(), place.name(), flags | O_CLOEXEC, static_cast<mode_t>(mode)); });
+}
+
 }  // namespace
 
 Result<std::unique_ptr<File>> RealDisk::open(const std::string& path, OpenMode how, uint32_t mode) {
-  const int fd = retry([&] { return ::open(path.c_str(), flags_of(how) | O_CLOEXEC, static_cast<mode_t>(mode)); });
+  const Place place = locate(held_, path);
+  const int fd = open_at(place, flags_of(how), mode);
   if (fd < 0) return trouble("open", path, errno);
   return std::unique_ptr<File>(std::make_unique<RealFile>(fd, path));
 }
 
 Result<FileInfo> RealDisk::stat(const std::string& path) {
   struct stat info;
-  if (::stat(path.c_str(), &info) != 0) return trouble("stat", path, errno);
+  const Place place = locate(held_, path);
+  if (::fstatat(place.fd(), place.name(), &info, 0) != 0) return trouble("stat", path, errno);
   FileInfo out;
   out.size_bytes = static_cast<uint64_t>(info.st_size);
   out.mode = info.st_mode & 07777;
@@ -246,8 +271,15 @@ Result<FileInfo> RealDisk::stat(const std::string& path) {
 }
 
 Result<std::vector<std::string>> RealDisk::list(const std::string& dir) {
-  DIR* stream = ::opendir(dir.c_str());
-  if (stream == nullptr) return trouble("open", dir, errno);
+  const Place place = locate(held_, dir);
+  const int fd = open_at(place, O_RDONLY | O_DIRECTORY);
+  if (fd < 0) return trouble("open", dir, errno);
+  DIR* stream = ::fdopendir(fd);
+  if (stream == nullptr) {
+    const int error = errno;
+    ::close(fd);
+    return trouble("open", dir, error);
+  }
   std::vector<std::string> names;
   errno = 0;
   while (const dirent* entry = ::readdir(stream)) {
@@ -263,13 +295,15 @@ Result<std::vector<std::string>> RealDisk::list(const std::string& dir) {
 }
 
 Status RealDisk::make_dir(const std::string& dir, uint32_t mode) {
-  if (::mkdir(dir.c_str(), static_cast<mode_t>(mode)) != 0) return trouble("mkdir", dir, errno);
+  if (held_ != nullptr && held_->holds(dir)) return trouble("mkdir", dir, EEXIST);
+  const Place place = locate_name(held_, dir);
+  if (::mkdirat(place.fd(), place.name(), static_cast<mode_t>(mode)) != 0) return trouble("mkdir", dir, errno);
   return {};
 }
 
 Status RealDisk::remove_dir(const std::string& dir) {
-  if (::rmdir(dir.c_str()) != 0) return trouble("rmdir", dir, errno);
-  return {};
+  const int error = change_name(held_, dir, [](const Place& old) { return ::unlinkat(old.fd(), old.name(), AT_REMOVEDIR); });
+  return error == 0 ? Status() : trouble("rmdir", dir, error);
 }
 
 Status RealDisk::rename(const std::string& from, const std::string& to) {
@@ -279,11 +313,14 @@ Status RealDisk::rename(const std::string& from, const std::string& to) {
       above.st_ino == devices.st_ino) {
     return Status(Code::kInvalidArgument, "rename " + from + " " + to + ": cannot replace a device with a file");
   }
-  if (::rename(from.c_str(), to.c_str()) != 0) return trouble("rename", from + " " + to, errno);
-  return {};
+  const Place target = locate_name(held_, to);
+  const int error =
+      change_name(held_, from, [&](const Place& old) { return ::renameat(old.fd(), old.name(), target.fd(), target.name()); });
+  return error == 0 ? Status() : trouble("rename", from + " " + to, error);
 }
 
 Status RealDisk::rename_new(const std::string& from, const std::string& to) {
+  VERIFY(held_ == nullptr);
   // A second name excludes as well, on file systems (NFS) that cannot rename so.
   int error = ::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0 ? 0 : errno;
   if (is_unsupported(error)) {
@@ -297,12 +334,13 @@ Status RealDisk::rename_new(const std::string& from, const std::string& to) {
 }
 
 Status RealDisk::unlink(const std::string& path) {
-  if (::unlink(path.c_str()) != 0) return trouble("remove", path, errno);
-  return {};
+  const int error = change_name(held_, path, [](const Place& old) { return ::unlinkat(old.fd(), old.name(), 0); });
+  return error == 0 ? Status() : trouble("remove", path, error);
 }
 
 Status RealDisk::sync_dir(const std::string& dir) {
-  const int fd = retry([&] { return ::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); });
+  const Place place = locate(held_, dir);
+  const int fd = open_at(place, O_RDONLY | O_DIRECTORY);
   if (fd < 0) return trouble("open", dir, errno);
   const int error = ::fsync(fd) == 0 ? 0 : errno;
   ::close(fd);
@@ -311,7 +349,12 @@ Status RealDisk::sync_dir(const std::string& dir) {
 
 Result<uint64_t> RealDisk::free_bytes(const std::string& path) {
   struct statvfs info;
-  if (::statvfs(path.c_str(), &info) != 0) return trouble("statfs", path, errno);
+  const Place place = locate(held_, path);
+  const int fd = open_at(place, O_PATH);
+  if (fd < 0) return trouble("statfs", path, errno);
+  const int error = ::fstatvfs(fd, &info) == 0 ? 0 : errno;
+  ::close(fd);
+  if (error != 0) return trouble("statfs", path, error);
   if (info.f_blocks == 0) return trouble("statfs", path, ENOSYS);  // as some FUSE file systems report
   const uint64_t available = static_cast<uint64_t>(info.f_bavail) * info.f_frsize;
   // Root may also use the reserved blocks, except those that ext4 keeps for itself.

@@ -1,12 +1,18 @@
-// The machine's disk. Stateless; thread-safe.
+// The machine's disk. Thread-safe.
 #pragma once
 
 #include "io/disk.h"
 
 namespace io {
 
+class HeldDirectories;
+
 class RealDisk final : public Disk {
  public:
+  RealDisk() = default;
+  // Reaches the paths in `held` through their descriptors. Null: there are none.
+  explicit RealDisk(std::shared_ptr<HeldDirectories> held) : held_(std::move(held)) {}
+
   base::Result<std::unique_ptr<File>> open(const std::string& path, OpenMode how, uint32_t mode = kPrivateFileMode) override;
   base::Result<FileInfo> stat(const std::string& path) override;
   base::Result<std::vector<std::string>> list(const std::string& dir) override;
@@ -17,8 +23,11 @@ class RealDisk final : public Disk {
   base::Status sync_dir(const std::string& dir) override;
   base::Result<uint64_t> free_bytes(const std::string& path) override;
   // As rename, but never in the place of another: kAlreadyExists when there is anything of the name `to`.
-  // kUnimplemented if the file system has neither such a rename nor hard links.
+  // kUnimplemented if the file system has neither such a rename nor hard links. REQUIRES: no held directories.
   base::Status rename_new(const std::string& from, const std::string& to);
+
+ private:
+  std::shared_ptr<HeldDirectories> held_;
 };
 
 // How many names a file that a RealDisk opened has by now, perhaps others than then. 1 for files of other disks.

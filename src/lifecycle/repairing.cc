@@ -76,6 +76,7 @@ class Repair {
 
 Event Repair::run() {
   const base::Status served = context_.probes.answer(Probes::Clients::kReject, outage());
+  standby_.watch_directories();
   return standby_.run([&] { served.ok() ? start() : standby_.finish(Failure{served, kRepairFailed}); });
 }
 
@@ -186,6 +187,7 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   const base::Status served = context.probes.answer(Probes::Clients::kReject, outage);
   if (!served.ok()) return Failure{served, kRepairFailed};
   mark->set_on_saved([&standby] { standby.finish(event::Done()); });
+  standby.watch_directories();
   return standby.run([] {});
 }
 

@@ -20,10 +20,11 @@ namespace {
 class Runner {
  public:
   Runner(cluster::Config config, const Observer& observer, const std::stop_token& stop)
-      : config_(std::move(config)), observer_(observer), context_{config_, ports_, probes_, stop} {}
+      : config_(std::move(config)), observer_(observer), context_{config_, ports_, probes_, stop, directories_} {}
   void run(StateMachine& machine);
 
  private:
+  base::Status hold_directories(State state);
   Event carry_out(const StateMachine& machine);
   Failure hold_clients();
   Event open();
@@ -33,7 +34,8 @@ class Runner {
 
   cluster::Config config_;
   const Observer& observer_;
-  io::RealDisk disk_;
+  std::shared_ptr<io::HeldDirectories> directories_;
+  io::RealDisk disk_;  // on directories_
   Ports ports_;
   Probes probes_{config_, ports_};
   const StepContext context_;
@@ -54,11 +56,29 @@ void Runner::run(StateMachine& machine) {
   while (!machine.has_ended()) {
     observer_.on_state(machine.state(), machine.failure());
     config_.force_new_cluster = machine.forces_new_cluster();
-    machine.step(carry_out(machine));
+    const base::Status held = hold_directories(machine.state());
+    machine.step(held.ok() ? carry_out(machine) : Failure{held, kDirectoryGone});
     // An open member closes itself, and a verdict is worth one attempt to write it.
     const bool has_work = machine.state() == State::kServing || machine.state() == State::kRecording;
     if (context_.stop.stop_requested() && !machine.has_ended() && !has_work) machine.step(event::Stopped());
   }
+}
+
+// A member that has closed goes on only if its directories are still at their paths. An open one has a FileWatch.
+base::Status Runner::hold_directories(State state) {
+  if (state == State::kServing || state == State::kHalted) return {};
+  if (directories_ != nullptr) {
+    if (base::Status in_place = directories_->check_in_place(); !in_place.ok()) return in_place;
+  }
+  if (state == State::kWaiting) {
+    directories_.reset();
+  } else if (directories_ == nullptr) {
+    // Not member/snap, which is reached through its parent: the scrub replaces it if it is lost.
+    directories_ = std::make_shared<io::HeldDirectories>(std::vector<std::string>{
+        config_.data_dir, config_.member_dir(), config_.member_dir() + "/store", config_.effective_wal_dir()});
+  }
+  disk_ = io::RealDisk(directories_);
+  return {};
 }
 
 Event Runner::carry_out(const StateMachine& machine) {
@@ -76,6 +96,8 @@ Event Runner::carry_out(const StateMachine& machine) {
       return record_verdict(context_, machine.verdict());
     case State::kRepairing:
       return repair(context_, machine.plan());
+    case State::kHalted:
+      return halt(context_, machine.verdict());
     case State::kStopped:
     case State::kFailed:
       break;

@@ -25,7 +25,7 @@ size_t count_handlers(asio::io_context& context, const Run& run_handlers) {
 
 }  // namespace
 
-Runtime::Runtime(uint32_t net_threads) {
+Runtime::Runtime(uint32_t net_threads, std::shared_ptr<io::HeldDirectories> directories) : disk_(std::move(directories)) {
   for (uint32_t i = 0; i < net_threads; ++i) net_threads_.push_back(std::make_unique<net::LoopThread>("etcd-net"));
 }
 

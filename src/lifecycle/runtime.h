@@ -21,7 +21,8 @@ namespace lifecycle {
 
 class Runtime {
  public:
-  explicit Runtime(uint32_t net_threads = 0);
+  // disk() reaches `directories` through their descriptors.
+  explicit Runtime(uint32_t net_threads = 0, std::shared_ptr<io::HeldDirectories> directories = nullptr);
   ~Runtime();
   Runtime(const Runtime&) = delete;
   Runtime& operator=(const Runtime&) = delete;

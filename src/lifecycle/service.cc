@@ -72,7 +72,7 @@ void log_serving(const Ports::Group& group, const Ports::Port& port) {
 }  // namespace
 
 Service::Service(const StepContext& context, member::History& history)
-    : context_(context), history_(history), config_(context.config), runtime_(config_.net_threads) {}
+    : context_(context), history_(history), config_(context.config), runtime_(config_.net_threads, context.directories) {}
 
 // Whatever holds a call goes before the servers, and whatever uses the node goes before the node.
 Service::~Service() {
@@ -108,7 +108,7 @@ Event Service::open() {
   if (audit_ != nullptr) audit_->observe(node_->components().leases);
   if (Status opened = open_backup(); !opened.ok()) return Failure{opened, "cannot open the backup storage"};
   open_frontends();
-  file_watch_.emplace(config_, runtime_.loop(), disk_worker_, runtime_.disk());
+  file_watch_.emplace(config_, runtime_.loop(), disk_worker_, context_.directories);
   const bool checks = had_log_ && config_.feature_gates.enabled(cluster::Feature::kInitialCorruptCheck);
   return checks ? check_initially() : event::Done();
 }
@@ -281,7 +281,9 @@ void Service::start() {
   node_->set_on_removed([this] { on_removed(); });
   node_->start([this] { become_ready(); });
   if (backup_ != nullptr) backup_->start();
-  file_watch_->start([this](const FileWatch::Loss& loss) { on_files_lost(loss); });
+  file_watch_->start([this](const Status& loss) {
+    if (!result_) on_files_lost(loss);
+  });
 }
 
 void Service::become_ready() {
@@ -374,17 +376,19 @@ void Service::on_repair_due() {
 // Runs in the middle of the task that failed, so the member is closed in a later turn.
 bool Service::on_fatal_error() {
   if (is_halted_) return true;
+  // A write into a deleted directory fails before the watch's next check.
+  if (const Status loss = file_watch_ ? file_watch_->check() : Status(); !loss.ok()) {
+    on_files_lost(loss);
+    return true;
+  }
   if (!node_->components().repair.is_due()) return false;
   halt_and_close(event::Damaged{node_->components().repair.verdict()});
   return true;
 }
 
-void Service::on_files_lost(const FileWatch::Loss& loss) {
-  if (result_) return;
-  base::log::error("the member's files are gone; it stops serving", {{"error", loss.error}});
-  // The files that took their place are not this member's to judge.
-  if (loss.is_replaced) return halt_and_close(Failure{loss.error, "the data directory is gone"});
-  halt_and_close(event::FilesLost{loss.error, node_->components().membership.members().size() > 1});
+void Service::on_files_lost(const Status& loss) {
+  base::log::error("the member's files are gone; it stops serving", {{"error", loss}});
+  halt_and_close(event::FilesLost{loss, node_->components().membership.members().size() > 1});
 }
 
 void Service::on_removed() {

@@ -74,7 +74,7 @@ class Service {
   void on_stop_request();
   void on_repair_due();
   bool on_fatal_error();
-  void on_files_lost(const FileWatch::Loss& loss);
+  void on_files_lost(const base::Status& loss);
   void on_removed();
   void hand_over_and_close(Event result);
   void halt_and_close(Event result);

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "lifecycle/file_watch.h"
 #include "net/spawn.h"
 
 namespace lifecycle {
@@ -27,6 +28,13 @@ base::Status Standby::serve_peers(rpc::HttpHandler handler, std::function<void()
     }
   }
   return {};
+}
+
+void Standby::watch_directories() {
+  runtime_.loop().after(kFileCheckInterval, [this] {
+    const base::Status in_place = context_.directories->check_in_place();
+    in_place.ok() ? watch_directories() : finish(Failure{in_place, kDirectoryGone});
+  });
 }
 
 Event Standby::run(std::function<void()> begin) {

@@ -1,5 +1,5 @@
-// The event loop and the peer port of a step that takes a while and has no open member: waiting, recording or repairing. The
-// other ports belong to probes.h meanwhile. Owner: core loop.
+// The event loop and the peer port of a step that takes a while and has no open member: waiting, recording, repairing or
+// halted. The other ports belong to probes.h meanwhile. Owner: core loop.
 #pragma once
 
 #include <asio.hpp>
@@ -25,6 +25,9 @@ class Standby {
   // At most once; until then, the peer port refuses while the loop runs. `on_close` runs when the step ends.
   base::Status serve_peers(rpc::HttpHandler handler, std::function<void()> on_close = nullptr);
 
+  // Fails the step as soon as one of the member's directories is no longer at its path.
+  void watch_directories();
+
   // Runs `begin` and then the loop, until finish() or a stop request. Afterwards no work is queued, so the objects that use the
   // loop may be destroyed.
   Event run(std::function<void()> begin);
@@ -36,7 +39,7 @@ class Standby {
   asio::awaitable<void> close();
 
   const StepContext& context_;
-  Runtime runtime_;
+  Runtime runtime_{0, context_.directories};
   rpc::Server peer_server_{runtime_.home(), {}, runtime_.clock(), rpc::ServerOptions()};
   bool serves_peers_ = false;
   std::function<void()> on_close_;

@@ -65,12 +65,13 @@ void StateMachine::on(const event::Damaged& damaged) {
   state_ = State::kRecording;
 }
 
-// The mark keeps the directory from counting as empty, so that no start founds a second cluster in it. A member that was alone
-// has nothing to return to.
+// A supervisor would restart the only member at once, and it would serve an empty or half-copied directory. A member with peers
+// exits, because its successor needs the ports.
 void StateMachine::on(const event::FilesLost& lost) {
-  VERIFY(state_ == State::kServing);
-  if (!lost.has_peers) return on(Failure{lost.error, "the data directory is gone"});
-  on(event::Damaged{std::string(lost.error.text())});
+  VERIFY(state_ == State::kOpening || state_ == State::kServing);
+  if (lost.has_peers) return on(Failure{lost.error, kDirectoryGone});
+  verdict_ = lost.error.text();
+  state_ = State::kHalted;
 }
 
 void StateMachine::on(const event::Removed& removed) {

@@ -2,9 +2,9 @@
 // event that selects the next state. The shell is runner.cc, or test/sim/harness/repair.cc in the simulator.
 //
 //        +-> waiting --> inspecting <--> opening --> serving --> stopped
-//        |  (only auto)      |                          |
-//        +-- repairing <-----+                          |  damage, divergence, lost files
-//        +-- recording <--------------------------------+
+//        |  (only auto)      |                         | |
+//        +-- repairing <-----+      damage, divergence | +--> halted (the only member has lost its files)
+//        +-- recording <-------------------------------+
 //
 // Any step may also end in `stopped` or `failed`.
 //
@@ -12,6 +12,7 @@
 // - A verdict on the store is durable before anything acts on it: `recording` ends only when the mark is written.
 // - Every way back leads to the first state, so a member that is opened again passes the same checks as a new process.
 // - A store is repaired only if its log is sound, so the member has forgotten nothing that it acknowledged.
+// - A member whose files were deleted or replaced while it ran writes nothing more: they are the operator's.
 // - --force-new-cluster holds until the member has been opened once.
 #pragma once
 
@@ -33,6 +34,7 @@ enum class State {
   kServing,     // runs the member, and closes it
   kRecording,   // makes verdict() durable
   kRepairing,   // carries out plan()
+  kHalted,      // refuses clients until it is stopped, because of verdict()
   kStopped,
   kFailed,
 };
@@ -42,6 +44,8 @@ struct Failure {
   base::Status error;
   const char* message = "failed to start etcd";
 };
+
+inline constexpr const char* kDirectoryGone = "the data directory is gone";
 
 namespace event {
 
@@ -81,7 +85,7 @@ class StateMachine {
   // --- what the steps need ---
   bool forces_new_cluster() const { return forces_new_cluster_; }
   const base::Status& open_error() const { return open_error_; }  // kInspecting; ok: no opening was tried yet
-  const std::string& verdict() const { return verdict_; }         // kRecording
+  const std::string& verdict() const { return verdict_; }         // kRecording, kHalted
   const datadir::RepairPlan& plan() const { return plan_; }       // kRepairing
   const Failure& failure() const { return failure_; }             // kFailed
 

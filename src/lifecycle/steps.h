@@ -3,11 +3,13 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <stop_token>
 #include <string>
 
 #include "datadir/locked_file.h"
 #include "io/disk.h"
+#include "io/held_directories.h"
 #include "lifecycle/state_machine.h"
 
 namespace lifecycle {
@@ -21,6 +23,8 @@ struct StepContext {
   Ports& ports;
   Probes& probes;
   std::stop_token stop;
+  // The member's directories. Null while it waits, because an operator may then restore into them or replace them.
+  const std::shared_ptr<io::HeldDirectories>& directories;
 
   // As in etcd, waits for a store that another process has open, until a stop is requested.
   datadir::WaitForLock wait_for_store() const;
@@ -38,5 +42,8 @@ Event record_verdict(const StepContext& context, const std::string& verdict);
 // Retries until a peer gives a snapshot. The member neither votes nor accepts entries. The peer port refuses, so that the
 // others treat it as down.
 Event repair(const StepContext& context, const datadir::RepairPlan& plan);
+
+// Passes /livez and refuses everything else, until a stop is requested.
+Event halt(const StepContext& context, const std::string& reason);
 
 }  // namespace lifecycle

@@ -48,6 +48,7 @@ class Process {
 void Process::on_state(State state, const lifecycle::Failure& failure) {
   const State before = state_.exchange(state);
   if (state == State::kRepairing) (void)notify_service_manager("STATUS=repairing the store from a peer");
+  if (state == State::kHalted) (void)notify_service_manager("STATUS=the data directory is gone; see the log");
   if (before == State::kRepairing) (void)notify_service_manager("STATUS=");
   failure_ = failure;
   if (state == State::kStopped || state == State::kFailed) loop_.stop();

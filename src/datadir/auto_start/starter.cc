@@ -227,6 +227,11 @@ Status Starter::detect_restored_data() {
 
 void Starter::step() {
   if (Status detected = detect_restored_data(); !detected.ok()) return finish(detected);
+  // What is known of the log would be written into a directory that the operator has cleared.
+  if (local_.volume == VolumeState::kLog && log_fingerprint_.empty()) {
+    return wait("the log in " + config_.effective_wal_dir() + " has disappeared",
+                "put it back, restore, or restart the member");
+  }
   if (const Status saved = save_verdicts(); !saved.ok()) {
     return wait("cannot write to the data directory: " + std::string(saved.text()),
                 "free some space, or fix the disk; a restart would forget what this member has learned");

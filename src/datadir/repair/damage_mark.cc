@@ -17,14 +17,12 @@ std::string divergence_cause(base::Index index) {
 }
 
 base::Status write_damage_mark(io::Disk& disk, const std::string& member_dir, std::string_view cause) {
-  const std::string path = damage_mark_path(member_dir);
-  if (base::Status status = io::make_dirs(disk, io::parent(path)); !status.ok()) return status;
-  return io::write_file_durably(disk, path, cause.substr(0, kCauseBytesMax));
+  return io::write_file_durably(disk, damage_mark_path(member_dir), cause.substr(0, kCauseBytesMax));
 }
 
 std::unique_ptr<Verdict> hold_damage_mark(io::Disk& disk, base::Loop& loop, const std::string& member_dir,
                                           std::string_view cause) {
-  auto mark = std::make_unique<Verdict>(disk, loop, damage_mark_path(member_dir), Verdict::Directory::kCreate);
+  auto mark = std::make_unique<Verdict>(disk, loop, damage_mark_path(member_dir));
   mark->rewrite(std::string(cause.substr(0, kCauseBytesMax)));
   return mark;
 }

@@ -22,7 +22,7 @@ struct DamageMark {
 // The cause for a store that differs from the majority. The file holds only text, so read_damage_mark() recognizes this one.
 std::string divergence_cause(base::Index index);
 
-// One attempt.
+// One attempt. Neither this nor the next creates the store's directory.
 base::Status write_damage_mark(io::Disk& disk, const std::string& member_dir, std::string_view cause);
 // Writes the mark, and retries for as long as the result exists. Only on `loop`.
 std::unique_ptr<Verdict> hold_damage_mark(io::Disk& disk, base::Loop& loop, const std::string& member_dir,
@@ -30,7 +30,7 @@ std::unique_ptr<Verdict> hold_damage_mark(io::Disk& disk, base::Loop& loop, cons
 // nullopt: there is no mark. A mark that cannot be read still counts.
 std::optional<DamageMark> read_damage_mark(io::Disk& disk, const std::string& member_dir);
 base::Status remove_damage_mark(io::Disk& disk, const std::string& member_dir);
-// What a member leaves whose directory was deleted while it ran.
+// What a member of an earlier release left when its directory was deleted while it ran.
 bool holds_only_damage_mark(io::Disk& disk, const std::string& member_dir);
 
 // The text of an error about damage, without its advice for a manual recovery.

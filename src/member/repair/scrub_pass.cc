@@ -232,7 +232,7 @@ Status ScrubPass::check_log_is_complete() const {
 // Each file is written completely before it gets its name, so damage needs no confirmation.
 Result<uint64_t> ScrubPass::check_snap_files() {
   // A member that has lost its whole directory must not get a part of it back.
-  if (!disk_.stat(store_dir_).ok()) return uint64_t{0};
+  if (!disk_.stat(io::join(store_dir_, "CURRENT")).ok()) return uint64_t{0};
   if (Status created = io::make_dirs(disk_, snap_dir_); !created.ok()) return created;
   const Result<std::vector<std::string>> names = storage::SnapDir(disk_, snap_dir_).list();
   if (!names.ok()) return names.status();

@@ -19,6 +19,7 @@
 #include "storage/damage.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/key_order.h"
+#include "storage/leveldb/left_over.h"
 #include "storage/leveldb/leveldb_env.h"
 #include "storage/leveldb/leveldb_handle.h"
 #include "storage/leveldb/leveldb_log.h"
@@ -425,6 +426,10 @@ Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const
     return Status(Code::kFailedPrecondition, "cannot open the store " + dir + " with this version of etcd: " + found->order);
   }
 
+  const Result<std::string> left_over_suffix =
+      found->left_over.empty() ? std::string() : set_left_over_aside(disk, dir, found->left_over);
+  if (!left_over_suffix.ok()) return left_over_suffix.status();
+
   LevelDbOptions effective = requested;
   if (g_adjust_options) g_adjust_options(effective);
   auto impl = std::make_unique<Impl>(disk, dir, std::move(found->order), effective);
@@ -450,7 +455,7 @@ Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const
   if (const leveldb::Status opened = impl->db.open(options); !opened.ok()) return from_leveldb(opened);
   std::unique_ptr<LevelDbEngine> engine(new LevelDbEngine(std::move(impl)));
   if (Status rewritten = engine->rewrite_split_keys(found->split_keys); !rewritten.ok()) return rewritten;
-  if (Status loaded = engine->load_ledger(); !loaded.ok()) return loaded;
+  if (Status loaded = engine->load_ledger(*left_over_suffix); !loaded.ok()) return loaded;
   return engine;
 }
 
@@ -469,7 +474,7 @@ Status LevelDbEngine::rewrite_split_keys(const std::vector<std::string>& keys) {
   return from_leveldb(impl_->db.write(batch, /*sync=*/true));
 }
 
-Status LevelDbEngine::load_ledger() {
+Status LevelDbEngine::load_ledger(const std::string& left_over_suffix) {
   const std::unique_ptr<leveldb::Iterator> row = impl_->db.iterate();
   std::string unfinished;
   for (row->Seek(leveldb::Slice(&kLedgerByte, 1)); row->Valid(); row->Next()) {
@@ -496,7 +501,8 @@ Status LevelDbEngine::load_ledger() {
   const bool has_revisions = last->Valid() && last->key()[0] == static_cast<char>(Bucket::kKey);
   if (has_revisions && !impl_->has_rewritten_row) impl_->rewritten_to = main_of(impl_->last_revision);
   if (!last->status().ok()) return from_leveldb(last->status());
-  return impl_->values.open([this](uint32_t file) { return verify_live_values(impl_->db, impl_->values, file); });
+  const auto verify_live = [this](uint32_t file) { return verify_live_values(impl_->db, impl_->values, file); };
+  return impl_->values.open(verify_live, left_over_suffix);
 }
 
 // Erases the rows of a write_ahead() whose write() never came.

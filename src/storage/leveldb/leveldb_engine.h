@@ -84,7 +84,7 @@ class LevelDbEngine final : public Engine {
   base::Status begin_log(bool is_unlogged);
   base::Status check_background_error();
   base::Status rewrite_split_keys(const std::vector<std::string>& keys);
-  base::Status load_ledger();
+  base::Status load_ledger(const std::string& left_over_suffix);
   base::Status erase_unfinished(const std::string& first);
   base::Status write_changes(const Changes& changes);
   base::Status maintain();

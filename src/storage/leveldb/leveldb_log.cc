@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "storage/leveldb/left_over.h"
 #include "storage/leveldb/leveldb_handle.h"
 #include "storage/leveldb/leveldb_records.h"
 #include "storage/leveldb/value_files.h"
@@ -48,13 +49,16 @@ class Checker {
     names_.insert(names->begin(), names->end());
     if (names_.count("CURRENT") == 0) return check_new();
     if (Status done = read_manifest(); !done.ok()) return done;
+    Result<std::vector<std::string>> left_over = find_left_over(disk_, dir_, names_, manifest_name_, manifest_);
+    if (!left_over.ok()) return left_over.status();
+    for (const std::string& name : *left_over) names_.erase(name);
     if (Status done = check_tables(); !done.ok()) return done;
     if (Status done = read_logs(); !done.ok()) return done;
     if (Status done = truncate_torn_records(); !done.ok()) return done;
     if (Status done = free_space_if_low(); !done.ok()) return done;
     const Result<uint64_t> bytes = sum_sizes();
     if (!bytes.ok()) return bytes.status();
-    LevelDbFiles files{*bytes, manifest_.order, find_split_keys(manifest_), {}};
+    LevelDbFiles files{*bytes, manifest_.order, find_split_keys(manifest_), {}, std::move(*left_over)};
     for (const auto& [number, table] : manifest_.tables) files.tables.push_back(path(table_name(number)));
     return files;
   }
@@ -115,6 +119,7 @@ class Checker {
       return leveldb_data_loss("damaged file " + path("CURRENT"));
     const std::string name = current->substr(0, current->size() - 1);
     if (names_.count(name) == 0) return leveldb_data_loss("file " + path(name) + " is missing");
+    manifest_name_ = name;
     const Result<std::string> bytes = io::read_file(disk_, path(name), kLogFileBytesMax);
     if (!bytes.ok()) return bytes.status();
     RecordReader reader(*bytes);
@@ -210,6 +215,7 @@ class Checker {
     uint64_t sum = 0;
     for (const std::string& name : names_) {
       if (name.ends_with(kValueFileSuffix)) continue;  // ValueFiles counts these
+      if (name.find(kLeftOverInfix) != std::string::npos) continue;
       const Result<io::FileInfo> info = disk_.stat(path(name));
       if (!info.ok()) return info.status();
       sum += info->size_bytes;
@@ -220,6 +226,7 @@ class Checker {
   io::Disk& disk_;
   const std::string dir_;
   std::set<std::string> names_;
+  std::string manifest_name_;
   Manifest manifest_;
   std::optional<uint64_t> next_sequence_;
   std::string torn_log_;

@@ -20,7 +20,8 @@ struct LevelDbFiles {
   std::string order;   // the name of the comparator that the manifest was written with; empty: a new database
   // Keys with versions in two tables of one level. Only earlier releases wrote such tables; see leveldb_handle.h.
   std::vector<std::string> split_keys;
-  std::vector<std::string> tables;  // the paths of the live ones
+  std::vector<std::string> tables;     // the paths of the live ones
+  std::vector<std::string> left_over;  // names that are no part of the chain, and that LevelDB must not see (left_over.h)
 };
 
 // The folder exists and nobody has the database open.

@@ -153,7 +153,7 @@ Status ValueFiles::check(uint32_t number, const State& state) const {
                                      ", or the file belongs to another member");
 }
 
-Status ValueFiles::open(const std::function<Status(uint32_t file)>& verify_live) {
+Status ValueFiles::open(const std::function<Status(uint32_t file)>& verify_live, const std::string& left_over_suffix) {
   const Result<std::vector<std::string>> names = disk_.list(dir_);
   if (!names.ok()) return names.status();
   publish([this](Set& set) {
@@ -176,8 +176,9 @@ Status ValueFiles::open(const std::function<Status(uint32_t file)>& verify_live)
     const auto number = static_cast<uint32_t>(std::strtoul(name.c_str(), nullptr, 10));
     if (files_.contains(number) && value_file_name(number) == name) continue;
     const std::string path = io::join(dir_, name);
-    if (Status done = disk_.unlink(path); !done.ok()) return done;
-    ++removed;
+    const Status done = left_over_suffix.empty() ? disk_.unlink(path) : disk_.rename(path, path + left_over_suffix);
+    if (!done.ok()) return done;
+    if (left_over_suffix.empty()) ++removed;
   }
   if (removed > 0) base::log::info("removed unreferenced value files", {{"path", dir_}, {"files", removed}});
   if (!files_.empty()) next_number_ = files_.rbegin()->first + 1;

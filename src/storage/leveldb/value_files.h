@@ -53,7 +53,8 @@ class ValueFiles {
   base::Status load(std::string_view key, std::string_view row);
   // Checks each file against the ledger and deletes unlisted files. A file that does not match is accepted, and collected
   // first, if `verify_live` can read all its live values. Otherwise kDataLoss names the file.
-  base::Status open(const std::function<base::Status(uint32_t file)>& verify_live);
+  // With a `left_over_suffix` (left_over.h), unlisted files are renamed instead.
+  base::Status open(const std::function<base::Status(uint32_t file)>& verify_live, const std::string& left_over_suffix);
   // See LevelDbEngine::check_value_files.
   std::vector<std::string> check_records();
 

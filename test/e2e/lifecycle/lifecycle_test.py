@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A member is closed and opened again in one process: after damage, after the loss of its files, and after a forced start."""
+"""A member is closed and opened again in one process: after damage, and after a forced start."""
 
 import json
 import os
@@ -102,23 +102,14 @@ class Lifecycle(unittest.TestCase):
                 # A member that has to create a file would notice the loss by that.
                 wait_until_idle(member)
             for member in lost:
-                member.pause()  # A member that saw only its store go would begin a repair.
+                member.pause()
                 shutil.rmtree(member.data_dir)
                 member.resume()
             for member in lost:
                 self.assertEqual(member.wait(), 1)
                 self.assertIn(GONE, member.log.text())
-                self.assertIn("this member has lost its files", member.log.lines[-1])
-            self.assertNotEqual(kept.ctl("put", "key", "value", "--command-timeout=1s", check=False).returncode, 0)
-
-    def test_a_lone_member_stops_when_its_files_go_and_leaves_nothing(self):
-        for part in (".", "member/wal", "member/store"):
-            with Member() as member:
-                wait_until_idle(member)
-                (member.data_dir / part).resolve().rename(member.root / "moved")
-                self.assertEqual(member.wait(), 1, part)
                 self.assertIn("disappeared while the member ran", member.log.lines[-1])
-                self.assertFalse((member.data_dir / part).exists())
+            self.assertNotEqual(kept.ctl("put", "key", "value", "--command-timeout=1s", check=False).returncode, 0)
 
     def test_a_store_that_is_replaced_is_not_marked(self):
         with Cluster() as cluster:
@@ -131,22 +122,6 @@ class Lifecycle(unittest.TestCase):
             self.assertEqual(member.wait(), 1)
             self.assertIn("was replaced while the member ran", member.log.lines[-1])
             self.assertFalse((store_of(member) / "DAMAGED").exists())
-
-    def test_a_deleted_store_is_repaired_and_a_deleted_directory_joins_again(self):
-        with Cluster(AUTO) as cluster:
-            data = fill(cluster)
-            member = cluster.members[0]
-            wait_until_idle(member)
-            store_of(member).rename(member.root / "store")
-            wait_until_repaired(member)
-            self.check_data(member, data)
-            wait_until("the copy's vote", lambda: not (store_of(member) / "COPY").exists())
-            wait_until_idle(member)
-            seen = len(member.log.lines)
-            member.data_dir.rename(member.root / "data.moved")
-            for line in (GONE, "joining the cluster", harness.READY):
-                seen = member.log.lines.index(wait_for_line(member, line, seen), seen)
-            self.check_data(member, data)
 
     @unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library")
     def test_damage_on_a_full_disk_is_repaired_once_there_is_room(self):
@@ -259,9 +234,9 @@ class Lifecycle(unittest.TestCase):
             member.ctl("snapshot", "save", saved)
             stop(damaged)
             lost.kill()
-            wait_until_idle(member)
+            member.kill()
             member.data_dir.rename(member.root / "data.moved")
-            wait_for_line(member, "waiting to start", member.log.lines.index(wait_for_line(member, GONE)))
+            wait_for_line(member.launch(), "waiting to start")
             DAMAGES["no CURRENT"](damaged)
             wait_for_line(damaged.launch(), WAITING)
             self.restore_alone(member, saved)

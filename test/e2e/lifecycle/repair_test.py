@@ -187,17 +187,6 @@ class Repair(unittest.TestCase):
                 self.assertIn("ends in the middle of a record", member.log.lines[-1])
                 self.assertEqual(segment.stat().st_size, size)
 
-    def test_members_that_lose_their_directories_do_not_found_an_empty_cluster(self):
-        with Cluster("--scrub-interval=500ms") as cluster:
-            fill(cluster, 2)
-            for member in cluster.members:
-                wait_until_idle(member)
-            for member in cluster.members:
-                member.data_dir.rename(member.root / "lost")
-            for member in cluster.members:
-                self.assertEqual(member.wait(60 * harness.PATIENCE), 1)
-                self.assertIn("this member has lost its files", member.log.lines[-1])
-
     def test_what_is_not_repaired(self):
         with Member() as lone:
             lone.ctl("put", "key", "value")

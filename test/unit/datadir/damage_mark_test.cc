@@ -24,6 +24,8 @@ class FailingStatDisk final : public io::ForwardingDisk {
 TEST_CASE("damage mark: an I/O error does not hide it") {
   io::MemDisk disk;
   CHECK_FALSE(datadir::read_damage_mark(disk, "/member").has_value());
+  CHECK(datadir::write_damage_mark(disk, "/member", "no store").code() == base::Code::kNotFound);
+  REQUIRE(io::make_dirs(disk, "/member/store").ok());
   REQUIRE(datadir::write_damage_mark(disk, "/member", "bad checksum").ok());
   FailingStatDisk failing(disk);
   CHECK(datadir::read_damage_mark(failing, "/member").has_value());

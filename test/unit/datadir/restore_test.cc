@@ -82,6 +82,7 @@ TEST_CASE("restore: the mark of a member whose directory was deleted does not co
   const SilentLog quiet;
   for (const bool has_data : {false, true}) {
     const auto disk = disk_with_snapshot();
+    REQUIRE(io::make_dirs(*disk, "/data/member/store").ok());
     REQUIRE(datadir::write_damage_mark(*disk, "/data/member", "the files are gone").ok());
     if (has_data) write_file(*disk, "/data/member/store/CURRENT", "MANIFEST-000001");
     CHECK(datadir::restore_snapshot(*disk, options()).ok() != has_data);

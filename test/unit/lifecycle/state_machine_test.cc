@@ -107,8 +107,8 @@ TEST_CASE("lifecycle: what follows when a member closes") {
     State next;
   };
   const Row rows[] = {
-      {"lost files are recorded", "new", event::FilesLost{kCorrupt, true}, State::kRecording},
-      {"a lone member must not found an empty cluster", "auto", event::FilesLost{kCorrupt, false}, State::kFailed},
+      {"lost files are not created again", "auto", event::FilesLost{kCorrupt, true}, State::kFailed},
+      {"a lone member must not found an empty cluster", "auto", event::FilesLost{kCorrupt, false}, State::kHalted},
       {"an operator's removal is final", "auto", event::Removed{false}, State::kStopped},
       {"a member that was forced out joins again", "auto", event::Removed{true}, State::kWaiting},
       {"but only with auto", "existing", event::Removed{true}, State::kStopped},
