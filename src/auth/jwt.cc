@@ -40,7 +40,7 @@ using DigestContext = std::unique_ptr<EVP_MD_CTX, Deleter<EVP_MD_CTX_free>>;
 using EcSignature = std::unique_ptr<ECDSA_SIG, Deleter<ECDSA_SIG_free>>;
 using Certificate = std::unique_ptr<X509, Deleter<X509_free>>;
 
-constexpr size_t kTokenBytesMax = 16 << 10;
+constexpr size_t kTokenBytesMax = 64 << 10;  // holds the longest user name
 
 Status bad_options(std::string_view why) {
   base::log::error("problem loading JWT options", {{"error", why}});

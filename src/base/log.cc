@@ -7,6 +7,7 @@
 #include <spdlog/async_logger.h>
 #include <spdlog/details/thread_pool.h>
 #include <spdlog/sinks/base_sink.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -143,15 +144,18 @@ Level from_spdlog(spdlog::level::level_enum level) {
   }
 }
 
+// The sinks that one thread writes to: a single one, or stderr and stdout if their lines could interleave.
+using SinkGroup = std::vector<std::unique_ptr<Sink>>;
+
 // Runs in spdlog's thread: hands whole lines to our outputs and reports how far it is.
 class Outputs final : public spdlog::sinks::base_sink<spdlog::details::null_mutex> {
  public:
   explicit Outputs(std::vector<std::unique_ptr<Sink>> sinks) : sinks_(std::move(sinks)) {}
 
   // Waits until `flushes` calls of flush have passed; false: they did not in time.
-  bool wait_for(uint64_t flushes) {
+  bool wait_for(uint64_t flushes, std::chrono::steady_clock::time_point deadline) {
     std::unique_lock lock(mutex_);
-    return passed_.wait_for(lock, kFlushWaitMax, [&] { return flushed_ >= flushes; });
+    return passed_.wait_until(lock, deadline, [&] { return flushed_ >= flushes; });
   }
 
  private:
@@ -189,10 +193,8 @@ struct Writer {
     logger->set_level(spdlog::level::trace);
     logger->flush_on(spdlog::level::off);
   }
-  bool flush() {
-    const uint64_t mine = ++flushes;
-    logger->flush();
-    return outputs->wait_for(mine);
+  void write(Level level, std::string_view line) const {
+    logger->log(to_spdlog(level), spdlog::string_view_t(line.data(), line.size()));
   }
 
   const std::shared_ptr<spdlog::details::thread_pool> pool;
@@ -201,17 +203,40 @@ struct Writer {
   std::atomic<uint64_t> flushes{0};
 };
 
+// Waits for all writers at once, so that a blocked one takes no time from the others. False: one of them is blocked.
+template <class Kind>
+bool flush_all(const std::vector<std::unique_ptr<Kind>>& writers) {
+  const auto deadline = std::chrono::steady_clock::now() + kFlushWaitMax;
+  std::vector<uint64_t> flushes;
+  for (const auto& writer : writers) {
+    flushes.push_back(++writer->flushes);
+    writer->logger->flush();
+  }
+  bool all_passed = true;
+  for (size_t i = 0; i < writers.size(); ++i) all_passed = writers[i]->outputs->wait_for(flushes[i], deadline) && all_passed;
+  return all_passed;
+}
+
 Status no_thread(const std::exception& error) {
   return Status(Code::kResourceExhausted, std::string("cannot start the log writer: ") + error.what());
 }
 
-// The main log. Never destroyed: other threads may log while the process ends.
-struct Pipeline : Writer {
+struct MainWriter : Writer {
   using Writer::Writer;
-  Pipeline* before = nullptr;
-  bool console = false;
   std::atomic<size_t> drops_told{0};
   std::atomic<int64_t> told_at_ns{0};
+};
+
+// The main log. Each output has its own writer, so one that blocks does not silence the others. Never destroyed: other threads
+// may log while the process ends.
+struct Pipeline {
+  std::string format(const Line& line, const Field* fields, size_t count) const {
+    return console ? console_line(line, fields, count) : json_line(line, fields, count);
+  }
+
+  std::vector<std::unique_ptr<MainWriter>> writers;
+  Pipeline* before = nullptr;
+  bool console = false;
 };
 std::atomic<Pipeline*> g_pipeline{nullptr};
 std::atomic<bool> g_is_left_to_host{false};
@@ -241,21 +266,22 @@ void emit(Pipeline* pipeline, Level level, std::string_view logger, std::string_
     (void)!::write(STDERR_FILENO, text.data(), text.size());
     return;
   }
-  const std::string text = pipeline->console ? console_line(line, fields, count) : json_line(line, fields, count);
-  pipeline->logger->log(to_spdlog(level), spdlog::string_view_t(text.data(), text.size()));
+  const std::string text = pipeline->format(line, fields, count);
+  for (const auto& writer : pipeline->writers) writer->write(level, text);
 }
 
-// At most once a second a line says what was lost.
-void tell_drops(Pipeline& pipeline, int64_t at_ns) {
-  const size_t dropped = pipeline.pool->overrun_counter();
-  const size_t told = pipeline.drops_told.load(std::memory_order_relaxed);
-  const int64_t last = pipeline.told_at_ns.load(std::memory_order_relaxed);
+// At most once a second a line says what this output has lost.
+void tell_drops(const Pipeline& pipeline, MainWriter& writer, int64_t at_ns) {
+  const size_t dropped = writer.pool->overrun_counter();
+  const size_t told = writer.drops_told.load(std::memory_order_relaxed);
+  const int64_t last = writer.told_at_ns.load(std::memory_order_relaxed);
   if (dropped == told || at_ns - last < std::chrono::nanoseconds(kDropNoticeEvery).count()) return;
-  pipeline.drops_told.store(dropped, std::memory_order_relaxed);
-  pipeline.told_at_ns.store(at_ns, std::memory_order_relaxed);
+  writer.drops_told.store(dropped, std::memory_order_relaxed);
+  writer.told_at_ns.store(at_ns, std::memory_order_relaxed);
   const Field fields[] = {{"lines-dropped", dropped - told}, {"lines-dropped-total", dropped}};
-  emit(&pipeline, Level::kWarn, {}, "log lines were dropped; the log outputs were too slow", fields, 2,
-       std::source_location::current(), at_ns);
+  const std::string caller = caller_text(std::source_location::current());
+  const Line line{Level::kWarn, at_ns, {}, caller, "log lines were dropped; the log outputs were too slow"};
+  writer.write(Level::kWarn, pipeline.format(line, fields, 2));
 }
 
 void write_line(Level level, std::string_view logger, std::string_view msg, const Field* fields, size_t count,
@@ -264,7 +290,9 @@ void write_line(Level level, std::string_view logger, std::string_view msg, cons
   const int64_t at_ns = now_ns();
   if (!sampler().passes(level, msg, at_ns)) return;
   Pipeline* const pipeline = g_pipeline.load(std::memory_order_acquire);
-  if (pipeline != nullptr) tell_drops(*pipeline, at_ns);
+  if (pipeline != nullptr) {
+    for (const auto& writer : pipeline->writers) tell_drops(*pipeline, *writer, at_ns);
+  }
   emit(pipeline, level, logger, msg, fields, count, where, at_ns);
 }
 
@@ -277,8 +305,15 @@ Status prepare_private_rotation(const std::string& path) {
   return private_file_sink(path).status();
 }
 
+bool is_stdout_the_same_as_stderr() {
+  struct stat out {};
+  struct stat err {};
+  return ::fstat(STDOUT_FILENO, &out) == 0 && ::fstat(STDERR_FILENO, &err) == 0 && out.st_dev == err.st_dev &&
+         out.st_ino == err.st_ino;
+}
+
 // zap.Open: the sinks sorted and without doubles; /dev/null silences the rest.
-Result<std::vector<std::unique_ptr<Sink>>> open_outputs(const Options& options, FileAccess access) {
+Result<std::vector<SinkGroup>> open_outputs(const Options& options, FileAccess access) {
   const auto open_file = access == FileAccess::kPrivate ? private_file_sink : file_sink;
   std::vector<std::string> paths;
   bool journal = false;
@@ -288,24 +323,27 @@ Result<std::vector<std::unique_ptr<Sink>>> open_outputs(const Options& options, 
   }
   std::sort(paths.begin(), paths.end());
   paths.erase(std::unique(paths.begin(), paths.end()), paths.end());
-  std::vector<std::unique_ptr<Sink>> sinks;
+  std::vector<SinkGroup> sinks;
   if (journal) {
     Result<std::unique_ptr<Sink>> sink = journal_sink();
     if (!sink.ok()) return sink.status();
-    sinks.push_back(std::move(sink).value());
+    sinks.emplace_back().push_back(std::move(sink).value());
   }
   if (std::find(paths.begin(), paths.end(), "/dev/null") != paths.end()) return sinks;
   std::string errors;
+  std::optional<size_t> stderr_group;
   for (const std::string& path : paths) {
     if (path == "stderr") {
-      sinks.push_back(descriptor_sink(STDERR_FILENO, false));
+      stderr_group = sinks.size();
+      sinks.emplace_back().push_back(descriptor_sink(STDERR_FILENO, false));
     } else if (path == "stdout") {
-      sinks.push_back(descriptor_sink(STDOUT_FILENO, false));
+      SinkGroup& group = stderr_group && is_stdout_the_same_as_stderr() ? sinks[*stderr_group] : sinks.emplace_back();
+      group.push_back(descriptor_sink(STDOUT_FILENO, false));
     } else if (options.rotation.has_value()) {
       if (access == FileAccess::kPrivate) {
         if (Status prepared = prepare_private_rotation(path); !prepared.ok()) return prepared;
       }
-      sinks.push_back(rotating_sink(path, *options.rotation));
+      sinks.emplace_back().push_back(rotating_sink(path, *options.rotation));
     } else {
       const size_t scheme = path.find("://");
       const bool is_file_url = path.starts_with("file://");
@@ -313,7 +351,7 @@ Result<std::vector<std::unique_ptr<Sink>>> open_outputs(const Options& options, 
       if (scheme != std::string::npos && !is_file_url && path[0] != '/') {
         why = "no sink found for scheme " + flags::quote(path.substr(0, scheme));
       } else if (Result<std::unique_ptr<Sink>> sink = open_file(is_file_url ? path.substr(7) : path); sink.ok()) {
-        sinks.push_back(std::move(sink).value());
+        sinks.emplace_back().push_back(std::move(sink).value());
       } else {
         why = sink.status().text();
       }
@@ -537,10 +575,11 @@ Result<Rotation> parse_rotation(std::string_view json) {
 
 Status configure(const Options& options) {
   if (g_is_left_to_host) return {};
-  Result<std::vector<std::unique_ptr<Sink>>> sinks = open_outputs(options, FileAccess::kPublic);
+  Result<std::vector<SinkGroup>> sinks = open_outputs(options, FileAccess::kPublic);
   if (!sinks.ok()) return sinks.status();
   try {
-    auto next = std::make_unique<Pipeline>(std::move(sinks).value(), kQueueLinesMax);
+    auto next = std::make_unique<Pipeline>();
+    for (SinkGroup& group : *sinks) next->writers.push_back(std::make_unique<MainWriter>(std::move(group), kQueueLinesMax));
     next->console = options.console;
     set_level(options.level);
     static std::once_flag at_exit;
@@ -557,7 +596,7 @@ Status configure(const Options& options) {
 
 void flush() {
   Pipeline* const pipeline = g_pipeline.load(std::memory_order_acquire);
-  if (pipeline != nullptr) (void)pipeline->flush();
+  if (pipeline != nullptr) (void)flush_all(pipeline->writers);
 }
 
 void flush_and_exit(int code) {
@@ -572,14 +611,17 @@ void exit_fatal(std::string_view msg, Fields fields, std::source_location where)
 
 uint64_t lines_dropped() {
   Pipeline* const pipeline = g_pipeline.load(std::memory_order_acquire);
-  return pipeline == nullptr ? 0 : pipeline->pool->overrun_counter();
+  if (pipeline == nullptr) return 0;
+  uint64_t dropped = 0;
+  for (const auto& writer : pipeline->writers) dropped += writer->pool->overrun_counter();
+  return dropped;
 }
 
 // --- other logs --------------------------------------------------------------------------------------------------------------
 
 namespace {
 
-// All outputs of a side log as one sink, which accounts for each line from when it is queued until it is written or lost.
+// An output of a side log, which accounts for each line from when it is queued until it is written or lost.
 class CountingSink final : public Sink {
  public:
   CountingSink(std::string name, std::vector<std::unique_ptr<Sink>> sinks, size_t queue_bytes_max)
@@ -628,41 +670,53 @@ class CountingSink final : public Sink {
   std::atomic<std::chrono::steady_clock::time_point> next_warning_{};
 };
 
+// The writer's queue has room for all admitted lines and one flush, so it never drops a line that is not counted.
+struct SideWriter : Writer {
+  SideWriter(SinkGroup sinks, CountingSink& sink) : Writer(std::move(sinks), SideLog::kQueueLinesMax + 1), counting(sink) {}
+  CountingSink& counting;  // owned by the writer
+};
+
 }  // namespace
 
-// The writer's queue has room for all admitted lines and one flush, so it never drops a line that is not counted.
-struct SideLog::Pipeline : Writer {
-  Pipeline(std::vector<std::unique_ptr<Sink>> sinks, CountingSink& sink)
-      : Writer(std::move(sinks), SideLog::kQueueLinesMax + 1), counting(sink) {}
-  CountingSink& counting;  // owned by the writer
+struct SideLog::Pipeline {
+  std::vector<std::unique_ptr<SideWriter>> writers;
 };
 
 SideLog::SideLog(std::unique_ptr<Pipeline> pipeline) : pipeline_(std::move(pipeline)) {}
 
 // A blocked output would keep the writing thread from ending, so the pipeline is abandoned in that case.
 SideLog::~SideLog() {
-  if (!pipeline_->flush()) (void)pipeline_.release();
+  if (!flush_all(pipeline_->writers)) (void)pipeline_.release();
 }
 
 Result<std::unique_ptr<SideLog>> SideLog::open(std::string name, const Options& options, size_t queue_bytes_max) {
-  Result<std::vector<std::unique_ptr<Sink>>> outputs = open_outputs(options, FileAccess::kPrivate);
+  Result<std::vector<SinkGroup>> outputs = open_outputs(options, FileAccess::kPrivate);
   if (!outputs.ok()) return outputs.status();
-  auto owned = std::make_unique<CountingSink>(std::move(name), std::move(outputs).value(), queue_bytes_max);
-  CountingSink& counting = *owned;
-  std::vector<std::unique_ptr<Sink>> sinks;
-  sinks.push_back(std::move(owned));
+  auto pipeline = std::make_unique<Pipeline>();
   try {
-    return std::unique_ptr<SideLog>(new SideLog(std::make_unique<Pipeline>(std::move(sinks), counting)));
+    for (SinkGroup& group : *outputs) {
+      auto owned = std::make_unique<CountingSink>(name, std::move(group), queue_bytes_max);
+      CountingSink& counting = *owned;
+      SinkGroup counted;
+      counted.push_back(std::move(owned));
+      pipeline->writers.push_back(std::make_unique<SideWriter>(std::move(counted), counting));
+    }
   } catch (const std::exception& error) {
     return no_thread(error);
   }
+  return std::unique_ptr<SideLog>(new SideLog(std::move(pipeline)));
 }
 
 void SideLog::write(std::string_view line) {
-  if (!pipeline_->counting.admit(line.size() + 1)) return;  // with its newline
-  pipeline_->logger->log(spdlog::level::info, spdlog::string_view_t(line.data(), line.size()));
+  for (const auto& writer : pipeline_->writers) {
+    if (writer->counting.admit(line.size() + 1)) writer->write(Level::kInfo, line);  // with its newline
+  }
 }
 
-uint64_t SideLog::lines_dropped() const { return pipeline_->counting.lost(); }
+uint64_t SideLog::lines_dropped() const {
+  uint64_t dropped = 0;
+  for (const auto& writer : pipeline_->writers) dropped += writer->counting.lost();
+  return dropped;
+}
 
 }  // namespace base::log

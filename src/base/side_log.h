@@ -1,8 +1,8 @@
-// A log beside the main one, for complete lines that its owner formats. It has its own outputs, rotation and writing thread.
+// A log beside the main one, for complete lines that its owner formats. It has its own outputs, rotation and writing threads.
 // Its files are not readable by other users, and are created again if they are moved or deleted. Any thread.
 //
-// A line is lost if the queue is full or an output fails. Every lost line is counted, and the main log has a warning with the
-// cause, at most once per kWarningInterval.
+// Each output has its own queue, and loses a line if that is full or the write fails. Every loss is counted, and the main log
+// has a warning with the cause, at most once per kWarningInterval and output.
 #pragma once
 
 #include <chrono>

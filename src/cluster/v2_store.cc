@@ -25,7 +25,8 @@ using V2Node = v2storepb::Node;
 constexpr std::string_view kNodeRows = "v2/node", kEventRows = "v2/event/";
 constexpr std::string_view kLegacyIndexRow = "v2/legacy-index";  // u64 big-endian, then 1 if inherited or 0
 constexpr std::string_view kKeysRoot = "/1", kUsersRoot = "/2";  // in the tree of etcd 3.5 and older
-constexpr size_t kDepthMax = 64;
+// Earlier releases applied these limits to each entry. Their entries, which lack LimitsChecked, must keep their results.
+constexpr size_t kUncheckedBytesMax = 16u << 20, kUncheckedPathBytesMax = 4u << 10, kUncheckedDepthMax = 64;
 constexpr int64_t kSecond = 1'000'000'000;
 constexpr int64_t kYear2000 = 946684800 * kSecond;  // an earlier expiration means none
 
@@ -60,6 +61,8 @@ std::string event_row(uint64_t index) {
 }
 
 size_t bytes_of(const V2Node& node) { return node.path().size() + node.value().size(); }
+
+size_t depth_of(std::string_view path) { return static_cast<size_t>(std::ranges::count(path, '/')); }
 
 // The first path after the contents of the directory.
 std::string subtree_end(const std::string& path) { return path + "0"; }
@@ -268,6 +271,20 @@ void V2Store::record(Event event) {
 
 // --- changes ---
 
+std::optional<V2Response> V2Store::check_limits(const Request& request, uint64_t bytes_max) const {
+  if (request.method() == "DELETE") return std::nullopt;
+  const auto existing = nodes_.find(request.path());
+  const bool exists = existing != nodes_.end();
+  if (!exists && (request.path().size() > kV2PathBytesMax || depth_of(request.path()) > kV2DepthMax)) {
+    return v2_error(v2::kInvalidField, "the key is too long", index_);
+  }
+  const size_t added = request.path().size() + request.val().size(), replaced = exists ? bytes_of(existing->second) : 0;
+  if (added <= replaced || bytes_ - replaced + added <= bytes_max) return std::nullopt;
+  return v2_error(v2::kRaftInternal, "etcdserver: the v2 keys would exceed the backend quota", index_);
+}
+
+bool V2Store::has_limits_at_apply(const Request& request) const { return !in_legacy_write_ && !request.limitschecked(); }
+
 V2Response V2Store::apply(const Request& request, int64_t now_ns) {
   if (request.method() == "SYNC") {
     expire(request.time());
@@ -311,7 +328,7 @@ V2Store::Outcome V2Store::find(const std::string& path, const V2Node** found) co
 }
 
 // Creates the missing parent directories of `path`. Fails if one of them is a file or a size limit is exceeded.
-V2Store::Outcome V2Store::make_parents(const std::string& path, size_t value_bytes) {
+V2Store::Outcome V2Store::make_parents(const std::string& path, size_t value_bytes, const Request& request) {
   std::vector<std::string> missing;
   size_t bytes = path.size() + value_bytes;
   for (size_t end = path.find('/', 1); end != std::string::npos; end = path.find('/', end + 1)) {
@@ -322,11 +339,11 @@ V2Store::Outcome V2Store::make_parents(const std::string& path, size_t value_byt
     bytes += part.size();
     missing.push_back(std::move(part));
   }
-  const bool too_long = path.size() > kV2PathBytesMax || std::ranges::count(path, '/') > static_cast<ptrdiff_t>(kDepthMax);
-  if (too_long && !in_legacy_write_) {
+  const bool too_long = path.size() > kUncheckedPathBytesMax || depth_of(path) > kUncheckedDepthMax;
+  if (too_long && has_limits_at_apply(request)) {
     return Failure{v2::kInvalidField, "the key is too long"};
   }
-  if (bytes_ + bytes > kV2BytesMax && !in_legacy_write_)
+  if (bytes_ + bytes > kUncheckedBytesMax && has_limits_at_apply(request))
     return Failure{v2::kRaftInternal, "etcdserver: the v2 keys would exceed 16 MiB in total"};
   for (std::string& part : missing) {
     V2Node folder;
@@ -354,7 +371,7 @@ V2Store::Outcome V2Store::create(const std::string& path, const Request& request
   node.set_created_index(index_ + 1);
   node.set_modified_index(index_ + 1);
   if (request.expiration() >= kYear2000) node.set_expiration(request.expiration());
-  if (const Outcome failure = make_parents(path, node.value().size())) return failure;
+  if (const Outcome failure = make_parents(path, node.value().size(), request)) return failure;
   event->set_action(replace ? "set" : "create");
   event->set_refresh(replace && request.refresh());
   if (!absent) *event->mutable_prev_node() = *before;
@@ -383,7 +400,7 @@ V2Store::Outcome V2Store::update(const std::string& path, const Request& request
   }
   V2Node node = *before;
   if (!request.refresh() && !node.dir()) {
-    if (bytes_ - node.value().size() + request.val().size() > kV2BytesMax && !in_legacy_write_) {
+    if (bytes_ - node.value().size() + request.val().size() > kUncheckedBytesMax && has_limits_at_apply(request)) {
       return Failure{v2::kRaftInternal, "etcdserver: the v2 keys would exceed 16 MiB in total"};
     }
     node.set_value(request.val());
@@ -429,7 +446,6 @@ void V2Store::fill_removal(const char* action, const V2Node& before, Event* even
 }
 
 void V2Store::expire(int64_t now_ns) {
-  bool any = false;
   while (!expirations_.empty() && expirations_.begin()->first <= now_ns) {
     const std::string path = expirations_.begin()->second;
     Event event;
@@ -437,9 +453,8 @@ void V2Store::expire(int64_t now_ns) {
     erase_tree(path);
     record(std::move(event));
     ++expired_count_;
-    any = true;
+    if (on_change_) on_change_();  // Before later expirations push this one out of the history.
   }
-  if (any && on_change_) on_change_();
 }
 
 int64_t V2Store::next_expiration() const { return expirations_.empty() ? 0 : expirations_.begin()->first; }

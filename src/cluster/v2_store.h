@@ -56,10 +56,11 @@ enum Error {
 };
 }  // namespace v2
 
-inline constexpr size_t kV2BytesMax = 16u << 20;  // of paths and values
-inline constexpr size_t kV2PathBytesMax = 4u << 10;
-inline constexpr size_t kV2EventsMax = 1000;  // history that a wait can start from, as in etcd
-inline constexpr size_t kV2EventBytesMax = 16u << 20;
+inline constexpr size_t kV2BodyBytesMax = 10u << 20;  // of a request, as in etcd
+inline constexpr size_t kV2PathBytesMax = 32'000;     // its row must fit a bbolt key
+inline constexpr size_t kV2DepthMax = 1000;           // each folder stores its whole path
+inline constexpr size_t kV2EventsMax = 1000;          // history that a wait can start from, as in etcd
+inline constexpr size_t kV2EventBytesMax = 256u << 20;
 
 // The response to a v2 request.
 struct V2Response {
@@ -80,6 +81,9 @@ class V2Store {
   explicit V2Store(storage::Backend& backend) : backend_(backend) {}
   base::Status recover();
 
+  // The response that refuses a write before it is proposed, if its path is too long or the paths and values would exceed
+  // `bytes_max` in total.
+  std::optional<V2Response> check_limits(const etcdserverpb::Request& request, uint64_t bytes_max) const;
   // Applies a PUT, POST, DELETE or SYNC entry. `now_ns` only affects the remaining TTL in the response.
   V2Response apply(const etcdserverpb::Request& request, int64_t now_ns);
   V2Response get(std::string_view path, bool recursive, int64_t now_ns) const;
@@ -135,7 +139,8 @@ class V2Store {
   void expire(int64_t now_ns);
   // REQUIRES: not the root.
   Outcome find(const std::string& path, const v2storepb::Node** found) const;
-  Outcome make_parents(const std::string& path, size_t value_bytes);
+  Outcome make_parents(const std::string& path, size_t value_bytes, const etcdserverpb::Request& request);
+  bool has_limits_at_apply(const etcdserverpb::Request& request) const;
   static Outcome compare(const v2storepb::Node& node, const etcdserverpb::Request& request);
   void fill_removal(const char* action, const v2storepb::Node& before, v2storepb::Event* event) const;
   std::string list(const std::string& folder, bool recursive, int64_t now_ns) const;
@@ -149,8 +154,8 @@ class V2Store {
   uint64_t index_ = 0, expired_count_ = 0;
   std::optional<uint64_t> legacy_index_;  // nullopt: no legacy entry was seen. Once inherited, index_ may be ahead of it.
   bool inherited_ = false;
-  bool in_legacy_write_ = false;  // the size limits do not apply: the old etcd has acknowledged the write
-  Nodes nodes_;                   // by path, without the root. Paths of v2 users start with "2", out of reach of clients.
+  bool in_legacy_write_ = false;
+  Nodes nodes_;  // by path, without the root. Paths of v2 users start with "2", out of reach of clients.
   std::set<std::pair<int64_t, std::string>> expirations_;
   std::deque<v2storepb::Event> events_;  // ascending by index
   size_t bytes_ = 0, event_bytes_ = 0;

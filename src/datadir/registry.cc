@@ -110,7 +110,7 @@ class RegistryClient {
       const Status status = status_of(result);
       if (status.ok()) retries_ = 0;
       if (status.ok() || !is_transient(status)) return result;
-      if (Status waited = wait_to_retry(reason, status, &retries_); !waited.ok()) return waited;
+      wait_to_retry(reason, status, &retries_);
     }
   }
   static Status status_of(const Status& status) { return status; }
@@ -119,16 +119,12 @@ class RegistryClient {
     return result.status();
   }
 
-  Status wait_to_retry(const char* reason, const Status& why, int* retries) {
-    if (*retries == kRegistryRetriesMax) {
-      base::log::error("giving up on the discovery service", {{"reason", reason}, {"error", why}});
-      return discovery_error("discovery: too many retries");
-    }
-    const base::Duration backoff = std::chrono::seconds(1 << ++*retries);
+  void wait_to_retry(const char* reason, const Status& why, int* retries) {
+    *retries = std::min(*retries + 1, kRegistryDoublingsMax);
+    const base::Duration backoff = std::chrono::seconds(1 << *retries);
     base::log::warn("retry connecting to discovery service",
                     {{"reason", reason}, {"error", why}, base::log::Field::duration("backoff", backoff.count())});
     sleep_(backoff);
-    return {};
   }
 
   Result<size_t> read_size() {
@@ -163,7 +159,7 @@ class RegistryClient {
   Status add_self(Founders founders, ptrdiff_t position) {
     if (registered_) {  // The service lost the entry, or answered from a lagging member.
       const Status lost(Code::kUnavailable, "the service does not show the member that was registered");
-      if (Status waited = wait_to_retry("register member itself", lost, &times_lost_); !waited.ok()) return waited;
+      wait_to_retry("register member itself", lost, &times_lost_);
     }
     founders.resize(std::max(founders.size(), static_cast<size_t>(position) + 1));
     founders[static_cast<size_t>(position)] = self_;

@@ -12,7 +12,7 @@
 
 namespace datadir {
 
-inline constexpr int kRegistryRetriesMax = 8;                                  // after pauses of 2, 4, ... 256 s
+inline constexpr int kRegistryDoublingsMax = 8;                                // pauses of 2, 4, ... 256 s, then 256 s
 inline constexpr auto kFoundersPollInterval = std::chrono::milliseconds(500);  // between polls
 
 // A discovery service. kUnavailable and kDeadlineExceeded are retried; other errors are final.

@@ -21,6 +21,7 @@ namespace {
 
 constexpr size_t kHeadEndBytes = 4;     // CR LF CR LF
 constexpr size_t kBlankBytesMax = 4;    // behind a body; as many as Go passes over
+constexpr size_t kIdleHeadBytesMax = 16 << 10;  // an idle connection does not keep a longer one
 constexpr const char* kHeaderTooLarge = "header too large";
 constexpr int kBadRequest = 400;
 constexpr int kPayloadTooLarge = 413;
@@ -188,6 +189,7 @@ Event Parser::next(std::string_view* input) {
 Event Parser::step(std::string_view* input) {
   switch (state_) {
     case State::kBetween:
+      if (head_bytes_ > kIdleHeadBytesMax) (void)std::exchange(head_, Head());
       for (size_t& left = reader_->blanks_left; left > 0 && !input->empty(); --left) {
         if (input->front() != '\r' && input->front() != '\n') break;
         input->remove_prefix(1);

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "cluster/descriptors.h"
 #include "cluster/transport_security.h"
+#include "cluster/v2_store.h"
 #include "net/sys.h"
 #include "web/http_access.h"
 #include "web/peer_port.h"
@@ -40,6 +41,7 @@ rpc::ServerOptions rpc_options(const cluster::Config& config, web::Port kind, bo
   options.keepalive_timeout = config.grpc_keepalive_timeout;
   // A request in JSON may be longer than its message: base64 by a third, \u escapes up to six times.
   options.http_body_bytes_max = 4 * options.message_bytes_max;
+  if (config.enable_v2) options.http_body_bytes_max = std::max(options.http_body_bytes_max, cluster::kV2BodyBytesMax);
   options.serve_grpc = grpc;
   options.serve_http = http;
   if (config.enable_rest) options.refusal_json = &web::rest_refusal_json;

@@ -152,10 +152,10 @@ struct Metrics {
   Gauge db_total_size_in_use{registry, "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the store that hold data."};
   Gauge db_open_read_transactions{registry, "etcd_mvcc_db_open_read_transactions", "Read snapshots open."};
   Gauge total_put_size{registry, "etcd_debugging_mvcc_total_put_size_in_bytes", "Bytes put so far, keys and values."};
-  // Parts of etcd that are linked into its server and idle in it: always 0 there and here.
   Counter v2_expires{registry, "etcd_debugging_store_expires_total", "Keys of the v2 store that expired."};
   Counter v2_watch_requests{registry, "etcd_debugging_store_watch_requests_total", "Watches of the v2 store."};
   Gauge v2_watchers{registry, "etcd_debugging_store_watchers", "Watchers of the v2 store."};
+  // Parts of etcd that are linked into its server and idle in it: always 0 there and here.
   Gauge proxy_cache_hits{registry, "etcd_grpc_proxy_cache_hits_total", "Cache hits of a gRPC proxy."};
   Gauge proxy_cache_keys{registry, "etcd_grpc_proxy_cache_keys_total", "Keys in the cache of a gRPC proxy."};
   Gauge proxy_cache_misses{registry, "etcd_grpc_proxy_cache_misses_total", "Cache misses of a gRPC proxy."};
@@ -201,7 +201,7 @@ struct Metrics {
                       base::metrics::exponential(1, 2, 24)};
   Counter lease_expired{registry, "etcd_debugging_server_lease_expired_total", "Leases expired as the leader."};
 
-  // --- disk (the thread that syncs: wal on the disk thread, backend and snapshots on the helper thread) ---
+  // --- disk (each has one writer: the thread that syncs, or the core loop afterwards) ---
   Histogram wal_fsync_duration{registry, "etcd_disk_wal_fsync_duration_seconds", "Time of one sync of the log.",
                                base::metrics::exponential(0.001, 2, 14)};
   Histogram wal_write_duration{registry, "etcd_disk_wal_write_duration_seconds", "Time of one write to the log.",

@@ -406,7 +406,7 @@ void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
     if (!canonical) return refuse(errors::unmarshal());
     request.body = *canonical;
   }
-  if (!is_cluster_metadata(op) &&
+  if (!is_cluster_metadata(op) && op != wire::Op::kV2 &&
       wire::internal_request_size(request.header, op, request.body.size()) > config_.max_request_bytes) {
     environment_.metrics.record_request(op_name(op), true, base::Duration(0));  // As etcd counts it.
     return refuse(errors::request_too_large());
@@ -770,6 +770,12 @@ std::string Node::metrics_text() {
   metrics.known_peers.clear();
   for (const auto& [member, ignored] : membership_.members()) {
     metrics.known_peers.with({base::hex(id().value()), base::hex(member.value())}).set(1);
+  }
+  for (const NodeId removed : membership_.removed()) {
+    for (const AlarmType type : {AlarmType::kNoSpace, AlarmType::kCorrupt}) {
+      if (alarms_.all().contains({removed, type})) continue;
+      metrics.alarms.remove({base::hex(removed.value()), std::string(alarm_name(type))});
+    }
   }
   metrics.is_learner.set(is_learner() ? 1 : 0);
   metrics.quota_backend_bytes.set(static_cast<double>(quota_->limit_bytes()));

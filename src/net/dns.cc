@@ -188,7 +188,6 @@ struct Dns::Query {
     ares_srv_reply* replies = nullptr;
     query->status = status == ARES_SUCCESS ? ares_parse_srv_reply(bytes, size, &replies) : status;
     for (const ares_srv_reply* reply = replies; reply != nullptr; reply = reply->next) {
-      if (query->records.size() == kSrvRecordsMax) break;
       query->records.push_back({std::string(reply->host) + ".", reply->port, reply->priority, reply->weight});
     }
     if (replies != nullptr) ares_free_data(replies);
@@ -200,7 +199,7 @@ struct Dns::Query {
     query->status = status;
     for (const int family : {AF_INET, AF_INET6}) {
       for (const ares_addrinfo_node* node = found != nullptr ? found->nodes : nullptr; node != nullptr; node = node->ai_next) {
-        if (node->ai_family != family || query->addresses.size() == kResolvedAddressesMax) continue;
+        if (node->ai_family != family) continue;
         char text[INET6_ADDRSTRLEN] = "";
         const void* address = &reinterpret_cast<const sockaddr_in*>(node->ai_addr)->sin_addr;
         if (family == AF_INET6) address = &reinterpret_cast<const sockaddr_in6*>(node->ai_addr)->sin6_addr;

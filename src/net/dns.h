@@ -13,7 +13,6 @@
 
 namespace net {
 
-inline constexpr size_t kSrvRecordsMax = 256;  // of one name; more are left out
 inline constexpr int kDnsTimeoutMs = 2000;     // of the first try; it doubles with each
 inline constexpr int kDnsTries = 3;            // of each server
 

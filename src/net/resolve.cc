@@ -258,7 +258,6 @@ asio::awaitable<Result<Addresses>> resolve(std::string host, base::Instant deadl
   lookups.start(host, /*is_reverse=*/false);
   LookupResult result = co_await lookups.next();
   if (!result.error.empty()) co_return Status(Code::kUnavailable, "lookup " + host + ": " + result.error);
-  result.addresses.resize(std::min(result.addresses.size(), kResolvedAddressesMax));
   co_return std::move(result.addresses);
 }
 

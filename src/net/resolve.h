@@ -12,7 +12,6 @@
 
 namespace net {
 
-inline constexpr size_t kResolvedAddressesMax = 16;
 inline constexpr auto kLookupTimeout = std::chrono::seconds(30);  // also if the caller's deadline is later
 inline constexpr size_t kLookupThreadsMax = 256;                  // in the process; further names fail at once
 

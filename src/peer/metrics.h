@@ -1,12 +1,23 @@
 // What is counted of the traffic between members. Owner: core loop. Feature map 10.1, 10.2.
 #pragma once
 
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+
 #include "base/metrics.h"
 
 namespace peer {
 
 struct Metrics {
-  explicit Metrics(base::metrics::Registry& to) : registry(to) {}
+  // REQUIRES: `to` is not exposed once this is destroyed.
+  explicit Metrics(base::metrics::Registry& to);
+
+  // The series of a member, and references to them, last as long as a hold on them. A hold may outlive this.
+  using Hold = std::shared_ptr<const void>;
+  Hold hold(const std::string& local, const std::string& remote);
+
   using Counters = base::metrics::Family<base::metrics::Counter>;
   using Gauges = base::metrics::Family<base::metrics::Gauge>;
   using Histograms = base::metrics::Family<base::metrics::Histogram>;
@@ -44,6 +55,11 @@ struct Metrics {
                              "Round trips between members.",
                              {"To"},
                              base::metrics::exponential(0.0001, 2, 16)};
+
+ private:
+  void remove_unheld();
+
+  std::map<std::pair<std::string, std::string>, Hold> holds_;  // by local and remote id
 };
 
 }  // namespace peer

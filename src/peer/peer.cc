@@ -143,6 +143,7 @@ Peer::Peer(std::shared_ptr<Shared> shared, NodeId id, std::vector<std::string> u
       id_(id),
       urls_(std::move(urls)),
       full_(full),
+      series_(shared_->metrics.hold(base::hex(shared_->us.self.value()), base::hex(id.value()))),
       sent_bytes_(shared_->metrics.sent_bytes.with({base::hex(id.value())})),
       received_bytes_(shared_->metrics.received_bytes.with({base::hex(id.value())})) {}
 

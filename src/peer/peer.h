@@ -168,6 +168,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   bool unreachable_posted_ = false;
   bool gone_told_ = true;               // since it was active last
   std::set<std::string> refused_urls_;  // those of its URLs where nobody listens, as of the last attempts
+  const Metrics::Hold series_;
   base::metrics::Counter& sent_bytes_;
   base::metrics::Counter& received_bytes_;
 };

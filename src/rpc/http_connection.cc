@@ -16,12 +16,16 @@ using base::Status;
 namespace {
 
 constexpr size_t kHttpFieldsMax = 1024;  // proxies add theirs
+constexpr size_t kHttpHeadBytesMax = (1u << 20) + 4096, kHttpChunkLineBytesMax = 4096;  // as in Go
+constexpr const char* kHttpOverBudget = "the server holds too many request bytes";
 constexpr size_t kHttpHeadBytesGuess = 512;
 constexpr const char* kHttpBodyTooLarge = "http: body too large";
 
 http1::Limits limits_of(const ServerOptions& options) {
   http1::Limits limits;
   limits.fields_max = kHttpFieldsMax;
+  limits.head_bytes_max = kHttpHeadBytesMax;
+  limits.chunk_line_bytes_max = kHttpChunkLineBytesMax;
   // With streamed bodies the others are counted as they come.
   limits.body_bytes_max = options.streams_body || options.is_duplex ? UINT64_MAX : options.http_body_bytes_max;
   return limits;
@@ -110,9 +114,22 @@ bool HttpConnection::more_input() {
 }
 
 asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
-  loop_->timers().arm(timer_, loop_->clock().now() + kHttpHeadTimeout);
+  loop_->timers().disarm(timer_);  // An idle connection stays open.
+  bool has_head = false;
+  size_t head_bytes = 0;
   for (;;) {
-    switch (parser_.next(&unparsed_)) {
+    const size_t unparsed_bytes = unparsed_.size();
+    const http1::Event event = parser_.next(&unparsed_);
+    if (!has_head && !parser_.idle()) {
+      if (head_bytes == 0) loop_->timers().arm(timer_, loop_->clock().now() + kHttpHeadTimeout);
+      head_bytes += unparsed_bytes - unparsed_.size();
+      has_head = event == http1::Event::kHead;
+      if (head_bytes > kHttpReadAheadBytesMax && !account_->hold_request(head_bytes, held_bytes_)) {
+        refuse(503, kHttpOverBudget);
+        co_return false;
+      }
+    }
+    switch (event) {
       case http1::Event::kNeedMore:
         if (more_input()) break;
         if (draining_ && parser_.idle()) co_return false;
@@ -147,10 +164,11 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
           co_return false;
         }
         request.body.append(parser_.body());
-        if (!account_->hold_request(request.body.size(), held_bytes_)) {
-          refuse(503, "the server holds too many request bytes");
+        if (!account_->hold_request(head_bytes + request.body.size(), held_bytes_)) {
+          refuse(503, kHttpOverBudget);
           co_return false;
         }
+        loop_->timers().arm(timer_, loop_->clock().now() + kHttpBodyTimeout);
         break;
       case http1::Event::kEnd:
         co_return take_request(request);
@@ -270,7 +288,7 @@ void HttpConnection::pass_body_bytes() {
 
 void HttpConnection::count_streamed_body() {
   if (account_->hold_request(input_.size() + chunk_.size() + handler_bytes_, held_bytes_)) return;
-  fail_streamed_body(503, "the server holds too many request bytes");
+  fail_streamed_body(503, kHttpOverBudget);
 }
 
 // The client learns the reason unless the response has begun.

@@ -15,8 +15,8 @@
 
 namespace rpc {
 
-inline constexpr auto kHttpHeadTimeout = std::chrono::minutes(5);  // for a head, as etcd's; also between requests
-inline constexpr auto kHttpBodyTimeout = std::chrono::minutes(5);  // for a whole body
+inline constexpr auto kHttpHeadTimeout = std::chrono::minutes(5);  // from the first byte of a head, as etcd's
+inline constexpr auto kHttpBodyTimeout = std::chrono::minutes(5);  // for the next bytes of a body
 inline constexpr auto kHttpPieceTimeout = std::chrono::seconds(30);  // for the next bytes of a streamed body
 inline constexpr size_t kHttpReadAheadBytesMax = 64 * 1024;        // read but not yet parsed
 

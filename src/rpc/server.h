@@ -251,7 +251,7 @@ struct ServerOptions {
   std::function<bool(std::string_view method, std::string_view target)> is_duplex;
   // What a request is told that its handler never sees, as JSON; "" or null: a line of text.
   std::function<std::string(std::string_view target, int status, const std::string& why)> refusal_json;
-  size_t connections_max = 65536;
+  size_t connections_max = SIZE_MAX;  // The listener also stops at the limit of file descriptors.
   bool serve_grpc = true;   // false: HTTP/1.1 only (--listen-metrics-urls, --listen-client-http-urls)
   bool serve_http = true;   // false: gRPC only
   bool reuse_port = false;

@@ -15,7 +15,7 @@ using rpc::HttpResponse;
 
 namespace {
 
-constexpr size_t kQueryPairsMax = 256;
+constexpr size_t kQueryPairsMax = 10'000;  // as in Go
 
 // Decodes %XX, and '+' in a query; false when an escape is malformed.
 bool unescape(std::string_view text, bool query, std::string* out) {

@@ -15,6 +15,7 @@
 #include "member/admission/admission.h"
 #include "member/consensus.h"
 #include "member/environment.h"
+#include "member/metrics.h"
 #include "member/replication/reconfiguration.h"
 #include "net/timer_wait.h"
 #include "net/url.h"
@@ -34,7 +35,7 @@ constexpr std::string_view kKeys = "/v2/keys", kMembers = "/v2/members", kMachin
 constexpr auto kTick = std::chrono::milliseconds(500);
 constexpr base::Duration kFollowerExpiryDelay = std::chrono::seconds(2);  // for the leader to let keys expire
 constexpr int64_t kSecond = 1'000'000'000;
-constexpr uint64_t kTtlMax = 100ull * 365 * 24 * 3600;
+constexpr int64_t kExpirationMax = std::numeric_limits<int64_t>::max() - 60 * kSecond;  // leaves room to add delays
 
 // The parameters of a request, from the query or a form.
 class Form {
@@ -106,7 +107,8 @@ void read_form(Form& form, int64_t now_ns, Request* request) {
   }
   const bool has_ttl = !form.text("ttl").empty();
   if (has_ttl) {
-    const uint64_t ttl = std::min(form.number("ttl", cluster::v2::kTtlNaN), kTtlMax);
+    const auto ttl_max = static_cast<uint64_t>((kExpirationMax - now_ns) / kSecond);
+    const uint64_t ttl = std::min(form.number("ttl", cluster::v2::kTtlNaN), ttl_max);
     request->set_expiration(now_ns + static_cast<int64_t>(ttl) * kSecond);
   }
   if (form.find("prevExist") != nullptr) request->set_prevexist(form.flag("prevExist"));
@@ -253,6 +255,7 @@ void V2Keys::serve_new(const V2Call& v2_call, const Target& target) {
   Request request;
   request.set_method("PUT");
   request.set_path("/1" + path + "/_config/size");
+  request.set_limitschecked(true);
   request.set_val(std::string(size));
   const std::string url = (http.secure ? "https://" : "http://") + std::string(http.headers.find("host")) + "/v2/keys" + path;
   parts_.consensus.propose_message(wire::Op::kV2, request, [v2_call, url](const base::Status& done) {
@@ -391,7 +394,13 @@ void V2Keys::read(const V2Call& v2_call, bool has_waited) {
 }
 
 void V2Keys::propose(V2Call v2_call) {
+  const int64_t quota = parts_.config.quota_backend_bytes;
+  const uint64_t bytes_max = quota < 0 ? UINT64_MAX : static_cast<uint64_t>(std::max(quota, cluster::kQuotaBytesDefault));
+  if (std::optional<V2Response> refusal = store_.check_limits(v2_call.request, bytes_max)) {
+    return answer(v2_call, std::move(*refusal));
+  }
   Request request = v2_call.request;
+  request.set_limitschecked(true);
   request.set_path("/1" + request.path());  // the prefix under which etcd up to 3.5 stores v2 keys
   parts_.consensus.propose_own(wire::Op::kV2, request.SerializeAsString(), std::make_unique<Waiter>(*this, std::move(v2_call)));
 }
@@ -406,33 +415,35 @@ void V2Keys::wait(const V2Call& v2_call) {
   watch.wait.recursive = request.recursive();
   watch.wait.since = request.since() == 0 ? store_.index() + 1 : request.since();
   watch.stream = request.stream();
-  watch.deadline = parts_.environment.loop.clock().now() + kV2WaitTime;
   const auto found = store_.find_event(watch.wait);
   if (!found.ok()) {
     return answer(v2_call, v2_error(cluster::v2::kEventIndexCleared, std::string(found.status().text()), store_.index()));
   }
-  if (watches_.size() >= kV2WaitsMax) {
-    return answer(v2_call, v2_error(cluster::v2::kRaftInternal, "etcdserver: too many requests", store_.index()));
-  }
+  parts_.environment.metrics.v2_watch_requests.add();
   rpc::Metadata headers;
   add_headers(v2_call, store_.index(), &headers);
   v2_call.call->begin(200, std::move(headers));  // sent now, so that the client knows its wait is registered
   if (notify(watch)) return;
-  watches_.push_back(std::move(watch));
-  v2_call.call->on_closed([this, call = v2_call.call.get()] {
-    std::erase_if(watches_, [call](const PendingWatch& other) { return other.call.get() == call; });
-  });
+  watches_.emplace(++watches_begun_, std::move(watch));
+  parts_.environment.metrics.v2_watchers.set(static_cast<double>(watches_.size()));
+  v2_call.call->on_closed([this, number = watches_begun_] { watches_.erase(number); });
 }
 
 bool V2Keys::notify(PendingWatch& watch) const {
-  if (parts_.access.enabled()) {  // enabled since the wait began
+  if (watch.call->closed() || parts_.access.enabled()) {  // enabled since the wait began
     watch.call->end();
     return true;
   }
   for (;;) {
     const auto found = store_.find_event(watch.wait);
-    if (found.ok() && *found == nullptr) return false;
+    if (found.ok() && *found == nullptr) {
+      // The wait must not end when events of other keys leave the history.
+      watch.wait.since = std::max(watch.wait.since, store_.index() + 1);
+      return false;
+    }
     const int64_t now_ns = parts_.environment.loop.clock().unix_ns();
+    // A stream whose client is behind continues from the history at a later tick.
+    if (found.ok() && !watch.call->try_write("")) return false;
     const bool sent = found.ok() && watch.call->try_write(cluster::V2Store::event_json(**found, now_ns));
     if (!sent || !watch.stream) {
       watch.call->end();
@@ -443,20 +454,20 @@ bool V2Keys::notify(PendingWatch& watch) const {
 }
 
 void V2Keys::notify_all() {
-  std::erase_if(watches_, [this](PendingWatch& watch) { return notify(watch); });
+  for (auto watch = watches_.begin(); watch != watches_.end();) {
+    watch = notify(watch->second) ? watches_.erase(watch) : std::next(watch);
+  }
+  parts_.environment.metrics.v2_watchers.set(static_cast<double>(watches_.size()));
+  parts_.environment.metrics.v2_expires.set_total(store_.expired_count());
 }
 
-// Expires keys and ends old waits. The leader proposes the expiry; a follower steps in if the leader does not serve v2.
+// Resumes streams and expires keys. The leader proposes the expiry; a follower steps in if the leader does not serve v2.
 void V2Keys::tick() {
   timer_.expires_after(kTick);
   net::on_expiry(timer_, lifetime_, [this] {
     if (parts_.consensus.stopping()) return;
     const base::Clock& clock = parts_.environment.loop.clock();
-    std::erase_if(watches_, [now = clock.now()](const PendingWatch& watch) {
-      if (watch.deadline > now) return false;
-      watch.call->end();
-      return true;
-    });
+    notify_all();
     const int64_t next_ns = store_.next_expiration(), now_ns = clock.unix_ns();
     stats_.observe_leader(parts_.consensus.leader(), now_ns);
     const int64_t delay_ns = parts_.consensus.is_leader() ? 0 : kFollowerExpiryDelay.count();

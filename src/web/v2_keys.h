@@ -5,7 +5,7 @@
 #pragma once
 
 #include <asio.hpp>
-#include <list>
+#include <map>
 #include <memory>
 #include <string>
 
@@ -30,9 +30,6 @@ class Reconfiguration;
 }  // namespace member
 
 namespace web {
-
-inline constexpr size_t kV2WaitsMax = 10'000;
-inline constexpr auto kV2WaitTime = std::chrono::minutes(5);  // then the response ends without an event
 
 class V2Keys {
  public:
@@ -70,7 +67,6 @@ class V2Keys {
     std::shared_ptr<rpc::HttpCall> call;
     cluster::V2Store::Wait wait;
     bool stream = false;
-    base::Instant deadline;
   };
   class Waiter;
   class QueuedCall;
@@ -98,7 +94,8 @@ class V2Keys {
 
   const Parts parts_;
   cluster::V2Store& store_;
-  std::list<PendingWatch> watches_;
+  std::map<uint64_t, PendingWatch> watches_;  // in order of arrival
+  uint64_t watches_begun_ = 0;
   asio::steady_timer timer_;
   net::Lifetime lifetime_;
   V2Stats stats_;

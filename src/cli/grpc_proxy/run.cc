@@ -34,7 +34,7 @@ using base::Status;
 
 constexpr auto kDrainTimeout = std::chrono::seconds(1);
 constexpr auto kRevokeTimeout = std::chrono::seconds(2);
-constexpr auto kMetricsTimeout = std::chrono::seconds(5);
+constexpr auto kMetricsTimeout = std::chrono::minutes(5);
 constexpr size_t kRequestBytesMax = 4 << 20;  // grpc-go's default
 
 int version_minor(const std::string& text) { return text == "TLS1.3" ? 3 : text == "TLS1.2" ? 2 : 0; }

@@ -35,7 +35,7 @@ using Json = nlohmann::ordered_json;
 
 constexpr int kNotFound = 404;
 constexpr int kExitServerError = 4, kExitClusterNotHealthy = 5;  // as in etcdctl 2
-constexpr auto kLongPollTimeout = std::chrono::minutes(10);      // members end a long poll after five minutes
+constexpr auto kLongPollTimeout = std::chrono::years(100);       // none, as in etcdctl
 
 struct V2Options {
   std::string output = "simple";

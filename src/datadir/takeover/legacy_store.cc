@@ -118,10 +118,6 @@ Status check_v2_keys(const cluster::Config& config, const cluster::V2Store& keys
                   "this member holds keys of version 2 of the API, which are served only with --enable-v2: start with "
                   "--enable-v2 to take them over, or delete them with the old etcd (ETCDCTL_API=2 etcdctl rm)");
   }
-  if (keys.bytes() > cluster::kV2BytesMax) {
-    base::log::warn("the v2 keys exceed the size limit; v2 writes fail until enough keys are deleted",
-                    {{"size-bytes", keys.bytes()}, {"limit-bytes", cluster::kV2BytesMax}});
-  }
   return {};
 }
 

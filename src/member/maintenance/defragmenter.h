@@ -25,7 +25,7 @@ inline constexpr uint64_t kDefragmentFreeBytesMin = 32u << 20;
 // The pause between two ranges, for LevelDB's own compactions and for commits.
 inline constexpr base::Duration kDefragmentPause = std::chrono::milliseconds(10);
 // Requests that may wait for the running defragmentation; more are refused.
-inline constexpr size_t kDefragmentsWaitingMax = 64;
+inline constexpr size_t kDefragmentsWaitingMax = 10'000;
 
 class Defragmenter {
  public:

@@ -48,7 +48,7 @@ struct DatabaseHashAnswer {
 };
 
 // HashKV and Hash requests that wait; more are refused.
-inline constexpr size_t kHashesWaitingMax = 64;
+inline constexpr size_t kHashesWaitingMax = 10'000;
 // Snapshots streamed at once; more are refused. Each one keeps compacted data on disk.
 inline constexpr size_t kExportsMax = 8;
 

@@ -8,6 +8,7 @@
 #include "base/verify.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/takeover/downgrade_guard.h"
+#include "member/replication/timed_snap_save.h"
 #include "peer/transport.h"
 #include "raft/raft.h"
 
@@ -67,11 +68,13 @@ void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
   datadir::guard_before_snapshot(parts_.environment.files, parts_.config, parts_.membership);
   is_saving_ = true;
   auto saved = std::make_shared<Status>();
+  auto timed = std::make_shared<TimedSnapSave>();
   parts_.environment.helper.submit(
-      [this, snap, saved] { *saved = dir_.save(*snap); },
-      [this, snap, saved] {
+      [this, snap, saved, timed] { *saved = timed->save(dir_, *snap, parts_.environment.loop.clock()); },
+      [this, snap, saved, timed] {
         is_saving_ = false;
         if (!saved->ok()) base::fatal("cannot save a snapshot of the raft log: " + saved->to_string());
+        timed->record(parts_.environment.metrics);
         purge_later();
         // A newer snapshot has been received, and perhaps not saved yet. The entries after it do not
         // continue from this one.

@@ -5,6 +5,7 @@
 #include "cluster/member_client.h"
 #include "cluster/membership_errors.h"
 #include "member/errors.h"
+#include "member/metrics.h"
 #include "member/replication/raft_driver.h"
 #include "peer/transport.h"
 
@@ -235,6 +236,11 @@ Status Reconfiguration::check_promote(NodeId id) const {
 
 void Reconfiguration::promote_as_leader(NodeId id, base::Instant deadline, Done done) {
   if (!parts_.consensus.is_leader()) return done(errors::not_leader());
+  done = [&metrics = parts_.environment.metrics, report = std::move(done)](const Status& result) {
+    result.ok() ? metrics.learner_promote_successes.add()
+                : metrics.learner_promote_failures.with({std::string(result.text())}).add();
+    report(result);
+  };
   if (Status allowed = check_promote(id); !allowed.ok()) return done(allowed);
   const std::string context = cluster::promotion_json(id);
   const base::Clock& clock = parts_.environment.loop.clock();

@@ -89,6 +89,7 @@ asio::awaitable<void> SnapshotReceiver::run(std::shared_ptr<rpc::HttpCall> call,
     peer::Metrics& metrics = transport_.metrics();
     const std::string from = base::hex(reception.message.from.value());
     const base::Instant began = environment_.loop.clock().now();
+    const peer::Metrics::Hold series = metrics.hold(base::hex(transport_.us().self.value()), from);
     metrics.snapshot_receive_inflights.with({from}).add(1);
     status = co_await save(reception);
     if (!status.ok()) {
@@ -100,6 +101,7 @@ asio::awaitable<void> SnapshotReceiver::run(std::shared_ptr<rpc::HttpCall> call,
       reception.refused_with = 500;
       status = Status(status.code(), "failed to save KV snapshot (" + std::string(status.text()) + ")");
     } else {
+      environment_.metrics.snap_db_save_duration.observe_ns((environment_.loop.clock().now() - began).count());
       base::log::info("received and saved database snapshot",
                       {{"local-member-id", base::hex(transport_.us().self.value())},
                        {"remote-snapshot-sender-id", from},

@@ -8,6 +8,7 @@
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
 #include "member/metrics.h"
+#include "member/replication/timed_snap_save.h"
 
 namespace member {
 namespace {
@@ -19,13 +20,13 @@ using base::Term;
 constexpr auto kSlowSync = std::chrono::seconds(1);
 
 // Disk thread. Leaders from 3.8 on send no v2 store JSON, but etcd 3.6 does not start from a .snap file without it.
-Status save_snap_file(io::Disk& disk, storage::SnapDir& dir, const std::string& dir_path, const raft::Snapshot& snapshot) {
+storage::SnapFile snap_file_of(io::Disk& disk, const std::string& dir_path, const raft::Snapshot& snapshot) {
   storage::SnapFile file{snapshot.index, snapshot.term, snapshot.conf_state, snapshot.data};
   if (file.data.empty()) {
     base::Result<std::string> json = datadir::v2_store_json_of(disk, datadir::received_database_path(dir_path, file.index));
     if (json.ok()) file.data = std::move(*json);  // An unreadable database is reported by the install that follows.
   }
-  return dir.save(file);
+  return file;
 }
 
 }  // namespace
@@ -33,6 +34,7 @@ Status save_snap_file(io::Disk& disk, storage::SnapDir& dir, const std::string& 
 // Several requests that share one write and one sync.
 struct WalWriter::Job {
   storage::WalBatch batch;
+  TimedSnapSave snap_save;
   std::vector<storage::WalEntry> entries;
   std::vector<raft::Message> responses;
   std::optional<storage::WalSnapshot> record;
@@ -118,7 +120,8 @@ void WalWriter::write(Job& job) {
   job.result = Status();
   if (job.received != nullptr) {
     FAILPOINT(raftBeforeSaveSnap);
-    job.result = save_snap_file(parts_.environment.files, snap_dir_, parts_.config.snap_dir(), *job.received);
+    const storage::SnapFile file = snap_file_of(parts_.environment.files, parts_.config.snap_dir(), *job.received);
+    job.result = job.snap_save.save(snap_dir_, file, clock);
   }
   if (job.record) FAILPOINT(raftBeforeWALSaveSnaphot);
   if (job.result.ok()) job.result = wal_->write(job.batch, [&written, &clock] { written = clock.now(); });
@@ -161,6 +164,7 @@ void WalWriter::update_saved(const Job& job) {
 
 void WalWriter::record_metrics(const Job& job) {
   Metrics& metrics = parts_.environment.metrics;
+  if (job.received != nullptr) job.snap_save.record(metrics);
   metrics.wal_write_duration.observe_ns(job.write_took.count());
   metrics.wal_write_bytes.add(static_cast<double>(job.batch.bytes()));
   if (!job.batch.must_sync()) return;

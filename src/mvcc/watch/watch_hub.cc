@@ -329,7 +329,7 @@ void WatchHub::charge_late_streams() {
 }
 
 void WatchHub::drained(WatchStream* stream) {
-  for (size_t left = limits_.stream_watchers_max; left > 0 && !stream->blocked.alone(); --left) {
+  for (size_t left = stream->watchers.size(); left > 0 && !stream->blocked.alone(); --left) {
     auto& watcher = static_cast<Watcher&>(*stream->blocked.next);
     if ((watcher.flags & Watcher::kHeld) == 0) {
       make_ready(watcher, watcher.next_revision);
@@ -394,9 +394,6 @@ Result<int64_t> WatchHub::watch(WatchStream* stream, const WatchRequest& request
     id = stream->next_id++;
   } else if (stream->watchers.contains(id)) {
     return Status(Code::kInvalidArgument, "mvcc: duplicate watch ID provided on the WatchStream");
-  }
-  if (stream->watchers.size() >= limits_.stream_watchers_max) {
-    return Status(Code::kResourceExhausted, "etcdserver: too many watchers on the watch stream");
   }
   const size_t bytes = watcher_bytes() + WatchIndex::cost_bytes(range);
   if (statistics_.bytes + bytes > limits_.bytes_max) {

@@ -88,7 +88,6 @@ struct WatchRequest {
 
 // Every bound of this part. Tests use small ones.
 struct WatchLimits {
-  size_t stream_watchers_max = 1u << 18;
   size_t bytes_max = 512u << 20;  // of all watchers and their keys
   size_t close_step = 4096;       // watchers of closed streams freed at a time
   // --- while a commit is delivered; who needs more than that is caught up afterwards

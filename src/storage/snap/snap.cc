@@ -83,9 +83,11 @@ Result<SnapFile> decode_snap(std::string_view bytes) {
   return out;
 }
 
-Status SnapDir::save(const SnapFile& snap) {
+Status SnapDir::save(const SnapFile& snap, const std::function<void()>& on_encoded) {
   if (snap.index == Index(0)) return {};
-  return io::write_file_durably(disk_, io::join(dir_, snap_file_name(snap.term, snap.index)), encode_snap(snap));
+  const std::string bytes = encode_snap(snap);
+  if (on_encoded) on_encoded();
+  return io::write_file_durably(disk_, io::join(dir_, snap_file_name(snap.term, snap.index)), bytes);
 }
 
 Result<std::vector<std::string>> SnapDir::list() {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -33,8 +34,8 @@ class SnapDir {
   // `dir` exists (member/snap). Removes nothing by itself.
   SnapDir(io::Disk& disk, std::string dir) : disk_(disk), dir_(std::move(dir)) {}
 
-  // Durable when it returns. A snapshot at index 0 is not written.
-  base::Status save(const SnapFile& snap);
+  // Durable when it returns. A snapshot at index 0 is not written. `on_encoded` is called before the file is written.
+  base::Status save(const SnapFile& snap, const std::function<void()>& on_encoded = nullptr);
   // The newest file that can be read; damaged ones on the way are renamed to *.broken and logged. nullopt: there is none.
   base::Result<std::optional<SnapFile>> load_newest();
   // Names of .snap files, newest (highest term, then index) first.

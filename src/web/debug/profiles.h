@@ -15,7 +15,7 @@
 namespace web {
 
 inline constexpr int64_t kProfileSecondsDefault = 30;
-inline constexpr int64_t kProfileSecondsMax = 600;
+inline constexpr int64_t kProfileSecondsMax = 1'000'000'000;  // fits a timer
 
 // --enable-pprof, or logs at debug level.
 inline bool profiles_enabled(const cluster::Config& config) { return config.enable_pprof || config.log.level == "debug"; }

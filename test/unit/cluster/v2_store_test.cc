@@ -169,6 +169,48 @@ TEST_CASE("v2 store: a received store replaces an older one, and not a newer") {
   }
 }
 
+TEST_CASE("v2 store: limits are checked before proposing") {
+  V2Fixture f;
+  f.set("/a", "1234");
+  const auto status_of = [&f](const char* method, const std::string& path, const char* value, uint64_t bytes_max) {
+    Request request;
+    request.set_method(method);
+    request.set_path(path);
+    request.set_val(value);
+    return f.store.check_limits(request, bytes_max).value_or(V2Response()).status;
+  };
+  CHECK(status_of("PUT", "/b", "12", 10) == 200);
+  CHECK(status_of("PUT", "/b", "123", 10) == 500);
+  CHECK(status_of("PUT", "/a", "12345678", 10) == 200);
+  CHECK(status_of("PUT", "/a", "123", 1) == 200);
+  CHECK(status_of("DELETE", "/b", "", 1) == 200);
+  CHECK(status_of("PUT", "/" + std::string(cluster::kV2PathBytesMax, 'k'), "", UINT64_MAX) == 400);
+  std::string deep;
+  for (size_t i = 0; i <= cluster::kV2DepthMax; ++i) deep += "/d";
+  CHECK(status_of("PUT", deep, "", UINT64_MAX) == 400);
+}
+
+TEST_CASE("v2 store: an entry that an earlier release refused is refused again when it is replayed") {
+  V2Fixture f;
+  const std::string long_path = "/" + std::string(5000, 'k');
+  CHECK(f.set(long_path.c_str(), "v").status == 400);
+  CHECK(f.apply("PUT", "/big", [](Request& request) { request.set_val(std::string(17u << 20, 'v')); }).status == 500);
+  CHECK(f.store.index() == 0);
+  CHECK(f.apply("PUT", long_path.c_str(), [](Request& request) { request.set_limitschecked(true); }).status == 201);
+}
+
+TEST_CASE("v2 store: each expiration is announced while it is in the history") {
+  V2Fixture f;
+  for (size_t i = 0; i <= cluster::kV2EventsMax; ++i) {
+    f.apply("PUT", ("/" + std::to_string(i)).c_str(), [](Request& request) { request.set_expiration(kNow); });
+  }
+  const V2Store::Wait wait{"/0", false, f.store.index() + 1};
+  bool seen = false;
+  f.store.set_on_change([&] { seen = seen || (f.store.find_event(wait).ok() && *f.store.find_event(wait) != nullptr); });
+  f.apply("SYNC", "", [](Request& request) { request.set_time(kNow); });
+  CHECK(seen);
+}
+
 TEST_CASE("v2 store: a wait ends with the first event that concerns it") {
   V2Fixture f;
   f.set("/d/a", "1");                                                              // 1

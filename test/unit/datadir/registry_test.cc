@@ -29,7 +29,10 @@ class FakeRegistry final : public Registry {
     return out;
   }
   Status add(const std::string& id, const std::string& urls) override {
-    if (!stores_entries) return {};
+    if (entries_to_lose > 0) {
+      --entries_to_lose;
+      return {};
+    }
     for (const std::string& faster : std::exchange(racing, {})) register_peer(faster);
     if (refuses_existing && members.contains(id)) return Status(Code::kAlreadyExists, "Key already exists");
     members.try_emplace(id, Founder{id, urls, ++created}).first->second.urls = urls;
@@ -49,7 +52,7 @@ class FakeRegistry final : public Registry {
   std::vector<std::string> racing;
   uint64_t created = 0;
   int failures = 0;
-  bool stores_entries = true;
+  int entries_to_lose = 0;
   bool refuses_existing = false;  // as the v2 keys API does
   bool loses_response = false;
 };
@@ -147,23 +150,25 @@ TEST_CASE("registry: refusals have etcd's texts and leave no entry") {
   }
 }
 
-TEST_CASE("registry: an unreachable service is retried for a bounded time") {
+TEST_CASE("registry: an unreachable service is retried until it answers") {
   FakeRegistry service;
   service.cluster_size = "1";
   service.failures = 3;
   int seconds = 0;
   CHECK(join(service, {}, &seconds).ok());
   CHECK(seconds == 2 + 4 + 8);
-  service.failures = 1000;
+  service.failures = 100;
   seconds = 0;
-  CHECK(join(service, {}, &seconds).status().text() == "discovery: too many retries");
-  CHECK(seconds == 510);
+  CHECK(join(service, {}, &seconds).ok());
+  CHECK(seconds == 510 + 92 * 256);
 }
 
-TEST_CASE("registry: a service that loses entries is retried for a bounded time") {
+TEST_CASE("registry: a service that loses entries is retried until it keeps one") {
   FakeRegistry service;
-  service.stores_entries = false;
-  CHECK(join(service).status().text() == "discovery: too many retries");
+  service.cluster_size = "1";
+  service.entries_to_lose = 20;
+  CHECK(*join(service) == kOwn);
+  CHECK(service.entries_to_lose == 0);
 }
 
 TEST_CASE("registry: malformed entries are not counted as founders") {

@@ -104,17 +104,16 @@ TEST_CASE("watch: ids are chosen, given, taken and freed") {
 
 TEST_CASE("watch: the bounds of watchers") {
   mvcc::WatchLimits limits;
-  limits.stream_watchers_max = 10;
   limits.bytes_max = 2400;
   WatchFixture world(limits);
   Sink sink;
   mvcc::WatchStream* first = world.hub.open(sink);
   mvcc::WatchStream* second = world.hub.open(sink);
   for (int i = 0; i < 10; ++i) world.watch(first, watch_of("k" + std::to_string(i)));
-  CHECK(world.hub.watch(first, watch_of("k")).status().code() == base::Code::kResourceExhausted);
   int made = 0;
   while (made < 100 && world.hub.watch(second, watch_of("a" + std::to_string(made))).ok()) ++made;
   CHECK(made < 10);
+  CHECK(world.hub.watch(first, watch_of("k")).status().code() == base::Code::kResourceExhausted);
   CHECK(world.hub.statistics().bytes <= 2400);
   world.hub.close(first);
   CHECK(world.hub.watch(second, watch_of("z")).ok());

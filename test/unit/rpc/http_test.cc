@@ -262,7 +262,7 @@ TEST_CASE("http: malformed and oversized requests get their status and a close")
   server->set_http_handler(echo);
   rpc::ServerOptions options;
   options.http_body_bytes_max = 1000;
-  const std::string long_line(70000, 'a');
+  const std::string long_line(1'100'000, 'a');
   for (const Row& row : {Row{"garbage", "GET / HTTP/1.1\r\nno colon\r\n\r\n", "400"},
                          Row{"length and chunked",
                              "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n", "400"},
@@ -275,6 +275,39 @@ TEST_CASE("http: malformed and oversized requests get their status and a close")
     CHECK(raw.received.substr(0, 12) == "HTTP/1.1 " + std::string(row.status));
   }
   CHECK(world.pump([&] { return server->stats().connections == 0; }));
+}
+
+TEST_CASE("http: only a request that makes no progress times out") {
+  // An hour behind the real clock, so that the loop checks its timers in every turn.
+  struct LateClock final : base::Clock {
+    base::Instant now() const override { return base::RealClock().now() - std::chrono::minutes(minutes_late); }
+    int64_t unix_ns() const override { return 0; }
+    std::atomic<int> minutes_late = 60;
+  };
+  LateClock clock;
+  World world;
+  auto server = world.make_server(rpc::ServerOptions(), &clock);
+  server->set_http_handler(echo);
+  Raw idle(world, *server), slow(world, *server), stalled_head(world, *server), stalled_body(world, *server);
+  const auto wait_until_read = [&](Raw& raw, const std::string& bytes) {
+    raw.send(bytes);
+    Raw later(world, *server);
+    later.send("GET /later HTTP/1.1\r\nHost: x\r\n\r\n");
+    REQUIRE(later.expect("GET /later []"));
+  };
+  wait_until_read(idle, "GET /first HTTP/1.1\r\nHost: x\r\n\r\n");
+  wait_until_read(slow, "POST /slow HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\na");
+  wait_until_read(stalled_head, "GET /first HTTP/1.1\r\nHost: x\r\n\r\nGET /second HT");
+  wait_until_read(stalled_body, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\na");
+  clock.minutes_late -= 3;
+  wait_until_read(slow, "b");
+  clock.minutes_late -= 3;
+  CHECK(stalled_head.pump([&] { return stalled_head.ended; }));
+  CHECK(stalled_body.pump([&] { return stalled_body.ended; }));
+  slow.send("c");
+  CHECK(slow.expect("POST /slow [abc]"));
+  idle.send("GET /second HTTP/1.1\r\nHost: x\r\n\r\n");
+  CHECK(idle.expect("GET /second []"));
 }
 
 TEST_CASE("http: a port may serve one protocol only; an unanswered call gets 500") {
