@@ -194,7 +194,7 @@ failpoints:  ## a build with etcd's failpoints in build/failpoints, and their te
 	@ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/storage/failpoints.py
 
 # --- comparison with real etcd ---
-.PHONY: reference test-acceptance interop interop-quick raft-scripts fresh-machine
+.PHONY: reference test-acceptance interop interop-quick twins raft-scripts fresh-machine
 .PHONY: bench bench-cluster bench-zones callgrind-gate
 reference:  ## build real etcd 3.7.5, 3.6 and 3.5 with Go into build/reference, for interop and bench
 	@test/e2e/interop/build_reference $(REFERENCE)
@@ -202,15 +202,17 @@ test-acceptance: deps-interop  ## etcd's own acceptance tests, or those of ARGS=
 	@$(MAKE) --no-print-directory all reference
 	@$(MAKE) --no-print-directory FAILPOINTS=1 all
 	@$(E2E_ENV) ETCD_FAILPOINTS_BIN=$(abspath $(OUT)/failpoints/bin) test/e2e/interop/acceptance.py $(ARGS)
-interop: deps-interop  ## what needs Go and Python: real etcdctl, differential runs, client libraries, the fresh machine
+interop: deps-interop  ## what needs Go and Python: twin tests, differential runs, client libraries, the fresh machine
 	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
 	@$(E2E_ENV) test/e2e/interop/run all
 interop-quick:  ## the part of interop that fits in ten minutes and installs nothing
 	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
 	@$(E2E_ENV) test/e2e/interop/run quick
+twins:  ## the part of interop that runs the end-to-end tests against Go etcd; for one: TWINS=test/e2e/api/kv_test.py
+	@$(MAKE) --no-print-directory all $(CLIENTS) reference
+	@$(E2E_ENV) test/e2e/interop/run twins
 raft-scripts: $(OUT)/test/script_raft  ## the Raft test scripts of etcd-io/raft 3.7.0, fetched by Go, against src/raft
-	@dir=$$(GOFLAGS=-mod=mod go mod download -json go.etcd.io/raft/v3@v3.7.0 | sed -n 's/.*"Dir": "\(.*\)",*/\1/p'); \
-	  RAFT_TESTDATA=$$dir/testdata $<
+	@test/e2e/interop/raft_scripts $<
 bench: deps-bench  ## the table of test/bench/README.md: ours compared with real etcd, if REFERENCE has it
 	@$(MAKE) --no-print-directory all $(BENCHES)
 	@$(E2E_ENV) test/bench/bench $(ARGS)

@@ -31,6 +31,7 @@ class ForwardedLeases(unittest.TestCase):
     def open_stream(self, member, metadata=()):
         return self.enterContext(contextlib.closing(KeepAlive(member.client_url, metadata)))
 
+    @harness.only_ours("Renewals of one keep-alive stream")
     def test_the_renewals_of_a_stream_are_concurrent_and_answered_in_order(self):
         cluster, follower = self.start()
         stream, seen = self.open_stream(follower), []
@@ -65,6 +66,7 @@ class ForwardedLeases(unittest.TestCase):
         self.assertEqual([stream.read()[:2] for _ in range(2)], [(1, 101), (2, 102)])
         self.assertIsNone(stream.read())
 
+    @harness.only_ours("The leader is frozen")
     def test_a_frozen_member_serves_the_keep_alives_that_waited(self):
         member = self.enterContext(harness.Member())
         stream = self.open_stream(member)

@@ -105,7 +105,7 @@ class Locks(unittest.TestCase):
         lease = self.lease()
         waiting = BackgroundCall(self.member, "lock/lock", {"name": text("c"), "lease": lease})
         self.wait_for_keys("c/", 2)
-        if not harness.is_ours():
+        if not harness.differs("A lock or campaign that waits"):
             self.skipTest("etcd reports it only once the lock is free")
         self.call("lease/revoke", {"ID": lease})
         self.assertEqual(waiting.wait()["message"], "mutex: session is expired")
@@ -145,7 +145,7 @@ class Locks(unittest.TestCase):
         self.assertEqual(self.call("election/proclaim", {"leader": won, "value": text("late")})["message"],
                          "election: not leader")
         self.assertEqual(self.call("election/proclaim", {})["message"], '"leader" field must be provided')
-        if harness.is_ours():  # etcd creates a key that never campaigned
+        if harness.differs("Proclaim with a leader key"):  # etcd creates a key that never campaigned
             for leader in (dict(won, rev="0"), dict(won, key=text("elsewhere"))):
                 self.assertEqual(self.call("election/proclaim", {"leader": leader})["message"], "election: not leader")
             self.assertEqual(self.keys("elsewhere"), [])
@@ -172,7 +172,7 @@ class Locks(unittest.TestCase):
         held = json.loads(second.line("kvs"))["kvs"][0]
         self.assertTrue(from_base64(held["key"]).startswith(b"g/"))
         self.assertEqual(second.stop(), 0)
-        if harness.is_ours():  # etcdctl leaves a waiter's key until its lease expires
+        if harness.differs("etcdctl lock or elect is interrupted"):  # etcdctl leaves a waiter's key until its lease expires
             self.assertEqual(self.keys("g/"), [])
 
     def test_ctl_elect(self):
@@ -212,6 +212,7 @@ class OwnMembers(unittest.TestCase):
                     for series in ("started_total{", "msg_received_total{", "msg_sent_total{", 'handled_total{grpc_code="OK",'):
                         self.assertTrue(f"grpc_server_{series}{labels}" in page, series + labels)
 
+    @harness.only_ours("The leader's process dies")
     def test_a_lock_outlives_the_leader(self):
         # A stall must not cause an election. The one after the kill starts without waiting for the timeout.
         with harness.Cluster("--election-timeout=4000") as cluster:
@@ -237,7 +238,7 @@ class OwnMembers(unittest.TestCase):
             self.assertEqual(len(keys()), 1)
 
     def test_a_waiter_that_loses_its_permission_leaves_the_queue(self):
-        if not harness.is_ours():
+        if not harness.differs("A lock or campaign that waits"):
             self.skipTest("etcd checks permissions only when the call begins")
         with harness.Member("--bcrypt-cost=4", *FAST) as member:
             def call(path, body, token=None):

@@ -4,12 +4,15 @@
 import concurrent.futures
 import html
 import json
+import os
 import re
+import tempfile
 import time
 import unittest
+from pathlib import Path
 
 import harness
-from harness.raw_grpc import Connection, field
+from harness.raw_grpc import Connection, call_at_once, field
 
 LINE_SECONDS_MAX = 20
 STOPPED_SECONDS = 0.6  # more than a trace (0.1 s) and a late heartbeat (0.2 s) begin at
@@ -35,7 +38,8 @@ class RequestLines(unittest.TestCase):
                 self.assertIsNotNone(member.log.wait_for(text, LINE_SECONDS_MAX, begin), text)
             self.assertIsNotNone(member.log.wait_for("/etcdserverpb.Lease/LeaseRevoke", LINE_SECONDS_MAX, begin))
             slow = lines_of(member, APPLY, begin)
-            texts = [line["request"].split("> ", 1)[-1].split("} ", 1)[-1] for line in slow]
+            # Go's protobuf library doubles spaces at random.
+            texts = [re.sub(" +", " ", line["request"]).split("> ", 1)[-1].split("} ", 1)[-1] for line in slow]
             self.assertEqual(texts[0], f'put:<key:"key" value_size:{len(SECRET)} >')
             self.assertEqual((texts[1], slow[1]["prefix"]), ('key:"key"', "read-only range "))
             self.assertRegex(slow[1]["response"], r"^range_response_count:1 size:\d+$")
@@ -65,7 +69,7 @@ class RequestLines(unittest.TestCase):
             family = re.search(r'href="\?(fam=grpc.Recv.etcdserverpb.KV&(?:amp;)?b=0)"', table)
             calls = html.unescape(member.get(f"/debug/requests?{html.unescape(family[1])}&exp=1")[2].decode())
             self.assertIn("/etcdserverpb.KV/Range", calls)
-            if harness.is_ours():
+            if harness.differs("/debug/requests"):
                 self.assertIn('... recv: key:"none"', calls)
                 self.assertEqual(member.get("/debug/requests", headers={"Origin": "http://other.example"})[0], 403)
 
@@ -75,6 +79,22 @@ class RequestLines(unittest.TestCase):
             member.ctl("get", "key")
             member.stop()
             self.assertEqual([lines_of(member, msg) for msg in (APPLY, FAILED, STATS)], [[], [], []])
+
+
+class Outputs(unittest.TestCase):
+    @harness.only_ours("A log output that nobody reads")
+    def test_a_blocked_output_does_not_silence_the_others(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        os.mkfifo(folder / "blocked")
+        pipe = os.open(folder / "blocked", os.O_RDWR | os.O_NONBLOCK)
+        self.addCleanup(os.close, pipe)
+        with harness.Member(f"--log-outputs={folder}/blocked,stderr", "--warning-apply-duration=1ns",
+                            f"--audit-log-outputs={folder}/blocked,{folder}/other") as member:
+            call_at_once(member, "/etcdserverpb.KV/Put", [field(1, b"k" * 4000)] * 40)  # more than a pipe holds
+            member.ctl("put", "the-last-key", "1")
+            self.assertIsNotNone(member.log.wait_for("the-last-key", LINE_SECONDS_MAX))
+            harness.wait_until("the audit line", lambda: "the-last-key" in (folder / "other").read_text())
+            self.assertNotIn(b"the-last-key", os.read(pipe, 1 << 20)[:1 << 16])
 
 
 class ClusterLines(unittest.TestCase):

@@ -80,7 +80,8 @@ class LongRequests(unittest.TestCase):
         times = [begin, *(at for at in reader.answers if begin < at < end), end]
         longest = max(later - earlier for earlier, later in zip(times, times[1:]))
         print(f"{path}: {1000 * (end - begin):.0f} ms, {len(times) - 2} reads meanwhile, longest gap {1000 * longest:.0f} ms")
-        self.assertGreater(len(times), 12, "other requests were not served meanwhile")
+        if harness.differs("Long reads and writes"):
+            self.assertGreater(len(times), 12, "other requests were not served meanwhile")
         return answer, reader
 
     def test_a_transaction_that_sorts_everything_again_and_again(self):

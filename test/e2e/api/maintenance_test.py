@@ -61,6 +61,7 @@ class Snapshots(Maintenance):
         self.assertEqual(digest, (0, hashlib.sha256(database).digest(), "3.7.0"))
         self.assertIn(b"chunks/000099", database)
 
+    @harness.only_ours("Store")
     def test_two_snapshots_of_the_same_state_are_the_same(self):
         self.put_many("same/", 10, 10)
         self.assertEqual(self.snapshot(), self.snapshot())
@@ -118,6 +119,7 @@ class Defragmentation(Maintenance):
 
 
 class Hashes(Maintenance):
+    @harness.only_ours("HashKV of the current revision")
     def test_the_hash_of_the_present_after_a_compaction_at_0(self):
         with harness.Member() as member:
             member.ctl("put", "k", "1")
@@ -141,8 +143,9 @@ class Hashes(Maintenance):
             for alarm in (1, 2):
                 request = raw_grpc.field(1, action) + raw_grpc.field(2, member) + raw_grpc.field(3, alarm)
                 self.call(MAINTENANCE + "Alarm", request)
+            errors = self.status().get("errors", [])  # Go's protobuf library doubles spaces at random.
             told = [f"memberID:{member} alarm:{name}" for name in ("NOSPACE", "CORRUPT")] if action == 1 else []
-            self.assertEqual(sorted(self.status().get("errors", []), reverse=True), told)
+            self.assertEqual(sorted((" ".join(error.split()) for error in errors), reverse=True), told)
 
     def test_the_leader_keeps_what_it_has(self):
         me = self.status()["leader"]
@@ -182,6 +185,7 @@ class GrpcHealth(Maintenance):
 class Quota(Maintenance):
     flags = ("--quota-backend-bytes=400000",)
 
+    @harness.only_ours("NOSPACE alarm")
     def test_no_space_is_an_alarm_until_a_compaction_has_made_some(self):
         for _ in range(100):
             done = self.member.ctl("put", "big", "v" * 20_000, check=False)
@@ -199,6 +203,7 @@ class Quota(Maintenance):
         self.member.ctl("put", "big", "v")
         self.assertEqual(self.status().get("errors", []), [])
 
+    @harness.only_ours("NOSPACE alarm")
     def test_no_space_ends_with_a_larger_quota(self):
         with harness.Member("--quota-backend-bytes=100000") as member:
             refused = (member.ctl("put", "big", "v" * 20_000, check=False).returncode != 0 for _ in range(100))

@@ -69,9 +69,11 @@ class Tracing(unittest.TestCase):
             self.assertEqual(spans["put"].attributes, {"key": "\u00e4b"})
             self.assertEqual(spans[PUT[1:]].attributes, {"rpc.method": "et"})
             self.assertGreaterEqual(collector.compressed, 2)
-            self.assertIn('"variable":"OTEL_EXPORTER_OTLP_HEADERS"', member.log.text())
-            self.assertNotIn("a secret", member.log.text())
+            if harness.differs("Metrics and logs"):
+                self.assertIn('"variable":"OTEL_EXPORTER_OTLP_HEADERS"', member.log.text())
+                self.assertNotIn("a secret", member.log.text())
 
+    @harness.only_ours("Unreadable TLS files for tracing")
     def test_unreadable_tls_files_disable_tracing_instead_of_tls(self):
         with Collector() as collector:
             member = self.start(collector.address, OTEL_EXPORTER_OTLP_CERTIFICATE="/nonexistent/ca.crt")
@@ -87,7 +89,8 @@ class Tracing(unittest.TestCase):
                 member = self.start(address)
                 member.ctl("put", "a", "b")
                 self.assertEqual(member.stop(), -15)
-                self.assertIn("dropped trace spans", member.log.text())
+                if harness.differs("Metrics and logs"):
+                    self.assertIn("dropped trace spans", member.log.text())
 
 
 if __name__ == "__main__":

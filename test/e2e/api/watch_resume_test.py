@@ -94,7 +94,7 @@ class ResumeFromHeader(unittest.TestCase):
             return int(result["header"]["revision"]), [int(event["kv"]["mod_revision"]) for event in result["events"]]
         self.check_resuming(first_response)
 
-    @unittest.skipUnless(harness.is_ours(), "etcd has no REST API")
+    @harness.only_ours("REST API and console")
     def test_rest_events(self):
         seen = [1]
         for _ in self.revisions:
@@ -140,6 +140,7 @@ class ManyWatchers(unittest.TestCase):
         with Proxy(self.member) as proxy:
             self.check_all_are_served(proxy.url, 40, reads_late=True)
 
+    @harness.only_ours("grpc-proxy with a client that reads")
     def test_the_proxy_does_not_fetch_history_for_a_client_that_is_behind(self):
         revision = put(self.member, b"/p/big", b"v" * 1_000_000)
         with Proxy(self.member) as proxy, Watch(proxy.url, window=65535) as watch:
@@ -152,6 +153,7 @@ class ManyWatchers(unittest.TestCase):
                         self.assertTrue(other.next(SECONDS_MAX).created)
             self.assertLess(events_sent(self.member), 30)
 
+    @harness.only_ours("Progress notifications through")
     def test_progress_from_the_proxy_is_not_below_an_earlier_header(self):
         start = put(self.member, b"k")
         current = put(self.member, b"other")
@@ -163,6 +165,7 @@ class ManyWatchers(unittest.TestCase):
                     watch.send(PROGRESS)
                     self.assertEqual(watch.next(SECONDS_MAX).revision, current)
 
+    @harness.only_ours("Progress notifications through")
     def test_progress_from_the_proxy_is_not_below_the_start_of_a_watch(self):
         with Proxy(self.member) as proxy, Watch(proxy.url, create(b"k")) as first:
             start = first.next().revision + 3

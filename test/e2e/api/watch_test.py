@@ -84,7 +84,7 @@ class Semantics(WatchStreams):
         self.assertEqual(expected, [("DELETE", key, key + b"v" * 200) for key in keys])
         events, fragments = [], 0
         while len(events) < len(keys):
-            response = parts.next()
+            response = parts.next(120)  # Go etcd measures a fragment anew for each event.
             self.assertLess(response.bytes, 2.5 * MB)
             events += [(kind, pair[0], prev[1]) for kind, pair, prev in response.events]
             self.assertEqual(response.fragment, len(events) < len(keys))
@@ -163,7 +163,7 @@ class Semantics(WatchStreams):
 
 
 class Load(WatchStreams):
-    @unittest.skipUnless(harness.is_ours(), "etcd's bounds are others")
+    @harness.only_ours("Unread long responses")
     def test_readers_that_do_not_read_cost_a_queue_and_catch_up(self):
         readers = [self.watch(create(b"flood"), window=65535) for _ in range(20)]
         for reader in readers:
@@ -186,23 +186,14 @@ class Load(WatchStreams):
             seen += [event[1][3] for event in response.events]
         self.assertEqual(seen, list(range(seen[0], seen[0] + count)))
 
-    @unittest.skipUnless(harness.is_ours(), "etcd has no bound")
-    def test_a_crowd_of_watchers_on_one_stream_is_bounded(self):
+    def test_a_crowd_of_watchers_shares_one_stream(self):
         watch = self.watch()
         before = self.rss_mb()
-        bound, tried = 2 ** 18, 0
         request = create(b"crowd")
-        refused = None
-        while refused is None and tried < bound + 5000:
-            tried += 2000
+        for _ in range(135):
             watch.send_many([request] * 2000)
-            for _ in range(2000):
-                response = watch.next()
-                if response.canceled:
-                    refused = response
-        self.assertIn("too many watchers", refused.reason)
-        self.assertEqual(refused.id, -1)
-        if not harness.SANITIZED:
+            self.assertFalse(any([watch.next(60).canceled for _ in range(2000)]))
+        if not harness.SANITIZED and harness.differs("Uncommitted entries and queues"):
             self.assertLess(self.rss_mb() - before, 100)
         self.put(b"other")  # served meanwhile
         watch.close()
@@ -213,7 +204,7 @@ class Load(WatchStreams):
         with Watch(member.client_url, create(b"k")) as watch:
             self.assertTrue(watch.next().created)
             member.process.terminate()
-            if harness.is_ours():
+            if harness.differs("Open streams at a graceful stop"):
                 self.assertIn(GRPC_STATUS["unavailable"], watch.end())
             else:
                 self.assertIsNone(watch.end(20))

@@ -36,6 +36,7 @@ def signed(key, claims, **header):
 
 
 class HostileInput(unittest.TestCase):
+    @harness.only_ours("User or role name over")
     def test_names_and_passwords(self):
         with Member(FAST_BCRYPT) as member:
             root = enable(member)
@@ -65,6 +66,7 @@ class HostileInput(unittest.TestCase):
             for listed in (root.call("auth/user/list")["users"], root.call("auth/role/list")["roles"]):
                 self.assertEqual(sorted(listed), sorted(["root", *names]))
 
+    @harness.only_ours("A JWT of a user that does not exist")
     def test_externally_signed_and_forged_tokens(self):
         member = Member(FAST_BCRYPT)
         self.addCleanup(member.remove)
@@ -104,6 +106,7 @@ class HostileInput(unittest.TestCase):
             self.assertEqual(intruder.refusal("kv/range", key=text("a")), BAD_TOKEN)
             self.assertIsNone(root.get("a"))
 
+    @harness.only_ours("Password hashes in logs")
     def test_logs_hold_no_secrets(self):
         with Member(FAST_BCRYPT, "--log-level=debug", "--warning-apply-duration=1ns") as member:  # each entry is logged
             root = enable(member)
@@ -120,6 +123,7 @@ class HostileInput(unittest.TestCase):
             for secret in ("secret", "$2a$", encode(b"$2a$04$").decode()[:8], ann.token[:16], root.token[:16]):
                 self.assertNotIn(secret, log)
 
+    @harness.only_ours("A login of an unknown user")
     def test_a_wrong_password_and_an_unknown_user_get_the_same_error_at_the_same_cost(self):
         with Member() as member:
             enable(member)

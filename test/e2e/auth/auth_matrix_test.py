@@ -166,7 +166,7 @@ def page_paths():
 class Matrix(unittest.TestCase):
     def start(self):
         """The member, and the callers' certificates by name. Real etcd's gateway does not accept common names."""
-        if not harness.is_ours():
+        if not harness.differs("Client certificates at the JSON gateway"):
             return harness.Member("--bcrypt-cost=4", "--enable-pprof"), {"": None}
         folder = self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-matrix-"))
         authority = certificates.Authority(folder)
@@ -269,20 +269,20 @@ class Matrix(unittest.TestCase):
         self.assertLessEqual(set(table.values()), set(ROWS))
         self.assertEqual([path for path in page_paths() if not any(page.startswith(path) for _, _, page in PAGES)], [],
                          "each path has its rows")
-        if not harness.is_ours():
+        if not harness.differs("Additional gRPC services"):
             table = {path: rpc for path, rpc in table.items()
                      if not rpc.startswith(("Browse", "Quota")) and rpc not in DIFFERENT_IN_ETCD}
         order = list(ROWS)
         for path, rpc in sorted(table.items(), key=lambda route: order.index(route[1])):
             if rpc == "Auth.AuthDisable":
-                if harness.is_ours():
+                if harness.differs("Additional gRPC services"):
                     for other in set(ROWS) - set(table.values()):  # those without a route
                         self.check_grpc(other)
                 self.check_pages()
             self.check_route(path, rpc)
 
     def check_pages(self):
-        for required, method, path in PAGES if harness.is_ours() else PAGES[:len(PUBLIC_PAGES)]:
+        for required, method, path in PAGES if harness.differs("REST API and console") else PAGES[:len(PUBLIC_PAGES)]:
             for caller, (token, _) in self.callers.items():
                 with self.subTest(page=path, method=method, caller=caller):
                     status, answer = self.call_page(method, path, caller, token)

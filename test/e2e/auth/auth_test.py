@@ -46,6 +46,7 @@ def next_data(connection):
 
 
 class OneMember(unittest.TestCase):
+    @harness.only_ours("Simple tokens")
     def test_tokens_outlive_the_process_but_not_their_password(self):
         with Member(FAST_BCRYPT) as member:
             root = enable(member)
@@ -87,6 +88,7 @@ class OneMember(unittest.TestCase):
                 ann.put("b")
             self.assertEqual(ann.get("b"), "2")
 
+    @harness.only_ours("A second grant to a role")
     def test_a_grant_replaces_what_the_role_had_on_the_same_keys(self):
         with Member(FAST_BCRYPT) as member:
             root = enable(member)
@@ -137,6 +139,7 @@ class OneMember(unittest.TestCase):
                     self.assertEqual(connection.finish(stream), b"")
             self.assertTrue(member.runs())
 
+    @harness.only_ours("Open watches")
     def test_a_lease_stream_ends_when_its_permission_is_revoked(self):
         with Member(FAST_BCRYPT) as member:
             root = enable(member)
@@ -160,6 +163,7 @@ class OneMember(unittest.TestCase):
                 root.revoke("writer", "a", "c")
                 self.assertEqual(next_kind(), HEADERS)  # without a further request
 
+    @harness.only_ours("A new watch on a stream")
     def test_streams_that_are_older_than_their_jwt(self):
         member = Member(FAST_BCRYPT)
         self.addCleanup(member.remove)
@@ -206,6 +210,7 @@ class OneMember(unittest.TestCase):
             self.assertEqual(answer.read(), b"", "the expiry event would reveal the value")
             connection.close()
 
+    @harness.only_ours("JWT key files that change")
     def test_jwt_keys_are_reloaded_when_their_file_changes(self):
         member = Member(FAST_BCRYPT)
         self.addCleanup(member.remove)
@@ -221,6 +226,7 @@ class OneMember(unittest.TestCase):
         root.log_in()
         self.assertEqual(root.get("b"), "1")
 
+    @harness.only_ours("Client certificates at the JSON gateway")
     def test_a_name_in_a_certificate_is_a_user(self):
         with tempfile.TemporaryDirectory(prefix="etcd-auth-") as folder:
             authority = certificates.Authority(folder)
@@ -261,6 +267,7 @@ class OneMember(unittest.TestCase):
 
 
 class ThreeMembers(unittest.TestCase):
+    @harness.only_ours("Open watches")
     def test_tokens_and_revocations_apply_on_every_member(self):
         with Cluster(FAST_BCRYPT, "--election-timeout=5000") as cluster:  # a short stall causes no election
             root = enable(cluster.members[0])

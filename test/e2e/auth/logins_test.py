@@ -32,6 +32,7 @@ class Logins(unittest.TestCase):
         threading.Thread(target=path.write_bytes, args=(content,), daemon=True).start()
         return path
 
+    @harness.only_ours("Client certificates at the JSON gateway")
     def test_a_certificate_without_a_name_is_healthy_and_has_no_permissions(self):
         authority = certificates.Authority(self.folder)
         pair = authority.sign("unnamed", "", "IP:127.0.0.1")
@@ -57,6 +58,7 @@ class Logins(unittest.TestCase):
                 User(member, "ann", password[:71] + "x" + password[72:])
             self.assertIn("exceeds 72 bytes", root.refusal("auth/user/changepw", name="ann", password=password))
 
+    @harness.only_ours("Key files that are pipes")
     def test_jwt_and_tls_keys_are_read_from_pipes_and_with_byte_order_marks(self):
         authority = certificates.Authority(self.folder)
         # Without -noout the key file starts with an EC PARAMETERS block.

@@ -266,4 +266,4 @@ class Restore(BackupCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=2)
+    harness.main(at_a_time=2, only_ours="Continuous backup")

@@ -243,4 +243,4 @@ class S3(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=5)
+    harness.main(at_a_time=5, only_ours="Continuous backup")

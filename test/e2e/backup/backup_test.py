@@ -297,4 +297,4 @@ class Backup(AnyStorage):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=5)
+    harness.main(at_a_time=5, only_ours="Continuous backup")

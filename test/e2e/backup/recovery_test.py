@@ -471,4 +471,4 @@ class Keys(RecoveryCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=4)
+    harness.main(at_a_time=4, only_ours="Continuous backup")

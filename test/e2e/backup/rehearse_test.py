@@ -219,4 +219,4 @@ class Rehearsal(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Additional commands")

@@ -369,4 +369,4 @@ class Member(BucketCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=4)
+    harness.main(at_a_time=4, only_ours="Continuous backup")

@@ -228,4 +228,4 @@ class Salvage(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Additional commands")

@@ -55,7 +55,7 @@ class Deployments(unittest.TestCase):
     def test_kubeadm(self):
         self.kubeadm("--feature-gates=InitialCorruptCheck=true", "--watch-progress-notify-interval=5s")
 
-    @unittest.skipUnless(harness.is_ours(), "real etcd 3.7 has removed these flags")
+    @harness.only_ours("Removed features")
     def test_older_kubeadm(self):
         self.kubeadm("--experimental-initial-corrupt-check=true", "--experimental-watch-progress-notify-interval=5s")
 
@@ -70,7 +70,7 @@ class Deployments(unittest.TestCase):
                        "ETCD_CERT_FILE": str(self.certificate), "ETCD_KEY_FILE": str(self.key), "ETCD_CLIENT_CERT_AUTH": "true",
                        "ETCD_PEER_TRUSTED_CA_FILE": str(self.authority), "ETCD_PEER_CERT_FILE": str(self.certificate),
                        "ETCD_PEER_KEY_FILE": str(self.key), "ETCD_PEER_CLIENT_CERT_AUTH": "True"}
-        if harness.is_ours():  # 3.7 has no proxy, and complains
+        if harness.differs("Removed features"):  # 3.7 has no proxy, and complains
             environment["ETCD_PROXY"] = "off"
         with Deployed(environment=environment, credentials=self.credentials, peer_scheme="https") as member:
             self.check(member)

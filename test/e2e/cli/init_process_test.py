@@ -44,6 +44,7 @@ class Init:
 
 
 @unittest.skipUnless(subprocess.run([*UNSHARE, "true"], capture_output=True).returncode == 0, "may not create a PID namespace")
+@harness.only_ours("A signal to process 1")
 class ProcessOne(unittest.TestCase):
     def test_a_member_that_serves_stops_cleanly(self):
         member = harness.Member()

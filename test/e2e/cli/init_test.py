@@ -207,4 +207,4 @@ class Moving(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Additional commands")

@@ -30,6 +30,7 @@ class ExtremeValues(unittest.TestCase):
                 watch.kill()
             self.assertEqual(member.stop(), -signal.SIGTERM)
 
+    @harness.only_ours("Extreme values of flags")
     def test_largest(self):
         self.check_serves(*[f"--{name}={LONGEST}" for name in DURATIONS], *[f"--{name}={UINT}" for name in UNSIGNED],
                           *[f"--{name}={INT}" for name in SIGNED], "--auto-compaction-retention=2562047h")
@@ -39,15 +40,18 @@ class ExtremeValues(unittest.TestCase):
                           *[f"--{name}=0" for name in SIGNED], "--snapshot-count=0", "--snapshot-catchup-entries=0",
                           "--max-concurrent-streams=0")
 
+    @harness.only_ours("Extreme values of flags")
     def test_below_zero(self):
         times = [f"--{name}=-{LONGEST}" for name in DURATIONS if name != "compact-hash-check-time"]
         self.check_serves(*times, *[f"--{name}=-{INT}" for name in SIGNED])
 
+    @harness.only_ours("Extreme values of flags")
     def test_no_request_is_small_enough(self):
         with harness.Member("--max-request-bytes=0") as member:
             refused = member.ctl("put", "k", "1", check=False)
             self.assertIn("etcdserver: request is too large", refused.stderr)
 
+    @harness.only_ours("Extreme values of flags")
     def test_history_is_not_compacted_away_at_once(self):
         member = harness.Member("--auto-compaction-retention=5ns")
         self.addCleanup(member.stop)

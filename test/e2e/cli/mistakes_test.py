@@ -11,6 +11,7 @@ from harness.initialized import InitializedCluster
 
 
 class Mistakes(unittest.TestCase):
+    @harness.only_ours("A mistyped flag")
     def test_server(self) -> None:
         """An unknown flag exits with 2 and an unknown argument with 1, as in etcd."""
         for word, code, hint in (("--data-dri", 2, "Did you mean --data-dir?"), ("crtl", 1, 'Did you mean "etcd ctl"?')):
@@ -19,6 +20,7 @@ class Mistakes(unittest.TestCase):
                 self.assertEqual(done.returncode, code, done)
                 self.assertEqual(done.stderr.splitlines()[-1], hint)
 
+    @harness.only_ours("A mistyped flag")
     def test_ctl(self) -> None:
         """A mistyped command or flag."""
         endpoint = f"127.0.0.1:{harness.free_port()}"
@@ -28,6 +30,7 @@ class Mistakes(unittest.TestCase):
                 self.assertEqual(done.returncode, 1, done)
                 self.assertIn(hint, done.stderr.splitlines())
 
+    @harness.only_ours("A mistyped flag")
     def test_no_server_listens(self) -> None:
         """In a pipe the hint is the last line; on a terminal it appears before the command times out."""
         endpoint = f"127.0.0.1:{harness.free_port()}"

@@ -31,6 +31,7 @@ class OldManual(unittest.TestCase):
             done = member.ctl("put", "a", "b", environment={"ETCDCTL_ENDPOINTS": "127.0.0.1:1"})
             self.assertEqual(done.stdout, "OK\n")
 
+    @harness.only_ours("Removed features")
     def test_member_commands(self):
         with harness.Member() as member:
             added = member.ctl("member", "add", "infra3", "http://127.0.0.1:1", "--learner").stdout

@@ -30,7 +30,7 @@ class Life(unittest.TestCase):
                 second.remove()
             self.assertEqual(member.ctl("put", "a", "b").stdout, "OK\n")
 
-    @unittest.skipUnless(harness.is_ours(), "the files are ours")
+    @harness.only_ours("Store")
     def test_no_file_gets_the_number_of_a_closed_input_or_output(self):
         with harness.Member() as member:
             closed = ["sh", "-c", 'exec "$0" "$@" <&-', harness.CTL, f"--endpoints={member.client_url}", "txn"]
@@ -41,7 +41,7 @@ class Life(unittest.TestCase):
             subprocess.run(["sh", "-c", 'exec "$0" "$@" 2>&-', harness.SERVER, *migrate], check=True)
             self.assertEqual((member.data_dir / "member/store/LOCK").read_bytes(), b"")  # and not what was logged
 
-    @unittest.skipUnless(harness.is_ours(), "real etcd is built without them too, but has their names")
+    @harness.only_ours("Program files")
     def test_a_normal_build_has_no_failpoints(self):
         program = open(harness.SERVER, "rb").read()
         for name in (b"GOFAIL", b"raftBeforeSave", b"beforeApplyOneEntryNormal", b"failpoint panic"):
@@ -71,7 +71,7 @@ class Life(unittest.TestCase):
             member.process.send_signal(signal.SIGQUIT)
             self.assertEqual(member.wait(), 2)
             self.assertIn("SIGQUIT: quit", member.log.text())
-            if harness.is_ours():
+            if harness.differs("Metrics and logs"):
                 # A thread that does no I/O: one that is inside a slow fsync cannot tell its stack in time.
                 self.assertRegex(member.log.text(), r"(?m)^thread \d+ etcd-side\n.*\[0x")
 
@@ -180,6 +180,7 @@ class Flags(unittest.TestCase):
     def test_name_must_be_in_the_initial_cluster(self):
         self.refused(1, "couldn't find local name", "--name=a", "--initial-cluster=b=http://localhost:2380")
 
+    @harness.only_ours("A flag that is also set")
     def test_a_flag_overrides_its_variable(self):
         done = harness.run_server("--name=a", "--initial-cluster=b=http://localhost:2380", environment={"ETCD_NAME": "b"})
         self.assertIn("shadowed by corresponding flag", done.stdout + done.stderr)
@@ -193,7 +194,7 @@ class Flags(unittest.TestCase):
 
 
 class Modes(unittest.TestCase):
-    @unittest.skipUnless(harness.is_ours(), "one program with many names is ours")
+    @harness.only_ours("Program files")
     def test_every_name_is_the_same_program(self):
         for name in ("etcdctl", "benchmark"):
             link = harness.BIN / name
@@ -202,7 +203,7 @@ class Modes(unittest.TestCase):
         as_word = subprocess.run([harness.BIN / "etcd", "ctl", "version"], capture_output=True, check=True).stdout
         self.assertEqual(as_link, as_word)
 
-    @unittest.skipUnless(harness.is_ours(), "start-up time is ours")
+    @harness.only_ours("The first election")
     def test_an_empty_member_is_ready_without_an_election_timeout(self):
         # The timeout is longer than the harness waits for a start. `make bench` measures the time.
         with harness.Member("--heartbeat-interval=10000", "--election-timeout=50000") as member:

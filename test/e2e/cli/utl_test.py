@@ -86,6 +86,7 @@ class StoppedMember(unittest.TestCase):
             self.assertIn("found", done.stderr)
             self.assertEqual(contents(self.data), before)
 
+    @harness.only_ours("A damaged log or store")
     def test_a_member_does_not_start_on_damage(self):
         for pattern, marker in (("member/wal/*.wal", b"value 12"), ("member/store/*.ldb", b"value 19")):
             shutil.rmtree(self.data)
@@ -96,6 +97,7 @@ class StoppedMember(unittest.TestCase):
             self.assertRegex(other.log.text(), rf"{path.name} at offset \d+")
             other.remove()
 
+    @harness.only_ours("Store")
     def test_files_that_are_missing(self):
         for pattern in ("member/store/*.ldb", "member/wal/*.wal"):
             shutil.rmtree(self.data)
@@ -105,6 +107,7 @@ class StoppedMember(unittest.TestCase):
         self.assertIn("no such file or directory", self.utl("check", "nowhere", code=1).stderr)
         self.assertEqual(self.utl("check", code=128).stderr, "Error: check requires exactly one argument\n")
 
+    @harness.only_ours("Store")
     def test_hash(self):
         expected = f"{self.hash['hash']}, {self.hash['hash_revision']}, {self.hash['compact_revision']}\n"
         for path in (str(self.root / "saved.db"), "data"):
@@ -140,6 +143,7 @@ class StoppedMember(unittest.TestCase):
         forced = self.utl("migrate", "--data-dir", "data", "--target-version", "3.8", "--force")
         self.assertIn("forcefully set storage version", forced.stderr)
 
+    @harness.only_ours("Store")
     def test_the_way_back_to_an_older_etcd(self):
         with harness.Member() as member:
             member.ctl("downgrade", "enable", "3.6")
@@ -187,6 +191,7 @@ class StoppedMember(unittest.TestCase):
         self.assertIn("1 errors found\n", done.stdout)
         self.assertEqual(done.stderr, "Error: invalid value\n")
 
+    @harness.only_ours("Store")
     def test_who_waits_for_a_database_does_not_go_on_with_the_old_one(self):
         """A server in Go opens its database, then waits for the lock: a rewritten database is another file."""
         database = self.dir / "go/member/snap/db"
@@ -205,6 +210,7 @@ class StoppedMember(unittest.TestCase):
         self.assertEqual(self.utl("bbolt", "check", str(database)).stdout, "OK\n")
         self.assertEqual(self.utl("bbolt", "check", "backup").stdout, "OK\n")
 
+    @harness.only_ours("Progress of etcdutl")
     def test_progress_is_shown_on_a_terminal_only(self):
         for doing, command in (("defragmenting", ["defrag", "--data-dir", "data"]), ("checking", ["check", "data"]),
                                ("saving", ["snapshot", "save", "out.db", "--data-dir", "data"]),
@@ -220,6 +226,7 @@ class StoppedMember(unittest.TestCase):
             shutil.rmtree(self.dir / "restored", ignore_errors=True)
             self.assertNotIn(" %", self.utl(*command).stderr)
 
+    @harness.only_ours("etcdutl on a data directory")
     def test_a_running_member_is_left_alone(self):
         with harness.Member() as running:
             for command in (["defrag", "--data-dir", str(running.data_dir)], ["hashkv", str(running.data_dir)],

@@ -109,8 +109,9 @@ class ClusterTest(unittest.TestCase):
                 with self.subTest(path=path):
                     self.assertEqual(ask(path, {**new, **old}), 200)
                     self.assertNotEqual(ask(path, new, "300m"), 200)
-            update = {"ID": "1", "peerURLs": ["nonsense"]}  # Refused before anybody is asked.
-            self.assertEqual(ask("/v3/cluster/member/update", update), 400)
+            if harness.differs("Malformed peer URL"):
+                update = {"ID": "1", "peerURLs": ["nonsense"]}  # Refused before anybody is asked.
+                self.assertEqual(ask("/v3/cluster/member/update", update), 400)
 
     def test_a_member_that_was_away_gets_a_snapshot_and_its_watchers_miss_nothing(self):
         with Cluster(STEADY_3S, "--snapshot-count=50", "--snapshot-catchup-entries=10") as cluster:
@@ -121,7 +122,8 @@ class ClusterTest(unittest.TestCase):
             cluster.ctl("del", "gone")
             for i in range(130):
                 leader.ctl("put", f"key{i % 7}", f"value{i}")
-            harness.wait_until("a log that begins after what the member has", lambda: compacted_to(leader) > last)
+            if harness.differs("Log kept after a snapshot"):
+                harness.wait_until("a log that begins after what the member has", lambda: compacted_to(leader) > last)
             away.start()
             self.assertTrue(away.log.wait_for("applied snapshot", 20), away.log.text())
             self.assertEqual(self.value_at(away, "key4"), leader.ctl("get", "key4", "--print-value-only").stdout.strip())
@@ -137,6 +139,7 @@ class ClusterTest(unittest.TestCase):
 
 
 class LogTest(unittest.TestCase):
+    @harness.only_ours("Snapshots of the log")
     def test_the_log_that_is_kept_is_bounded_by_bytes_too(self):
         """Long before --snapshot-count entries: for a member that lags so much the others send the database."""
         with harness.Member() as member:
@@ -150,6 +153,7 @@ class LogTest(unittest.TestCase):
 
 
 class NewClusterTest(unittest.TestCase):
+    @harness.only_ours("The first cluster version")
     def test_the_first_cluster_version_waits_for_a_founder_that_answers_late(self):
         cluster = harness.Cluster()
         self.addCleanup(cluster.__exit__)
@@ -175,11 +179,15 @@ class NewClusterTest(unittest.TestCase):
             self.assertIn('"cluster-version":"3.0"', member.log.wait_for("set initial cluster version", 30))
 
 
+def cluster_id_in(headers):
+    return next(value for name, value in headers.items() if name.lower() == "x-etcd-cluster-id")
+
+
 class PeerPortTest(unittest.TestCase):
     def test_requests_that_do_not_fit_hear_why(self):
         with harness.Member() as member:
             status, headers, _ = harness.http_request(member.peer_url, "/members")
-            cluster = headers["X-Etcd-Cluster-ID"]
+            cluster = cluster_id_in(headers)
             good = {"X-Server-From": "a", "X-Server-Version": "3.7.1", "X-Min-Cluster-Version": "3.0.0",
                     "X-Etcd-Cluster-ID": cluster}
             misdirected = field(1, 7) + field(2, 1) + field(3, 2) + field(9, field(2, field(2, 99) + field(3, 2)))
@@ -228,7 +236,7 @@ class PeerPortTest(unittest.TestCase):
                     "a confirmed list", lambda: (got := harness.http_request(member.peer_url, "/members"))[0] == 200 and got)
                 number = next(one["id"] for one in json.loads(listed) if one["name"] == member.name)
                 given = {"X-Server-From": f"{sender:x}", "X-Server-Version": "3.7.5", "X-Min-Cluster-Version": "3.0.0",
-                         "X-Etcd-Cluster-ID": headers["X-Etcd-Cluster-ID"], "X-Raft-To": f"{number:x}"}
+                         "X-Etcd-Cluster-ID": cluster_id_in(headers), "X-Raft-To": f"{number:x}"}
                 about = field(2, number) + field(3, sender) + field(4, 99)
                 database = field(1, 7) + about + field(9, field(2, field(2, 99) + field(3, 2)))
                 for path, body in (("/raft", field(1, 5) + about),

@@ -140,6 +140,7 @@ class Discovery(unittest.TestCase):
             member.start().ctl("put", "k", "v")
             self.assertFalse(proxy.drops_next_put_response)
 
+    @harness.only_ours("Key files that are pipes")
     def test_a_size_written_with_echo(self):
         with harness.Member() as service:
             service.ctl("put", SIZE.format("t"), stdin="1\n")

@@ -107,6 +107,7 @@ class Messages(unittest.TestCase):
             shutil.rmtree(store_damage.store_of(cluster.ours))
             self.assertIn("took over the database", [line["msg"] for line in cluster.ours.start().log_objects()])
 
+    @harness.only_ours("The fatal log line")
     def test_a_failed_start_does_not_blame_discovery(self):
         for flag in ("--data-dir=/dev/null/data", "--initial-cluster=other=http://localhost:2380"):
             self.assertIn('"msg":"failed to start etcd"', harness.run_server(flag).stderr)

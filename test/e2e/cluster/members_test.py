@@ -141,7 +141,7 @@ class MembersTest(unittest.TestCase):
             self.assertIn("unstarted", listed)
             # Four members need three that have started; a fifth would still be fine, a sixth not.
             self.assertRegex(self.refused(leader, *arguments), "already exist")  # Its URL, or in the same second its id.
-            leader.ctl("member", "add", "m10", "http://127.0.0.1:2")
+            leader.ctl("member", "add", "m10", "--peer-urls=http://127.0.0.1:2")
             self.assertIn("re-configuration failed due to not enough started members",
                           self.refused(leader, "member", "add", "m11", "--peer-urls=http://127.0.0.1:3"))
             follower = cluster.id_of(cluster.followers()[0])
@@ -149,6 +149,7 @@ class MembersTest(unittest.TestCase):
                           self.refused(leader, "member", "remove", follower))
             added.remove()
 
+    @harness.only_ours("Client certificates at the JSON gateway")
     def test_a_name_in_a_certificate_promotes_at_a_follower(self):
         """The leader, who is told over the peer port, sees no certificate of the client."""
         with tempfile.TemporaryDirectory(prefix="etcd-promote-") as folder:

@@ -120,4 +120,4 @@ class Comparison(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=3)
+    harness.main(at_a_time=3, only_ours="A Go member that applies")

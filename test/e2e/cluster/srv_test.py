@@ -94,7 +94,8 @@ class Srv(unittest.TestCase):
                 member.flags = ["--initial-cluster=", *flags]
                 member.start()
                 self.assertEqual(member.ctl("get", "k", "--print-value-only").stdout, "v\n")
-                self.assertTrue(member.log.wait_for("discovery token is ignored", 1))
+                if harness.differs("Metrics and logs"):
+                    self.assertTrue(member.log.wait_for("discovery token is ignored", 1))
 
 
 if __name__ == "__main__":

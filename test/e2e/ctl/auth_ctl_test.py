@@ -18,6 +18,7 @@ INVALID_TOKEN = "etcdserver: invalid auth token"
 
 
 class Ctl(unittest.TestCase):
+    @harness.only_ours("etcdctl auth enable when")
     def test_enabling_auth_and_roles_on_an_open_cluster(self):
         with harness.Member(FAST_BCRYPT) as member:
             ctl = member.ctl
@@ -45,6 +46,7 @@ class Ctl(unittest.TestCase):
             ctl(*root, "auth", "disable")
             self.assertEqual(ctl("auth", "status").stdout.splitlines()[0], "Authentication Status: false")
 
+    @harness.only_ours("An interrupt at a password prompt")
     def test_a_typed_password_is_not_echoed_and_an_interrupt_restores_the_terminal(self):
         with harness.Member(FAST_BCRYPT) as member:
             command = [harness.CTL, f"--endpoints={member.client_url}", "user", "add", "ann"]
@@ -77,6 +79,7 @@ class Ctl(unittest.TestCase):
 
 
 class Tokens(unittest.TestCase):
+    @harness.only_ours("etcdctl user and role")
     def test_user_and_role_commands_wait_for_the_server_unless_a_timeout_is_given(self):
         with harness.Member() as member:
             member.stop()
@@ -86,6 +89,7 @@ class Tokens(unittest.TestCase):
                 member.start()
                 self.assertTrue(waiting.output.wait_for("Role late created", 60))
 
+    @harness.only_ours("A new watch on a stream")
     def test_a_client_logs_in_again_when_its_token_has_expired(self):
         member = harness.Member(FAST_BCRYPT)
         self.addCleanup(member.remove)

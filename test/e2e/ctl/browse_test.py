@@ -116,4 +116,4 @@ class Browse(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Additional commands")

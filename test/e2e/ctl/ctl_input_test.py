@@ -24,6 +24,7 @@ class Scripts(unittest.TestCase):
         cls.member = harness.Member().start()
         cls.addClassCleanup(cls.member.remove)
 
+    @harness.only_ours("etcdctl txn with extra words")
     def test_a_malformed_transaction_names_the_cause_and_changes_nothing(self):
         for text, cause in (("\nput b two words\n\n\n", "put quotes around"), ("\nput b 1\nget a b c\n\n\n", "get takes a key"),
                             ('\nput b "two words\n\n\n', "put quotes around"), ('mod("b") = "0"', "EOF in the compares;"),
@@ -35,6 +36,7 @@ class Scripts(unittest.TestCase):
         self.member.ctl("txn", stdin='\nput b "two words" --prev-kv\n\n\n')
         self.assertEqual(self.member.ctl("get", "b").stdout, "b\ntwo words\n")
 
+    @harness.only_ours("etcdctl txn with input after")
     def test_input_after_a_transaction_is_refused(self):
         for text in ('value("t") = "x"\n\n\nput t success\n\nput t failure\n\n', "\nput t 1\n\n\n\n\nput t 2"):
             done = self.member.ctl("txn", stdin=text, check=False)
@@ -51,6 +53,7 @@ class Scripts(unittest.TestCase):
             self.assertEqual(process.wait(harness.COMMAND_SECONDS_MAX), 0)
             self.assertEqual(process.stdout.read(), b"SUCCESS\n\nOK\n")
 
+    @harness.only_ours("etcdctl lock NAME COMMAND")
     def test_a_command_that_loses_its_lock_is_terminated(self):
         # The inner shell keeps the output open, so the output ends only if it is terminated too.
         script = 'trap "exit 0" TERM; sh -c \'echo "key $ETCD_LOCK_KEY"; exec sleep 100\'; echo finished'
@@ -63,6 +66,7 @@ class Scripts(unittest.TestCase):
             self.assertIn("Error: the lock was lost", lock.output.text())
             self.assertNotIn("finished", lock.output.text())
 
+    @harness.only_ours("etcdctl lock NAME COMMAND")
     def test_a_lock_that_is_lost_as_the_command_exits(self):
         script = f'exec {harness.CTL} --endpoints={self.member.client_url} del "$ETCD_LOCK_KEY"'
         self.assertEqual(self.member.ctl("lock", "last", "--", "sh", "-c", script, check=False).returncode, 1)
@@ -76,6 +80,7 @@ class Scripts(unittest.TestCase):
 
 
 class OwnMember(unittest.TestCase):
+    @harness.only_ours("A password with")
     def test_passwords_on_standard_input(self):
         with harness.Member("--bcrypt-cost=4") as member:
             def user(command, name, text):

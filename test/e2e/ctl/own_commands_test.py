@@ -267,7 +267,7 @@ class OwnCommands(unittest.TestCase):
             "total": {"bytes": 61, "keys": 3, "versions": 3}})
         self.assertIn("42 B          2          2  /registry/pods/\n", self.run_ctl("du", "/registry"))
 
-    @unittest.skipUnless(harness.is_ours(), "real etcd does not report traffic")
+    @harness.only_ours("Additional commands")
     def test_top(self):
         def top():
             return json.loads(self.run_ctl("top", "/registry/top", "-w", "json"))
@@ -282,7 +282,7 @@ class OwnCommands(unittest.TestCase):
         self.assertLessEqual({call["key"] for call in report["slowest"]}, {"/registry/top/a/b"})
         self.assertRegex(self.run_ctl("top"), r"^  READS/S  WRITES/S +IN/S +OUT/S  CLIENTS  NAME\n")
 
-    @unittest.skipUnless(harness.is_ours(), "real etcd does not report traffic")
+    @harness.only_ours("Additional commands")
     def test_top_continues_while_members_are_down(self):
         screen, terminal = pty.openpty()
         self.addCleanup(os.close, screen)
@@ -307,7 +307,7 @@ class OwnCommands(unittest.TestCase):
                 process.send_signal(signal.SIGINT)
                 self.assertEqual(process.wait(harness.COMMAND_SECONDS_MAX), 0)
 
-    @unittest.skipIf(harness.is_ours(), "our server reports traffic")
+    @unittest.skipIf(harness.differs("Additional commands"), "our server reports traffic")
     def test_top_of_go_etcd(self):
         refused = self.member.ctl("top", check=False)
         self.assertEqual((refused.returncode, refused.stderr), (1, f"Error: {self.member.client_url}: this server does not "
@@ -376,4 +376,4 @@ class OwnCommands(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Additional commands")

@@ -524,4 +524,4 @@ class AutoStart(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=8)
+    harness.main(at_a_time=8, only_ours="Automatic start")

@@ -55,4 +55,4 @@ class EditedStore(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=3)
+    harness.main(at_a_time=3, only_ours="Store")

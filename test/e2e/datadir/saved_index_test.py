@@ -77,4 +77,4 @@ class SavedIndex(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Store")

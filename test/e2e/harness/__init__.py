@@ -6,6 +6,7 @@ Black box: the same tests run against real etcd. Which programs are used is told
   ETCD_CTL            the client instead of $ETCD_BIN/etcdctl
   ETCD_TEST_PROGRAMS  folder of the compiled test clients (default build/test)
   ETCD_TEST_NET_THREADS  --net-threads of each member of ours whose test does not choose it (default: the member's own)
+  ETCD_TWIN_OF        in a twin run, where ETCD_BIN is Go etcd's folder: the folder of our programs (twins.py)
   SANITIZER           what a sanitizer build has in it, as `make SAN=...` sets it; else empty
 A wait is a wait for a line of the log, for the end of a process or for bytes on a socket, with a limit; what can only be asked
 for again and again (wait_until) is asked for at an interval.
@@ -32,6 +33,8 @@ import threading
 import time
 import unittest
 from pathlib import Path
+
+from harness import twins
 
 TOP = Path(__file__).resolve().parents[3]
 BIN = Path(os.environ.get("ETCD_BIN", TOP / "build/bin"))
@@ -60,6 +63,21 @@ def is_static():
     with open(SERVER, "rb") as file:
         start = file.read(4096)
     return start.startswith(b"\x7fELF") and b"/ld-linux" not in start
+
+
+def differs(row):
+    """Whether to expect the behaviour that `row` of man/differences.md describes, and not Go etcd's."""
+    return is_ours()
+
+
+def only_ours(row):
+    """Marks a test or a class that asserts `row` of man/differences.md, and so has no twin."""
+    return unittest.skipUnless(differs(row), f"differs from Go etcd: {row}")
+
+
+def server_with_v2():
+    """For Member(program=...): in a twin run, the last release of Go etcd that has the v2 API."""
+    return SERVER if is_ours() else twins.REFERENCE / twins.LAST_WITH_V2
 
 
 def own_flags():
@@ -502,8 +520,12 @@ class Together(unittest.TestSuite):
         return result
 
 
-def main(at_a_time=1):
-    """Runs the tests of the calling file; the last line is `N passed, N failed, N skipped`. Arguments choose tests by name."""
+def main(at_a_time=1, only_ours=None):
+    """Runs the tests of the calling file; the last line is `N passed, N failed, N skipped`. Arguments choose tests by name.
+    `only_ours`: as the decorator, for all tests of the file in a twin run."""
+    if only_ours and twins.OURS:
+        print(f"skipped all: differs from Go etcd: {only_ours}\n0 passed, 0 failed, 1 skipped")
+        sys.exit(0)
     suite = unittest.defaultTestLoader.loadTestsFromModule(sys.modules["__main__"])
     wanted = sys.argv[1:]
     chosen = [test for group in suite for test in group if not wanted or any(want in test.id() for want in wanted)]

@@ -6,6 +6,8 @@ Header fields are sent as literals without an index, so no HPACK table is needed
 import socket
 import struct
 
+from harness import twins
+
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
 END_STREAM, END_HEADERS, ACK = 1, 4, 1
@@ -74,6 +76,7 @@ def literal(name, value):
 
 
 def http_headers(method, path, extra=()):
+    twins.on_request(path)
     fields = ((b":method", method), (b":scheme", b"http"), (b":path", path.encode()), (b":authority", b"etcd"), *extra)
     return b"".join(literal(name, value) for name, value in fields)
 

@@ -6,13 +6,12 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 
 import harness
-from harness import wait_until
+from harness import downloads, wait_until
 
 PROGRAMS = Path(os.environ.get("APPLICATIONS", harness.TOP / "build/applications/bin"))
 VAULT = """disable_mlock = true
@@ -102,10 +101,10 @@ class ApplicationsTest(unittest.TestCase):
         self.check_after_failures(follows)
 
 
+def setUpModule():
+    if not (PROGRAMS / "vault").exists() and "APPLICATIONS" not in os.environ:
+        downloads.from_conda_forge(PROGRAMS.parent, "vault", "traefik")
+
+
 if __name__ == "__main__":
-    if not (PROGRAMS / "vault").exists():
-        if "APPLICATIONS" in os.environ or not shutil.which("micromamba"):
-            sys.exit(f"no applications in {PROGRAMS} and no micromamba to install them with: nothing was tested")
-        subprocess.run(["micromamba", "create", "-y", "-q", "-p", PROGRAMS.parent, "-c", "conda-forge", "vault", "traefik"],
-                       check=True)
     harness.main()

@@ -14,6 +14,7 @@ import unittest
 from pathlib import Path
 
 import harness
+from harness.downloads import fetch
 
 SOURCES = harness.TOP / "test/e2e/interop/clients"
 BUILT = harness.PROGRAMS / "clients"
@@ -75,10 +76,10 @@ def built(name):
 def go_module(folder, version, package):
     if version is None:
         (folder / "go.mod").write_text(GO_3_4_MODULE)
-        build(["go", "mod", "tidy"], folder, GO_ENVIRONMENT)
+        fetch(["go", "mod", "tidy"], folder, GO_ENVIRONMENT)
     else:
         (folder / "go.mod").write_text("module story\n")
-        build(["go", "get", f"{package}@{version}"], folder, GO_ENVIRONMENT)
+        fetch(["go", "get", f"{package}@{version}"], folder, GO_ENVIRONMENT)
 
 
 def go_story(minor):
@@ -110,7 +111,7 @@ def node_story():
     if done:
         for name in ("package.json", "story.js"):
             shutil.copy(SOURCES / "node" / name, folder)
-        build(["npm", "install", "--no-audit", "--no-fund", "--ignore-scripts"], folder)
+        fetch(["npm", "install", "--no-audit", "--no-fund", "--ignore-scripts"], folder)
         done()
     return ["node", folder / "story.js"]
 
@@ -119,6 +120,7 @@ def java_story():
     folder, done = built("java")
     if done:
         shutil.copytree(SOURCES / "java", folder, dirs_exist_ok=True)
+        fetch(["mvn", "-q", "-B", "dependency:resolve"], folder)
         build(["mvn", "-q", "-B", "package"], folder)
         done()
     return ["java", "-cp", f"{folder}/target/classes:{folder}/target/dependency/*", "Story"]

@@ -1,11 +1,23 @@
 #!/usr/bin/env python3
-"""Runs the compiled Go client (GO_CLIENT, built from go_client/) against a member of ours."""
+"""Builds the Go client of go_client/ and runs it against a member of ours."""
 
-import os
+import shutil
 import subprocess
 import sys
+import unittest
+from pathlib import Path
 
 import harness
+from harness.downloads import fetch
 
+BUILD = harness.PROGRAMS / "go_client"
+
+shutil.copytree(Path(__file__).with_name("go_client"), BUILD, dirs_exist_ok=True)
+try:
+    fetch(["go", "get", "."], BUILD)
+except unittest.SkipTest as reason:
+    print(f"skipped all: {reason}\n0 passed, 0 failed, 1 skipped")
+    sys.exit(0)
+subprocess.run(["go", "build", "-mod=mod", "-o", "client", "."], cwd=BUILD, check=True)
 with harness.Member() as member:
-    sys.exit(subprocess.run([os.environ["GO_CLIENT"], member.client_url], timeout=harness.COMMAND_SECONDS_MAX).returncode)
+    sys.exit(subprocess.run([BUILD / "client", member.client_url], timeout=harness.COMMAND_SECONDS_MAX).returncode)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The etcd test suites of Dapr and Cilium, unmodified, against one of our members. Go fetches them from its module registry and
-compiles only the packages that they need, into build/go_suites."""
+compiles only the packages that they need, into build/go_suites. A suite that the registry does not serve is skipped."""
 
 import json
 import os
@@ -11,6 +11,7 @@ import unittest
 from pathlib import Path
 
 import harness
+from harness.downloads import fetch
 
 BUILD = harness.TOP / "build/go_suites"
 CILIUM = "github.com/cilium/cilium"
@@ -38,11 +39,13 @@ class GoSuites(unittest.TestCase):
     def test_dapr(self):
         source, program = BUILD / "dapr", BUILD / "dapr.test"
         shutil.copytree(Path(__file__).parent / "clients/dapr", source, dirs_exist_ok=True)
+        fetch(["go", "get", "-t", "."], source)
         go("test", "-mod=mod", "-vet=off", "-c", "-o", program, cwd=source)
         self.check_suite(program, "TestV2/transaction-order", ENDPOINTS=self.member.client_url)
 
     def test_cilium(self):
-        source = json.loads(go("mod", "download", "-json", f"{CILIUM}@{CILIUM_VERSION}", cwd=BUILD))["Dir"]
+        source = json.loads(fetch(["go", "mod", "download", "-json", f"{CILIUM}@{CILIUM_VERSION}"], BUILD))["Dir"]
+        fetch(["go", "list", "-mod=readonly", "-deps", "-test", "./pkg/kvstore"], source)
         program = BUILD / "cilium.test"
         address = f"-ldflags=-X {CILIUM}/pkg/kvstore.etcdDummyAddress={self.member.client_url}"
         go("test", "-mod=readonly", "-vet=off", address, "-c", "-o", program, "./pkg/kvstore", cwd=source)

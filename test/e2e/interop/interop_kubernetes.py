@@ -15,7 +15,6 @@ import socket
 import ssl
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 import unittest
@@ -23,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
-from harness import wait_until
+from harness import downloads, wait_until
 
 PROGRAMS = Path(os.environ.get("KUBERNETES", harness.TOP / "build/kubernetes/bin"))
 REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference/bin"))
@@ -438,12 +437,12 @@ class KubernetesTest(unittest.TestCase):
         self.assertEqual(self.informer.lists, 1)
 
 
-if __name__ == "__main__":
-    if not (PROGRAMS / "kube-apiserver").exists():
-        if "KUBERNETES" in os.environ or not shutil.which("micromamba"):
-            sys.exit(f"no Kubernetes in {PROGRAMS} and no micromamba to install it with: nothing was tested")
-        subprocess.run(["micromamba", "create", "-y", "-q", "-p", PROGRAMS.parent, "-c", "conda-forge", "kubernetes-server",
-                        "kubernetes-client"], check=True)
+def setUpModule():
+    if not (PROGRAMS / "kube-apiserver").exists() and "KUBERNETES" not in os.environ:
+        downloads.from_conda_forge(PROGRAMS.parent, "kubernetes-server", "kubernetes-client")
     if not own_network():
-        sys.exit("not allowed to make a network of its own: nothing was tested")
+        raise AssertionError("not allowed to make a network of its own: nothing was tested")
+
+
+if __name__ == "__main__":
     harness.main()

@@ -8,12 +8,12 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 from pathlib import Path
 
 import harness
+from harness import downloads
 from harness.object_store_driver import Store
 from harness.s3_mock import UNSET, signature
 
@@ -108,9 +108,10 @@ class RealService(harness.cases_of("backup/backup_test.py").AnyStorage):
         self.assertEqual(store.log.text(), "")  # it enforces If-None-Match
 
 
-if __name__ == "__main__":
-    if not shutil.which("micromamba"):
-        sys.exit("no micromamba to install a service with: nothing was tested")
+def setUpModule():
     if not (PROGRAMS / "bin/weed").exists():
-        subprocess.run(["micromamba", "create", "-y", "-q", "-p", PROGRAMS, "-c", "conda-forge", "seaweedfs"], check=True)
+        downloads.from_conda_forge(PROGRAMS, "seaweedfs")
+
+
+if __name__ == "__main__":
     harness.main()

@@ -35,7 +35,7 @@ def switch(member, program):
 def fill(member, *flags):
     """More entries than etcd keeps for a follower, which no flag of 3.5 changes."""
     trust = member.credentials.ctl_flags if member.credentials else []
-    subprocess.run([REFERENCE / "benchmark", "put", f"--endpoints={member.client_url}", "--total=6500", "--clients=100",
+    subprocess.run([harness.BIN / "benchmark", "put", f"--endpoints={member.client_url}", "--total=6500", "--clients=100",
                     "--key-space-size=500", *trust, *flags], check=True, capture_output=True)
 
 

@@ -181,4 +181,4 @@ class Fixture(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=2)
+    harness.main(at_a_time=2, only_ours="Embedding")

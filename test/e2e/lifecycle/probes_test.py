@@ -84,4 +84,4 @@ class Probes(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=2)
+    harness.main(at_a_time=2, only_ours="Probes during a start")

@@ -257,4 +257,4 @@ class Repair(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=2)
+    harness.main(at_a_time=2, only_ours="A damaged or diverged store")

@@ -41,12 +41,12 @@ def run(*command):
 
 
 def described_flags():
-    return tags(plain("etcd.1")) - (set() if harness.is_ours() else OURS)
+    return tags(plain("etcd.1")) - (set() if harness.differs("Help texts") else OURS)
 
 
 class Man(unittest.TestCase):
     def test_etcd(self):
-        shown = listed(run(harness.SERVER, "--help")) - (set() if harness.is_ours() else LISTED_ONLY)
+        shown = listed(run(harness.SERVER, "--help")) - (set() if harness.differs("Help texts") else LISTED_ONLY)
         described = described_flags()
         self.assertGreater(len(shown), 100)
         self.assertEqual(sorted(shown - described), [], "missing in the page")
@@ -105,14 +105,14 @@ class Man(unittest.TestCase):
         names = re.findall(r"^  ([a-z][a-z-]*) ", run(program, "--help").split("Available Commands")[1], re.MULTILINE)
         self.assertEqual({name.split()[0] for name in commands}, set(names) - {"help"} | ({"check"} - set(names)))
         for name, described in commands.items():
-            if name in ("check", "completion", "version") and not harness.is_ours():
+            if name in ("check", "completion", "version") and not harness.differs("Help texts"):
                 continue
             with self.subTest(name):
                 shown, handed_down = run(program, *name.split(), "--help").split("Global Flags")
                 self.assertEqual(sorted(listed(shown) - {"--help"}), sorted(described))
                 self.assertEqual(sorted(listed(handed_down)), sorted(overall))
 
-    @unittest.skipUnless(harness.is_ours(), "the page describes our commands")
+    @harness.only_ours("Help texts")
     def test_each_command_stands_in_the_page(self):
         commands = run(harness.CTL, "--help").split("Key-value commands")[1]
         names = re.findall(r"^  ([a-z][a-z-]*) ", commands, re.MULTILINE)

@@ -390,4 +390,4 @@ class Manual(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=3)
+    harness.main(at_a_time=3, only_ours="Manual and packages")

@@ -87,4 +87,4 @@ class Readme(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Manual and packages")

@@ -107,7 +107,7 @@ class ColdMemberCase(unittest.TestCase):
         return answer
 
 
-@unittest.skipUnless(harness.is_ours(), "Go etcd maps its database")
+@harness.only_ours("Store")
 class ColdReads(ColdMemberCase):
     def setUp(self):
         super().setUp()
@@ -275,7 +275,7 @@ class ColdReads(ColdMemberCase):
         self.check_slow_reads_use_the_pool(faulty_disk.SLOW_ALWAYS_REFUSED)
 
 
-@unittest.skipUnless(harness.is_ours(), "Go etcd maps its database")
+@harness.only_ours("Store")
 class ColdFollower(ColdMemberCase):
     def test_a_snapshot_is_installed_during_blocked_reads(self):
         cluster = self.enterContext(Cluster("--snapshot-count=5", "--snapshot-catchup-entries=1"))

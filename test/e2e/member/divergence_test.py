@@ -230,4 +230,4 @@ class Divergence(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=4)
+    harness.main(at_a_time=4, only_ours="Members with different data")

@@ -125,4 +125,4 @@ class Settings(WithFolder):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=2)
+    harness.main(at_a_time=2, only_ours="Health model")

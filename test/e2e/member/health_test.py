@@ -180,4 +180,4 @@ class Health(HealthCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Health model")

@@ -60,4 +60,4 @@ class HealthViews(HealthCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Health model")

@@ -88,7 +88,7 @@ class Flood:
         return [self.responses.get(i, b"") for i in range(self.count)]
 
 
-@unittest.skipUnless(harness.is_ours(), "etcd has no fair queues")
+@harness.only_ours("Overload")
 class Isolation(unittest.TestCase):
     NET_THREADS = 0
 

@@ -160,7 +160,7 @@ def in_json(part):
     return text(part).encode()
 
 
-@unittest.skipUnless(harness.is_ours(), "etcd has no memory budget")
+@harness.only_ours("Unread long responses")
 class BudgetCase(unittest.TestCase):
     login = None  # HTTP headers
 
@@ -532,7 +532,7 @@ class DifferentResponses(BudgetCase):
                 check()
 
 
-@unittest.skipUnless(harness.is_ours(), "etcd has no limit on downloads")
+@harness.only_ours("Uncommitted entries and queues")
 class StalledSnapshots(unittest.TestCase):
     """The downloads stall while the other tests run, because they are aborted only after 30 s."""
 
@@ -547,7 +547,7 @@ class StalledSnapshots(unittest.TestCase):
 
 
 def setUpModule():
-    if not harness.is_ours():
+    if not harness.differs("Uncommitted entries and queues"):
         return
     member = StalledSnapshots.member = unittest.enterModuleContext(harness.Member())
     put_values(member, b"k", VALUES, MB)

@@ -291,4 +291,4 @@ class OwnMembers(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Prefix quotas")

@@ -153,4 +153,4 @@ class Others(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="A damaged or diverged store")

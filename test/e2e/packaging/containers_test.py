@@ -204,4 +204,4 @@ class StaticPod(ContainerTest):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=2)
+    harness.main(at_a_time=2, only_ours="Manual and packages")

@@ -158,4 +158,4 @@ class Install(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Manual and packages")

@@ -91,4 +91,4 @@ class ProcfileTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Manual and packages")

@@ -95,4 +95,4 @@ class Unit(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Manual and packages")

@@ -261,7 +261,7 @@ class Backends(unittest.TestCase):
                 self.assertTrue(closed_by_other(client))
             gateway.expect("failed to activate endpoint")
 
-    @unittest.skipUnless(harness.is_ours(), "real etcd's tries them again only after --retry-delay")
+    @harness.only_ours("etcd gateway while no backend")
     def test_all_were_away(self):
         """They are used again soon after they are back, whatever --retry-delay says."""
         with harness.Member() as member, Gateway(f"--endpoints={member.client_url}") as gateway:
@@ -320,6 +320,13 @@ class Discovery(unittest.TestCase):
             self.assertIn("light.test.", gateway.expect('"activated"')["address"])
             self.assertEqual({heard(gateway) for _ in range(5)}, {b"light"})
             self.assertGreater(again.accepted, 5)
+
+    def test_a_name_with_many_addresses(self):
+        backend = self.enterContext(Backend(say(b"last")))
+        hosts = {"many.example.test": [f"127.0.1.{i}" for i in range(1, 21)] + ["127.0.0.1"]}
+        with dns_server.DnsServer(hosts=hosts) as dns, Gateway(f"--endpoints=many.example.test:{backend.port}",
+                                                               environment={"ETCD_DNS_SERVERS": dns.address}) as gateway:
+            self.assertEqual(heard(gateway), b"last")
 
     def test_certificates(self):
         """Clear text and certificates that do not verify are left out; and later, on each connection."""

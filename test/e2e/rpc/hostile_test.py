@@ -36,7 +36,7 @@ MB = 1024 * 1024
 class Hostile(unittest.TestCase):
     def setUp(self):
         # The default budget depends on the machine's memory, and a small one would prevent the bursts below.
-        flags = [f"--memory-budget-bytes={1024 * MB}"] if harness.is_ours() else []
+        flags = [f"--memory-budget-bytes={1024 * MB}"] if harness.differs("Unread long responses") else []
         self.member = harness.Member(*flags).start()
         self.addCleanup(self.member.remove)
         with Connection(self.member.client_url) as connection:
@@ -91,7 +91,7 @@ class Hostile(unittest.TestCase):
         told = dict(struct.iter_unpack(">HI", payload))
         self.assertEqual((told[3], told[6]), (32768, 65536))  # concurrent streams, bytes of a header list
 
-    @unittest.skipUnless(harness.is_ours(), "etcd keeps all of it in memory")
+    @harness.only_ours("Unread long responses")
     def test_readers_that_do_not_read(self):
         for i in range(64):
             self.member.ctl("put", f"big/{i:02}", stdin="v" * MB)
@@ -108,7 +108,7 @@ class Hostile(unittest.TestCase):
         self.assertGreater(len(readers[0].finish(1)), 64 * MB)
 
     @unittest.skipIf(harness.SANITIZED, "those keep what was freed")
-    @unittest.skipUnless(harness.is_ours(), "Go has its own times")
+    @harness.only_ours("Freed memory")
     def test_memory_comes_back_after_a_burst(self):
         self.member.ctl("put", "one", stdin="v" * MB)
         before = self.rss_kb("VmRSS")
@@ -186,7 +186,7 @@ class Hostile(unittest.TestCase):
             except OSError:
                 break
         self.assert_served()
-        if harness.is_ours():  # etcd keeps all of them
+        if harness.differs("Uncommitted entries and queues"):  # etcd keeps all of them
             self.assert_grew_at_most(256)
 
     def test_messages_that_announce_too_much(self):
@@ -216,7 +216,7 @@ class Hostile(unittest.TestCase):
         self.assert_served()
         self.assert_grew_at_most(32)
 
-    @unittest.skipUnless(harness.is_ours(), "etcd dies of these")
+    @harness.only_ours("Malformed requests")
     def test_requests_that_kill_etcd(self):
         with Connection(self.member.client_url) as connection:
             alarm = connection.start("/etcdserverpb.Maintenance/Alarm", field(1, 7) + field(3, 1))

@@ -26,8 +26,8 @@ class SlowReaders(unittest.TestCase):
     NET_THREADS = 0
 
     def setUp(self):
-        flags = [f"--net-threads={self.NET_THREADS}", f"--memory-budget-bytes={64 * MB}"] if harness.is_ours() else []
-        self.member = self.enterContext(harness.Member(*flags))
+        flags = [f"--net-threads={self.NET_THREADS}", f"--memory-budget-bytes={64 * MB}"]
+        self.member = self.enterContext(harness.Member(*flags if harness.differs("Unread long responses") else []))
         self.client = self.connect(WINDOW)
 
     def connect(self, window):
@@ -64,7 +64,7 @@ class SlowReaders(unittest.TestCase):
         while len(begun) < 100_000:
             kind, _, _, payload = paused.read_frame()
             begun += payload if kind == DATA else b""
-        if harness.is_ours():
+        if harness.differs("Unread long responses"):
             harness.wait_until("the response holds no memory", lambda: metric(self.member, RESPONSE_BYTES) == 0)
         self.compact()
         open_window(paused, stream)

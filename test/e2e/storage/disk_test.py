@@ -93,16 +93,16 @@ class Damage(unittest.TestCase):
         offset, length = found[len(found) // 2]
         byte = segment.read_bytes()[offset + length // 2]
         self.change(segment, offset + length // 2, bytes([byte ^ 0x40]))
-        self.refuses_to_start(member, *([segment.name] if harness.is_ours() else []))
+        self.refuses_to_start(member, *([segment.name] if harness.differs("A damaged log or store") else []))
 
-    @unittest.skipUnless(harness.is_ours(), "etcd's messages are shorter")
+    @harness.only_ours("A damaged log or store")
     def test_the_message_says_which_file_where_and_what_to_do(self):
         member, segment, found = self.written()
         offset, length = found[len(found) // 2]
         self.change(segment, offset + FRAME_BYTES, b"\xff" * (length - FRAME_BYTES))
         self.refuses_to_start(member, segment.name, str(offset), "backup")
 
-    @unittest.skipUnless(harness.is_ours(), "etcd hangs")
+    @harness.only_ours("A damaged log or store")
     def test_a_missing_segment_stops_the_start(self):
         member, segment, _ = self.written()
         member.start()
@@ -111,7 +111,7 @@ class Damage(unittest.TestCase):
         self.refuses_to_start(member, str(segment.parent))
         self.assertEqual(segments(member), [])  # It can still be brought back.
 
-    @unittest.skipUnless(harness.is_ours(), "etcd says that the member has been bootstrapped")
+    @harness.only_ours("A damaged log or store")
     def test_a_member_of_three_without_its_log_says_where_that_was(self):
         with harness.Cluster() as cluster:
             member = cluster.members[0]
@@ -127,7 +127,7 @@ class Damage(unittest.TestCase):
         member.start()
         self.assertEqual(json.loads(member.ctl("get", "key", "--prefix", "-w", "json").stdout)["count"], 20)
 
-    @unittest.skipUnless(harness.is_ours(), "the files are LevelDB's")
+    @harness.only_ours("Store")
     def test_a_damaged_store_file_is_named(self):
         member, _, _ = self.written()
         for path in sorted(member.data_dir.rglob("MANIFEST-*")):
@@ -147,7 +147,7 @@ class Full(unittest.TestCase):
             self.skipTest("may not mount a tmpfs")
         self.addCleanup(os.system, f"umount -l '{directory}'")
 
-    @unittest.skipUnless(harness.is_ours(), "etcd panics and then does not start again")
+    @harness.only_ours("A nearly full disk")
     def test_a_full_disk_acknowledges_nothing_it_did_not_keep(self):
         member = harness.Member("--backend-batch-interval=5ms")
         self.addCleanup(member.remove)
@@ -181,7 +181,7 @@ class Full(unittest.TestCase):
     def compact(self, member):
         member.ctl("compaction", member.status()["header"]["revision"], "--physical", "--command-timeout=30s")
 
-    @unittest.skipUnless(harness.is_ours(), "etcd keeps five segments and panics")
+    @harness.only_ours("A nearly full disk")
     def test_rewriting_little_data_never_fills_a_small_disk(self):
         member = harness.Member()
         self.addCleanup(member.remove)
@@ -198,7 +198,7 @@ class Full(unittest.TestCase):
         before = member.hash()
         self.assertEqual(member.restart().hash(), before)
 
-    @unittest.skipUnless(harness.is_ours(), "etcd panics")
+    @harness.only_ours("A nearly full disk")
     def test_writes_are_refused_before_the_disk_of_a_follower_is_full(self):
         cluster = harness.Cluster(harness.STEADY_3S, size=2)
         self.addCleanup(cluster.__exit__)
@@ -225,7 +225,7 @@ class Full(unittest.TestCase):
         cluster.start()
         return cluster
 
-    @unittest.skipUnless(harness.is_ours(), "etcd's leader panics")
+    @harness.only_ours("A nearly full disk")
     def test_one_full_disk_of_three_does_not_stop_writes(self):
         cluster = self.three_with_small_disks(1)
         short, other = cluster.members[:2]
@@ -240,14 +240,14 @@ class Full(unittest.TestCase):
         self.assertEqual(other.ctl("alarm", "list").stdout, "")
         cluster.wait_for_equal_hashes()
 
-    @unittest.skipUnless(harness.is_ours(), "etcd panics")
+    @harness.only_ours("A nearly full disk")
     def test_three_equally_full_disks_refuse_writes_and_keep_running(self):
         cluster = self.three_with_small_disks(3)
         self.assertGreater(self.fill(cluster), 15)
         self.assertEqual(len(cluster.alive()), 3)
         cluster.wait_for_equal_hashes()
 
-    @unittest.skipUnless(harness.is_ours(), "etcd panics")
+    @harness.only_ours("A nearly full disk")
     def test_a_disk_without_room_for_a_second_segment_is_usable(self):
         member = harness.Member()
         self.addCleanup(member.remove)
@@ -255,7 +255,7 @@ class Full(unittest.TestCase):
         self.assertGreater(self.fill(member.start()), 10)
         self.assertEqual(member.ctl("del", "key0").stdout, "1\n")
 
-    @unittest.skipUnless(harness.is_ours(), "etcd panics")
+    @harness.only_ours("A nearly full disk")
     def test_a_compaction_frees_a_disk_that_short_values_filled(self):
         member = harness.Member()
         self.addCleanup(member.remove)
@@ -271,7 +271,7 @@ class Full(unittest.TestCase):
         self.compact(member)
         harness.wait_until("the end of the alarm", lambda: member.ctl("put", "again", "x", check=False).returncode == 0)
 
-    @unittest.skipUnless(harness.is_ours(), "etcdutl refuses a directory that exists")
+    @harness.only_ours("etcdutl snapshot restore into")
     def test_restore_into_a_mounted_wal_directory(self):
         with harness.Member() as source:
             source.ctl("put", "k", "v")
@@ -294,7 +294,7 @@ class Full(unittest.TestCase):
         member = harness.Member(limits=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (limit, limit)))
         self.addCleanup(member.remove)
         member.launch()
-        self.assertEqual(member.wait(), 2 if not harness.is_ours() else 1)  # not ended by the signal SIGXFSZ
+        self.assertEqual(member.wait(), 1 if harness.differs("A nearly full disk") else 2)  # not ended by the signal SIGXFSZ
         self.assertNotIn(harness.READY, member.log.text())
         self.assertIn("file too large", member.log.text().lower())
 

@@ -64,4 +64,4 @@ class DeadRecords(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Store")

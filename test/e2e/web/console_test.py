@@ -128,4 +128,4 @@ class Disabled(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="REST API and console")

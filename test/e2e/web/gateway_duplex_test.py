@@ -215,7 +215,7 @@ class WithTlsAuthAndThreads(Streams, unittest.TestCase):
         authority = certificates.Authority(cls.enterClassContext(tempfile.TemporaryDirectory()))
         pair = authority.sign("server", "server", "IP:127.0.0.1")
         flags = [f"--cert-file={pair[0]}", f"--key-file={pair[1]}", "--bcrypt-cost=4", SMALL_REQUESTS]
-        cls.member = cls.enterClassContext(harness.Member(*flags, *["--net-threads=2"] * harness.is_ours(),
+        cls.member = cls.enterClassContext(harness.Member(*flags, *["--net-threads=2"] * harness.differs("Network threads"),
                                                           credentials=harness.Credentials(authority.file, pair)))
         for command in ("user add root:secret", "role add root", "user grant-role root root", "auth enable"):
             cls.member.ctl(*command.split())

@@ -222,7 +222,7 @@ class WhoMayAsk(unittest.TestCase):
             self.assertIsNotNone(member.log.wait_for("rejecting HTTP request to prevent DNS rebinding attacks", 10))
 
     def test_description_for_tools(self):
-        if not harness.is_ours():
+        if not harness.differs("OpenAPI description"):
             self.skipTest("etcd ships it as a file")
         with harness.Member() as member:
             status, headers, body = member.get("/v3/rpc.swagger.json")

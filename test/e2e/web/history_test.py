@@ -132,4 +132,4 @@ class OneMember(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="REST API and console")

@@ -76,4 +76,4 @@ class RestQuery(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="REST API and console")
