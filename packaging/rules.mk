@@ -16,7 +16,7 @@ DEPS_BROWSER := $(DEPS_TEST) chromium chromium-driver python3-selenium libnss3-t
 DEPS_ARM64 := $(DEPS_TEST) g++-aarch64-linux-gnu qemu-user
 DEPS_GUEST := $(DEPS_TEST) qemu-system-x86 kmod e2fsprogs xfsprogs
 DEPS_INTEROP := $(DEPS_TEST) python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container \
-  iproute2
+  iproute2 python3-hpack
 
 # $(call install,PACKAGES) installs the missing ones. Of alternative names it takes the first that apt knows, or else the last.
 # The package lists are updated only if the first attempt fails.

@@ -13,7 +13,7 @@ from harness.zones import ZoneCluster
 ONE_WAY_SECONDS = 0.15  # A follower learns of a commit this long after the leader has acknowledged it.
 
 
-@unittest.skipUnless(harness.is_ours(), "Go etcd refuses most of these")
+@harness.only_ours("A refusal by a member that lags")
 class Lagging(unittest.TestCase):
     def start(self, *flags):
         self.cluster = ZoneCluster(0, "--bcrypt-cost=4", harness.STEADY_5S, *flags)
@@ -48,24 +48,6 @@ class Lagging(unittest.TestCase):
                 with self.distance():
                     root.call("auth/disable")
                     self.assertIsNone(User(self.follower).refusal(path, **body))
-
-    def test_auth_was_enabled(self):
-        key = self.jwt_key()
-        self.start(f"--auth-token=jwt,sign-method=HS256,priv-key={key}")
-        root = enable(self.leader)  # A JWT outlives `auth disable` only if no entry follows, so it logs in again below.
-        root.call("auth/disable")
-        self.follower.pause()
-        User(self.leader).call("auth/enable")
-        root.log_in()
-        self.cluster.relay.delay = ONE_WAY_SECONDS
-        self.follower.resume()
-        self.assertIsNone(root.at(self.follower).refusal("kv/put", key=text("k")))
-
-    def jwt_key(self):
-        member = harness.Member()
-        self.addCleanup(member.remove)
-        (member.root / "key").write_text("a secret for tokens")
-        return member.root / "key"
 
     def test_a_permission_was_granted(self):
         root, ann = self.start_with_ann()

@@ -30,7 +30,7 @@ class Failover(unittest.TestCase):
             leader, (asked, other) = cluster.leader(), cluster.followers()
             other.pause()  # The election lasts until it votes.
             leader.kill()
-            if harness.is_ours():
+            if harness.differs("The leader's process exits"):
                 self.assertTrue(asked.log.wait_for("the leader's process has exited", 20))
             read, watch = pool.submit(read_with_leader, asked), pool.submit(watch_with_leader, asked)
             health = pool.submit(asked.get, "/health")

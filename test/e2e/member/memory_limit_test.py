@@ -41,7 +41,7 @@ def revision_of(member: harness.Member) -> int:
     return int(member.status()["header"]["revision"])
 
 
-@unittest.skipUnless(harness.is_ours(), "etcd has no memory limit")
+@harness.only_ours("Memory limit")
 class Limited(unittest.TestCase):
     def limit(self, member: harness.Member) -> None:
         if CGROUP is None:
@@ -126,7 +126,7 @@ class Limited(unittest.TestCase):
         self.assertEqual((hashed["hash"], hashed["hashRevision"]), cluster.wait_for_equal_hashes(120))
 
 
-@unittest.skipUnless(harness.is_ours(), "etcd has no memory limit")
+@harness.only_ours("Memory limit")
 class TooSmall(unittest.TestCase):
     def test_a_warning_and_a_finding_name_a_limit_that_is_enough(self) -> None:
         def findings() -> list[dict[str, str]]:

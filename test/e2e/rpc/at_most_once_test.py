@@ -78,7 +78,7 @@ class Goaway(unittest.TestCase):
                 self.assertIsNone(User(member).get("late"))
 
 
-@unittest.skipUnless(harness.is_ours(), "Go etcd applies some of these writes")
+@harness.only_ours("A write whose client has gone")
 class ClientIsGone(unittest.TestCase):
     """The requests reach a frozen follower, and their clients give up before it thaws."""
 

@@ -6,6 +6,7 @@
 #include <future>
 #include <utility>
 
+#include "api/stale_refusal.h"
 #include "base/bytes.h"
 #include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
@@ -119,7 +120,8 @@ bool certainly_refused(const Status& status) {
     case base::Code::kUnauthenticated:
       return true;
     default:
-      return status.text() == "etcdserver: too many requests" || status.text() == "etcdserver: mvcc: database space exceeded";
+      return status.text() == "etcdserver: too many requests" || status.text() == "etcdserver: mvcc: database space exceeded" ||
+             api::may_be_stale(status);
   }
 }
 

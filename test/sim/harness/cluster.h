@@ -108,6 +108,7 @@ class Machine {
   void serve(std::string_view path, std::string request, rpc::LocalCaller caller, Reply reply);
   // For streaming calls, whose coroutines run only when a test polls io().
   rpc::LocalCalls& calls() { return server_->local(); }
+  rpc::Server& server() { return *server_; }
   asio::io_context& io() { return io_; }
   // A question on its peer port.
   void ask(const rpc::HttpRequest& request, std::function<void(rpc::HttpResponse)> done);

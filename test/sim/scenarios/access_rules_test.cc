@@ -181,6 +181,19 @@ TEST_CASE("access rules: a lagging member accepts a token whose login or user it
   CHECK(group.call_lagging(lagging, "KV/Range", request, with_token(token)).error.empty());
 }
 
+TEST_CASE("access rules: a member that has not applied `auth enable` accepts a token from after it") {
+  AuthGroup group;
+  group.as_root("Auth/AuthDisable", etcdserverpb::AuthDisableRequest());
+  group.settle();
+  Machine& lagging = group.partition_follower();
+  group.as_root("Auth/AuthEnable", etcdserverpb::AuthEnableRequest());
+  const std::string token = group.log_in("ann");
+  etcdserverpb::PutRequest put;
+  put.set_key("k");
+  SUBCASE("a token") { CHECK(group.call_lagging(lagging, "KV/Put", put, with_token(token)).error == ""); }
+  SUBCASE("a certificate") { CHECK(group.call_lagging(lagging, "KV/Put", put, with_certificate("ann")).error == ""); }
+}
+
 TEST_CASE("access rules: a lagging member neither lists nor renews a lease with forbidden keys") {
   AuthGroup group;
   etcdserverpb::LeaseGrantRequest lease;

@@ -26,7 +26,7 @@ Run sort_values(const std::vector<std::string>& values, int64_t limit, bool desc
     return std::make_shared<const std::string>(
         wire::encode(wire::KeyValue{"k", 0, 0, 0, values[static_cast<size_t>(pair.version.main)], 0}));
   };
-  mvcc::RangeSorter sorter(request, values.size(), load);
+  mvcc::RangeSorter sorter(request, values.size(), mvcc::Options().sorted_value_bytes_max, load);
   Run run;
   for (bool is_final = false; !is_final; is_final = *sorter.finish()) {
     ++run.passes;
