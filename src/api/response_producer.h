@@ -60,7 +60,7 @@ class ResponseProducer : public std::enable_shared_from_this<ResponseProducer> {
   member::SlotPool::Slot sorted_slot_;
   base::Instant sorted_at_{}, idle_since_{};
   base::TimerId trim_timer_ = base::kNoTimer;
-  std::string buffer_;  // read, but not yet delivered
+  std::string buffer_;                        // read, but not yet delivered
   std::optional<std::string> repeated_head_;  // set until the message begins again
   uint64_t undelivered_bytes_ = 0;
   bool has_more_ = false;  // the reader has

@@ -18,8 +18,8 @@ bool is_auth_refusal(const base::Status& status) {
 bool may_be_stale(const base::Status& status) {
   namespace errors = member::errors;
   static const std::array kOfMembers = {
-      errors::no_leader(),         errors::learner_unsupported(), errors::not_enough_started_members(), errors::unhealthy(),
-      errors::member_not_found(), errors::bad_leader_transferee()};
+      errors::no_leader(), errors::learner_unsupported(), errors::not_enough_started_members(),
+      errors::unhealthy(), errors::member_not_found(),    errors::bad_leader_transferee()};
   return !status.ok() && (is_auth_refusal(status) || std::ranges::find(kOfMembers, status) != kOfMembers.end());
 }
 

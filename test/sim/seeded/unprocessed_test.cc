@@ -1,5 +1,5 @@
-// Puts over HTTP/2 connections to a simulated member, among pings, floods and a graceful stop. A client repeats a request that is
-// above the id of a GOAWAY or that gets REFUSED_STREAM, so the store must end without any of those.
+// Puts over HTTP/2 connections to a simulated member, among pings, floods and a graceful stop. A client repeats a request that
+// is above the id of a GOAWAY or that gets REFUSED_STREAM, so the store must end without any of those.
 #include <array>
 #include <deque>
 #include <map>

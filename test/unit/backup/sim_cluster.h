@@ -1,5 +1,5 @@
-// Backup schedulers in virtual time. The members share one committed log, of which each has a WAL, and a store in memory; there is
-// no Raft.
+// Backup schedulers in virtual time. The members share one committed log, of which each has a WAL, and a store in memory; there
+// is no Raft.
 #pragma once
 
 #include <doctest/doctest.h>
@@ -130,8 +130,8 @@ class SimCluster {
     };
     const auto io_worker = [&] { return std::make_unique<IoWorker>(thread(), archive_of(member)); };
     BackupScheduler::Workers workers{io_worker(), io_worker(), io_worker()};
-    const BackupScheduler::Setup setup{member.disk, thread(), member.registry, "/wal", "/marks", {}, std::chrono::seconds(1),
-                                       kChunkMemoryBytes};
+    const BackupScheduler::Setup setup{member.disk, thread(), member.registry,         "/wal",
+                                       "/marks",    {},       std::chrono::seconds(1), kChunkMemoryBytes};
     member.scheduler =
         std::make_unique<BackupScheduler>(std::make_unique<FakeMember>(*this, member), std::move(workers), setup);
     member.scheduler->start();

@@ -78,9 +78,7 @@ TEST_CASE("JSON sender: a WebSocket gets one text frame, without a newline") {
 
 TEST_CASE("JSON sender: after an error the client has no complete document") {
   JsonClient client;
-  SUBCASE("the source fails") {
-    CHECK(client.send(kUsers, 5, 1).code() == Code::kUnavailable);
-  }
+  SUBCASE("the source fails") { CHECK(client.send(kUsers, 5, 1).code() == Code::kUnavailable); }
   SUBCASE("the message ends inside a field") {
     CHECK(web::format_json(kUsers.substr(0, 7), client.format).status().code() == Code::kInternal);
     CHECK(client.send(kUsers.substr(0, 7), 5).code() == Code::kInternal);
