@@ -271,7 +271,7 @@ class RenewalPipeline : public std::enable_shared_from_this<RenewalPipeline> {
         (void)stream_->try_write(encode_renewal(first.header, first.id.value(), result.ok() ? *result : 0), nullptr);
       } else {
         failure_ = result.status();
-        stream_->end(failure_);
+        stream_->end(Status(Code::kAborted, "a renewal has failed"));  // The earlier responses are still sent.
       }
     }
     changed_.notify();

@@ -829,7 +829,7 @@ void Call::receive_at_owner(CallMessage message) {
         connection_->session().reset(id_, ErrorCode::kRefusedStream);
         return connection_->mark_dirty();
       }
-      if (open && message.status.code() == Code::kPermissionDenied) drop_unsent();
+      if (open && message.kind == Kind::kEnd && message.number != 0) drop_unsent();
       if (open) end_with(std::move(message.status));
       break;
     case Kind::kSend:

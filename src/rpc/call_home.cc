@@ -215,6 +215,7 @@ asio::awaitable<void> StreamHandle::serve(const Method* method, std::shared_ptr<
     CallMessage out;
     out.call = call_;
     out.kind = Kind::kEnd;
+    out.number = closed_ && why_.code() == Code::kPermissionDenied ? 1 : 0;
     out.status = std::move(status);
     loop_->to_owner(std::move(out));
   }

@@ -51,7 +51,7 @@ struct CallMessage {
     kSend,        // bytes, shared: one message of a stream; number: its size if more of it follows as kPart, else 0
     kPart,        // shared
     kConsumed,    // number: window credit to give back; one message was read
-    kEnd,         // status: the stream handler has returned
+    kEnd,         // status: the stream handler has returned; number: 1 if the stream was revoked
     kReleased,    // the home half is done; the last message in this direction
   };
   Call* call = nullptr;

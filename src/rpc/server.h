@@ -169,6 +169,7 @@ class ServerStream {
   virtual bool closed() const = 0;
   // Ends the stream for its handler, from outside of it: read() and write() give `why` from now on, and the handler returns
   // it. A message of which the client has a part is still completed. No effect on a stream that is dead.
+  // kPermissionDenied revokes the stream: the messages that still wait for the client are dropped.
   virtual void end(base::Status why) = 0;
 };
 inline constexpr size_t kStreamQueuedBytesMax = 256 * 1024;

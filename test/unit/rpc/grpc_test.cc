@@ -532,10 +532,13 @@ TEST_CASE("rpc: a stream's writer waits for a slow client, and learns when it go
     CHECK(stalled * 10000 < http2::kStreamWindowBytes + rpc::kStreamQueuedBytesMax + 300000);
     CHECK(stream->queued_bytes() > rpc::kStreamQueuedBytesMax);
     bool drained = false, closed = false;
-    stream->on_drained([&] { drained = true; });
     stream->on_closed([&] { closed = true; });
     client->session().consumed(id, http2::kStreamWindowBytes);
-    REQUIRE(client->pump([&] { return written > stalled; }));
+    REQUIRE(client->pump([&] { return client->reply(id).data_bytes >= 2 * http2::kStreamWindowBytes; }));
+    REQUIRE(client->pump([&] { return stream->queued_bytes() > rpc::kStreamQueuedBytesMax; }));
+    CHECK(written > stalled);
+    for (int i = 0; i < 200; ++i) client->turn();
+    stream->on_drained([&] { drained = true; });
     SUBCASE("reset") { client->session().reset(id, http2::ErrorCode::kCancel); }
     SUBCASE("lost") { client.reset(); }
     REQUIRE(world.pump([&] {
@@ -552,6 +555,22 @@ TEST_CASE("rpc: a stream's writer waits for a slow client, and learns when it go
     CHECK_FALSE(drained);  // The writer kept the queue full, and the end of a stream is no drain.
     stream.reset();
     world.turn();
+  }
+}
+
+TEST_CASE("rpc: only a revoked stream loses the messages that wait for the client") {
+  for (const bool is_revoked : {false, true}) {
+    CAPTURE(is_revoked);
+    World world;
+    auto server = world.make_server();
+    const base::Status denied(base::Code::kPermissionDenied, "denied");
+    server->add_stream("/t.T/Push", [&](std::shared_ptr<rpc::ServerStream> s) -> asio::awaitable<base::Status> {
+      CHECK(s->try_write("earlier", nullptr));
+      if (is_revoked) s->end(denied);
+      co_return denied;
+    });
+    auto client = Client::connect(world, *server);
+    CHECK((client->finish("/t.T/Push", "").data_bytes == 0) == is_revoked);
   }
 }
 
