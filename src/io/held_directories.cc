@@ -97,6 +97,11 @@ bool HeldDirectories::holds(const std::string& dir) const {
   return found != dirs_.end() && found->second != nullptr;
 }
 
+void HeldDirectories::release(const std::string& dir) {
+  const std::lock_guard lock(mutex_);
+  if (const auto found = dirs_.find(comparable_path(dir)); found != dirs_.end()) found->second.reset();
+}
+
 int HeldDirectories::change_name(const std::string& path, const std::function<int(const Place&)>& change) {
   const std::string name = comparable_path(path);
   const auto found = dirs_.find(name);

@@ -36,6 +36,8 @@ class HeldDirectories {
   // The same for a call that changes the name itself, so a held directory is located in its parent.
   Place locate_name(const std::string& path);
   bool holds(const std::string& dir) const;
+  // The next use holds whatever is at that path then.
+  void release(const std::string& dir);
   // Calls `change`, which renames or removes `path` and returns 0 or an errno value. On success, the directories at and below
   // `path` are no longer held. ENOENT without a call if that name belongs to another directory than the held one.
   int change_name(const std::string& path, const std::function<int(const Place&)>& change);

@@ -66,7 +66,7 @@ void Runner::run(StateMachine& machine) {
 
 // A member that has closed goes on only if its directories are still at their paths. An open one has a FileWatch.
 base::Status Runner::hold_directories(State state) {
-  if (state == State::kServing || state == State::kHalted) return {};
+  if (state == State::kServing || state == State::kSettling || state == State::kHalted) return {};
   if (directories_ != nullptr) {
     if (base::Status in_place = directories_->check_in_place(); !in_place.ok()) return in_place;
   }
@@ -96,6 +96,8 @@ Event Runner::carry_out(const StateMachine& machine) {
       return record_verdict(context_, machine.verdict());
     case State::kRepairing:
       return repair(context_, machine.plan());
+    case State::kSettling:
+      return settle(context_, machine.verdict());
     case State::kHalted:
       return halt(context_, machine.verdict());
     case State::kStopped:

@@ -29,7 +29,7 @@ void StateMachine::on(const event::Done&) {
     forces_new_cluster_ = false;
     state_ = State::kServing;
   } else {
-    VERIFY(state_ == State::kRecording || state_ == State::kRepairing);
+    VERIFY(state_ == State::kRecording || state_ == State::kSettling || state_ == State::kRepairing);
     begin();
   }
 }
@@ -66,12 +66,13 @@ void StateMachine::on(const event::Damaged& damaged) {
 }
 
 // A supervisor would restart the only member at once, and it would serve an empty or half-copied directory. A member with peers
-// exits, because its successor needs the ports.
+// exits, because its successor needs the ports, unless it turns out to have lost only its store.
 void StateMachine::on(const event::FilesLost& lost) {
   VERIFY(state_ == State::kOpening || state_ == State::kServing);
-  if (lost.has_peers) return on(Failure{lost.error, kDirectoryGone});
+  if (lost.has_peers && !may_repair_) return on(Failure{lost.error, kDirectoryGone});
+  forces_new_cluster_ = false;
   verdict_ = lost.error.text();
-  state_ = State::kHalted;
+  state_ = lost.has_peers ? State::kSettling : State::kHalted;
 }
 
 void StateMachine::on(const event::Removed& removed) {

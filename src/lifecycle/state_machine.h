@@ -5,6 +5,7 @@
 //        |  (only auto)      |                         | |
 //        +-- repairing <-----+      damage, divergence | +--> halted (the only member has lost its files)
 //        +-- recording <-------------------------------+
+//        +-- settling <--------------------------------+  a member with peers has lost files
 //
 // Any step may also end in `stopped` or `failed`.
 //
@@ -12,7 +13,8 @@
 // - A verdict on the store is durable before anything acts on it: `recording` ends only when the mark is written.
 // - Every way back leads to the first state, so a member that is opened again passes the same checks as a new process.
 // - A store is repaired only if its log is sound, so the member has forgotten nothing that it acknowledged.
-// - A member whose files were deleted or replaced while it ran writes nothing more: they are the operator's.
+// - A member whose files were deleted or replaced while it ran writes nothing more, because they are the operator's. The
+//   exception is a store that was deleted alone: it is repaired once the deletion has ended.
 // - --force-new-cluster holds until the member has been opened once.
 #pragma once
 
@@ -33,6 +35,7 @@ enum class State {
   kOpening,     // opens the data directory and reads it into memory
   kServing,     // runs the member, and closes it
   kRecording,   // makes verdict() durable
+  kSettling,    // waits for the end of the deletion that verdict() names
   kRepairing,   // carries out plan()
   kHalted,      // refuses clients until it is stopped, because of verdict()
   kStopped,
@@ -49,7 +52,7 @@ inline constexpr const char* kDirectoryGone = "the data directory is gone";
 
 namespace event {
 
-struct Done {};  // waiting, opening or recording has succeeded; repairing has, or leaves the member to the waiting step
+struct Done {};  // the step has succeeded; repairing may also leave the member to the waiting step
 struct Inspected {
   std::optional<datadir::DirectoryState> directory;  // nullopt: nothing suggests damage, or it cannot be examined
 };
@@ -85,7 +88,7 @@ class StateMachine {
   // --- what the steps need ---
   bool forces_new_cluster() const { return forces_new_cluster_; }
   const base::Status& open_error() const { return open_error_; }  // kInspecting; ok: no opening was tried yet
-  const std::string& verdict() const { return verdict_; }         // kRecording, kHalted
+  const std::string& verdict() const { return verdict_; }         // kRecording, kSettling, kHalted
   const datadir::RepairPlan& plan() const { return plan_; }       // kRepairing
   const Failure& failure() const { return failure_; }             // kFailed
 

@@ -43,6 +43,9 @@ Event record_verdict(const StepContext& context, const std::string& verdict);
 // others treat it as down.
 Event repair(const StepContext& context, const datadir::RepairPlan& plan);
 
+// Succeeds once the directory has stopped changing, if only the store is gone. Fails as soon as more is gone or replaced.
+Event settle(const StepContext& context, const std::string& loss);
+
 // Passes /livez and refuses everything else, until a stop is requested.
 Event halt(const StepContext& context, const std::string& reason);
 

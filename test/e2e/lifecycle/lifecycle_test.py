@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import Cluster, Member, certificates, wait_until
+from harness import Cluster, certificates, wait_until
 from harness.faulty_disk import FaultyDisk
 from harness.store_damage import (
     DAMAGES,

@@ -23,6 +23,7 @@ from harness.store_damage import (
     store_of,
     wait_for_line,
     wait_until_idle,
+    wait_until_repaired,
 )
 
 GONE = "the member's files are gone"
@@ -75,15 +76,29 @@ class Running(unittest.TestCase):
             new.data_dir = old.data_dir
             self.assertEqual(contents(new.start()), data)
 
-    def test_a_deleted_part_is_not_created_again(self):
+    def test_a_deleted_store_is_repaired_and_a_deleted_log_is_not_created_again(self):
         with Cluster() as cluster:
             data = fill(cluster, 2)
-            for member, part in zip(cluster.members, ("member/store", "member/wal")):
-                wait_until_idle(member)
-                wipe(member, part)
-                self.assertEqual(member.wait(), 1, part)
-                self.assertFalse((member.data_dir / part).exists(), part)
-            self.assertEqual(contents(cluster.members[0].start()), data)
+            member = cluster.followers()[0]
+            wait_until_idle(member)
+            wipe(member, "member/store")
+            wait_until_repaired(member)
+            self.assertEqual(contents(member), data)
+            wait_until_idle(member)
+            wipe(member, "member/wal")
+            self.assertEqual(member.wait(), 1)
+            self.assertFalse((member.data_dir / "member/wal").exists())
+
+    def test_a_wipe_that_begins_with_the_store_starts_no_repair(self):
+        with Cluster() as cluster:
+            fill(cluster, 2)
+            member = cluster.followers()[0]
+            wait_until_idle(member)
+            (store_of(member) / "CURRENT").unlink()
+            wait_for_line(member, GONE)
+            wipe(member)
+            self.assertEqual(member.wait(), 1)
+            self.assertFalse(member.data_dir.exists())
 
     def test_with_auto_a_wiped_member_joins_again_at_its_next_start(self):
         with Cluster("--initial-cluster-state=auto") as cluster:
@@ -199,18 +214,30 @@ class Stopped(unittest.TestCase):
             self.assertIn(b"later", (member.data_dir / "member/snap/db.outdated").read_bytes())
 
     def test_a_snapshot_in_the_place_of_the_database_is_served(self):
-        with Member() as other, Member() as member:
-            data = write(other, b"snapshot")
-            other.ctl("snapshot", "save", other.root / "saved.db")
+        with Member() as member:
+            data = write(member, b"snapshot")
+            member.ctl("snapshot", "save", member.root / "saved.db")
+            index = int(member.status()["raftAppliedIndex"])
+            member.stop()
+            shutil.rmtree(member.data_dir)
+            member.start()
             # As in Go etcd, the entries after the snapshot's index are applied to it.
-            index = int(other.status()["raftAppliedIndex"])
-            wait_until("a log that is as long", lambda: put(member, b"old", b"x") and int(member.status()["raftIndex"]) >= index)
+            while int(member.status()["raftIndex"]) <= index:
+                put(member, b"old", b"x")
             member.ctl("del", "old")
             member.stop()
-            shutil.copy(other.root / "saved.db", member.data_dir / "member/snap/db")
+            shutil.copy(member.root / "saved.db", member.data_dir / "member/snap/db")
             self.assertEqual(contents(member.start()), data)
             self.assertTrue((member.data_dir / "member/store.set-aside-1/CURRENT").exists())
             self.assertEqual(contents(member.restart()), data)
+
+    def test_a_snapshot_of_another_cluster_is_refused(self):
+        with Member() as other, Member() as member:
+            write(member, b"own")
+            member.stop()
+            other.ctl("snapshot", "save", member.data_dir / "member/snap/db")
+            self.assertEqual(member.launch().wait(), 1)
+            self.assertIn("etcdutl snapshot restore", json.loads(member.log.lines[-1])["error"])
 
     def test_a_snapshot_that_the_log_does_not_reach_is_refused(self):
         with Member(*SMALL_LOG) as member:

@@ -29,7 +29,6 @@ from harness.store_damage import (
     stop,
     store_of,
     wait_for_line,
-    wait_until_idle,
     wait_until_repaired,
 )
 

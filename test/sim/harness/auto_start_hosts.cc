@@ -157,6 +157,7 @@ void Host::carry_out() {
       }
       case State::kRepairing:
         return attempt_repair(0);
+      case State::kSettling:
       case State::kHalted:
       case State::kStopped:
         return kill();

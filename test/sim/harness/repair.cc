@@ -100,6 +100,7 @@ base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::
       case State::kFailed:
         return machine.failure().error;
       case State::kWaiting:
+      case State::kSettling:
       case State::kHalted:
       case State::kStopped:
         VERIFY(false);

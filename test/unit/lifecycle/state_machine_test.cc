@@ -107,7 +107,7 @@ TEST_CASE("lifecycle: what follows when a member closes") {
     State next;
   };
   const Row rows[] = {
-      {"lost files are not created again", "auto", event::FilesLost{kCorrupt, true}, State::kFailed},
+      {"a deletion may still be under way", "auto", event::FilesLost{kCorrupt, true}, State::kSettling},
       {"a lone member must not found an empty cluster", "auto", event::FilesLost{kCorrupt, false}, State::kHalted},
       {"an operator's removal is final", "auto", event::Removed{false}, State::kStopped},
       {"a member that was forced out joins again", "auto", event::Removed{true}, State::kWaiting},

@@ -59,7 +59,7 @@ Contents put_copy_back(io::Disk& disk, int later_runs, bool flushes) {
   Contents copied, later;
   run(disk, "copied", false, &copied);
   const Contents copy = files_of(disk);
-  for (int i = 0; i < later_runs; ++i) run(disk, "later" + std::to_string(i), flushes, &later);
+  for (int i = 0; i < later_runs; ++i) run(disk, "newrun" + std::to_string(i), flushes, &later);
   for (const auto& [name, bytes] : copy) REQUIRE(io::write_file_durably(disk, io::join(kDir, name), bytes).ok());
   return copied;
 }
@@ -76,7 +76,7 @@ TEST_CASE("left over: a store that was copied back opens as what was copied, and
     CHECK((rows_of(disk) == copied));
     Contents after = files_of(disk);
     for (const auto& [name, bytes] : before) {
-      const bool is_only_later = bytes.find("later") != std::string::npos;
+      const bool is_only_later = bytes.find("newrun") != std::string::npos;
       if (is_only_later) CHECK_MESSAGE((after[name + ".left-over-1"] == bytes), name);
     }
     CHECK((rows_of(disk) == copied));
