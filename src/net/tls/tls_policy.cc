@@ -17,8 +17,9 @@ using base::Status;
 
 namespace {
 
-constexpr long kClientCertificateBytesMax = 100 << 10;  // with its chain; thousands of unauthenticated clients may send one
-constexpr int kTls13 = 3;                               // in TlsOptions
+// With its chain. The certificate must fit a session ticket, which has at most 64 KiB.
+constexpr long kClientCertificateBytesMax = 60 << 10;
+constexpr int kTls13 = 3;  // in TlsOptions
 
 // Only a warning: other ports may not use TLS, and curl works with suites that gRPC clients reject.
 void warn_of_suites(const TlsOptions& options, SSL_CTX* server) {

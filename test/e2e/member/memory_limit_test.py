@@ -77,7 +77,8 @@ class Limited(unittest.TestCase):
         command = [harness.BIN / "benchmark", "--endpoints=" + ",".join(member.client_url for member in members), "put",
                    f"--conns={writers}", f"--clients={writers}", f"--total={count}", "--key-space-size=20",
                    f"--val-size={value_bytes}"]
-        with tempfile.TemporaryFile("w+") as output, subprocess.Popen(command, stdout=output, stderr=subprocess.DEVNULL) as load:
+        with tempfile.TemporaryFile("w+") as output, \
+                subprocess.Popen(command, stdout=output, stderr=subprocess.DEVNULL) as load:
             try:  # The benchmark would wait for a killed member forever.
                 harness.wait_until("the load has ended", lambda: load.poll() is not None or not all(
                     member.runs() for member in members), 300 * SCALE)

@@ -2,6 +2,7 @@
 """Hand-written clients parse each DATA frame, WebSocket frame or HTTP chunk alone, because Go etcd's framing lets them."""
 
 import base64
+import functools
 import json
 import socket
 import struct
@@ -118,7 +119,8 @@ class Framing(unittest.TestCase):
         context = context_for(authority)
         context.set_alpn_protocols(["h2"])
         with TlsMember(f"--cert-file={certificate}", f"--key-file={key}") as member:
-            self.assertFalse(ends_with_first_block(member, lambda plain: context.wrap_socket(plain, server_hostname="localhost")))
+            secure = functools.partial(context.wrap_socket, server_hostname="localhost")
+            self.assertFalse(ends_with_first_block(member, secure))
 
 
 if __name__ == "__main__":

@@ -43,7 +43,7 @@ class LargeInputs(unittest.TestCase):
     def test_a_client_certificate_with_many_names(self):
         authority = certificates.Authority(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
         server = authority.sign("server", "", "IP:127.0.0.1")
-        names = ",".join(f"DNS:node-{i}.of.a.large.cluster.test" for i in range(2000))
+        names = ",".join(f"DNS:node-{i}.of.a.large.cluster.test" for i in range(1500))
         credentials = harness.Credentials(authority.file, authority.sign("client", "client", names))
         with harness.Member(f"--cert-file={server[0]}", f"--key-file={server[1]}", f"--trusted-ca-file={authority.file}",
                             credentials=credentials) as member:

@@ -3,6 +3,7 @@
 
 #include <map>
 
+#include "raft_internal.pb.h"
 #include "storage/backend.h"
 #include "storage/memory_engine.h"
 #include "unit/member/fake_consensus.h"
@@ -97,10 +98,11 @@ struct Replica {
                              .on_saved = [] {},
                              .on_store_corrupt = [this](const Status&) { reported_corrupt = true; },
                              .on_removed = [] {},
-                             .after_turn = [] {}}};
+                             .after_turn = [this] { after_turn(); }}};
   uint64_t checksum = 0, received_checksum = 0;
   bool cut_off = false, installing = false, reported_corrupt = false, rejects_snapshots = false;
   bool store_is_full = false;
+  std::function<void()> after_turn = [] {};
   Status read_error;
   int snapshots_sent = 0, snapshots_installed = 0;
   std::vector<size_t> proposals_sent, appends_sent;  // the number of entries in each message
@@ -295,8 +297,12 @@ TEST_CASE("raft driver: a leader whose store stalls holds forwarded proposals un
   Replica& follower = group.replicas.at(&leader == &group.replicas.begin()->second ? NodeId(2) : NodeId(1));
   const base::Index before = leader.driver.applied();
   leader.store_is_full = true;
+  leader.after_turn = [&leader] { leader.driver.release_proposals(); };
+  etcdserverpb::InternalRaftRequest put;
+  put.mutable_header()->set_id(1);
+  put.mutable_put()->set_key(std::string(500, 'k'));
   for (int i = 0; i < 150; ++i) {
-    REQUIRE(follower.driver.propose(entry_at(0, 0, 500).data).ok());
+    REQUIRE(follower.driver.propose(std::make_shared<const std::string>(put.SerializeAsString())).ok());
     group.time.run_for(5ms);
   }
   CHECK(!leader.driver.has_room());

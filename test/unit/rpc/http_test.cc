@@ -286,6 +286,7 @@ TEST_CASE("http: only a request that makes no progress times out") {
   };
   LateClock clock;
   World world;
+  world.handlers_per_turn = 100;
   auto server = world.make_server(rpc::ServerOptions(), &clock);
   server->set_http_handler(echo);
   Raw idle(world, *server), slow(world, *server), stalled_head(world, *server), stalled_body(world, *server);

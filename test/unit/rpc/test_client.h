@@ -30,9 +30,10 @@ struct World {
   void turn() {
     for (asio::io_context* io : {&home, &net_loop}) {
       io->restart();
-      io->poll();
+      for (size_t i = 0; i < handlers_per_turn && io->poll_one() > 0; ++i) continue;
     }
   }
+  size_t handlers_per_turn = SIZE_MAX;  // for a test in which some handler is always ready
   asio::io_context home{1}, net_loop{1};
   const base::RealClock clock;
 

@@ -30,8 +30,8 @@ TEST_CASE("http access: a target is decoded as by Go") {
 
 TEST_CASE("http access: the number of query pairs is bounded") {
   std::string target = "/?";
-  for (int i = 0; i < 1000; ++i) target += "a=1&";
-  CHECK(parse_target(target).query.size() == 256);
+  for (int i = 0; i < 20'000; ++i) target += "a=1&";
+  CHECK(parse_target(target).query.size() == 10'000);
 }
 
 TEST_CASE("http access: paths and hosts") {
