@@ -73,9 +73,13 @@ void Logins::hash(std::string password, std::function<void(Result<std::string>)>
 void Logins::log_in(std::string user, std::string password, const rpc::CallContext& context, Done done) {
   auto login = std::make_shared<Login>(Login{std::move(user), std::move(password), std::string(context.peer), std::move(done)});
   const bool for_snapshot = context.metadata != nullptr && !context.metadata->find(rpc::kSnapshotLoginField).empty();
+  // A client's dial timeout is shorter than the wait for an election.
+  const auto may_be_local = [this, for_snapshot] { return for_snapshot && parts_.consensus.leader() == base::kNoNode; };
+  login->is_local = may_be_local() && !parts_.consensus.stopping();
+  if (login->is_local) return check(login);
   // A lagging member may not know the user yet, or may still have the old password.
-  const auto on_read = [this, login = std::move(login), for_snapshot](const Status& read) {
-    login->is_local = for_snapshot && parts_.consensus.is_leaderless();
+  const auto on_read = [this, login = std::move(login), may_be_local](const Status& read) {
+    login->is_local = may_be_local();
     read.ok() ? check(login) : login->done({read, 0, {}});
   };
   for_snapshot ? parts_.consensus.catch_up(on_read) : parts_.consensus.linearizable_barrier(on_read);
