@@ -124,7 +124,7 @@ class Limited(unittest.TestCase):
         restored = utl("snapshot", "restore", "--from", url, "--output", folder / "restored.db")
         self.assertEqual(restored.returncode, 0, restored.stderr)
         hashed = json.loads(utl("hashkv", folder / "restored.db", "-w", "json").stdout)
-        self.assertEqual((hashed["hash"], hashed["hashRevision"]), cluster.wait_for_equal_hashes(120))
+        self.assertEqual((hashed["hash"], str(hashed["hashRevision"])), cluster.wait_for_equal_hashes(120))
 
 
 @harness.only_ours("Memory limit")

@@ -114,12 +114,14 @@ asio::awaitable<void> stop_gracefully(rpc::Server* server, bool* has_stopped) {
 
 std::vector<FrameClient::Put> put_until_stopped(sim::Cluster& cluster, sim::Machine& machine) {
   constexpr uint64_t kClients = 6, kSteps = 400;
+  static constexpr int kHandlersPerRun = 64;
   base::Rng& rng = cluster.world().rng();
   std::deque<FrameClient> clients;
   while (clients.size() < kClients) clients.emplace_back(machine, rng.one_in(3) ? 2 : 100);
+  // Asio takes a timer in virtual time for overdue, so its queue never runs empty.
   const auto run_member = [&machine] {
     machine.io().restart();
-    machine.io().poll();
+    for (int i = 0; i < kHandlersPerRun && machine.io().poll_one() > 0; ++i) continue;
   };
   bool has_stopped = false;
   const uint64_t stop_step = kSteps / 4 + rng.below(kSteps / 2);
@@ -140,7 +142,6 @@ std::vector<FrameClient::Put> put_until_stopped(sim::Cluster& cluster, sim::Mach
     client.receive();
     std::ranges::move(client.close(), std::back_inserter(puts));
   }
-  // The server's own timers run in real time.
   while (!has_stopped) {
     cluster.world().run_for(std::chrono::milliseconds(10));
     run_member();
