@@ -28,8 +28,10 @@ void StateMachine::on(const event::Done&) {
   } else if (state_ == State::kOpening) {
     forces_new_cluster_ = false;
     state_ = State::kServing;
+  } else if (state_ == State::kSettling) {
+    state_ = State::kRecording;
   } else {
-    VERIFY(state_ == State::kRecording || state_ == State::kSettling || state_ == State::kRepairing);
+    VERIFY(state_ == State::kRecording || state_ == State::kRepairing);
     begin();
   }
 }

@@ -5,7 +5,7 @@
 //        |  (only auto)      |                         | |
 //        +-- repairing <-----+      damage, divergence | +--> halted (the only member has lost its files)
 //        +-- recording <-------------------------------+
-//        +-- settling <--------------------------------+  a member with peers has lost files
+//                ^--------- settling <-----------------+  a member with peers has lost files
 //
 // Any step may also end in `stopped` or `failed`.
 //
