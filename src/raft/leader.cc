@@ -141,7 +141,7 @@ bool Raft::maybe_send_append(NodeId to, bool even_empty) {
   const LogStorage* archived = nullptr;
   if (!prev_term.has_value()) {  // Compacted.
     if (archive_ == nullptr || !archive_->covers(to, term_, prev)) return maybe_send_snapshot(to, *progress);
-    archived = archive_->load(to, prev);
+    archived = archive_->load(to, term_, prev);
     if (archived == nullptr) return false;
     prev_term = archived->term(prev);
     VERIFY(prev_term.has_value());

@@ -39,7 +39,7 @@ class LogArchive {
   virtual bool covers(NodeId follower, Term leader_term, Index prev) const = 0;
   // A part of the log that has the term of `prev` and at least the next entry; valid until control leaves Raft. Null: it is
   // being loaded, and the owner calls resume_appends() when that has ended. REQUIRES: covers().
-  virtual const LogStorage* load(NodeId follower, Index prev) = 0;
+  virtual const LogStorage* load(NodeId follower, Term leader_term, Index prev) = 0;
 };
 
 }  // namespace raft

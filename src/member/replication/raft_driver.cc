@@ -28,6 +28,8 @@ using base::Term;
 // etcd's settings of raft (wire-and-disk 4.2).
 constexpr uint64_t kMessageBytesMax = 1u << 20;
 constexpr uint64_t kInflightMessagesMax = 512;
+// A connected follower may lag this much without a snapshot. Under a memory limit that keeps less, it is served from the WAL.
+constexpr uint64_t kLagBytesWithoutSnapshot = 64u << 20;
 // In election timeouts: when a leader with a stalled disk first transfers the leadership, and how often it retries.
 constexpr uint64_t kElectionsBeforeTransfer = 2, kElectionsBetweenTransfers = 10;
 // Followers wait this many heartbeat intervals before they forward membership changes to a new leader.
@@ -563,7 +565,7 @@ void RaftDriver::on_snapshot_taken(storage::WalSnapshot record) {
 }
 
 void RaftDriver::before_dropping_entries(Index last) {
-  catch_up_.track_lagging(raft_->raft(), last);
+  if (log_limits(memory_).kept_bytes_max < kLagBytesWithoutSnapshot) catch_up_.track_lagging(raft_->raft(), last);
   wake();  // Proposals and appends may have waited for the room.
 }
 
@@ -574,7 +576,7 @@ void RaftDriver::shrink_wal() {
 
 uint64_t RaftDriver::wal_segment_bytes_left() const { return wal_->bytes_left_in_segment(); }
 
-Index RaftDriver::wal_needed_from() const { return std::min(wal_retained_after_, catch_up_.needed_from()); }
+Index RaftDriver::wal_needed_from() const { return catch_up_.needed_from(); }
 
 // --- applying ---
 

@@ -176,7 +176,7 @@ class RaftDriver final : public peer::Events {
   // The entries in memory.
   const raft::MemoryLog& log() const { return log_; }
   // Keeps the entries after `index` in the WAL for the backup, up to storage::kWalSegmentsHeldMax.
-  void retain_wal_after(base::Index index) { wal_retained_after_ = index; }
+  void retain_wal_after(base::Index index) { catch_up_.retain_after(index); }
   // The engine durably holds everything up to `index`, so a snapshot may be due.
   void on_durable(base::Index index, base::Term term);
   // Takes a snapshot as soon as `index` is durable. After a downgrade, the older etcd cannot replay that entry.
@@ -253,7 +253,6 @@ class RaftDriver final : public peer::Events {
   base::NodeId leader_ = base::kNoNode;
   base::Instant leader_since_{};
   base::Index committed_;
-  base::Index wal_retained_after_{UINT64_MAX};
   base::Index commit_at_conf_change_;  // members that were removed by it may have acknowledged writes up to here
   raft::SnapshotPtr installing_;       // null: no install is in progress
   uint64_t stalled_ticks_ = 0;         // leader: ticks without a finished WAL batch while a quorum is ahead of the WAL

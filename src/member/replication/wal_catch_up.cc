@@ -22,7 +22,7 @@ using base::Term;
 
 struct WalCatchUp::Follower {
   Term leader_term;
-  raft::EntryId start;  // its snapshot, or its last entry when the tracking began
+  raft::EntryId start;  // its snapshot, or its last entry when the tracking began; term 0: unknown
   Index acknowledged;   // the start at first
   Index commit_at_last_tick{UINT64_MAX};
   base::Instant last_active_at;
@@ -106,19 +106,24 @@ bool WalCatchUp::update_and_check_done(NodeId id, Follower& follower, const raft
 }
 
 Index WalCatchUp::needed_from() const {
-  Index oldest(UINT64_MAX);
+  Index oldest = retained_after_;
   for (const auto& [id, follower] : followers_) oldest = std::min(oldest, follower->acknowledged);
   return oldest;
 }
 
-bool WalCatchUp::covers(NodeId id, Term leader_term, Index prev) const {
+bool WalCatchUp::is_tracked(NodeId id, Term leader_term) const {
   const auto found = followers_.find(id);
-  if (found == followers_.end()) return false;
-  const Follower& follower = *found->second;
-  return !follower.failed && follower.leader_term == leader_term && prev >= follower.start.index;
+  return found != followers_.end() && found->second->leader_term == leader_term;
 }
 
-const raft::LogStorage* WalCatchUp::load(NodeId id, Index prev) {
+bool WalCatchUp::covers(NodeId id, Term leader_term, Index prev) const {
+  if (!is_tracked(id, leader_term)) return prev >= std::max(retained_after_, Index(1));
+  const Follower& follower = *followers_.at(id);
+  return !follower.failed && prev >= follower.start.index;
+}
+
+const raft::LogStorage* WalCatchUp::load(NodeId id, Term leader_term, Index prev) {
+  if (!is_tracked(id, leader_term)) track_from(id, {Term(0), prev}, leader_term);
   const std::shared_ptr<Follower>& follower = followers_.at(id);
   const raft::MemoryLog* chunk = follower->chunk.get();
   if (chunk != nullptr && prev + 1 >= chunk->first_index() && prev < chunk->last_index()) return chunk;
@@ -131,7 +136,7 @@ void WalCatchUp::start_read(NodeId id, const std::shared_ptr<Follower>& follower
   read->prev = prev;
   if (follower->chunk != nullptr) read->prev_term = follower->chunk->term(prev);
   // The snapshot's own entry is not in the WAL if this member received that state as a snapshot itself.
-  if (prev == follower->start.index) read->prev_term = follower->start.term;
+  if (prev == follower->start.index && follower->start.term != Term(0)) read->prev_term = follower->start.term;
   const Index last = memory_.first_index() - 1;
   const std::optional<Term> last_term = memory_.term(last);
   VERIFY(prev < last && last_term.has_value());

@@ -41,17 +41,21 @@ class WalCatchUp final : public raft::LogArchive {
   void track(base::NodeId follower, const raft::Snapshot& snapshot, base::Term leader_term);
   // Tracks the connected followers that still need some of the entries up to `last`, which are about to leave memory.
   void track_lagging(const raft::Raft& raft, base::Index last);
+  // The backup still needs the entries after `index`. A follower that lacks some of them gets them instead of a snapshot, so
+  // that it can continue the backup when it leads.
+  void retain_after(base::Index index) { retained_after_ = index; }
   // Stops tracking the followers that no longer need it. True if there were any, so that segments may be purged.
   bool tick(const raft::Raft& raft);
-  // The oldest entry that may still be read; UINT64_MAX if there is none.
+  // The oldest entry that may still be read, also by the backup; UINT64_MAX if there is none.
   base::Index needed_from() const;
 
   bool covers(base::NodeId follower, base::Term leader_term, base::Index prev) const override;
-  const raft::LogStorage* load(base::NodeId follower, base::Index prev) override;
+  const raft::LogStorage* load(base::NodeId follower, base::Term leader_term, base::Index prev) override;
 
  private:
   struct Follower;
   struct Read;
+  bool is_tracked(base::NodeId id, base::Term leader_term) const;
   void track_from(base::NodeId id, raft::EntryId start, base::Term leader_term);
   void start_read(base::NodeId id, const std::shared_ptr<Follower>& follower, base::Index prev);
   void finish_read(base::NodeId id, Follower& follower, Read& read);
@@ -63,6 +67,7 @@ class WalCatchUp final : public raft::LogArchive {
   const raft::LogStorage& memory_;
   const std::function<void(base::NodeId)> on_read_;
   std::map<base::NodeId, std::shared_ptr<Follower>> followers_;
+  base::Index retained_after_{UINT64_MAX};
 };
 
 }  // namespace member

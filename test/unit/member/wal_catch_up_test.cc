@@ -31,9 +31,9 @@ struct CatchUpRig {
   bool covers(uint64_t prev) const { return catch_up.covers(kFollower, base::Term(4), base::Index(prev)); }
   // Null if the read fails.
   const raft::LogStorage* load(uint64_t prev) {
-    if (const raft::LogStorage* chunk = catch_up.load(kFollower, base::Index(prev))) return chunk;
+    if (const raft::LogStorage* chunk = catch_up.load(kFollower, base::Term(4), base::Index(prev))) return chunk;
     REQUIRE(time.run_until([this, before = reads] { return reads > before; }));
-    return covers(prev) ? catch_up.load(kFollower, base::Index(prev)) : nullptr;
+    return covers(prev) ? catch_up.load(kFollower, base::Term(4), base::Index(prev)) : nullptr;
   }
   void check(uint64_t prev) {
     CAPTURE(prev);
