@@ -26,7 +26,7 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kHelloBytesMax = 64 << 10;  // as Go; OpenSSL would hold 128 KiB for who only announces them
+constexpr size_t kHelloBytesMax = UINT16_MAX;  // about as Go; OpenSSL would hold 128 KiB for who only announces them
 
 // What OpenSSL reads from and writes to: a stream, and what was read of it before it was known to be TLS.
 struct Below {
