@@ -1,5 +1,7 @@
 #include "web/v2_keys.h"
 
+#include <absl/strings/match.h>
+
 #include <algorithm>
 #include <charconv>
 #include <limits>
@@ -41,7 +43,8 @@ constexpr int64_t kExpirationMax = std::numeric_limits<int64_t>::max() - 60 * kS
 class Form {
  public:
   Form(const rpc::HttpRequest& request, const Target& target) {
-    const bool is_form = request.headers.find("content-type").starts_with("application/x-www-form-urlencoded");
+    const std::string content_type(request.headers.find("content-type"));
+    const bool is_form = absl::StartsWithIgnoreCase(content_type, "application/x-www-form-urlencoded");
     const bool has_form = is_form && (request.method == "PUT" || request.method == "POST");
     if (has_form) pairs_ = parse_target("/?" + request.body).query;
     // A skipped pair could be the value, or the condition of a compare-and-swap.
