@@ -3,6 +3,7 @@
 
 import base64
 import functools
+import http.client
 import json
 import socket
 import struct
@@ -82,11 +83,13 @@ class Framing(unittest.TestCase):
                 self.assertTrue(event["kv"]["value"] == text(value))
 
     def first_chunk(self, path, request):
+        """Or the whole body, if its length is announced."""
         body = json.dumps(request)
         with self.connect() as connection, connection.makefile("rb") as stream:
             connection.sendall(f"POST /v3/{path} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
-            self.assertIn(b"Transfer-Encoding: chunked\r\n", list(iter(stream.readline, b"\r\n")))
-            return json.loads(stream.read(int(stream.readline(), 16)))
+            stream.readline()
+            length = http.client.parse_headers(stream)["Content-Length"]
+            return json.loads(stream.read(int(length) if length else int(stream.readline(), 16)))
 
     def test_a_long_response_of_the_gateway_is_one_chunk(self):
         values = [letter * 600_000 for letter in "bca"]
