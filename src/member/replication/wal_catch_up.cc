@@ -117,13 +117,15 @@ bool WalCatchUp::is_tracked(NodeId id, Term leader_term) const {
 }
 
 bool WalCatchUp::covers(NodeId id, Term leader_term, Index prev) const {
-  if (!is_tracked(id, leader_term)) return prev >= std::max(retained_after_, Index(1));
+  const bool is_retained = prev >= std::max(retained_after_, Index(1));
+  if (!is_tracked(id, leader_term)) return is_retained;
   const Follower& follower = *followers_.at(id);
-  return !follower.failed && prev >= follower.start.index;
+  return !follower.failed && (is_retained || prev >= follower.start.index);
 }
 
 const raft::LogStorage* WalCatchUp::load(NodeId id, Term leader_term, Index prev) {
-  if (!is_tracked(id, leader_term)) track_from(id, {Term(0), prev}, leader_term);
+  // A probe steps back until the logs match.
+  if (!is_tracked(id, leader_term) || prev < followers_.at(id)->start.index) track_from(id, {Term(0), prev}, leader_term);
   const std::shared_ptr<Follower>& follower = followers_.at(id);
   const raft::MemoryLog* chunk = follower->chunk.get();
   if (chunk != nullptr && prev + 1 >= chunk->first_index() && prev < chunk->last_index()) return chunk;
