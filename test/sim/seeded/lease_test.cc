@@ -153,13 +153,20 @@ class Holder final : public sim::SimMember {
         continue;
       }
       CHECK(now() >= lease.not_before);
-      if (with_key_.contains(id)) CHECK(value_at(key(id), 0) == "absent");
+      check_key(id, "absent");
       ended_.insert(id);
       it = leases_.erase(it);
     }
     if (leases_.empty()) return;
     const int64_t some = std::next(leases_.begin(), static_cast<int64_t>(rng_.below(leases_.size())))->first;
-    if (with_key_.contains(some)) CHECK(value_at(key(some), 0) == "v");
+    check_key(some, "v");
+  }
+
+  void check_key(int64_t id, const std::string& expected) {
+    if (!with_key_.contains(id)) return;
+    // Outside of the assertion, which would catch the stop of a member whose power fails during the read.
+    const std::string value = value_at(key(id), 0);
+    CHECK(value == expected);
   }
 
   const bool checkpoints_;
