@@ -278,7 +278,8 @@ def main():
                                 ("gRPC with TLS", grpc_cases, "etcd", tls, context),
                                 ("gateway", gateway_cases_on_the_wire, "etcd", [], None),
                                 ("gateway with TLS", gateway_cases_on_the_wire, "etcd", tls, context),
-                                ("gateway with CORS", gateway_cases_on_the_wire, "etcd", ["--cors=http://example.com:80"], None),
+                                ("gateway with CORS", gateway_cases_on_the_wire, "etcd",
+                                 ["--cors=http://example.com:80"], None),
                                 ("recorded", recorded_cases, "etcd", [], None),
                                 ("WebSocket", websocket_cases, "etcd", [], None),
                                 ("v2", v2_cases, "etcd-3.5.37", ["--enable-v2"], None)):
