@@ -7,6 +7,7 @@
 
 #include "base/rng.h"
 #include "base/sort_as_go.h"
+#include "mvcc/store.h"
 
 namespace sorter_test {
 namespace {
