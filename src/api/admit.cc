@@ -84,17 +84,22 @@ class UnconfirmedCall final : public rpc::detail::UnaryState {
   void finish(std::unique_ptr<rpc::ChunkSource> source) override { take_audited().finish(std::move(source)); }
   void finish(Status status) override {
     if (!may_be_stale(status)) return take_audited().finish(std::move(status));
-    attempt_.parts.consensus.catch_up([this, status](const Status& caught_up) {
-      if (!caught_up.ok() || cancelled() || !has_changed(status)) {
-        return take_audited().finish(caught_up.ok() ? status : caught_up);
-      }
-      const std::unique_ptr<UnconfirmedCall> self(this);
-      attempt_.is_final = status != member::errors::no_leader();  // A call that waited for a leader has not run yet.
-      serve_attempt(attempt_, std::move(call_));
-    });
+    // The callback owns this object, because a member that is closed abruptly drops it.
+    const auto owner = std::make_shared<std::unique_ptr<UnconfirmedCall>>(this);
+    attempt_.parts.consensus.catch_up(
+        [owner, status](const Status& caught_up) { owner->release()->resume(status, caught_up); });
   }
 
  private:
+  // Destroys this object.
+  void resume(const Status& refusal, const Status& caught_up) {
+    if (!caught_up.ok() || cancelled() || !has_changed(refusal)) {
+      return take_audited().finish(caught_up.ok() ? refusal : caught_up);
+    }
+    const std::unique_ptr<UnconfirmedCall> self(this);
+    attempt_.is_final = refusal != member::errors::no_leader();  // A call that waited for a leader has not run yet.
+    serve_attempt(attempt_, std::move(call_));
+  }
   bool has_changed(const Status& refusal) const {
     const EntryParts& parts = attempt_.parts;
     return is_auth_refusal(refusal) ? parts.access.changes() != auth_changes_ : parts.consensus.applied_index() != applied_;
