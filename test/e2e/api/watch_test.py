@@ -84,7 +84,7 @@ class Semantics(WatchStreams):
         self.assertEqual(expected, [("DELETE", key, key + b"v" * 200) for key in keys])
         events, fragments = [], 0
         while len(events) < len(keys):
-            response = parts.next(120)  # Go etcd measures a fragment anew for each event.
+            response = parts.next(120)  # Go etcd measures a fragment again for each event.
             self.assertLess(response.bytes, 2.5 * MB)
             events += [(kind, pair[0], prev[1]) for kind, pair, prev in response.events]
             self.assertEqual(response.fragment, len(events) < len(keys))
