@@ -137,7 +137,8 @@ class TooSmall(unittest.TestCase):
         self.assertEqual(findings(), [])
         put_keys(member, 3000, key_bytes=10_000)
         self.assertIn("raise the limit to 160 MiB", findings()[0]["advice"])
-        warning, = (line for line in member.restart().log_objects() if line["msg"].startswith(WARNING))
+        member.stop()  # After a kill, the store would lack the keys that only the WAL holds.
+        warning, = (line for line in member.start().log_objects() if line["msg"].startswith(WARNING))
         self.assertEqual((warning["keys"], warning["needed-memory-limit-bytes"]), (3000, 160 * MB))
         member.flags = [f"--memory-limit-bytes={160 * MB}"]
         self.assertNotIn(WARNING, member.restart().log.text())
