@@ -8,6 +8,7 @@
 #include "net/spawn.h"
 #include "net/timer_wait.h"
 #include "rpc/client/channel.h"
+#include "rpc/client/client_response.h"
 #include "wire/etcd_errors.h"
 
 namespace client {
@@ -21,12 +22,6 @@ namespace {
 
 constexpr int64_t kNoId = -1;
 constexpr std::chrono::milliseconds kPauseMin(1), kPauseMax(100);  // grows by a quarter each time
-
-// True if there is no sense in opening the stream again.
-bool halts(const Status& status) {
-  if (wire::etcd_errors::kNoLeader.matches(status)) return true;
-  return status.code() != Code::kUnavailable && status.code() != Code::kInternal;
-}
 
 }  // namespace
 
@@ -58,12 +53,22 @@ struct WatchClient::Watch {
   bool has_new_token = false;  // got one after it was refused with the last
 };
 
-WatchClient::WatchClient(Client& client, asio::io_context& loop)
-    : client_(client), loop_(loop), write_wake_(loop), progress_wake_(loop), pause_(kPauseMin) {}
+WatchClient::WatchClient(Client& client, asio::io_context& loop, OnNoLeader on_no_leader)
+    : client_(client), loop_(loop), on_no_leader_(on_no_leader), progress_wake_(loop), pause_(kPauseMin) {}
 WatchClient::~WatchClient() = default;
 
+// True if there is no sense in opening the stream again.
+bool WatchClient::halts(const Status& status) const {
+  if (wire::etcd_errors::kNoLeader.matches(status)) return on_no_leader_ == OnNoLeader::kEnd;
+  return status.code() != Code::kUnavailable && status.code() != Code::kInternal && !rpc::is_stream_reset(status);
+}
+
+void WatchClient::wake_writer() {
+  if (writer_wake_ != nullptr) writer_wake_->notify();
+}
+
 void WatchClient::start() {
-  write_wake_.notify();
+  wake_writer();
   if (std::exchange(running_, true)) return;
   net::spawn(loop_.get_executor(), "watch", run());
 }
@@ -102,7 +107,7 @@ asio::awaitable<void> WatchClient::run() {
       if (!waiting_.empty()) start();
       co_return;
     }
-    co_await back_off(std::move(status));
+    co_await back_off();
   }
 }
 
@@ -114,9 +119,8 @@ void WatchClient::resume_all() {
 }
 
 asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> stream) {
-  connected_ = true;
-  net::spawn(loop_.get_executor(), "watch requests", write(stream));
-  write_wake_.notify();
+  writer_wake_ = std::make_shared<net::Wake>(loop_);
+  net::spawn(loop_.get_executor(), "watch requests", write(stream, writer_wake_));
   Status status;
   for (;;) {
     Result<std::optional<std::string>> message = co_await stream->read();
@@ -131,15 +135,14 @@ asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> st
     if (!status.ok()) break;
     pause_ = kPauseMin;
   }
-  connected_ = false;
-  write_wake_.notify();
+  std::exchange(writer_wake_, nullptr)->notify();
   stream->cancel();
   co_return status;
 }
 
 // Sends what is due, one message at a time, as long as its stream is the one in use.
-asio::awaitable<void> WatchClient::write(std::shared_ptr<rpc::ClientStream> stream) {
-  while (connected_) {
+asio::awaitable<void> WatchClient::write(std::shared_ptr<rpc::ClientStream> stream, std::shared_ptr<net::Wake> wake) {
+  while (writer_wake_ == wake) {
     etcdserverpb::WatchRequest request;
     if (!asked_ && !waiting_.empty()) {
       asked_ = true;
@@ -149,7 +152,7 @@ asio::awaitable<void> WatchClient::write(std::shared_ptr<rpc::ClientStream> stre
       --progress_asked_;
       progress_wake_.notify();
     } else {
-      co_await write_wake_.wait();
+      co_await wake->wait();
       continue;
     }
     std::string bytes = request.SerializeAsString();
@@ -210,7 +213,7 @@ asio::awaitable<Status> WatchClient::created(WatchResponse response) {
   const std::shared_ptr<Watch> watch = std::move(waiting_.front());
   waiting_.pop_front();
   asked_ = false;
-  write_wake_.notify();
+  wake_writer();
   if (response.watch_id() == kNoId || (response.canceled() && !response.cancel_reason().empty())) {
     co_await end(watch, response.cancel_reason());
     co_return Status();
@@ -242,8 +245,7 @@ asio::awaitable<void> WatchClient::end_all(std::string error) {
   for (const std::shared_ptr<Watch>& watch : all) co_await end(watch, error);
 }
 
-asio::awaitable<void> WatchClient::back_off(Status status) {
-  if (status.code() != Code::kUnavailable) co_return;
+asio::awaitable<void> WatchClient::back_off() {
   pause_ = std::min<std::chrono::nanoseconds>(pause_ + pause_ / 4, kPauseMax);
   asio::steady_timer timer(loop_, pause_);
   co_await net::await_expiry(timer);

@@ -45,8 +45,10 @@ class WatchClient {
   // read from the stream before it returns: the server's events wait in the connection's window, not in memory.
   using Handler = std::function<asio::awaitable<void>(std::optional<WatchUpdate>)>;
 
+  // When the member has no leader, the watches end with that error, or resume on another stream until one has.
+  enum class OnNoLeader { kEnd, kResume };
   // Both must outlive this object, and this object the loop's work: it is meant to live as long as the process.
-  WatchClient(Client& client, asio::io_context& loop);
+  WatchClient(Client& client, asio::io_context& loop, OnNoLeader on_no_leader = OnNoLeader::kEnd);
   ~WatchClient();
   WatchClient(const WatchClient&) = delete;
   WatchClient& operator=(const WatchClient&) = delete;
@@ -61,25 +63,28 @@ class WatchClient {
   struct Watch;
   asio::awaitable<void> run();
   asio::awaitable<base::Status> serve(std::shared_ptr<rpc::ClientStream> stream);
-  asio::awaitable<void> write(std::shared_ptr<rpc::ClientStream> stream);
+  asio::awaitable<void> write(std::shared_ptr<rpc::ClientStream> stream, std::shared_ptr<net::Wake> wake);
   asio::awaitable<base::Status> take(etcdserverpb::WatchResponse response);
   asio::awaitable<base::Status> created(etcdserverpb::WatchResponse response);
   asio::awaitable<void> end(std::shared_ptr<Watch> watch, std::string error);
   asio::awaitable<void> end_all(std::string error);
-  asio::awaitable<void> back_off(base::Status status);
+  asio::awaitable<void> back_off();
+  bool halts(const base::Status& status) const;
+  void wake_writer();
   bool lost_its_token(Watch& watch, const etcdserverpb::WatchResponse& response) const;
   void start();
   void resume_all();
 
   Client& client_;
   asio::io_context& loop_;
+  const OnNoLeader on_no_leader_;
   bool running_ = false;
   std::deque<std::shared_ptr<Watch>> waiting_;        // to be created; the first one's request is under way
   std::map<int64_t, std::shared_ptr<Watch>> active_;  // by the server's id
   bool asked_ = false;                                // the request of the first in waiting_ is on its way
   size_t progress_asked_ = 0;                         // progress requests not written yet
-  bool connected_ = false;
-  net::Wake write_wake_, progress_wake_;
+  std::shared_ptr<net::Wake> writer_wake_;            // each stream's writer has its own; null between streams
+  net::Wake progress_wake_;
   std::chrono::nanoseconds pause_;
 };
 

@@ -46,6 +46,7 @@ Code code_of(int number) {
   return number >= 0 && number <= static_cast<int>(Code::kUnauthenticated) ? static_cast<Code>(number) : Code::kUnknown;
 }
 
+constexpr std::string_view kStreamResetText = "stream terminated by RST_STREAM with error code: ";
 constexpr std::string_view kHttp2Errors[] = {"NO_ERROR",
                                              "PROTOCOL_ERROR",
                                              "INTERNAL_ERROR",
@@ -75,8 +76,10 @@ Status status_of_reset(uint32_t http2_error) {
   if (http2_error == kRefused) code = Code::kUnavailable;
   if (http2_error == kCancel) code = Code::kCancelled;
   if (http2_error == kSecurity) code = Code::kPermissionDenied;
-  return Status(code, "stream terminated by RST_STREAM with error code: " + http2_error_name(http2_error));
+  return Status(code, std::string(kStreamResetText) + http2_error_name(http2_error));
 }
+
+bool is_stream_reset(const Status& status) { return status.text().find(kStreamResetText) != std::string_view::npos; }
 
 void ClientResponse::reset(size_t message_bytes_max) {
   message_bytes_max_ = message_bytes_max;

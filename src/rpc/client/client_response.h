@@ -64,6 +64,8 @@ class ClientResponse {
 
 // gRPC's code and text for a stream that was reset: "stream terminated by RST_STREAM with error code: CANCEL".
 base::Status status_of_reset(uint32_t http2_error);
+// Whether `status` is, or quotes, such a status. Load balancers reset idle streams, with a code of their choice.
+bool is_stream_reset(const base::Status& status);
 // "PROTOCOL_ERROR", ... as in Go's x/net/http2.
 std::string http2_error_name(uint32_t http2_error);
 
