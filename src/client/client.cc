@@ -29,6 +29,7 @@ constexpr int kAttemptsMax = 100;
 constexpr std::chrono::milliseconds kBackoff(25);
 constexpr int kBackoffJitterDivisor = 10;          // up to a tenth more or less
 constexpr std::chrono::seconds kKeepaliveMin(10);  // gRPC's lower bound for a client
+constexpr std::chrono::hours kDialTimeoutMax(24);  // so that a deadline cannot overflow
 constexpr std::string_view kApiVersion = "3.7";
 constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
 constexpr size_t kReceiveBytesMax = 0x7fffffff;
@@ -110,6 +111,7 @@ std::string_view authority_of(std::string_view endpoint) {
 rpc::ChannelOptions channel_options(const ClientConfig& config, std::shared_ptr<net::TlsPolicy> tls) {
   rpc::ChannelOptions options;
   options.endpoints = with_scheme(config.endpoints, tls != nullptr);
+  if (config.dial_timeout.count() > 0) options.dial_timeout = std::min<base::Duration>(config.dial_timeout, kDialTimeoutMax);
   if (config.keepalive_time.count() > 0) {
     options.keepalive_time = std::max<base::Duration>(config.keepalive_time, kKeepaliveMin);
   }

@@ -13,6 +13,7 @@
 #include "net/wake.h"
 #include "rpc/client/client_call.h"
 #include "rpc/client/client_connection.h"
+#include "rpc/client/connectivity.h"
 #include "rpc/client/endpoint.h"
 
 namespace rpc {
@@ -23,23 +24,10 @@ using base::Status;
 
 namespace {
 
-constexpr base::Duration kBackoffBase = std::chrono::seconds(1);
-constexpr base::Duration kBackoffMax = std::chrono::seconds(120);
-constexpr double kBackoffFactor = 1.6;
-constexpr double kBackoffJitter = 0.2;
-constexpr int kBackoffSteps = 16;                               // 1.6^11 is beyond the maximum
-constexpr base::Duration kSoundLife = std::chrono::seconds(1);  // a connection that lasted so long was none of the failures
 constexpr size_t kPendingCallsMax = 65536;
+constexpr base::Duration kWantedPollInterval = std::chrono::milliseconds(250);
 
-base::Duration backoff_after(int failures, base::Rng& rng) {
-  double wait = static_cast<double>(kBackoffBase.count());
-  if (failures <= 1) return kBackoffBase;
-  for (int i = 1; i < std::min(failures, kBackoffSteps); ++i) wait *= kBackoffFactor;
-  wait = std::min(wait, static_cast<double>(kBackoffMax.count()));
-  constexpr uint64_t kGrain = 1000000;
-  const double random = static_cast<double>(rng.below(kGrain)) / kGrain;  // [0, 1)
-  return base::Duration(static_cast<int64_t>(wait * (1 + kBackoffJitter * (random * 2 - 1))));
-}
+bool is_unwanted(const ClientCall& call) { return call.options().is_wanted != nullptr && !call.options().is_wanted(); }
 
 Status closing() { return Status(Code::kCancelled, "grpc: the client connection is closing"); }
 
@@ -50,7 +38,8 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
   Impl(asio::io_context& loop, const base::Clock& clock, ChannelOptions options)
       : shared_(std::make_shared<ClientShared>(loop, clock, std::move(options))),
         rng_(static_cast<uint64_t>(clock.unix_ns())),
-        keepalive_time_(shared_->options.keepalive_time) {
+        keepalive_time_(shared_->options.keepalive_time),
+        wanted_poll_([](void* self) { static_cast<Impl*>(self)->retry_pending(); }, this) {
     set_endpoints(shared_->options.endpoints);
   }
 
@@ -66,6 +55,7 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
 
   // Events of the connections.
   void connection_ready(ClientConnection& connection);
+  void connection_slow(ClientConnection& connection, const Status& why);
   void connection_draining(ClientConnection& connection);
   void connection_lost(ClientConnection& connection, const Status& why);
   void call_refused(std::shared_ptr<ClientCall> call);
@@ -76,7 +66,7 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
   void consumed(ClientCall&, size_t) override {}
 
  private:
-  enum class State { kIdle, kDialing, kReady, kFailed };
+  using State = Connectivity::State;
   struct Slot {
     Slot(Impl* i, std::string t) : impl(i), text(std::move(t)), retry(&Slot::retry_due, this) {}
     static void retry_due(void* self) {
@@ -87,11 +77,8 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
     Impl* const impl;
     const std::string text;
     Endpoint endpoint;
-    State state = State::kIdle;
-    bool usable = true;  // the text could be read
-    int failures = 0;
+    Connectivity connectivity;
     Status last_error;
-    base::Instant ready_since{};
     std::shared_ptr<ClientConnection> connection;
     net::Timer retry;
   };
@@ -108,10 +95,11 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
   };
 
   void start(std::shared_ptr<ClientCall> call);
+  void start_again(std::shared_ptr<ClientCall> call);
   void fail_later(std::shared_ptr<ClientCall> call, Status why);
   void dial_idle();
   void dial(Slot& slot);
-  void slot_failed(Slot& slot, const Status& why);
+  void slot_ended(Slot& slot, const Status& why);
   void release(Slot& slot);
   Slot* slot_of(ClientConnection& connection);
   std::shared_ptr<ClientConnection> pick();
@@ -129,6 +117,7 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
   std::vector<std::shared_ptr<ClientConnection>> draining_;
   std::list<std::shared_ptr<ClientCall>> pending_;
   std::vector<std::shared_ptr<ConnectWait>> connect_waiters_;
+  net::Timer wanted_poll_;  // armed while a pending call has CallOptions::is_wanted
   bool closed_ = false;
 };
 
@@ -161,12 +150,14 @@ asio::awaitable<Result<std::unique_ptr<ClientStream>>> Channel::Impl::open_strea
 void Channel::Impl::start(std::shared_ptr<ClientCall> call) {
   if (call->finished()) return;
   if (closed_) return fail_later(std::move(call), closing());
+  dial_idle();
+  call->set_waiting_because(Status());
   for (size_t tries = slots_.size(); tries > 0; --tries) {
     const std::shared_ptr<ClientConnection> connection = pick();
     if (connection == nullptr) break;
     if (connection->start_call(call)) return;
   }
-  dial_idle();
+  dial_idle();  // A connection may just have run out of stream IDs.
   if (!any_dialing()) {
     Status why = why_failed();
     if (!call->options().wait_for_ready) return fail_later(std::move(call), std::move(why));
@@ -175,8 +166,16 @@ void Channel::Impl::start(std::shared_ptr<ClientCall> call) {
   if (pending_.size() >= kPendingCallsMax) {
     return fail_later(std::move(call), Status(Code::kResourceExhausted, "too many calls wait for a connection"));
   }
+  if (call->options().is_wanted != nullptr && !wanted_poll_.armed()) {
+    shared_->timers->arm(wanted_poll_, shared_->clock.now() + kWantedPollInterval);
+  }
   call->set_place(this);
   pending_.push_back(std::move(call));
+}
+
+void Channel::Impl::start_again(std::shared_ptr<ClientCall> call) {
+  if (!call->finished() && is_unwanted(*call)) return call->finish(Status(Code::kCancelled, "context canceled"));
+  start(std::move(call));
 }
 
 // Never inside the function that started the call: whoever answers with another call would recurse.
@@ -191,7 +190,8 @@ void Channel::Impl::abandon(ClientCall& call) {
 }
 
 void Channel::Impl::call_refused(std::shared_ptr<ClientCall> call) {
-  asio::post(shared_->loop, [self = shared_from_this(), call = std::move(call)]() mutable { self->start(std::move(call)); });
+  asio::post(shared_->loop,
+             [self = shared_from_this(), call = std::move(call)]() mutable { self->start_again(std::move(call)); });
 }
 
 // Once more for all that wait: something about the connections has changed.
@@ -200,7 +200,7 @@ void Channel::Impl::retry_pending() {
   pending_.clear();
   for (std::shared_ptr<ClientCall>& call : waiting) {
     call->set_place(nullptr);
-    start(std::move(call));
+    start_again(std::move(call));
   }
 }
 
@@ -222,8 +222,7 @@ void Channel::Impl::set_endpoints(std::vector<std::string> endpoints) {
     if (parsed.ok()) {
       slot->endpoint = std::move(*parsed);
     } else {
-      slot->usable = false;
-      slot->state = State::kFailed;
+      slot->connectivity = Connectivity(State::kTransientFailure);  // for good: no attempt is scheduled
       slot->last_error = connection_error(parsed.status().with_context("transport: Error while dialing: dial tcp"));
     }
     slots_.push_back(std::move(slot));
@@ -262,7 +261,7 @@ std::shared_ptr<ClientConnection> Channel::Impl::pick() {
 
 bool Channel::Impl::any_dialing() const {
   // A connection that has just broken is about to be told; its slot still says ready.
-  return std::any_of(slots_.begin(), slots_.end(), [](const auto& slot) { return slot->state != State::kFailed; });
+  return std::ranges::any_of(slots_, [](const auto& slot) { return slot->connectivity.state() != State::kTransientFailure; });
 }
 
 Status Channel::Impl::why_failed() const {
@@ -274,29 +273,33 @@ Status Channel::Impl::why_failed() const {
 
 void Channel::Impl::dial_idle() {
   for (const std::unique_ptr<Slot>& slot : slots_) {
-    if (slot->state == State::kIdle) dial(*slot);
+    if (slot->connectivity.state() == State::kIdle) dial(*slot);
   }
 }
 
 void Channel::Impl::dial(Slot& slot) {
-  // While it failed before, it counts as failed until it is ready: calls need not wait for another attempt.
-  if (slot.state != State::kFailed) slot.state = State::kDialing;
+  const base::Duration timeout = slot.connectivity.on_attempt(shared_->clock.now(), rng_);
   ClientConnection::Parts parts{.connection_ready = std::bind_front(&Impl::connection_ready, this),
+                                .connection_slow = std::bind_front(&Impl::connection_slow, this),
                                 .connection_draining = std::bind_front(&Impl::connection_draining, this),
                                 .connection_lost = std::bind_front(&Impl::connection_lost, this),
                                 .call_refused = std::bind_front(&Impl::call_refused, this)};
   slot.connection = std::make_shared<ClientConnection>(shared_, slot.endpoint, authority_, keepalive_time_, std::move(parts));
-  slot.connection->start(shared_->options.dial_timeout);
+  slot.connection->start(std::max(timeout, shared_->options.dial_timeout));
 }
 
 void Channel::Impl::connection_ready(ClientConnection& connection) {
   Slot* slot = slot_of(connection);
   if (slot == nullptr) return;
-  slot->state = State::kReady;
+  slot->connectivity.on_ready();
   if (shared_->options.on_dialed) shared_->options.on_dialed(slot->text, Status());
-  slot->ready_since = shared_->clock.now();
   wake_connect_waiters();
   retry_pending();
+}
+
+void Channel::Impl::connection_slow(ClientConnection& connection, const Status& why) {
+  const Slot* slot = slot_of(connection);
+  if (slot != nullptr && shared_->options.on_dialed) shared_->options.on_dialed(slot->text, why);
 }
 
 void Channel::Impl::connection_draining(ClientConnection& connection) {
@@ -304,7 +307,7 @@ void Channel::Impl::connection_draining(ClientConnection& connection) {
   Slot* slot = slot_of(connection);
   if (slot == nullptr) return;
   draining_.push_back(std::move(slot->connection));
-  slot_failed(*slot, Status(Code::kUnavailable, "the connection is draining"));
+  slot_ended(*slot, Status(Code::kUnavailable, "the connection is draining"));
 }
 
 void Channel::Impl::connection_lost(ClientConnection& connection, const Status& why) {
@@ -316,24 +319,16 @@ void Channel::Impl::connection_lost(ClientConnection& connection, const Status& 
   Slot* slot = slot_of(connection);
   if (slot == nullptr) return;
   slot->connection.reset();
-  slot_failed(*slot, why);
+  slot_ended(*slot, why);
 }
 
-// Dials again: at once after a connection that had worked, else after the backoff. Connections that break right after they were
-// made count as failures from the second one on.
-void Channel::Impl::slot_failed(Slot& slot, const Status& why) {
-  const base::Instant now = shared_->clock.now();
-  const bool had_worked = slot.state == State::kReady;
-  if (had_worked && now - slot.ready_since >= kSoundLife) slot.failures = 0;
-  if (slot.failures++ == 0 && had_worked) {
-    slot.state = State::kIdle;
-    return dial(slot);
+void Channel::Impl::slot_ended(Slot& slot, const Status& why) {
+  if (const std::optional<base::Instant> next_attempt = slot.connectivity.on_ended()) {
+    slot.last_error = why;
+    if (shared_->options.on_dialed) shared_->options.on_dialed(slot.text, why);
+    shared_->timers->arm(slot.retry, *next_attempt);
   }
-  slot.state = State::kFailed;
-  slot.last_error = why;
-  if (!had_worked && shared_->options.on_dialed) shared_->options.on_dialed(slot.text, why);
-  shared_->timers->arm(slot.retry, now + backoff_after(slot.failures, rng_));
-  if (!any_dialing()) retry_pending();
+  retry_pending();
 }
 
 asio::awaitable<Status> Channel::Impl::connect(std::shared_ptr<Impl> self) {
@@ -341,8 +336,10 @@ asio::awaitable<Status> Channel::Impl::connect(std::shared_ptr<Impl> self) {
   const auto wait = std::make_shared<ConnectWait>(shared.loop);
   shared.timers->arm(wait->timer, shared.clock.now() + shared.options.dial_timeout);
   self->connect_waiters_.push_back(wait);
-  self->dial_idle();
-  while (self->pick() == nullptr && !self->closed_ && !wait->late) co_await wait->wake.wait();
+  while (self->pick() == nullptr && !self->closed_ && !wait->late) {
+    self->dial_idle();
+    co_await wait->wake.wait();
+  }
   shared.timers->disarm(wait->timer);
   std::erase(self->connect_waiters_, wait);
   if (self->closed_) co_return closing();
@@ -357,6 +354,7 @@ void Channel::Impl::wake_connect_waiters() {
 void Channel::Impl::close() {
   if (std::exchange(closed_, true)) return;
   wake_connect_waiters();
+  shared_->timers->disarm(wanted_poll_);
   std::vector<std::shared_ptr<ClientConnection>> connections = std::move(draining_);
   draining_.clear();
   for (const std::unique_ptr<Slot>& slot : slots_) {

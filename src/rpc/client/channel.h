@@ -1,5 +1,5 @@
-// The client side: one logical connection to a cluster. Keeps HTTP/2 connections to its endpoints, reconnects with backoff
-// (1 s x 1.6, 20 % jitter, at most 120 s, as grpc-go), moves to the next endpoint when one fails. Owner: the loop given.
+// The client side: one logical connection to a cluster. Keeps HTTP/2 connections to its endpoints, reconnects as
+// connectivity.h decides, and moves to the next endpoint when one fails. Owner: the loop given.
 #pragma once
 
 #include <asio.hpp>
@@ -26,6 +26,7 @@ class MemoryBudget;
 struct ChannelOptions {
   // "127.0.0.1:2379", "http://host:port", "https://host:port", "unix:///path", "unixs:///path".
   std::vector<std::string> endpoints;
+  // An attempt to connect that takes longer is reported to `on_dialed`. It still gets gRPC's minimum of 20 s.
   std::chrono::nanoseconds dial_timeout = std::chrono::seconds(2);
   std::chrono::nanoseconds keepalive_time{0};  // 0: no pings
   std::chrono::nanoseconds keepalive_timeout = std::chrono::seconds(6);
@@ -40,7 +41,8 @@ struct ChannelOptions {
   // May be null. With a budget, a call's window is small, and grows only if its response is being read and the budget has room.
   std::shared_ptr<MemoryBudget> budget = nullptr;
   std::string user_agent = "grpc-go/1.82.1";
-  // Told the outcome of each attempt to connect, with the endpoint as it was given. May be null.
+  // Told the outcome of each attempt to connect, and of a slow one also its state so far, with
+  // the endpoint as it was given. May be null.
   std::function<void(const std::string& endpoint, const base::Status& outcome)> on_dialed;
 };
 
@@ -55,9 +57,12 @@ struct CallOptions {
   // Sent as grpc-timeout and kept here too: kDeadlineExceeded "context deadline exceeded". While no connection could be had
   // the text is "latest balancer error: ..." with what went wrong.
   std::optional<base::Instant> deadline;
-  Metadata metadata;  // with `grpc-encoding: gzip`, the caller has compressed the request of a unary call
+  Metadata metadata;               // with `grpc-encoding: gzip`, the caller has compressed the request of a unary call
   std::shared_ptr<CallPeer> peer;  // filled in before the call is done, unless null
   bool wait_for_ready = false;     // false: kUnavailable at once when no connection can be had (after one dial round)
+  bool is_idempotent = false;      // sent once more if its connection breaks before the response begins
+  // May be null. Polled while the call waits for a connection; false ends it with kCancelled, and it is never sent.
+  std::function<bool()> is_wanted = nullptr;
   // Of a unary call; may be null. Gets a long response instead of `done`, as soon as it begins. The server can then send only
   // as fast as the source is read. An error of the call comes from the source, and destroying the source cancels the call.
   std::function<void(std::unique_ptr<ChunkSource>)> on_long_response = nullptr;

@@ -53,8 +53,9 @@ void ClientCall::deadline_passed(void* self) {
   call.abort(Status(Code::kDeadlineExceeded, std::move(text)));
 }
 
-bool ClientCall::rewind() {
-  if (finished_ || response_.begun() || std::exchange(rewound_, true) || !rewind_body()) return false;
+bool ClientCall::rewind(RetryKind kind) {
+  if (finished_ || response_.begun()) return false;
+  if ((kind == RetryKind::kCounted && std::exchange(rewound_, true)) || !rewind_body()) return false;
   response_.reset(message_bytes_max_);
   place_ = nullptr;
   stream_id = 0;

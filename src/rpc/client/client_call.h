@@ -54,8 +54,10 @@ class ClientCall : public http2::Body, public std::enable_shared_from_this<Clien
   // While it waits for a connection: why there is none so far, for the text at the deadline.
   void set_waiting_because(base::Status why) { waiting_because_ = std::move(why); }
 
-  // Back to the start for another attempt. False: not possible any more.
-  bool rewind();
+  // Back to the start for another attempt. False: not possible any more. A call has one kCounted retry. kFree is for a server
+  // that has served other calls instead, so that retries cannot go on without progress.
+  enum class RetryKind { kCounted, kFree };
+  bool rewind(RetryKind kind);
 
   // What the connection hears. End of stream and final status come through the response.
   ClientResponse& response() { return response_; }

@@ -47,7 +47,7 @@ ClientConnection::ClientConnection(std::shared_ptr<ClientShared> shared, Endpoin
       keepalive_time_(keepalive_time),
       parts_(std::move(parts)),
       writer_wake_(shared_->loop),
-      dial_timer_([](void* self) { static_cast<ClientConnection*>(self)->dial_timed_out(); }, this),
+      dial_timer_([](void* self) { static_cast<ClientConnection*>(self)->dial_timer_due(); }, this),
       keepalive_timer_([](void* self) { static_cast<ClientConnection*>(self)->keepalive_due(); }, this) {}
 
 ClientConnection::~ClientConnection() {
@@ -59,7 +59,7 @@ void ClientConnection::start(base::Duration timeout) {
   VERIFY(state_ == State::kIdle);
   state_ = State::kDialing;
   dial_deadline_ = shared_->clock.now() + timeout;
-  shared_->timers->arm(dial_timer_, dial_deadline_);
+  shared_->timers->arm(dial_timer_, std::min(dial_deadline_, shared_->clock.now() + shared_->options.dial_timeout));
   net::spawn(shared_->loop.get_executor(), "client connection", run());
 }
 
@@ -321,21 +321,21 @@ void ClientConnection::on_stream_close(void* stream, http2::ErrorCode error) {
   call->set_place(nullptr);
   if (call->finished()) return;
   const bool untouched = error == http2::ErrorCode::kRefusedStream || !call->headers_sent();
-  if (untouched && is_attached_ && call->rewind()) {
-    return parts_.call_refused(std::move(call));
-  }
+  const ClientCall::RetryKind kind = served_before_goaway_ ? ClientCall::RetryKind::kFree : ClientCall::RetryKind::kCounted;
+  if (untouched && is_attached_ && call->rewind(kind)) return parts_.call_refused(std::move(call));
   if (untouched && state_ == State::kDraining) return call->finish(Status(Code::kUnavailable, "the connection is draining"));
   call->finish(status_of_reset(static_cast<uint32_t>(error)));
 }
 
 void ClientConnection::on_ping(std::string_view, bool) {}  // Any frame counts as a sign of life; see feed().
 
-void ClientConnection::on_goaway(http2::StreamId, http2::ErrorCode error, std::string_view debug) {
+void ClientConnection::on_goaway(http2::StreamId last_id, http2::ErrorCode error, std::string_view debug) {
   constexpr size_t kDebugBytesMax = 1024;
   debug = debug.substr(0, kDebugBytesMax);
   goaway_text_ = "code: " + http2_error_name(static_cast<uint32_t>(error));
   if (!debug.empty()) goaway_text_ += ", debug data: " + quote(debug);
   if (error == http2::ErrorCode::kEnhanceYourCalm && debug == "too_many_pings") too_many_pings_ = true;
+  served_before_goaway_ = last_id > 0;
   drain_away();
 }
 
@@ -358,8 +358,13 @@ void ClientConnection::drain() {
   if (calls_.empty()) close(Status(Code::kUnavailable, "transport is closing"));
 }
 
-void ClientConnection::dial_timed_out() {
-  close(Status(Code::kUnavailable, "error reading server preface: context deadline exceeded", base::Cause::kNoResponse));
+void ClientConnection::dial_timer_due() {
+  if (state_ != State::kDialing) return;
+  const Status silent(Code::kUnavailable, "error reading server preface: context deadline exceeded", base::Cause::kNoResponse);
+  if (shared_->clock.now() >= dial_deadline_) return close(silent);
+  shared_->timers->arm(dial_timer_, dial_deadline_);
+  const Status unreachable(Code::kUnavailable, "transport: Error while dialing: i/o timeout");
+  if (is_attached_) parts_.connection_slow(*this, connection_error(stream_ == nullptr ? unreachable : silent));
 }
 
 void ClientConnection::close(const Status& why) {
@@ -385,6 +390,7 @@ void ClientConnection::end(const Status& reason) {
   shared_->timers->disarm(keepalive_timer_);
   if (stream_ != nullptr) stream_->close();
   writer_wake_.notify();
+  if (is_attached_) hand_back_unanswered_calls();
   // The owner first, so that calls made by the finished ones go elsewhere.
   if (std::exchange(is_attached_, false)) {
     parts_.connection_lost(*this, got_settings_ ? why : connection_error(why));
@@ -392,6 +398,16 @@ void ClientConnection::end(const Status& reason) {
   finish_calls(why);
   session_.reset();
   calls_.clear();
+}
+
+// The calls' slots are stale afterwards, so the session must not run again.
+void ClientConnection::hand_back_unanswered_calls() {
+  std::erase_if(calls_, [this](const std::shared_ptr<ClientCall>& call) {
+    const bool is_safe = !call->headers_sent() || call->options().is_idempotent;
+    if (!is_safe || !call->rewind(ClientCall::RetryKind::kCounted)) return false;
+    parts_.call_refused(call);
+    return true;
+  });
 }
 
 void ClientConnection::finish_calls(const Status& why) {

@@ -47,11 +47,13 @@ class ClientConnection final : public http2::Events,
   struct Parts {
     // The server's SETTINGS have come: calls may start.
     std::function<void(ClientConnection& connection)> connection_ready;
+    // Not ready after ChannelOptions::dial_timeout. The attempt goes on.
+    std::function<void(ClientConnection& connection, const base::Status& why)> connection_slow;
     // No new calls here: the server has said goodbye, or stream ids are used up.
     std::function<void(ClientConnection& connection)> connection_draining;
     // The end, with the reason as grpc-go words it: `connection error: desc = "..."`.
     std::function<void(ClientConnection& connection, const base::Status& why)> connection_lost;
-    // The server has not touched this call; another connection may have it. Called from the loop, never inside start().
+    // This call is untouched or idempotent; another connection may have it. Called from the loop, never inside start().
     std::function<void(std::shared_ptr<ClientCall> call)> call_refused;
   };
 
@@ -102,7 +104,8 @@ class ClientConnection final : public http2::Events,
   void flush_later();
   void answered(ClientCall& call, bool end_stream);
   void drain_away();
-  void dial_timed_out();
+  void dial_timer_due();
+  void hand_back_unanswered_calls();
   void end(const base::Status& reason);
   void finish_calls(const base::Status& why);
   void arm_keepalive();
@@ -127,8 +130,9 @@ class ClientConnection final : public http2::Events,
   bool in_session_ = false;  // an event is being told
   bool got_settings_ = false;
   bool too_many_pings_ = false;
-  base::Status close_reason_;  // why we end it ourselves
-  std::string goaway_text_;    // what the server gave as its reason
+  bool served_before_goaway_ = false;  // the GOAWAY says that the server has accepted calls
+  base::Status close_reason_;          // why we end it ourselves
+  std::string goaway_text_;            // what the server gave as its reason
   net::Wake writer_wake_;
   net::Timer dial_timer_;
   net::Timer keepalive_timer_;
