@@ -57,9 +57,9 @@ asio::awaitable<Status> LeaseRenewals::serve(std::shared_ptr<rpc::ServerStream> 
       status = Status(Code::kResourceExhausted, "the client is not reading its responses");
       break;
     }
-    std::vector<std::shared_ptr<Client>>& waiting = line->waiting[request.id()];
-    if (waiting.empty()) line->unsent.push_back(request.id());
-    waiting.push_back(client);
+    const auto [renewal, is_new] = line->waiting.try_emplace(request.id());
+    if (is_new) line->unsent.push_back(request.id());
+    renewal->second.next.push_back(client);
     client->asked.insert(request.id());
     line->has_unsent.notify();
   }
@@ -83,8 +83,10 @@ void LeaseRenewals::forget(SharedStream& line, const std::shared_ptr<Client>& cl
   for (const int64_t lease : client->asked) {
     const auto found = line.waiting.find(lease);
     if (found == line.waiting.end()) continue;
-    std::erase(found->second, client);
-    if (!found->second.empty()) continue;
+    Renewal& renewal = found->second;
+    std::erase(renewal.sent, client);
+    std::erase(renewal.next, client);
+    if (renewal.is_in_flight || !renewal.next.empty()) continue;
     line.waiting.erase(found);
     std::erase(line.unsent, lease);
   }
@@ -92,9 +94,14 @@ void LeaseRenewals::forget(SharedStream& line, const std::shared_ptr<Client>& cl
 
 void LeaseRenewals::answer(SharedStream& line, int64_t lease, const std::string& response) {
   const auto found = line.waiting.find(lease);
-  if (found == line.waiting.end()) return;
-  const std::vector<std::shared_ptr<Client>> clients = std::move(found->second);
-  line.waiting.erase(found);
+  if (found == line.waiting.end() || !std::exchange(found->second.is_in_flight, false)) return;
+  const std::vector<std::shared_ptr<Client>> clients = std::exchange(found->second.sent, {});
+  if (found->second.next.empty()) {
+    line.waiting.erase(found);
+  } else {
+    line.unsent.push_back(lease);
+    line.has_unsent.notify();
+  }
   for (const std::shared_ptr<Client>& client : clients) {
     client->asked.erase(client->asked.find(lease));
     (void)client->stream->try_write(response, nullptr);
@@ -103,9 +110,22 @@ void LeaseRenewals::answer(SharedStream& line, int64_t lease, const std::string&
 }
 
 void LeaseRenewals::end_clients(SharedStream& line, const Status& why) {
-  for (const auto& [lease, clients] : std::exchange(line.waiting, {})) {
-    for (const std::shared_ptr<Client>& client : clients) client->stream->end(why);
+  line.unsent.clear();
+  for (const auto& [lease, renewal] : std::exchange(line.waiting, {})) {
+    for (const std::shared_ptr<Client>& client : renewal.next) client->stream->end(why);
   }
+}
+
+// What a stream has not answered goes to the next one. Renewing twice is harmless.
+void LeaseRenewals::requeue(SharedStream& line) {
+  line.unsent.clear();
+  for (auto& [lease, renewal] : line.waiting) {
+    renewal.is_in_flight = false;
+    renewal.next.insert(renewal.next.begin(), renewal.sent.begin(), renewal.sent.end());
+    renewal.sent.clear();
+    if (!renewal.next.empty()) line.unsent.push_back(lease);
+  }
+  std::erase_if(line.waiting, [](const auto& one) { return one.second.next.empty(); });
 }
 
 asio::awaitable<void> LeaseRenewals::run(std::shared_ptr<SharedStream> line) {
@@ -117,8 +137,6 @@ asio::awaitable<void> LeaseRenewals::run(std::shared_ptr<SharedStream> line) {
     if (opened.ok() && !line->over) {
       const std::shared_ptr<rpc::ClientStream> stream = std::move(*opened);
       line->stream = stream;
-      line->unsent.clear();  // Resend what the previous stream did not answer. Renewing twice is harmless.
-      for (const auto& [lease, clients] : line->waiting) line->unsent.push_back(lease);
       net::spawn(loop_.get_executor(), "lease renewal requests", send(line, stream));
       for (;;) {
         const Result<std::optional<std::string>> message = co_await stream->read();
@@ -129,6 +147,7 @@ asio::awaitable<void> LeaseRenewals::run(std::shared_ptr<SharedStream> line) {
         pause = kPauseMin;
       }
       line->stream.reset();
+      requeue(*line);
       line->has_unsent.notify();
       stream->cancel();
     }
@@ -150,6 +169,9 @@ asio::awaitable<void> LeaseRenewals::send(std::shared_ptr<SharedStream> line, st
     pb::LeaseKeepAliveRequest request;
     request.set_id(line->unsent.front());
     line->unsent.pop_front();
+    Renewal& renewal = line->waiting.at(request.id());
+    renewal.is_in_flight = true;
+    renewal.sent = std::exchange(renewal.next, {});
     std::string bytes = request.SerializeAsString();
     const Status written = co_await stream->write(std::move(bytes));
     if (!written.ok()) break;  // the reader gets the error too

@@ -1,5 +1,6 @@
 // Lease renewals of a proxy's clients. Clients with the same credentials share one stream to a member, and concurrent renewals
-// of one lease share a request. Owner: one loop.
+// of one lease share a request. A client gets only the response to a request that was sent after its own, because it counts the
+// TTL from then. Owner: one loop.
 #pragma once
 
 #include <deque>
@@ -28,12 +29,17 @@ class LeaseRenewals {
     std::multiset<int64_t> asked;  // leases that await a response
     net::Wake changed;
   };
+  struct Renewal {
+    std::vector<std::shared_ptr<Client>> sent;  // wait for the request in flight
+    std::vector<std::shared_ptr<Client>> next;  // wait for the one after it
+    bool is_in_flight = false;
+  };
   // A stream to a member, shared by clients with the same metadata.
   struct SharedStream {
     SharedStream(asio::io_context& loop, rpc::CallOptions o) : options(std::move(o)), has_unsent(loop) {}
     const rpc::CallOptions options;
     size_t clients = 0;
-    std::map<int64_t, std::vector<std::shared_ptr<Client>>> waiting;  // by lease
+    std::map<int64_t, Renewal> waiting;  // by lease; each is either in `unsent` or awaits a response
     std::deque<int64_t> unsent;
     net::Wake has_unsent;
     std::shared_ptr<rpc::ClientStream> stream;  // the current one
@@ -43,6 +49,8 @@ class LeaseRenewals {
   asio::awaitable<void> run(std::shared_ptr<SharedStream> line);
   asio::awaitable<void> send(std::shared_ptr<SharedStream> line, std::shared_ptr<rpc::ClientStream> stream);
   static void answer(SharedStream& line, int64_t lease, const std::string& response);
+  static void requeue(SharedStream& line);
+  // REQUIRES: no request is in flight.
   static void end_clients(SharedStream& line, const base::Status& why);
   // Stops sending responses to the client.
   static void forget(SharedStream& line, const std::shared_ptr<Client>& client);

@@ -67,6 +67,16 @@ class Client {
     request.set_id(lease);
     CHECK(wait_for(loop_, stream_->write(request.SerializeAsString())).ok());
   }
+  int64_t renewed_ttl() {
+    pb::LeaseKeepAliveResponse got;
+    REQUIRE(got.ParseFromString(next_message()));
+    return got.ttl();
+  }
+  std::string next_message() {
+    const Result<std::optional<std::string>> message = wait_for(loop_, stream_->read());
+    REQUIRE((message.ok() && message->has_value()));
+    return message->value_or("");
+  }
   void half_close() { stream_->half_close(); }
   std::string next() { return describe(wait_for(loop_, stream_->read())); }
 
@@ -310,6 +320,47 @@ TEST_CASE("proxy: unanswered renewals are dropped with their clients, and fail w
   CHECK(remaining->next() == "PermissionDenied: etcdserver: permission denied");
   REQUIRE(renewals.size() == 2);
   CHECK(renewals[1] == std::vector<int64_t>{1, kLast});
+}
+
+// Records the requests on a stream, and leaves the responses to the test.
+struct Recorded {
+  Stream stream;
+  std::vector<std::string> requests;
+};
+asio::awaitable<Status> record_requests(Recorded* recorded, Stream stream) {
+  recorded->stream = stream;
+  for (;;) {
+    const Result<std::optional<std::string>> message = co_await stream->read();
+    if (!message.ok() || !message->has_value()) {
+      recorded->stream.reset();
+      co_return message.status();
+    }
+    recorded->requests.push_back(**message);
+  }
+}
+
+TEST_CASE("proxy: a renewal does not get the response to one that was sent before it") {
+  Recorded member;
+  World world;
+  world.member.add_stream(kKeepAlive, [&member](Stream stream) { return record_requests(&member, std::move(stream)); });
+  world.start_member();
+  const auto respond = [&member](int64_t ttl) {
+    pb::LeaseKeepAliveResponse response;
+    response.set_id(1);
+    response.set_ttl(ttl);
+    (void)member.stream->try_write(response.SerializeAsString(), nullptr);
+  };
+  const auto client = world.client(kKeepAlive);
+  client->renew(1);
+  run_until(world.loop, [&] { return member.requests.size() == 1; });
+  client->renew(1);
+  client->renew(2);  // Once this has arrived, the proxy has seen the one before it.
+  run_until(world.loop, [&] { return member.requests.size() == 2; });
+  respond(10);
+  CHECK(client->renewed_ttl() == 10);
+  run_until(world.loop, [&] { return member.requests.size() == 3; });
+  respond(20);
+  CHECK(client->renewed_ttl() == 20);
 }
 
 }  // namespace
