@@ -59,7 +59,7 @@ void Forwarder::unary(rpc::UnaryCall call) {
 
 void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request) {
   const std::string_view method = call->context().path;
-  rpc::CallOptions options = Members::options_for(call->context());
+  rpc::CallOptions options = members_.waiting_options_for(call);
   const auto done = [this, call, method](Result<std::string> answer) {
     forget_written(method, call->request());
     finish(*call, method, std::move(answer));
@@ -142,17 +142,18 @@ asio::awaitable<void> Forwarder::answer_by_leasing(std::shared_ptr<rpc::UnaryCal
   const rpc::CallContext& context = call->context();
   std::string request(call->request());
   const bool has_auth = co_await access_.confirm_enabled();
+  const rpc::CallOptions options = members_.waiting_options_for(call);
   Leasing::Answer answer;
   if (has_auth) {
     answer.pass = true;
   } else if (context.path == kRange) {
-    answer = co_await leasing_.range(request, context);
+    answer = co_await leasing_.range(request, options);
   } else if (context.path == kPut) {
-    answer = co_await leasing_.put(request, context);
+    answer = co_await leasing_.put(request, options);
   } else if (context.path == kDeleteRange) {
-    answer = co_await leasing_.delete_range(request, context);
+    answer = co_await leasing_.delete_range(request, options);
   } else {
-    answer = co_await leasing_.txn(request, context);
+    answer = co_await leasing_.txn(request, options);
   }
   // If authentication is on after all, the client may lack the permission for the leasing keys only. Nothing was written.
   if (!answer.pass && answer.status.code() != Code::kPermissionDenied) {
@@ -190,8 +191,10 @@ void Forwarder::range(rpc::UnaryCall call) {
   std::string wide(shared_call->request());
   if (!keys_.to_members(kRange, wide)) return shared_call->finish(unreadable());
   if (same != shared_reads_.end()) return start(std::move(shared_call), std::move(wide));
-  rpc::CallOptions options = Members::options_for(shared_call->context());
   const auto reading = std::make_shared<SharedRead>();
+  rpc::CallOptions options = members_.waiting_options_for(shared_call->context(), [reading] {
+    return std::ranges::any_of(reading->calls, [](const auto& waiting) { return !waiting->cancelled(); });
+  });
   reading->deadline = deadline;
   reading->cacheable = cacheable;
   reading->calls.push_back(std::move(shared_call));
@@ -255,7 +258,7 @@ void Forwarder::ask_again(std::shared_ptr<rpc::UnaryCall> call, std::string requ
 
 asio::awaitable<Status> Forwarder::stream(std::shared_ptr<rpc::ServerStream> client) {
   const std::string method(client->context().path);
-  rpc::CallOptions options = Members::options_for(client->context());
+  rpc::CallOptions options = members_.waiting_options_for(client->context(), [client] { return !client->closed(); });
   Result<std::unique_ptr<rpc::ClientStream>> opened = co_await members_.channel().stream(method, std::move(options));
   if (!opened.ok()) co_return opened.status();
   const std::shared_ptr<rpc::ClientStream> member = std::move(*opened);

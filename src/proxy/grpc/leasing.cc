@@ -208,10 +208,10 @@ asio::awaitable<void> Leasing::idle(std::string key) {
   }
 }
 
-asio::awaitable<Result<pb::TxnResponse>> Leasing::commit(pb::TxnRequest request, const rpc::CallContext& client) {
+asio::awaitable<Result<pb::TxnResponse>> Leasing::commit(pb::TxnRequest request, const rpc::CallOptions& client) {
   std::string bytes = request.SerializeAsString();
   if (!keys_.to_members(kTxnMethod, bytes)) co_return Status(Code::kInternal, "cannot parse the request");
-  rpc::CallOptions options = Members::options_for(client);
+  rpc::CallOptions options = client;
   Result<std::string> answer = co_await members_.channel().unary(kTxnMethod, std::move(bytes), std::move(options));
   if (!answer.ok()) co_return answer.status();
   pb::TxnResponse response;
@@ -219,7 +219,7 @@ asio::awaitable<Result<pb::TxnResponse>> Leasing::commit(pb::TxnRequest request,
   co_return Status(Code::kInternal, "cannot parse the member's response");
 }
 
-asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::CallContext& client) {
+asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::CallOptions& client) {
   pb::RangeRequest range;
   if (!range.ParseFromString(request) || range.key().empty() || !range.range_end().empty() || range.revision() != 0 ||
       range.serializable() || range.sort_order() != 0 || range.sort_target() != 0) {
@@ -272,7 +272,7 @@ asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::
 }
 
 asio::awaitable<Result<pb::TxnResponse>> Leasing::write(std::string key, pb::RequestOp operation,
-                                                        const rpc::CallContext& client) {
+                                                        const rpc::CallOptions& client) {
   for (;;) {
     co_await idle(key);
     const auto found = owned_.find(key);
@@ -321,7 +321,7 @@ bool Leasing::update(Owned& owned, const pb::RequestOp& operation, const pb::Txn
   return true;
 }
 
-asio::awaitable<Leasing::Answer> Leasing::put(std::string request, const rpc::CallContext& client) {
+asio::awaitable<Leasing::Answer> Leasing::put(std::string request, const rpc::CallOptions& client) {
   pb::RequestOp operation;
   pb::PutRequest& put = *operation.mutable_request_put();
   if (!put.ParseFromString(request) || put.key().empty()) co_return passed();
@@ -333,7 +333,7 @@ asio::awaitable<Leasing::Answer> Leasing::put(std::string request, const rpc::Ca
   co_return Answer{Status(), answer.SerializeAsString(), false};
 }
 
-asio::awaitable<Leasing::Answer> Leasing::delete_range(std::string request, const rpc::CallContext& client) {
+asio::awaitable<Leasing::Answer> Leasing::delete_range(std::string request, const rpc::CallOptions& client) {
   pb::RequestOp operation;
   pb::DeleteRangeRequest& deletion = *operation.mutable_request_delete_range();
   if (!deletion.ParseFromString(request) || deletion.key().empty()) co_return passed();
@@ -366,7 +366,7 @@ void Leasing::gather_writes(const pb::TxnRequest& txn, std::vector<KeyRange>& ra
 }
 
 // A read-only transaction goes to the members, which have every write.
-asio::awaitable<Leasing::Answer> Leasing::txn(std::string request, const rpc::CallContext& client) {
+asio::awaitable<Leasing::Answer> Leasing::txn(std::string request, const rpc::CallOptions& client) {
   pb::TxnRequest txn;
   std::vector<KeyRange> ranges;
   if (txn.ParseFromString(request)) gather_writes(txn, ranges);
@@ -379,7 +379,7 @@ asio::awaitable<Leasing::Answer> Leasing::txn(std::string request, const rpc::Ca
 
 // Releases our own keys too, so that only the members evaluate the transaction.
 asio::awaitable<Result<pb::TxnResponse>> Leasing::write_all(std::vector<KeyRange> ranges, pb::TxnRequest transaction,
-                                                            const rpc::CallContext& client) {
+                                                            const rpc::CallOptions& client) {
   pb::TxnRequest guarded;
   *guarded.add_success()->mutable_request_txn() = std::move(transaction);
   for (const KeyRange& range : ranges) {
@@ -428,8 +428,8 @@ asio::awaitable<Result<pb::TxnResponse>> Leasing::write_all(std::vector<KeyRange
 }
 
 // Returns when the leasing key is or may be gone. The caller checks again.
-asio::awaitable<Status> Leasing::wait_for_owner(std::string leasing_key, int64_t revision, const rpc::CallContext& client) {
-  rpc::CallOptions options = Members::options_for(client);
+asio::awaitable<Status> Leasing::wait_for_owner(std::string leasing_key, int64_t revision, const rpc::CallOptions& client) {
+  rpc::CallOptions options = client;
   const base::Instant patience = clock_.now() + kOwnerTimeout;
   options.deadline = std::min(client.deadline.value_or(patience), patience);
   Result<std::unique_ptr<rpc::ClientStream>> stream = co_await members_.channel().stream(kWatchMethod, std::move(options));

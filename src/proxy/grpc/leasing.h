@@ -36,16 +36,17 @@ class Leasing {
   void reset();
   bool ready() const { return !prefix_.empty() && clock_.now() < lease_ends_; }
 
-  // The result of each method below. `pass` means that the request must be forwarded unchanged.
+  // The result of each method below. `pass` means that the request must be forwarded unchanged. `client` has the options for
+  // calls on the client's behalf.
   struct Answer {
     base::Status status;
     std::string message;
     bool pass = false;
   };
-  asio::awaitable<Answer> range(std::string request, const rpc::CallContext& client);
-  asio::awaitable<Answer> put(std::string request, const rpc::CallContext& client);
-  asio::awaitable<Answer> delete_range(std::string request, const rpc::CallContext& client);
-  asio::awaitable<Answer> txn(std::string request, const rpc::CallContext& client);
+  asio::awaitable<Answer> range(std::string request, const rpc::CallOptions& client);
+  asio::awaitable<Answer> put(std::string request, const rpc::CallOptions& client);
+  asio::awaitable<Answer> delete_range(std::string request, const rpc::CallOptions& client);
+  asio::awaitable<Answer> txn(std::string request, const rpc::CallOptions& client);
 
  private:
   struct Owned {
@@ -72,15 +73,15 @@ class Leasing {
   void make_room();
 
   asio::awaitable<void> idle(std::string key);
-  asio::awaitable<Committed> commit(etcdserverpb::TxnRequest request, const rpc::CallContext& client);
+  asio::awaitable<Committed> commit(etcdserverpb::TxnRequest request, const rpc::CallOptions& client);
   // Writes one key, either as its owner or once it has no owner.
-  asio::awaitable<Committed> write(std::string key, etcdserverpb::RequestOp operation, const rpc::CallContext& client);
+  asio::awaitable<Committed> write(std::string key, etcdserverpb::RequestOp operation, const rpc::CallOptions& client);
   static bool update(Owned& owned, const etcdserverpb::RequestOp& operation, const etcdserverpb::TxnResponse& response);
   // Commits a transaction that writes `ranges`, once none of their keys has an owner.
   asio::awaitable<Committed> write_all(std::vector<KeyRange> ranges, etcdserverpb::TxnRequest transaction,
-                                       const rpc::CallContext& client);
+                                       const rpc::CallOptions& client);
   static void gather_writes(const etcdserverpb::TxnRequest& txn, std::vector<KeyRange>& ranges);
-  asio::awaitable<base::Status> wait_for_owner(std::string leasing_key, int64_t revision, const rpc::CallContext& client);
+  asio::awaitable<base::Status> wait_for_owner(std::string leasing_key, int64_t revision, const rpc::CallOptions& client);
 
   asio::io_context& loop_;
   const base::Clock& clock_;

@@ -7,6 +7,7 @@
 #include "net/spawn.h"
 #include "net/timer_wait.h"
 #include "rpc.pb.h"
+#include "rpc/client/client_response.h"
 #include "wire/etcd_errors.h"
 
 namespace proxy::grpc {
@@ -23,7 +24,7 @@ constexpr std::string_view kMemberListMethod = "/etcdserverpb.Cluster/MemberList
 
 bool is_final(const Status& status) {
   if (wire::etcd_errors::kNoLeader.matches(status)) return true;
-  if (wire::etcd_errors::kNotForLearner.matches(status)) return false;
+  if (wire::etcd_errors::kNotForLearner.matches(status) || rpc::is_stream_reset(status)) return false;
   return !status.ok() && status.code() != Code::kUnavailable && status.code() != Code::kInternal;
 }
 
@@ -37,6 +38,18 @@ rpc::CallOptions Members::options_for(const rpc::CallContext& client) {
     if (name != "user-agent" && name != "accept-encoding") options.metadata.add(name, value);
   }
   return options;
+}
+
+rpc::CallOptions Members::waiting_options_for(const rpc::CallContext& client, std::function<bool()> has_client) const {
+  rpc::CallOptions options = options_for(client);
+  options.wait_for_ready = true;
+  options.is_idempotent = client.path == "/etcdserverpb.KV/Range";
+  options.is_wanted = [this, has_client = std::move(has_client)] { return !stopped_ && has_client(); };
+  return options;
+}
+
+rpc::CallOptions Members::waiting_options_for(const std::shared_ptr<rpc::UnaryCall>& call) const {
+  return waiting_options_for(call->context(), [call] { return !call->cancelled(); });
 }
 
 asio::awaitable<Status> Members::ask(std::string method, const google::protobuf::Message& request,

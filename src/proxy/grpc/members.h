@@ -1,6 +1,7 @@
 // The members behind a proxy: their endpoints, and calls to them with a client's metadata. Owner: one loop.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -22,6 +23,9 @@ class Members {
   rpc::Channel& channel() { return channel_; }
   // Copies the deadline and metadata of a client's call, so that the member checks the client's own token.
   static rpc::CallOptions options_for(const rpc::CallContext& client);
+  // The same for a forwarded call, which waits for a connection until its deadline, until stop(), or until its client has gone.
+  rpc::CallOptions waiting_options_for(const rpc::CallContext& client, std::function<bool()> has_client) const;
+  rpc::CallOptions waiting_options_for(const std::shared_ptr<rpc::UnaryCall>& call) const;
 
   // A call on the proxy's own behalf.
   asio::awaitable<base::Status> ask(std::string method, const google::protobuf::Message& request,
