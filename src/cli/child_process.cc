@@ -52,13 +52,6 @@ std::vector<std::string> with_variables(const std::vector<std::pair<std::string,
   return all;
 }
 
-std::vector<char*> pointers(std::vector<std::string>& texts) {
-  std::vector<char*> out;
-  for (std::string& text : texts) out.push_back(text.data());
-  out.push_back(nullptr);
-  return out;
-}
-
 std::string signal_text(int number) {
   std::string text = ::strsignal(number);
   if (!text.empty()) text[0] = static_cast<char>(std::tolower(static_cast<unsigned char>(text[0])));
@@ -67,15 +60,39 @@ std::string signal_text(int number) {
 
 }  // namespace
 
-asio::awaitable<std::string> run_child(asio::io_context& loop, std::vector<std::string> words,
-                                       std::vector<std::pair<std::string, std::string>> variables, Child* child) {
+base::Result<Program> find_program(std::vector<std::string> words,
+                                   const std::vector<std::pair<std::string, std::string>>& variables) {
   VERIFY(!words.empty());
-  Child ignored;
-  if (child == nullptr) child = &ignored;
-  const std::string program = look_up(words[0]);
-  if (program.empty()) co_return "exec: " + base::flags::quote(words[0]) + ": executable file not found in $PATH";
+  std::string path = look_up(words[0]);
+  if (path.empty()) {
+    return base::Status(base::Code::kNotFound,
+                        "exec: " + base::flags::quote(words[0]) + ": executable file not found in $PATH");
+  }
+  return Program{std::move(path), std::move(words), with_variables(variables)};
+}
+
+std::vector<char*> c_strings(std::vector<std::string>& texts) {
+  std::vector<char*> out;
+  for (std::string& text : texts) out.push_back(text.data());
+  out.push_back(nullptr);
+  return out;
+}
+
+ProgramEnd ProgramEnd::from_wait_status(int status) {
+  if (WIFSIGNALED(status)) return {signal_text(WTERMSIG(status)), -1};
+  const int code = WEXITSTATUS(status);
+  return {code == 0 ? std::string() : "exit status " + std::to_string(code), code};
+}
+
+ProgramEnd ProgramEnd::from_start_error(const std::string& path, int error_number) {
+  return {"fork/exec " + path + ": " + net::errno_text(error_number), std::nullopt};
+}
+
+asio::awaitable<std::string> run_child(asio::io_context& loop, std::vector<std::string> words,
+                                       std::vector<std::pair<std::string, std::string>> variables) {
+  base::Result<Program> program = find_program(std::move(words), variables);
+  if (!program.ok()) co_return std::string(program.status().text());
   asio::signal_set children(loop, SIGCHLD);  // before there is a child, so that no signal is missed
-  std::vector<std::string> environment = with_variables(variables);
   posix_spawn_file_actions_t actions;
   ::posix_spawn_file_actions_init(&actions);
   ::posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
@@ -83,19 +100,14 @@ asio::awaitable<std::string> run_child(asio::io_context& loop, std::vector<std::
   ::posix_spawnattr_init(&attributes);
   base::unblock_signals_in_child(attributes);
   pid_t pid = 0;
-  const int failed =
-      ::posix_spawn(&pid, program.c_str(), &actions, &attributes, pointers(words).data(), pointers(environment).data());
+  const int failed = ::posix_spawn(&pid, program->path.c_str(), &actions, &attributes, c_strings(program->words).data(),
+                                   c_strings(program->environment).data());
   ::posix_spawnattr_destroy(&attributes);
   ::posix_spawn_file_actions_destroy(&actions);
-  if (failed != 0) co_return "fork/exec " + program + ": " + net::errno_text(failed);
+  if (failed != 0) co_return ProgramEnd::from_start_error(program->path, failed).failure;
   int status = 0;
-  child->pid = pid;
   while (::waitpid(pid, &status, WNOHANG) == 0) co_await children.async_wait(asio::use_awaitable);
-  child->pid = 0;
-  child->exit_code = WIFSIGNALED(status) ? -1 : WEXITSTATUS(status);
-  if (WIFSIGNALED(status)) co_return signal_text(WTERMSIG(status));
-  const int code = WEXITSTATUS(status);
-  co_return code == 0 ? std::string() : "exit status " + std::to_string(code);
+  co_return ProgramEnd::from_wait_status(status).failure;
 }
 
 }  // namespace cli

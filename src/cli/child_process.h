@@ -1,27 +1,40 @@
 // Runs a program and waits for it without holding up the loop.
 #pragma once
 
-#include <sys/types.h>
-
 #include <asio.hpp>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/status.h"
+
 namespace cli {
 
-// What is known of a program while it runs, and of its end.
-struct Child {
-  pid_t pid = 0;                 // 0: it does not run
-  std::optional<int> exit_code;  // of one that ran and has ended; -1: it died of a signal
+// What execve() needs.
+struct Program {
+  std::string path;
+  std::vector<std::string> words, environment;
+};
+// Looks `words[0]` up in PATH, and puts `variables` on top of this process's environment. Errors have the texts of Go's
+// os/exec. REQUIRES: `words` is not empty.
+base::Result<Program> find_program(std::vector<std::string> words,
+                                   const std::vector<std::pair<std::string, std::string>>& variables);
+// A null-terminated array that points into `texts`.
+std::vector<char*> c_strings(std::vector<std::string>& texts);
+
+// How a program ended.
+struct ProgramEnd {
+  static ProgramEnd from_wait_status(int status);
+  static ProgramEnd from_start_error(const std::string& path, int error_number);
+
+  std::string failure;           // empty after exit code 0, else as Go's os/exec says it: "exit status 3", "signal: killed"
+  std::optional<int> exit_code;  // nullopt: it did not start; -1: it died of a signal
 };
 
-// Runs `words` (a program looked up in PATH, then its arguments) with this process's environment and `variables` on top; its
-// standard input is empty, its output ours. The answer is empty when it ended with 0, else what went wrong as Go's os/exec says
-// it: "exit status 3", "signal: killed", `exec: "x": executable file not found in $PATH`. `child`, if given, outlives this.
-// REQUIRES: `words` is not empty.
+// Runs the program that find_program() gives; its standard input is empty, its output ours. Returns ProgramEnd::failure, or why
+// the program was not found.
 asio::awaitable<std::string> run_child(asio::io_context& loop, std::vector<std::string> words,
-                                       std::vector<std::pair<std::string, std::string>> variables, Child* child = nullptr);
+                                       std::vector<std::pair<std::string, std::string>> variables);
 
 }  // namespace cli

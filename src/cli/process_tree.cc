@@ -1,15 +1,14 @@
 #include "cli/process_tree.h"
 
+#include <unistd.h>
+
 #include <charconv>
-#include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <map>
 #include <sstream>
 #include <string>
 #include <vector>
-
-#include "base/verify.h"
 
 namespace cli {
 namespace {
@@ -33,15 +32,16 @@ std::multimap<pid_t, pid_t> children_by_parent() {
 
 }  // namespace
 
-void signal_process_tree(pid_t child, int signal_number) {
-  VERIFY(child > 0);
-  // Read the tree first: the children of a process that has died belong to init.
+std::vector<pid_t> descendant_processes() {
+  std::error_code error;
+  if (std::filesystem::read_symlink("/proc/self", error).string() != std::to_string(::getpid())) return {};
   std::multimap<pid_t, pid_t> children = children_by_parent();
-  std::vector<pid_t> tree = {child};
+  std::vector<pid_t> tree = {::getpid()};
   for (size_t i = 0; i < tree.size(); ++i) {
     while (auto node = children.extract(tree[i])) tree.push_back(node.mapped());
-    (void)::kill(tree[i], signal_number);
   }
+  tree.erase(tree.begin());
+  return tree;
 }
 
 }  // namespace cli

@@ -1,12 +1,14 @@
-// Signals a child process together with its descendants.
+// Finds the descendants of this process.
 #pragma once
 
 #include <sys/types.h>
 
+#include <vector>
+
 namespace cli {
 
-// For a child that shares our process group, and so our terminal. Descendants are found through /proc; one that has detached
-// itself from its parent is not. REQUIRES: `child` is our child and has not been waited for.
-void signal_process_tree(pid_t child, int signal_number);
+// Parents come before their children. Orphans are included only if this process is a subreaper. Empty if /proc is missing or
+// belongs to another PID namespace.
+std::vector<pid_t> descendant_processes();
 
 }  // namespace cli

@@ -19,14 +19,15 @@ namespace {
 constexpr std::string_view kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 constexpr std::chrono::milliseconds kCheckInterval(500);  // between checks for a due renewal, and before reopening a stream
 constexpr int kKeepAlivesPerTtl = 3;
+constexpr size_t kUnansweredMax = 120;             // on one stream; then another is tried
 constexpr int64_t kTtlSecondsMax = 9'000'000'000;  // etcd's maximum; fits into nanoseconds
 
 }  // namespace
 
-void LeaseKeeper::start(base::Duration first_response_timeout, OnRenewed on_renewed) {
+void LeaseKeeper::start(std::optional<base::Duration> first_response_timeout, OnRenewed on_renewed) {
   on_renewed_ = std::move(on_renewed);
   next_renewal_ = clock_.now();
-  deadline_ = next_renewal_ + first_response_timeout;
+  if (first_response_timeout) deadline_ = next_renewal_ + *first_response_timeout;
   net::spawn(loop_.get_executor(), "keep-alive", receive());
   renew_if_due();
 }
@@ -34,16 +35,18 @@ void LeaseKeeper::start(base::Duration first_response_timeout, OnRenewed on_rene
 // Sends a renewal if one is due. Gives up if none was answered within the TTL.
 void LeaseKeeper::renew_if_due() {
   const base::Instant now = clock_.now();
-  if (now > deadline_) stopped_ = true;
+  if (deadline_ && now > *deadline_) stopped_ = true;
   if (!stopped_ && stream_ != nullptr && now >= next_renewal_) request_renewal();
-  timer_.expires_after(kCheckInterval);
+  timer_.expires_after(next_renewal_ > now ? std::min<base::Duration>(next_renewal_ - now, kCheckInterval) : kCheckInterval);
   net::on_expiry(timer_, lifetime_, [this] {
     if (!stopped_) renew_if_due();
   });
 }
 
 void LeaseKeeper::request_renewal() {
+  if (unanswered_.size() >= kUnansweredMax) return stream_->cancel();
   if (std::exchange(writing_, true)) return;
+  unanswered_.push_back(clock_.now());
   net::spawn(loop_.get_executor(), "keep-alive request", send(stream_));
 }
 
@@ -67,6 +70,7 @@ asio::awaitable<void> LeaseKeeper::receive() {
     Result<std::unique_ptr<rpc::ClientStream>> opened = co_await client_.channel().stream(kKeepAlive, options);
     if (opened.ok()) {
       stream_ = std::move(*opened);
+      unanswered_.clear();
       request_renewal();
       const Status ended = co_await read_all();
       stream_->cancel();
@@ -89,7 +93,7 @@ asio::awaitable<Status> LeaseKeeper::read_all() {
     if (!message.ok()) co_return message.status();
     LeaseKeepAliveResponse response;
     if (!message->has_value() || !response.ParseFromString(**message)) break;
-    if (response.id() == id_) on_response(response);
+    if (response.id() == id_ && !unanswered_.empty()) on_response(response);
   }
   co_return Status();
 }
@@ -101,9 +105,12 @@ void LeaseKeeper::on_response(const LeaseKeepAliveResponse& response) {
   }
   const base::Instant now = clock_.now();
   const base::Duration ttl = std::chrono::seconds(std::min<int64_t>(response.ttl(), kTtlSecondsMax));
-  next_renewal_ = now + ttl / kKeepAlivesPerTtl;
-  deadline_ = now + ttl;
+  renewed_at_ = unanswered_.front();
+  unanswered_.pop_front();
+  next_renewal_ = renewed_at_ + ttl / kKeepAlivesPerTtl;
+  if (deadline_) deadline_ = now + ttl;
   if (!on_renewed_(response)) stopped_ = true;
+  if (!stopped_ && unanswered_.empty()) renew_if_due();
 }
 
 }  // namespace client

@@ -4,8 +4,10 @@
 
 #include <asio.hpp>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "base/clock.h"
 #include "base/status.h"
@@ -30,8 +32,11 @@ class LeaseKeeper {
       : client_(client), loop_(loop), clock_(clock), id_(id), timer_(loop) {}
 
   // Starts renewing and calls `on_renewed` with each response. The lease is lost when the cluster does not know it, or when no
-  // response arrives within its TTL. `first_response_timeout` is the time limit for the first response.
-  void start(base::Duration first_response_timeout, OnRenewed on_renewed);
+  // response arrives within its TTL. `first_response_timeout` is the time limit for the first response. With nullopt no
+  // response has a limit: a cluster without a leader expires no leases, so the lease may well survive a longer outage.
+  void start(std::optional<base::Duration> first_response_timeout, OnRenewed on_renewed);
+  // When the last renewal that succeeded was sent. The lease cannot expire until one TTL after that.
+  base::Instant renewed_at() const { return renewed_at_; }
   void stop() { stopped_ = true; }
   // Whether renewing has ended: it was stopped, or the lease is lost.
   bool stopped() const { return stopped_; }
@@ -49,7 +54,9 @@ class LeaseKeeper {
   const base::Clock& clock_;
   const int64_t id_;
   OnRenewed on_renewed_;
-  base::Instant next_renewal_{}, deadline_{};
+  base::Instant next_renewal_{}, renewed_at_{};
+  std::optional<base::Instant> deadline_;
+  std::deque<base::Instant> unanswered_;  // when the renewals on this stream were sent; responses keep their order
   std::shared_ptr<rpc::ClientStream> stream_;
   asio::steady_timer timer_;
   net::Lifetime lifetime_;

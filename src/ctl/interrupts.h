@@ -14,7 +14,8 @@ namespace ctl {
 class Interrupts {
  public:
   explicit Interrupts(asio::io_context& loop) : signals_(loop, SIGINT, SIGTERM) { wait(); }
-  bool interrupted() const { return interrupted_; }
+  bool interrupted() const { return count_ > 0; }
+  uint64_t count() const { return count_; }
   // `callback` runs for each signal.
   void on_signal(std::function<void(int)> callback) { callback_ = std::move(callback); }
 
@@ -23,10 +24,19 @@ class Interrupts {
   asio::signal_set signals_;
   net::Lifetime lifetime_;
   std::function<void(int)> callback_;
-  bool interrupted_ = false;
+  uint64_t count_ = 0;
 };
 
-// Like Client::call, but without a deadline. An interrupt ends it with kCancelled.
+// Whether a call that failed may succeed unchanged, once the cluster is reachable, has a leader and is not overloaded.
+bool is_outage(const base::Status& status);
+inline constexpr auto kOutageRetryPause = std::chrono::milliseconds(200);
+
+// Like Client::call, but without a deadline. It ends with kCancelled as soon as `gives_up()`. With Retry::kRead it also waits
+// out any outage.
+base::Status call_patiently(asio::io_context& loop, client::Client& client, const std::function<bool()>& gives_up,
+                            std::string_view method, const google::protobuf::MessageLite& request, client::Retry retry,
+                            google::protobuf::MessageLite& response);
+// The same, until an interrupt.
 base::Status call_interruptible(asio::io_context& loop, client::Client& client, const Interrupts& interrupts,
                                 std::string_view method, const google::protobuf::MessageLite& request, client::Retry retry,
                                 google::protobuf::MessageLite& response);

@@ -25,6 +25,7 @@ namespace etcd_errors {
 
 inline constexpr EtcdError kNoLeader{"etcdserver: no leader"};
 inline constexpr EtcdError kNotForLearner{"etcdserver: rpc not supported for learner"};
+inline constexpr EtcdError kTooManyRequests{"etcdserver: too many requests"};
 inline constexpr EtcdError kCompacted{"etcdserver: mvcc: required revision has been compacted"};
 inline constexpr EtcdError kFutureRevision{"etcdserver: mvcc: required revision is a future revision"};
 inline constexpr EtcdError kLeaseExists{"etcdserver: lease already exists"};

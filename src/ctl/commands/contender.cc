@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "client/key_requests.h"
 #include "net/run_until.h"
+#include "net/timeout.h"
 #include "wire/etcd_errors.h"
 
 namespace ctl {
@@ -18,6 +19,8 @@ using etcdserverpb::RangeRequest;
 namespace {
 
 constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn", kRange = "/etcdserverpb.KV/Range";
+
+constexpr int64_t kReliedTtlSecondsMax = 4'000'000'000;  // above a third of etcd's maximum; deadlines cannot overflow
 
 Status interrupted() { return Status(Code::kCancelled, "context canceled"); }
 
@@ -52,8 +55,23 @@ Status Contender::acquire(const std::string& name, const std::string& value, int
     if (status.ok() && !is_ours) status = Status(Code::kUnknown, kind_ + ": session is expired");
     if (!is_first_) revision_ = pair_.header().revision();
   }
-  if (!status.ok()) (void)release();
+  if (status.ok()) status = wait_for_fresh_lease();
+  if (!status.ok()) abandon();
   return status;
+}
+
+// After an outage the key may be ours although no renewal has succeeded for long.
+Status Contender::wait_for_fresh_lease() {
+  const base::Instant fresh_until = connection_.clock.now() + ttl_ / 2;
+  net::run_until(connection_.loop, [&] { return lease_ends() > fresh_until || interrupts_.interrupted() || lost(); });
+  if (interrupts_.interrupted()) return interrupted();
+  return lost() ? Status(Code::kUnknown, kind_ + ": session is expired") : Status();
+}
+
+bool Contender::hold_until_interrupted() {
+  const auto is_over = [this] { return interrupts_.interrupted() || lost(); };
+  while (!is_over() && connection_.clock.now() < lease_ends()) net::run_until(connection_.loop, is_over, lease_ends());
+  return interrupts_.interrupted();
 }
 
 Status Contender::enqueue(const std::string& name, const std::string& value, int64_t ttl_seconds) {
@@ -64,10 +82,12 @@ Status Contender::enqueue(const std::string& name, const std::string& value, int
   etcdserverpb::LeaseGrantRequest grant;
   grant.set_ttl(ttl_seconds > 0 ? ttl_seconds : kTtlSecondsDefault);
   etcdserverpb::LeaseGrantResponse granted;
+  granted_at_ = connection_.clock.now();
   if (Status status = call("/etcdserverpb.Lease/LeaseGrant", grant, Retry::kRead, granted); !status.ok()) return status;
   lease_ = granted.id();
+  ttl_ = std::chrono::seconds(std::min(granted.ttl(), kReliedTtlSecondsMax));
   keeper_ = std::make_unique<client::LeaseKeeper>(*connection_.client, connection_.loop, connection_.clock, lease_);
-  keeper_->start(std::chrono::seconds(granted.ttl()), [](const etcdserverpb::LeaseKeepAliveResponse&) { return true; });
+  keeper_->start(std::nullopt, [](const etcdserverpb::LeaseKeepAliveResponse&) { return true; });
 
   prefix_ = name + "/";
   key_ = prefix_ + base::hex(static_cast<uint64_t>(lease_));
@@ -124,29 +144,45 @@ void Contender::watch_own_key() {
   watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return on_own_key(std::move(update)); });
 }
 
-// If the watch ends first, the lease's renewals and still_holds() remain.
+// If the watch ends first, the lease's renewals and has_held_until_now() remain.
 asio::awaitable<void> Contender::on_own_key(std::optional<client::WatchUpdate> update) {
   if (update && !update->response.events().empty()) key_deleted_ = true;
   co_return;
 }
 
-base::Result<bool> Contender::still_holds() {
+std::function<bool()> Contender::until_next_interrupt() const {
+  return [this, before = interrupts_.count()] { return interrupts_.count() > before; };
+}
+
+base::Result<bool> Contender::has_held_until_now() {
+  const base::Instant asked_at = connection_.clock.now(), safe_until = lease_ends();
   RangeRequest request;
   request.set_key(key_);
   etcdserverpb::RangeResponse response;
-  const Status status = connection_.client->call(kRange, request, Retry::kRead, connection_.deadline(setup_), response);
+  const Status status =
+      call_patiently(connection_.loop, *connection_.client, until_next_interrupt(), kRange, request, Retry::kRead, response);
   if (!status.ok()) return status;
-  return response.kvs_size() == 1 && response.kvs(0).create_revision() == create_revision_;
+  if (response.kvs_size() == 1 && response.kvs(0).create_revision() == create_revision_) return true;
+  return asked_at < safe_until && connection_.clock.now() >= safe_until;  // The lease expired while we waited for the answer.
 }
 
-Status Contender::release() {
+Status Contender::release() { return revoke(until_next_interrupt()); }
+
+void Contender::abandon() {
+  bool is_late = false;
+  const net::Timeout timeout(connection_.loop, connection_.clock.now() + setup_.command_timeout,
+                             [&is_late] { is_late = true; });
+  (void)revoke([&is_late] { return is_late; });
+}
+
+Status Contender::revoke(const std::function<bool()>& gives_up) {
   if (keeper_ != nullptr) keeper_->stop();
   if (lease_ == 0) return Status();
   etcdserverpb::LeaseRevokeRequest request;
   request.set_id(std::exchange(lease_, 0));
   etcdserverpb::LeaseRevokeResponse response;
-  const client::Client::Deadline deadline = connection_.deadline(setup_);
-  const Status status = connection_.client->call("/etcdserverpb.Lease/LeaseRevoke", request, Retry::kRead, deadline, response);
+  const Status status = call_patiently(connection_.loop, *connection_.client, gives_up, "/etcdserverpb.Lease/LeaseRevoke",
+                                       request, Retry::kRead, response);
   return wire::etcd_errors::kLeaseNotFound.matches(status) ? Status() : status;
 }
 

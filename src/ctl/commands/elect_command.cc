@@ -35,10 +35,7 @@ Exit campaign(Setup& setup, Connection& connection, const std::string& name, con
   if (!acquired.ok()) return failed(acquired);
   Exit exit = setup.printer->range(candidate.pair());
   terminal.out << std::flush;
-  if (exit.code == kExitOk) {
-    net::run_until(connection.loop, [&] { return candidate.interrupts().interrupted() || candidate.lost(); });
-    if (!candidate.interrupts().interrupted()) return fail(kExitError, "elect: session expired");
-  }
+  if (exit.code == kExitOk && !candidate.hold_until_interrupted()) return fail(kExitError, "elect: session expired");
   const Status released = candidate.release();
   return exit.code != kExitOk || released.ok() ? exit : failed(released);
 }
@@ -54,7 +51,7 @@ class LeaderObserver {
         terminal_(terminal),
         prefix_(name + "/"),
         interrupts_(connection.loop),
-        watcher_(*connection.client, connection.loop) {}
+        watcher_(*connection.client, connection.loop, client::WatchClient::OnNoLeader::kResume) {}
 
   Exit run() {
     Exit exit;

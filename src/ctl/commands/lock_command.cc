@@ -1,25 +1,23 @@
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <ostream>
 
-#include "cli/child_process.h"
-#include "cli/process_tree.h"
+#include "cli/guarded_child.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/contender.h"
 #include "net/run_until.h"
-#include "net/spawn.h"
 
 namespace ctl {
 namespace {
 
 using base::Status;
-using cli::Child;
 using cli::fail;
+using cli::GuardedChild;
 using cli::kExitBadArguments;
 using cli::kExitError;
 using cli::kExitOk;
-using cli::run_child;
 
 constexpr const char* kLockDetails =
     R"(Acquires a lock and holds it until interrupted or, if a command is given, until the command exits.
@@ -27,66 +25,85 @@ constexpr const char* kLockDetails =
 The command gets the lock's key in ETCD_LOCK_KEY and a fencing token in ETCD_LOCK_REV: a revision that increases with each
 holder. A service that rejects tokens lower than the highest it has seen is safe from a holder that has lost the lock.
 
-The exit code is the command's. If the lock is lost, the command and its subprocesses get SIGTERM, and SIGKILL if the command
-still runs 10 seconds later; the exit code is then never 0.
+The exit code is the command's. If the lock is lost or cannot be renewed, the command and its subprocesses get SIGTERM, and
+SIGKILL after at most 10 seconds and before the lock can expire; the exit code is then never 0. They are killed if etcdctl dies.
 
 $ etcdctl lock backup -- sh -c 'upload --fence $ETCD_LOCK_REV')";
 
-constexpr auto kLostLockGrace = std::chrono::seconds(10);
+constexpr base::Duration kLostLockGraceMax = std::chrono::seconds(10);
+constexpr base::Duration kKillMarginMax = std::chrono::seconds(1);
 
 struct LockOptions {
   int64_t ttl = 10;
 };
 
-asio::awaitable<void> run_lock_program(asio::io_context& loop, std::vector<std::string> command_line,
-                                       std::vector<std::pair<std::string, std::string>> variables, Child& child,
-                                       std::optional<std::string>& failure) {
-  failure = co_await run_child(loop, std::move(command_line), std::move(variables), &child);
+// The command must be gone before its lease can end. With a TTL of 10 s:
+//
+//   0 ............ 3.3 ............ 8 ....... 9.5 ....... 10
+//   renewal sent   next one due     SIGTERM   SIGKILL     the lease can end
+GuardedChild::Deadlines command_deadlines(const Contender& lock) {
+  const base::Instant kill_at = lock.lease_ends() - std::min(lock.ttl() / 20, kKillMarginMax);
+  return {kill_at - std::min(lock.ttl() / 20 * 3, kLostLockGraceMax), kill_at};
+}
+
+// Extends the command's deadlines with each renewal, until the command has ended. Returns whether it had to be terminated.
+bool supervise_command(Connection& connection, const Contender& lock, GuardedChild& child, std::ostream& err) {
+  const auto has_ended = [&child] { return child.end().has_value(); };
+  GuardedChild::Deadlines deadlines = command_deadlines(lock);
+  while (!has_ended() && !lock.lost() && connection.clock.now() < deadlines.terminate_at) {
+    const auto has_news = [&, known = lock.lease_ends()] { return has_ended() || lock.lost() || lock.lease_ends() != known; };
+    net::run_until(connection.loop, has_news, deadlines.terminate_at);
+    deadlines = command_deadlines(lock);
+    child.set_deadlines(deadlines);
+  }
+  if (has_ended() && !child.was_terminated()) return false;
+  const base::Instant now = connection.clock.now();
+  child.set_deadlines({now, std::min(deadlines.kill_at, now + kLostLockGraceMax)});
+  err << "the lock was lost; terminating the command\n" << std::flush;
+  net::run_until(connection.loop, has_ended);
+  return true;
 }
 
 // Holds the lock while the command runs, and forwards SIGTERM to it.
 Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::string> command_line, std::ostream& err) {
-  std::vector<std::pair<std::string, std::string>> variables;
-  variables.emplace_back("ETCD_LOCK_KEY", lock.key());
-  variables.emplace_back("ETCD_LOCK_REV", std::to_string(lock.revision()));
-  Child child;
-  std::optional<std::string> failure;
+  base::Result<cli::Program> program = cli::find_program(
+      std::move(command_line), {{"ETCD_LOCK_KEY", lock.key()}, {"ETCD_LOCK_REV", std::to_string(lock.revision())}});
+  if (!program.ok()) {
+    lock.abandon();
+    return failed(program.status());
+  }
+  GuardedChild child(connection.loop, std::move(*program), command_deadlines(lock));
   // A terminal sends SIGINT to the command directly.
   lock.interrupts().on_signal([&child](int number) {
-    if (number == SIGTERM && child.pid != 0) ::kill(child.pid, number);
+    if (number == SIGTERM) child.send_signal(number);
   });
-  net::spawn(connection.loop.get_executor(), "lock program",
-             run_lock_program(connection.loop, std::move(command_line), std::move(variables), child, failure));
   lock.watch_own_key();
-  const auto exited = [&] { return failure.has_value(); };
-  net::run_until(connection.loop, [&] { return exited() || lock.lost(); });
-  const bool interrupted = !exited();
-  if (interrupted) {
-    err << "the lock was lost; terminating the command\n" << std::flush;
-    if (child.pid != 0) cli::signal_process_tree(child.pid, SIGTERM);
-    if (!net::run_until(connection.loop, exited, kLostLockGrace) && child.pid != 0)
-      cli::signal_process_tree(child.pid, SIGKILL);
-    net::run_until(connection.loop, exited);
-  }
+  const bool terminated = supervise_command(connection, lock, child, err);
+  lock.interrupts().on_signal(nullptr);
   // The command may have exited before we noticed the loss.
-  const base::Result<bool> held = interrupted ? base::Result<bool>(false) : lock.still_holds();
-  const Status released = lock.release();
-  if (!interrupted && !failure->empty()) return fail(child.exit_code.value_or(kExitError) & 0xff, *failure);
+  const base::Result<bool> held = terminated ? base::Result<bool>(false) : lock.has_held_until_now();
+  Status released;
+  if (held.ok() && *held) {
+    released = lock.release();
+  } else {
+    lock.abandon();
+  }
+  const cli::ProgramEnd end = child.end().value_or(cli::ProgramEnd());
+  if (!terminated && !end.failure.empty()) return fail(end.exit_code.value_or(kExitError) & 0xff, end.failure);
   if (!held.ok()) return failed(held.status());
   if (!*held) return fail(kExitError, "the lock was lost while the command ran");
   return released.ok() ? Exit() : failed(released);
 }
 
-Exit hold_until_signal(Setup& setup, Connection& connection, Contender& lock, Terminal& terminal) {
+Exit hold_until_signal(Setup& setup, Contender& lock, Terminal& terminal) {
   Exit exit = setup.printer->range(lock.pair());
   terminal.out << std::flush;
   if (exit.code != kExitOk) {
-    (void)lock.release();
+    lock.abandon();
     return exit;
   }
   if (::isatty(STDERR_FILENO) != 0) terminal.err << "locked, fencing revision " << lock.revision() << "\n" << std::flush;
-  net::run_until(connection.loop, [&] { return lock.interrupts().interrupted() || lock.lost(); });
-  if (!lock.interrupts().interrupted()) return fail(kExitError, "session expired");
+  if (!lock.hold_until_interrupted()) return fail(kExitError, "session expired");
   const Status released = lock.release();
   return released.ok() ? Exit() : failed(released);
 }
@@ -107,7 +124,7 @@ Exit run_lock(const Invocation& invocation, const LockOptions& options) {
     const std::vector<std::string> command_line(invocation.arguments.begin() + 1, invocation.arguments.end());
     exit = hold_for_program(connection, lock, command_line, invocation.terminal.err);
   } else {
-    exit = hold_until_signal(setup, connection, lock, invocation.terminal);
+    exit = hold_until_signal(setup, lock, invocation.terminal);
   }
   leave(invocation, exit);
 }

@@ -1,0 +1,55 @@
+#include "client/lease_keeper.h"
+
+#include <doctest/doctest.h>
+
+#include "client/client.h"
+#include "rpc/server.h"
+#include "unit/rpc/awaited.h"
+
+namespace client {
+namespace {
+
+// Answers the first renewal only when the second has arrived, and no other.
+asio::awaitable<base::Status> answer_one_renewal_late(std::shared_ptr<rpc::ServerStream> stream, base::Instant* first_arrival) {
+  (void)co_await stream->read();
+  *first_arrival = base::RealClock().now();
+  (void)co_await stream->read();
+  etcdserverpb::LeaseKeepAliveResponse response;
+  response.set_id(7);
+  response.set_ttl(60);
+  (void)stream->try_write(response.SerializeAsString(), nullptr);
+  for (;;) {
+    const base::Result<std::optional<std::string>> message = co_await stream->read();
+    if (!message.ok() || !message->has_value()) co_return message.status();
+  }
+}
+
+asio::awaitable<bool> stop_lease_server(rpc::Server* server) {
+  co_await server->stop(base::Duration(0));
+  co_return true;
+}
+
+TEST_CASE("lease keeper: a renewal counts from when it was sent") {
+  asio::io_context loop{1};
+  const base::RealClock clock;
+  base::Instant first_arrival{};
+  rpc::Server server(loop, {}, clock, {});
+  server.add_stream("/etcdserverpb.Lease/LeaseKeepAlive", [&first_arrival](std::shared_ptr<rpc::ServerStream> stream) {
+    return answer_one_renewal_late(std::move(stream), &first_arrival);
+  });
+  REQUIRE(server.listen_tcp("127.0.0.1", 0, {}).ok());
+  ClientConfig config;
+  config.endpoints = {"127.0.0.1:" + std::to_string(server.local_port())};
+  const auto client = Client::open(loop, clock, config);
+  REQUIRE(client.ok());
+  LeaseKeeper keeper(**client, loop, clock, 7);
+  const base::Instant started = clock.now();
+  keeper.start(std::nullopt, [](const etcdserverpb::LeaseKeepAliveResponse&) { return false; });
+  rpc_test::run_until(loop, [&] { return keeper.stopped(); });
+  CHECK(keeper.renewed_at() >= started);
+  CHECK(keeper.renewed_at() <= first_arrival);
+  (void)rpc_test::wait_for(loop, stop_lease_server(&server));
+}
+
+}  // namespace
+}  // namespace client
