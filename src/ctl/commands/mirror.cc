@@ -33,8 +33,9 @@ namespace {
 constexpr std::string_view kRangeMethod = "/etcdserverpb.KV/Range";
 constexpr std::string_view kTxnMethod = "/etcdserverpb.KV/Txn";
 constexpr auto kReportInterval = std::chrono::seconds(30);
-constexpr auto kReportDelay = std::chrono::seconds(1);           // for changes in flight
-constexpr auto kRetryInterval = std::chrono::milliseconds(500);  // before retrying an unavailable cluster
+constexpr auto kReportDelay = std::chrono::seconds(1);  // for changes in flight
+constexpr auto kLatePutUndoInterval = std::chrono::seconds(1);
+constexpr auto kLatePutAgeMax = std::chrono::hours(1);  // far longer than TCP retransmits
 // Keys per page. The first page is small because the size of the values is not known yet.
 constexpr int64_t kCopiedPageKeysMax = 1000, kPageKeysMin = 16;
 constexpr size_t kWitnessKeyBytesMax = 4096, kResumeFileBytesMax = 2 * kWitnessKeyBytesMax;
@@ -44,10 +45,6 @@ uint64_t hash(std::string_view key) { return std::hash<std::string_view>()(key);
 
 bool is_too_large(const Status& status) {
   return wire::etcd_errors::kRequestTooLarge.matches(status) || wire::etcd_errors::kMessageTooLarge.matches(status);
-}
-
-bool is_retryable(const Status& status) {
-  return status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded;
 }
 
 // A line of the resume file: "CLUSTER-ID REVISION".
@@ -70,6 +67,15 @@ std::string mirrored_key(const MirrorOptions& options, std::string_view key) {
   key.remove_prefix(std::min(options.prefix.size(), key.size()));
   if (options.no_dest_prefix) return std::string(key);
   return (options.dest_prefix.empty() ? options.prefix : options.dest_prefix) + std::string(key);
+}
+
+void require_mod_revision(const std::string& key, etcdserverpb::Compare::CompareResult relation, int64_t revision,
+                          etcdserverpb::TxnRequest& request) {
+  etcdserverpb::Compare& compare = *request.add_compare();
+  compare.set_key(key);
+  compare.set_target(etcdserverpb::Compare::MOD);
+  compare.set_result(relation);
+  compare.set_mod_revision(revision);
 }
 
 // --- MirrorBatch ------------------------------------------------------------------------------------------------------------
@@ -105,9 +111,10 @@ size_t MirrorBatch::next_count() const {
   return count;
 }
 
-etcdserverpb::TxnRequest MirrorBatch::request() const {
+etcdserverpb::TxnRequest MirrorBatch::request(std::optional<int64_t> unchanged_since) const {
   etcdserverpb::TxnRequest request;
   for (const Write& write : std::span(writes_).first(next_count())) {
+    if (unchanged_since) require_mod_revision(write.key, etcdserverpb::Compare::LESS, *unchanged_since + 1, request);
     if (write.value) {
       etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
       put.set_key(write.key);
@@ -164,7 +171,7 @@ Mirror::Mirror(asio::io_context& loop, client::Client& source, client::Client& d
       options_(std::move(options)),
       terminal_(terminal),
       interrupts_(loop),
-      watcher_(source, loop),
+      watcher_(source, loop, client::WatchClient::OnNoLeader::kResume),
       batch_(std::max<uint64_t>(1, options_.txn_ops_max)),
       report_timer_(loop),
       update_handled_(loop) {}
@@ -197,20 +204,13 @@ Status Mirror::run() {
 }
 
 void Mirror::pause() {
-  bool expired = false;
-  asio::steady_timer timer(loop_, kRetryInterval);
-  net::on_expiry(timer, lifetime_, [&expired] { expired = true; });
-  net::run_until(loop_, [&] { return expired; });
+  net::run_until(loop_, [this] { return interrupts_.interrupted(); }, kOutageRetryPause);
 }
 
 // Retries for as long as the cluster is unavailable.
 Status Mirror::call(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
                     google::protobuf::MessageLite& response) {
-  for (;;) {
-    Status status = call_interruptible(loop_, cluster, interrupts_, method, request, Retry::kRead, response);
-    if (status.ok() || !is_retryable(status) || interrupts_.interrupted()) return status;
-    pause();
-  }
+  return call_interruptible(loop_, cluster, interrupts_, method, request, Retry::kRead, response);
 }
 
 Status Mirror::read_source_revision(etcdserverpb::RangeResponse& response) {
@@ -277,8 +277,13 @@ Status Mirror::check_source_history() {
   request.set_key(!witness_.key.empty() ? witness_.key : options_.prefix.empty() ? "foo" : options_.prefix);
   request.set_revision(copied_revision_);
   etcdserverpb::RangeResponse response;
-  const Status status = call(source_, kRangeMethod, request, response);
-  if (wire::etcd_errors::kCompacted.matches(status)) return Status();  // the watch reports this, and all keys are compared
+  Status status = call(source_, kRangeMethod, request, response);
+  if (wire::etcd_errors::kCompacted.matches(status)) {
+    // The key's current state still counts if it is no newer than what was copied. Otherwise the watch reports any gap.
+    request.clear_revision();
+    status = call(source_, kRangeMethod, request, response);
+    if (status.ok() && (response.kvs().empty() || response.kvs(0).mod_revision() > copied_revision_)) return Status();
+  }
   if (!status.ok() && !wire::etcd_errors::kFutureRevision.matches(status)) return status;
   Witness found;
   if (!response.kvs().empty()) found.observe(response.kvs(0), false);
@@ -291,6 +296,14 @@ Status Mirror::check_source_history() {
                     "To overwrite it, " +
                     (options_.resume_file.empty() ? "" : "remove " + options_.resume_file + " and ") +
                     "run make-mirror again without --rev");
+}
+
+Status Mirror::stop_for_compaction() {
+  history_changed_ = true;
+  return Status(Code::kOutOfRange,
+                std::string(wire::etcd_errors::kCompacted.text) +
+                    ": the source has compacted changes that were not copied yet, or was restored from a snapshot. The "
+                    "destination may hold newer data. To overwrite it, run make-mirror again with --resync");
 }
 
 // --- the resume file ---
@@ -343,7 +356,8 @@ void Mirror::write_resume_file() {
 
 // --- all keys ---------------------------------------------------------------------------------------------------------------
 
-// Copies the keys as of one revision, from which follow() continues. Starts over if that revision is compacted meanwhile.
+// Copies the keys as of one revision, from which follow() continues. A compaction of that revision meanwhile is
+// treated like one of changes, unless nothing was copied yet.
 Status Mirror::copy_all() {
   for (;;) {
     etcdserverpb::RangeResponse response;
@@ -352,7 +366,11 @@ Status Mirror::copy_all() {
     absl::flat_hash_set<uint64_t> seen;
     Witness newest;
     Status status = copy_pages(at, seen, newest);
-    if (wire::etcd_errors::kCompacted.matches(status)) continue;
+    if (wire::etcd_errors::kCompacted.matches(status)) {
+      if (!options_.resync && !seen.empty()) return stop_for_compaction();
+      batch_.clear();
+      continue;
+    }
     if (status.ok() && !copied_.empty()) status = delete_removed_keys(seen);
     if (!status.ok()) return status;
     if (compacted_ && !knows_copies_) {
@@ -470,13 +488,19 @@ asio::awaitable<void> Mirror::deliver_update(std::optional<WatchUpdate> update, 
 // Copies changes until the watch ends.
 Status Mirror::follow() {
   watch();
-  for (;;) {
-    net::run_until(loop_, [this] { return update_.has_value() || history_check_due_ || interrupts_.interrupted(); });
+  const auto has_work = [this] { return update_.has_value() || history_check_due_ || interrupts_.interrupted(); };
+  for (base::Instant undo_at{};;) {
+    net::run_until(loop_, has_work, late_puts_.empty() ? base::Instant::max() : undo_at);
     if (interrupts_.interrupted()) return Status();
+    if (!late_puts_.empty() && base::RealClock().now() >= undo_at) {
+      if (Status status = undo_late_puts(); !status.ok()) return status;
+      undo_at = base::RealClock().now() + kLatePutUndoInterval;
+    }
     if (std::exchange(history_check_due_, false)) {
       if (Status status = check_source_history(); !status.ok()) return status;
       continue;
     }
+    if (!update_) continue;
     const std::optional<WatchUpdate> update = std::move(*update_);
     Status status = update ? handle_update(*update) : Status();
     update_.reset();
@@ -493,13 +517,13 @@ Status Mirror::handle_update(const WatchUpdate& update) {
   // After every reconnect, before any event of the new stream is copied.
   if (update.response.created()) return check_source_history();
   if (update.response.compact_revision() != 0) {
+    if (!options_.resync) return stop_for_compaction();
     compacted_ = true;
     terminal_.err << "the source has compacted changes after revision " << copied_revision_
                   << " that were not copied yet; comparing all keys\n"
                   << std::flush;
     return Status();
   }
-  if (wire::etcd_errors::kNoLeader.matches(update.error)) return Status();  // the watch ends, and run() starts another
   if (!update.error.empty()) return Status(Code::kUnknown, update.error);
   if (events.empty()) {  // a progress notification
     copied_revision_ = std::max(copied_revision_, update.response.header().revision());
@@ -541,6 +565,7 @@ Status Mirror::add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revisio
   if (!batch_.can_add(key, pair.value().size())) {
     if (Status status = send(); !status.ok()) return status;
   }
+  if (const auto late = late_puts_.find(key); late != late_puts_.end()) late->second.is_deleted = is_delete;
   if (is_delete) {
     copied_.erase(hash(pair.key()));
     copied_keys_.erase(pair.key());
@@ -554,11 +579,24 @@ Status Mirror::add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revisio
 }
 
 Status Mirror::send() {
-  while (!batch_.empty()) {
+  for (int conflicts = 0; !batch_.empty();) {
+    const bool is_guarded = destination_readable_ && conflicts < kWriteConflictsMax;
+    const etcdserverpb::TxnRequest request = is_guarded ? batch_.request(destination_revision_) : batch_.request();
     etcdserverpb::TxnResponse response;
-    const Status status = call(destination_, kTxnMethod, batch_.request(), response);
+    const Status status = call_interruptible(loop_, destination_, interrupts_, kTxnMethod, request, Retry::kWrite, response);
+    if (is_outage(status) && !interrupts_.interrupted()) {
+      for (const etcdserverpb::RequestOp& operation : request.success()) {
+        if (operation.has_request_put()) late_puts_[operation.request_put().key()] = {base::RealClock().now()};
+      }
+      pause();
+      continue;
+    }
     const bool too_many = wire::etcd_errors::kTooManyOperations.matches(status);
     if ((too_many || is_too_large(status)) && batch_.shrink(too_many)) continue;
+    if (is_guarded && is_too_large(status)) {  // The write may fit without its condition.
+      conflicts = kWriteConflictsMax;
+      continue;
+    }
     if (!status.ok()) return with_key_in_error(status, batch_.only_key());
     if (response.header().revision() < destination_revision_) {
       // The resume file keeps the higher revision, so the next run sees the same and copies all keys.
@@ -568,9 +606,27 @@ Status Mirror::send() {
                     "again, run make-mirror again without --rev");
     }
     destination_revision_ = response.header().revision();
-    total_ += batch_.pop();
+    conflicts = response.succeeded() ? 0 : conflicts + 1;
+    if (response.succeeded()) total_ += batch_.pop();
   }
   return Status();
+}
+
+// Deleting a key that does not exist creates neither a revision nor an event. REQUIRES: the batch is empty.
+Status Mirror::undo_late_puts() {
+  const base::Instant oldest = base::RealClock().now() - kLatePutAgeMax;
+  std::erase_if(late_puts_, [oldest](const auto& one) { return one.second.sent_at < oldest; });
+  const uint64_t total = total_;
+  Status status;
+  for (const auto& [key, late] : late_puts_) {
+    if (!late.is_deleted) continue;
+    if (!batch_.can_add(key, 0)) status = send();
+    if (!status.ok()) break;
+    batch_.erase(key);
+  }
+  if (status.ok()) status = send();
+  total_ = total;
+  return status;
 }
 
 // --- reports ----------------------------------------------------------------------------------------------------------------

@@ -3,17 +3,22 @@
 //
 // Invariants
 // - The writes of one revision share a transaction if the destination accepts one that large. Revisions keep their order.
-// - A write with an unknown outcome is sent again. That is safe because each write sets the key's final state.
-// - If the source has compacted changes that were not copied, all keys are compared, and keys that this run has copied and the
-//   source no longer has are deleted. Other keys at the destination are left alone.
+// - A write with an unknown outcome is sent again, and the first attempt may still arrive after later writes. So each write
+//   requires that its keys have not changed since the destination's last known revision. A deleted key has no revision, so one
+//   that a late write could bring back is deleted again periodically. A user who may only write gets only the second
+//   protection.
 // - If the source's history no longer contains what was copied, the mirror stops. Copying again would overwrite the
 //   destination with older data, and it may be the only copy of the newer data.
+// - A compaction of changes that were not copied looks the same as a restore with --mark-compacted, so the mirror stops then
+// too.
+//   With `resync` it compares all keys instead, and deletes those that this run has copied and the source no longer has.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
 #include <absl/container/flat_hash_set.h>
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -29,6 +34,7 @@ namespace ctl {
 struct MirrorOptions {
   std::string prefix, dest_prefix;
   bool no_dest_prefix = false;
+  bool resync = false;
   int64_t revision = 0;
   uint64_t txn_ops_max = 128;
   std::string resume_file;  // empty: progress is not saved
@@ -36,6 +42,12 @@ struct MirrorOptions {
 
 // The name of `key` at the destination.
 std::string mirrored_key(const MirrorOptions& options, std::string_view key);
+
+// Makes `request` depend on the modification revision of `key`, which is 0 if the key does not exist.
+void require_mod_revision(const std::string& key, etcdserverpb::Compare::CompareResult relation, int64_t revision,
+                          etcdserverpb::TxnRequest& request);
+// After so many failures of such a condition in a row, another client keeps writing the keys, and the write goes without it.
+inline constexpr int kWriteConflictsMax = 8;
 
 // Writes for the destination. They are sent as one transaction, or in parts once the destination has refused one as too large.
 class MirrorBatch {
@@ -51,8 +63,9 @@ class MirrorBatch {
   bool empty() const { return writes_.empty(); }
   size_t size() const { return writes_.size(); }
 
-  // The next transaction. REQUIRES: not empty(); the same for the three below.
-  etcdserverpb::TxnRequest request() const;
+  // The next transaction. With `unchanged_since` it fails if one of its keys has a later revision. REQUIRES: not empty(); the
+  // same for the three below.
+  etcdserverpb::TxnRequest request(std::optional<int64_t> unchanged_since = std::nullopt) const;
   // The key of request() if that is a single write, else empty.
   std::string only_key() const { return next_count() == 1 ? writes_.front().key : std::string(); }
   // Removes the writes of request() and returns their number.
@@ -102,6 +115,12 @@ class Mirror {
     void observe(const mvccpb::KeyValue& pair, bool is_delete);
   };
 
+  // A put whose outcome is unknown.
+  struct LatePut {
+    base::Instant sent_at;
+    bool is_deleted = false;  // the key, by a later write
+  };
+
   void pause();
   base::Status call(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
                     google::protobuf::MessageLite& response);
@@ -110,6 +129,7 @@ class Mirror {
   base::Status inspect_destination();
   base::Status check_not_circular();
   base::Status check_source_history();
+  base::Status stop_for_compaction();
   base::Status read_resume_file();
   void write_resume_file();
   base::Status copy_all();
@@ -121,6 +141,7 @@ class Mirror {
   base::Status handle_update(const client::WatchUpdate& update);
   base::Status add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revision = 0);
   base::Status send();
+  base::Status undo_late_puts();
   void watch();
   asio::awaitable<void> deliver_update(std::optional<client::WatchUpdate> update, uint64_t number);
   void schedule_report();
@@ -140,6 +161,7 @@ class Mirror {
 
   absl::flat_hash_set<uint64_t> copied_;          // hashes of the source keys that we have copied
   absl::flat_hash_set<std::string> copied_keys_;  // the keys themselves, only if the destination cannot be listed
+  std::map<std::string, LatePut> late_puts_;      // by destination key
   Witness witness_;                               // as of copied_revision_
   uint64_t cluster_id_ = 0, destination_id_ = 0;
   int64_t destination_revision_ = 0;                          // after the last write

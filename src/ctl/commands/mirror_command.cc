@@ -18,7 +18,8 @@ using cli::kExitOk;
 
 constexpr const char* kMirrorDetails =
     R"(Copies the keys of this cluster, or those below a prefix, to another cluster, and then every change
-to them, until interrupted. It waits while a cluster is unavailable, and exits if one was restored to an older state.
+to them, until interrupted. It waits while a cluster is unavailable. It exits if one was restored to an older state,
+or, without --resync, if the source has compacted changes that were not copied yet.
 
 Every 30 seconds it prints the number of changes copied and, to standard error, how many revisions the
 destination is behind.)";
@@ -85,6 +86,7 @@ std::unique_ptr<Command> make_mirror_command() {
   flags.add("dest-prefix", &options.mirror.dest_prefix, "prefix that replaces --prefix at the destination");
   flags.add("no-dest-prefix", &options.mirror.no_dest_prefix, "remove --prefix from the keys at the destination");
   flags.add("resume-file", &options.mirror.resume_file, "file that records progress, so that the next run resumes from there");
+  flags.add("resync", &options.mirror.resync, "after a compaction of uncopied changes, overwrite the destination's keys");
   flags.add("dest-cert", &options.tls.certificate, "TLS client certificate file for the destination");
   flags.add("dest-key", &options.tls.key, "TLS client key file for the destination");
   flags.add("dest-cacert", &options.tls.trusted_ca, "CA bundle for verifying the destination's certificate");

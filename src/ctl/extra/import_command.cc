@@ -49,11 +49,19 @@ struct ImportOptions {
 // The writes of one transaction. No key occurs twice.
 using ImportBatch = std::vector<mvccpb::KeyValue>;
 
+// A transaction is retried when its outcome is unknown, and the first attempt may still arrive after later writes. So it
+// requires that each key is as it was read, which is the pair's mod_revision. That needs the permission to read.
+struct ImportWrite {
+  ImportBatch pairs;
+  int conflicts = 0;  // how often that condition has failed; at kWriteConflictsMax the write has none
+};
+
 // Shared with the response callbacks, which may outlive the import.
 struct ImportWrites {
   size_t in_flight = 0;
-  std::vector<ImportBatch> too_large;  // refused for their size; to be split and sent again
-  Status failure;                      // the first other error
+  std::vector<ImportWrite> too_large;   // refused for their size; to be split and sent again
+  std::vector<ImportWrite> conflicted;  // to be compared and sent again
+  Status failure;                       // the first other error
 };
 
 size_t pair_bytes(const mvccpb::KeyValue& pair) { return pair.key().size() + pair.value().size(); }
@@ -157,27 +165,31 @@ class Import {
     if (Status status = select_changed(batch, changed); !status.ok()) return status;
     unchanged_ += batch.size() - changed.size();
     imported_ += changed.size();
-    if (!options_.dry_run && !changed.empty()) send(std::move(changed));
+    if (!options_.dry_run && !changed.empty()) send({std::move(changed)});
     return Status();
   }
 
-  void send(ImportBatch batch) {
+  void send(ImportWrite write) {
+    const bool is_guarded = may_read_ && write.conflicts < kWriteConflictsMax;
     etcdserverpb::TxnRequest request;
-    for (const mvccpb::KeyValue& pair : batch) {
+    for (const mvccpb::KeyValue& pair : write.pairs) {
+      if (is_guarded) require_mod_revision(pair.key(), etcdserverpb::Compare::EQUAL, pair.mod_revision(), request);
       etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
       put.set_key(pair.key());
       put.set_value(pair.value());
     }
-    auto done = [writes = writes_, batch = std::move(batch)](const Result<std::string>& result) {
+    auto done = [writes = writes_, write = std::move(write), is_guarded](const Result<std::string>& result) {
       --writes->in_flight;
-      if (batch.size() > 1 && exceeds_request_limits(result.status())) {
-        writes->too_large.push_back(batch);
+      etcdserverpb::TxnResponse response;
+      if ((write.pairs.size() > 1 || is_guarded) && exceeds_request_limits(result.status())) {
+        writes->too_large.push_back(write);
+      } else if (result.ok() && !(response.ParseFromString(*result) && response.succeeded()) && is_guarded) {
+        writes->conflicted.push_back(write);
       } else if (writes->failure.ok()) {
-        writes->failure = with_key_in_error(result.status(), batch.size() == 1 ? batch[0].key() : std::string());
+        writes->failure = with_key_in_error(result.status(), write.pairs.size() == 1 ? write.pairs[0].key() : std::string());
       }
     };
     ++writes_->in_flight;
-    // Puts are idempotent, so they are retried like reads.
     connection_.client->unary("/etcdserverpb.KV/Txn", request.SerializeAsString(), client::Retry::kRead, std::nullopt,
                               std::move(done));
     if (connection_.loop.stopped()) connection_.loop.restart();
@@ -185,20 +197,28 @@ class Import {
   }
 
   // Sends the halves of a batch that exceeded the cluster's limits, and keeps later batches smaller.
-  void split_and_send(ImportBatch batch) {
+  void split_and_send(ImportWrite write) {
+    ImportBatch& batch = write.pairs;
+    if (batch.size() == 1) return send({std::move(batch), kWriteConflictsMax});  // It may fit without its condition.
     size_t bytes = 0;
     for (const mvccpb::KeyValue& pair : batch) bytes += pair_bytes(pair);
     bytes_max_ = std::min(bytes_max_, bytes / 2);
     ImportBatch second(batch.begin() + std::ssize(batch) / 2, batch.end());
     batch.resize(batch.size() - second.size());
-    send(std::move(batch));
-    send(std::move(second));
+    send({std::move(batch), write.conflicts});
+    send({std::move(second), write.conflicts});
   }
 
   // Waits until at most `count` transactions are in flight, one has failed, or none completes within --command-timeout.
   Status wait_for_writes(size_t count) {
-    while (writes_->failure.ok() && (writes_->in_flight > count || !writes_->too_large.empty())) {
-      for (ImportBatch& batch : std::exchange(writes_->too_large, {})) split_and_send(std::move(batch));
+    while (writes_->failure.ok() &&
+           (writes_->in_flight > count || !writes_->too_large.empty() || !writes_->conflicted.empty())) {
+      for (ImportWrite& write : std::exchange(writes_->too_large, {})) split_and_send(std::move(write));
+      for (ImportWrite& write : std::exchange(writes_->conflicted, {})) {
+        ImportBatch changed;
+        if (Status status = select_changed(write.pairs, changed); !status.ok()) return status;
+        if (!changed.empty()) send({std::move(changed), write.conflicts + 1});
+      }
       if (writes_->in_flight <= count) continue;
       const auto one_completed = [this, before = writes_->in_flight] { return writes_->in_flight < before; };
       if (!net::run_until(connection_.loop, one_completed, setup_.command_timeout)) {
@@ -228,6 +248,7 @@ class Import {
       // The put also detaches a lease, which would otherwise delete the key.
       if (!found.empty() && found[0].value() == pairs[i].value() && found[0].lease() == 0) continue;
       if (options_.dry_run) show(pairs[i], found.empty() ? nullptr : &found[0].value());
+      pairs[i].set_mod_revision(found.empty() ? 0 : found[0].mod_revision());
       changed.push_back(std::move(pairs[i]));
     }
     return Status();

@@ -5,6 +5,7 @@ import json
 import unittest
 
 import harness
+from harness.faulty_relay import FaultyRelay
 
 
 def records(pairs):
@@ -41,6 +42,23 @@ class Import(unittest.TestCase):
             self.assertEqual((sum(pair["version"] > 1 for pair in stored), any("lease" in pair for pair in stored)), (2, False))
             member.ctl("import", stdin=records([("k001", "other"), ("k001", "v")]))  # the last record wins
             self.assertEqual(contents(member), pairs)
+
+    def test_a_write_that_arrives_after_its_retry_changes_nothing(self):
+        with harness.Member() as member, FaultyRelay(member) as relay:
+            deliver = relay.delay_request(b"imported")
+            harness.ctl("import", "--command-timeout=30s", endpoint=relay.client_url, stdin=records([("k", "imported")]))
+            self.assertEqual(contents(member), {"k": "imported"})
+            member.ctl("put", "k", "later")
+            deliver()
+            self.assertEqual(contents(member), {"k": "later"})
+
+    def test_a_key_that_changes_between_the_read_and_the_write(self):
+        with harness.Member() as member, FaultyRelay(member) as relay:
+            values = ["second", "first"]
+            relay.on_request_data = lambda link, stream, payload: (
+                b"imported" in payload and values and member.ctl("put", "k", values.pop()))
+            harness.ctl("import", "--command-timeout=30s", endpoint=relay.client_url, stdin=records([("k", "imported")]))
+            self.assertEqual(contents(member), {"k": "imported"})
 
     def test_small_limits_and_a_user_who_may_only_write(self):
         with harness.Member("--max-request-bytes=262144", "--max-txn-ops=50", "--bcrypt-cost=4") as member:

@@ -11,6 +11,7 @@ import unittest
 import harness
 from harness.auth_client import User, enable
 from harness.etcdutl import utl
+from harness.faulty_relay import FaultyRelay
 
 FAST = ["--heartbeat-interval=20", "--election-timeout=200"]
 
@@ -21,10 +22,10 @@ class Mirrors(unittest.TestCase):
         for member in (self.source, self.destination):
             self.addCleanup(member.remove)
 
-    def mirror(self, *flags):
+    def mirror(self, *flags, to=None):
         process = subprocess.Popen([harness.CTL, f"--endpoints={self.source.client_url}", "make-mirror", *flags,
-                                    self.destination.client_url], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                   stderr=subprocess.STDOUT, env=harness.clean_environment())
+                                    (to or self.destination).client_url], stdin=subprocess.DEVNULL,
+                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=harness.clean_environment())
         self.addCleanup(lambda: process.poll() is None and process.kill())
         return process, harness.Output(process.stdout)
 
@@ -52,7 +53,7 @@ class Mirrors(unittest.TestCase):
         self.source.ctl("put", "beside", "x")
         self.destination.ctl("put", "own", "y")
         state = self.source.root / "resume"
-        flags = ["--prefix=a/", "--dest-prefix=b/", f"--resume-file={state}"]
+        flags = ["--prefix=a/", "--dest-prefix=b/", f"--resume-file={state}", "--resync"]
         expected = {f"b/{i}": f"v{i}" for i in range(40)} | {"own": "y"}
         mirror = self.mirror(*flags)
         self.wait_for(expected)
@@ -170,11 +171,12 @@ class Mirrors(unittest.TestCase):
         self.assertEqual(mirror[1].text().count(f"source {url}: "), 1)
         self.stop(mirror)
 
-    def restore(self, member, snapshot):
+    def restore(self, member, snapshot, *flags):
         member.kill()
         shutil.rmtree(member.data_dir)
         done = utl("snapshot", "restore", snapshot, "--data-dir", member.data_dir, f"--name={member.name}",
-                   f"--initial-cluster={member.name}={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}")
+                   f"--initial-cluster={member.name}={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}",
+                   *flags)
         self.assertEqual(done.returncode, 0, done.stderr)
         member.start()
 
@@ -205,6 +207,56 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following()
         self.stop(mirror)
 
+    def test_stops_when_the_source_is_restored_with_a_higher_revision(self):
+        snapshot, resume = self.source.root / "old.db", f"--resume-file={self.source.root / 'resume'}"
+        self.source.ctl("put", "a", "old")
+        self.source.ctl("snapshot", "save", str(snapshot))
+        mirror = self.mirror(resume)
+        self.wait_for({"a": "old"})
+        self.source.ctl("put", "a", "new")
+        self.wait_until_following()
+        self.restore(self.source, snapshot, "--bump-revision=1000000", "--mark-compacted")
+        self.check_stops(mirror, "--resync")
+        self.check_stops(self.mirror(resume), "required revision has been compacted")
+        self.assertEqual(self.pairs(), {"a": "new", "later": "x"})
+        mirror = self.mirror(resume, "--resync")
+        self.wait_for({"a": "old", "later": "x"})
+
+    def test_resync_stops_at_a_key_that_has_gone_back(self):
+        snapshot = self.source.root / "old.db"
+        self.source.ctl("put", "a", "old")
+        self.source.ctl("snapshot", "save", str(snapshot))
+        mirror = self.mirror("--resync")
+        self.wait_for({"a": "old"})
+        for value in "newer", "newest":  # The mirror may not get the response to its last write.
+            self.source.ctl("put", "a", value)
+            self.wait_for({"a": value})
+        self.restore(self.source, snapshot, "--bump-revision=1000000", "--mark-compacted")
+        self.check_stops(mirror, "restored from an older snapshot")
+        self.assertEqual(self.pairs(), {"a": "newest"})
+
+    @harness.only_ours("etcdctl make-mirror with a write")
+    def test_a_write_that_arrives_late(self):
+        with FaultyRelay(self.destination) as relay:
+            self.mirror(to=relay)
+            self.wait_until_following()
+            for key, change in ("changed", ("put", "changed", "new")), ("deleted", ("del", "deleted")):
+                deliver = relay.delay_request(b"stale-" + key.encode())
+                self.source.ctl("put", key, "stale-" + key)
+                harness.wait_until("the retry", lambda: key in self.pairs())
+                self.source.ctl(*change)
+                self.wait_for({"later": "x", "changed": "new"})
+                deliver()
+                self.assertEqual(self.pairs()["changed"], "new")
+                self.wait_for({"later": "x", "changed": "new"})
+
+    def test_overwrites_what_another_client_wrote_at_the_destination(self):
+        self.mirror()
+        self.wait_until_following()
+        self.destination.ctl("put", "a", "foreign")
+        self.source.ctl("put", "a", "mirrored")
+        self.wait_for({"later": "x", "a": "mirrored"})
+
     def test_stops_when_the_destination_is_restored(self):
         snapshot, resume = self.source.root / "empty.db", self.source.root / "resume"
         self.destination.ctl("snapshot", "save", str(snapshot))
@@ -227,7 +279,7 @@ class Mirrors(unittest.TestCase):
         admin.grant("writer", "WRITE", "a/", "a0")
         admin.add_user("writer", "writer")
         root = enable(self.destination)
-        mirror = self.mirror("--prefix=a/", "--dest-user=writer:writer")
+        mirror = self.mirror("--prefix=a/", "--dest-user=writer:writer", "--resync")
         harness.wait_until("the copy", lambda: root.get("a/2") == "x")
         mirror[0].send_signal(signal.SIGSTOP)
         self.source.restart()

@@ -18,7 +18,7 @@ def shut(one):
 
 
 class Direction:
-    """The frames for one socket. They are kept back while `held` is a list."""
+    """Frames on their way to `sink`. They are kept back while `held` is a list."""
 
     def __init__(self, sink):
         self.sink, self.held, self.lock = sink, None, threading.Lock()
@@ -29,7 +29,7 @@ class Direction:
                 self.held.append(data)
                 return
             try:
-                self.sink.sendall(data)
+                self.sink(data)
             except OSError:
                 pass
 
@@ -40,7 +40,7 @@ class Direction:
     def release(self):
         with self.lock:
             held, self.held = self.held or [], None
-            self.sink.sendall(b"".join(held))
+            self.sink(b"".join(held))
 
 
 class Link:
@@ -48,8 +48,9 @@ class Link:
 
     def __init__(self, relay, client, server):
         self.relay, self.client, self.server = relay, client, server
-        self.requests, self.responses = Direction(server), Direction(client)
+        self.requests, self.responses = Direction(server.sendall), Direction(client.sendall)
         self.streams = []
+        self.delayed = {}  # stream: the Direction of its responses
         self.is_full = False
         for one in client, server:
             one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -77,13 +78,13 @@ class Link:
                 self.is_full = True
                 self.responses.send(frame(GOAWAY, 0, 0, struct.pack(">II", stream, 0)))
         if kind == DATA:
-            self.relay.on_request_data(self, whole[9:])
+            self.relay.on_request_data(self, stream, whole[9:])
         self.requests.send(whole)
 
     def on_response(self, kind, stream, whole):
-        self.responses.send(whole)
+        self.delayed.get(stream, self.responses).send(whole)
         if kind == DATA:
-            self.relay.on_response_data(self, whole[9:])
+            self.relay.on_response_data(self, stream, whole[9:])
 
     def reset_streams(self, code):
         for stream in list(self.streams):
@@ -92,13 +93,13 @@ class Link:
 
 
 class FaultyRelay:
-    """Stands for `member` wherever a client_url is expected. The hooks get a Link and the payload of a DATA frame: a request
-    before it is passed on, a response afterwards."""
+    """Stands for `member` wherever a client_url is expected. The hooks get the Link, stream and payload of a DATA frame: a
+    request before it is passed on, a response afterwards."""
 
     def __init__(self, member, requests_max=None, handshake_seconds=0):
         self.target = ("127.0.0.1", int(member.client_url.rsplit(":", 1)[1]))
         self.requests_max, self.handshake_seconds = requests_max, handshake_seconds
-        self.on_request_data = self.on_response_data = lambda link, payload: None
+        self.on_request_data = self.on_response_data = lambda link, stream, payload: None
         self.links = []
         self.refuses = False
         self.refused = 0
@@ -125,10 +126,6 @@ class FaultyRelay:
             threading.Thread(target=link.pump, args=(client, link.on_request, PREFACE), daemon=True).start()
             link.pump(server, link.on_response)
 
-    def streams(self):
-        """How many streams its clients have opened so far."""
-        return sum(len(link.streams) for link in self.links)
-
     def reset_streams(self, code=INTERNAL_ERROR):
         for link in list(self.links):
             link.reset_streams(code)
@@ -148,18 +145,31 @@ class FaultyRelay:
         request and waits for the response."""
         caught, answered = [], threading.Event()
 
-        def catch(link, payload):
+        def catch(link, stream, payload):
             if marker in payload and not caught:
                 link.requests.hold()
-                caught.append(link)
+                caught.append((link, stream))
                 shut(link.client)
 
         def deliver():
-            self.on_response_data = lambda link, payload: link is caught[0] and answered.set()
-            caught[0].requests.release()
+            self.on_response_data = lambda link, stream, payload: (link, stream) == caught[0] and answered.set()
+            caught[0][0].requests.release()
             assert answered.wait(60), "the late request got no response"
         self.on_request_data = catch
         return deliver
+
+    def delay_response(self, marker):
+        """Keeps back the response to the next request that contains `marker`, while other streams go on. Returns a function that
+        delivers it. REQUIRES: the connection has carried responses, so that this one adds nothing to the HPACK table."""
+        caught = []
+
+        def catch(link, stream, payload):
+            if marker in payload and not caught:
+                link.delayed[stream] = Direction(link.responses.send)
+                link.delayed[stream].hold()
+                caught.append(link.delayed[stream])
+        self.on_request_data = catch
+        return lambda: caught[0].release()
 
     def __enter__(self):
         return self
