@@ -97,7 +97,8 @@ void Leasing::reset() {
   lease_ = 0;
   lease_ends_ = {};
   owned_.clear();
-  taken_.clear();
+  released_at_.clear();
+  newest_revision_ = 0;
   if (stream_ != nullptr) stream_->cancel();
   for (const auto& wake : std::exchange(waiting_, {})) wake->notify();
 }
@@ -118,7 +119,7 @@ asio::awaitable<void> Leasing::renew(int64_t lease) {
 
 // Runs until the session ends, by reset() or because revocations may have been missed.
 asio::awaitable<Status> Leasing::follow_revokes(int64_t lease, int64_t revision) {
-  for (;;) {
+  for (bool is_resumed = false;; is_resumed = true) {
     rpc::CallOptions options;
     options.wait_for_ready = true;
     Result<std::unique_ptr<rpc::ClientStream>> opened = co_await members_.channel().stream(kWatchMethod, std::move(options));
@@ -131,6 +132,7 @@ asio::awaitable<Status> Leasing::follow_revokes(int64_t lease, int64_t revision)
       client::set_prefix(keys_.outer(prefix_), create);
       create.set_start_revision(revision + 1);
       create.add_filters(pb::WatchCreateRequest::NODELETE);
+      const int64_t known_revision = is_resumed ? std::max(revision, newest_revision_) : 0;
       std::string bytes = request.SerializeAsString();
       status = co_await stream->write(std::move(bytes));
       while (status.ok() && lease_ == lease) {
@@ -141,6 +143,10 @@ asio::awaitable<Status> Leasing::follow_revokes(int64_t lease, int64_t revision)
         if (response.canceled()) {
           stream->cancel();
           co_return Status(Code::kUnavailable, "the watch of leasing keys was cancelled: " + response.cancel_reason());
+        }
+        if (response.created() && response.header().revision() < known_revision) {
+          stream->cancel();
+          co_return Status(Code::kUnavailable, "the member lags, or the cluster was restored");
         }
         for (const mvccpb::Event& event : response.events()) {
           revision = std::max(revision, event.kv().mod_revision());
@@ -162,10 +168,12 @@ void Leasing::forget(const std::string& key) {
   for (const auto& wake : std::exchange(waiting_, {})) wake->notify();
 }
 
-// Releases a key that another writer requested at `revision`.
+// Releases a key if its leasing key was created before `revision`.
 asio::awaitable<void> Leasing::release_key(std::string key, int64_t revision) {
   const int64_t lease = lease_;
-  taken_[key] = {clock_.now(), revision};
+  if (released_at_.size() >= kKeysMax) released_at_.clear();
+  released_at_[key] = clock_.now();
+  if (const auto found = acquiring_.find(key); found != acquiring_.end()) found->second = std::max(found->second, revision);
   forget(key);
   pb::TxnRequest request;
   compare(keys_.outer(prefix_ + key), {}, pb::Compare::CREATE, pb::Compare::LESS, revision, request);
@@ -180,10 +188,11 @@ asio::awaitable<void> Leasing::release_key(std::string key, int64_t revision) {
 }
 
 bool Leasing::may_acquire(const std::string& key) {
-  const auto taken = taken_.find(key);
-  if (taken == taken_.end()) return true;
-  if (clock_.now() - taken->second.at < kTakenFor) return false;
-  std::erase_if(taken_, [now = clock_.now()](const auto& one) { return now - one.second.at >= kTakenFor; });
+  if (acquiring_.contains(key)) return false;
+  const auto released = released_at_.find(key);
+  if (released == released_at_.end()) return true;
+  if (clock_.now() - released->second < kTakenFor) return false;
+  released_at_.erase(released);
   return true;
 }
 
@@ -215,8 +224,11 @@ asio::awaitable<Result<pb::TxnResponse>> Leasing::commit(pb::TxnRequest request,
   Result<std::string> answer = co_await members_.channel().unary(kTxnMethod, std::move(bytes), std::move(options));
   if (!answer.ok()) co_return answer.status();
   pb::TxnResponse response;
-  if (keys_.to_client(kTxnMethod, *answer) && response.ParseFromString(*answer)) co_return response;
-  co_return Status(Code::kInternal, "cannot parse the member's response");
+  if (!keys_.to_client(kTxnMethod, *answer) || !response.ParseFromString(*answer)) {
+    co_return Status(Code::kInternal, "cannot parse the member's response");
+  }
+  newest_revision_ = std::max(newest_revision_, response.header().revision());
+  co_return response;
 }
 
 asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::CallOptions& client) {
@@ -245,22 +257,22 @@ asio::awaitable<Leasing::Answer> Leasing::range(std::string request, const rpc::
   put.set_lease(lease);
   txn.add_failure()->mutable_request_range()->set_key(range.key());
   txn.add_failure()->mutable_request_range()->set_key(leasing_key);
+  acquiring_[range.key()] = 0;
   const Result<pb::TxnResponse> response = co_await commit(std::move(txn), client);
+  const int64_t released_before = acquiring_.extract(range.key()).mapped();
   if (!response.ok() && response.status().code() == Code::kNotFound) co_return passed();  // our lease has expired
   if (!response.ok()) co_return refused(response.status());
   pb::RangeResponse found = response->responses(0).response_range();
   *found.mutable_header() = response->header();
-  bool acquired = response->succeeded();
-  if (!acquired) {
-    const pb::RangeResponse& owner = response->responses(1).response_range();
-    const bool ours = owner.kvs_size() > 0 && owner.kvs(0).lease() == lease && owner.kvs(0).value() != kRevoke;
-    acquired = ours && (found.kvs_size() == 0 || found.kvs(0).lease() == 0);
-  }
-  // The key may have been revoked before we learned that we own it.
-  const auto taken = taken_.find(range.key());
-  const bool kept = taken == taken_.end() || taken->second.revision < response->header().revision();
   std::string answer = answer_of(found, range);
-  if (acquired && kept && lease == lease_ && !owned_.contains(range.key())) {
+  if (!response->succeeded()) {
+    // A leasing key of ours without a pair is left from a request whose outcome is unknown, and a write may still arrive under
+    // it.
+    for (const mvccpb::KeyValue& owner : response->responses(1).response_range().kvs()) {
+      if (owner.lease() != lease) continue;
+      net::spawn(loop_.get_executor(), "leasing key", release_key(range.key(), owner.create_revision() + 1));
+    }
+  } else if (response->header().revision() >= released_before && lease == lease_) {
     make_room();
     const auto owned = std::make_shared<Owned>();
     owned->since = response->header().revision();

@@ -5,6 +5,9 @@
 //
 // Invariants
 // - A pair is served locally only while our lease cannot have expired: its last renewal was sent less than a TTL ago.
+// - A pair is kept only if the transaction that read it created the leasing key, and no release has begun that covers that
+//   key's create revision. Writes and releases compare that revision, so a late one cannot affect a key that was acquired
+//   again.
 // - While a write of an owned key is in flight, this proxy neither reads nor writes that key.
 // - Only clients that OpenAccess covers read owned keys. The others need a permission check, which only members can make.
 // - Every write takes part unless the members confirm that authentication is on: otherwise another proxy may own the key.
@@ -59,10 +62,6 @@ class Leasing {
     std::string key, range_end;
   };
 
-  struct Taken {
-    base::Instant at{};
-    int64_t revision = 0;
-  };
   using Committed = base::Result<etcdserverpb::TxnResponse>;
 
   asio::awaitable<void> renew(int64_t lease);
@@ -91,7 +90,9 @@ class Leasing {
   int64_t lease_ = 0;
   base::Instant lease_ends_{};
   std::map<std::string, std::shared_ptr<Owned>> owned_;
-  std::map<std::string, Taken> taken_;  // keys that other writers requested recently
+  std::map<std::string, int64_t> acquiring_;  // in flight; leasing keys created before this revision were released meanwhile
+  std::map<std::string, base::Instant> released_at_;  // only to avoid contention
+  int64_t newest_revision_ = 0;                       // of the responses in this session
   std::vector<std::shared_ptr<net::Wake>> waiting_;
   std::shared_ptr<rpc::ClientStream> stream_;  // of the watch
 };
