@@ -1,6 +1,7 @@
 #include "proxy/grpc/watch_feed.h"
 
 #include <algorithm>
+#include <optional>
 
 #include "base/log.h"
 #include "net/spawn.h"
@@ -21,6 +22,9 @@ constexpr base::Duration kReconnectPauseMin = std::chrono::milliseconds(10), kRe
 constexpr size_t kUnreadBytesMax = 16 << 20;
 constexpr base::Duration kUnreadPollInterval = std::chrono::milliseconds(20);
 constexpr size_t kGoResponseRevisionsMax = 1000;
+constexpr size_t kFragmentedBytesMax = 0x7fffffff;  // as for a response without fragments
+constexpr base::Duration kProgressRepeatInterval = std::chrono::milliseconds(200);
+constexpr int kProgressRepeatsMax = 25;
 
 bool is_progress(const pb::WatchResponse& response) { return response.events().empty() && !response.canceled(); }
 
@@ -33,13 +37,6 @@ void correct_header_of_cut_response(pb::WatchResponse& response) {
     if (std::exchange(last, event.kv().mod_revision()) != event.kv().mod_revision()) ++revisions;
   }
   if (revisions == kGoResponseRevisionsMax) response.mutable_header()->set_revision(last);
-}
-
-asio::awaitable<void> write_progress_request(std::shared_ptr<rpc::ClientStream> stream) {
-  pb::WatchRequest request;
-  (void)request.mutable_progress_request();
-  std::string bytes = request.SerializeAsString();
-  (void)co_await stream->write(std::move(bytes));
 }
 
 }  // namespace
@@ -77,8 +74,31 @@ void WatchFeed::decide(State state) {
 }
 
 uint64_t WatchFeed::ask_progress() {
-  if (stream_ != nullptr) net::spawn(loop_.get_executor(), "progress request", write_progress_request(stream_));
-  return answers_;
+  question_ = answers_;
+  net::spawn(loop_.get_executor(), "progress request", write_progress_request(shared_from_this()));
+  if (std::exchange(repeats_left_, kProgressRepeatsMax) == 0) {
+    net::spawn(loop_.get_executor(), "progress repeats", repeat_progress_request(shared_from_this()));
+  }
+  return question_;
+}
+
+asio::awaitable<void> WatchFeed::write_progress_request(std::shared_ptr<WatchFeed> self) {
+  const std::shared_ptr<rpc::ClientStream> stream = self->stream_;
+  if (stream == nullptr || std::exchange(self->is_writing_progress_, true)) co_return;
+  pb::WatchRequest request;
+  (void)request.mutable_progress_request();
+  std::string bytes = request.SerializeAsString();
+  (void)co_await stream->write(std::move(bytes));
+  self->is_writing_progress_ = false;
+}
+
+asio::awaitable<void> WatchFeed::repeat_progress_request(std::shared_ptr<WatchFeed> self) {
+  for (; self->repeats_left_ > 0; --self->repeats_left_) {
+    const bool running = co_await self->members_.pause(kProgressRepeatInterval);
+    if (!running || self->over_ || (self->is_current_ && self->answers_ > self->question_)) break;
+    co_await write_progress_request(self);
+  }
+  self->repeats_left_ = 0;
 }
 
 asio::awaitable<void> WatchFeed::answered(uint64_t question) {
@@ -109,11 +129,14 @@ asio::awaitable<void> WatchFeed::run() {
       const int64_t before = seen_;
       status = co_await serve(stream_);
       stream_->cancel();
+      is_current_ = false;
+      fragments_.clear();
+      fragment_bytes_ = 0;
       if (seen_ > before) pause = kReconnectPauseMin;
     }
     if (over_) break;
-    if (is_final(status) || in_fragments_) {
-      end_clients(in_fragments_ ? Status(Code::kUnavailable, "the connection to the member was lost") : status);
+    if (is_final(status)) {
+      end_clients(status);
       break;
     }
     (void)co_await members_.pause(pause);
@@ -129,7 +152,7 @@ asio::awaitable<Status> WatchFeed::serve(std::shared_ptr<rpc::ClientStream> stre
   created_ = false;
   pb::WatchRequest request;
   *request.mutable_create_request() = request_;
-  if (state_ == State::kOpen) request.mutable_create_request()->set_start_revision(std::max(seen_ + 1, origin_));
+  if (state_ == State::kOpen) request.mutable_create_request()->set_start_revision(resume_revision());
   std::string bytes = request.SerializeAsString();
   Status status = co_await stream->write(std::move(bytes));
   while (status.ok() && !over_) {
@@ -137,9 +160,12 @@ asio::awaitable<Status> WatchFeed::serve(std::shared_ptr<rpc::ClientStream> stre
     if (!message.ok()) co_return message.status();
     if (!message->has_value()) co_return Status(Code::kUnavailable, "EOF");
     status = take(std::move(**message));
+    if (!status.ok() || over_ || !all_clients_are_behind()) continue;
+    is_current_ = false;
     while (!over_ && all_clients_are_behind()) {
       if (!co_await members_.pause(kUnreadPollInterval)) break;
     }
+    if (repeats_left_ == 0) (void)ask_progress();
   }
   co_return status;
 }
@@ -154,28 +180,43 @@ Status WatchFeed::take(std::string bytes) {
   if (!keys_.to_client(kWatch, bytes) || !response.ParseFromString(bytes)) {
     return Status(Code::kInternal, "grpc: failed to unmarshal the received message");
   }
-  const bool first = state_ == State::kOpening;
-  if (first) first_answer_ = response;
+  if (response.fragment()) {
+    fragment_bytes_ += bytes.size();
+    fragments_.push_back(std::move(response));
+    if (fragment_bytes_ <= kFragmentedBytesMax) return {};
+    return Status(Code::kResourceExhausted, "the fragments of a watch response exceed 2 GiB");
+  }
+  if (!fragments_.empty() && is_progress(response)) return {};  // It is ahead of events that were not passed on yet.
+  if (state_ == State::kOpening) first_answer_ = response;
   if (response.header().revision() != 0) header_ = response.header();
   ++answers_;
   wake_all();
-  if (response.canceled()) {
-    over_ = true;
-    if (first) return {};
-    if (!response.created()) {
-      decide(State::kOver);
-      tell_cancelled(response);
-    } else {  // Refused after a reconnect, perhaps for an expired token. Clients must retry with their current credentials.
-      end_clients(Status(Code::kUnavailable, "the member refused to resume the watch: " + response.cancel_reason()));
-    }
+  if (response.canceled()) return on_cancelled(response);
+  if (!std::exchange(created_, true)) {
+    on_created(response);
     return {};
   }
-  if (!std::exchange(created_, true)) {  // The member sends this on each connection; clients get it only once.
-    if (!first) return {};
-    const int64_t start = request_.start_revision();
-    origin_ = start > 0 ? start : response.header().revision() + 1;
+  if (fragments_.empty()) correct_header_of_cut_response(response);
+  for (const pb::WatchResponse& fragment : std::exchange(fragments_, {})) tell(fragment);
+  fragment_bytes_ = 0;
+  if (response.watch_id() != kNoWatch) tell(response);
+  if (!response.events().empty()) {
+    last_event_ = std::max(last_event_, response.events().rbegin()->kv().mod_revision());
+    seen_ = std::max(seen_, last_event_);
+  } else {
+    is_current_ = response.header().revision() + 1 >= resume_revision();
+    seen_ = std::max(seen_, response.header().revision());
+  }
+  return {};
+}
+
+// The member sends this on each connection; clients get it only once.
+void WatchFeed::on_created(pb::WatchResponse& response) {
+  const int64_t now = response.header().revision();
+  if (state_ == State::kOpening) {
+    origin_ = request_.start_revision() > 0 ? request_.start_revision() : now + 1;
     last_event_ = origin_ - 1;
-    seen_ = std::min(last_event_, response.header().revision());  // the watch may start at a future revision
+    seen_ = std::min(last_event_, now);  // the watch may start at a future revision
     for (Listener& listener : listeners_) {
       if (!listener.founded) continue;
       listener.next_revision = origin_;
@@ -183,18 +224,44 @@ Status WatchFeed::take(std::string bytes) {
       (void)listener.client->try_write(response.SerializeAsString(), nullptr);
     }
     decide(State::kOpen);
+  }
+  resumed_at_ = resume_revision();
+  is_current_ = resumed_at_ == now + 1;
+  if (resumed_at_ <= now) (void)ask_progress();  // The answer marks the end of the old events.
+}
+
+// Fails if listeners remain, so that the feed resumes for them.
+Status WatchFeed::on_cancelled(const pb::WatchResponse& response) {
+  if (state_ == State::kOpening || response.created()) {
+    over_ = true;
+    // Refused after a reconnect, perhaps for an expired token. Clients must retry with their current credentials.
+    if (state_ != State::kOpening) {
+      end_clients(Status(Code::kUnavailable, "the member refused to resume the watch: " + response.cancel_reason()));
+    }
     return {};
   }
-  if (!in_fragments_ && !response.fragment()) correct_header_of_cut_response(response);
-  if (response.watch_id() != kNoWatch) tell(response);
-  in_fragments_ = response.fragment();
-  if (!response.events().empty()) {
-    last_event_ = std::max(last_event_, response.events().rbegin()->kv().mod_revision());
-    if (!in_fragments_) seen_ = std::max(seen_, last_event_);
-  } else {
-    seen_ = std::max(seen_, response.header().revision());
+  const int64_t compacted = response.compact_revision();
+  const int64_t unaffected_from = std::max(compacted, resume_revision() + 1);
+  std::optional<int64_t> earliest;
+  for (auto next = listeners_.begin(); next != listeners_.end();) {
+    const Listener& listener = *next++;
+    if (compacted > 0 && listener.next_revision >= unaffected_from) {
+      earliest = std::min(earliest.value_or(INT64_MAX), listener.next_revision);
+      continue;
+    }
+    pb::WatchResponse own = response;
+    own.set_watch_id(listener.watch_id);
+    (void)listener.client->try_write(own.SerializeAsString(), nullptr);
+    const std::function<void()> cancelled = listener.cancelled;
+    cancelled();
   }
-  return {};
+  if (!earliest) {
+    end();
+    return {};
+  }
+  origin_ = *earliest;
+  last_event_ = origin_ - 1;
+  return Status(Code::kUnavailable, "the feed was compacted");
 }
 
 // Listeners that need the whole response share its bytes. Protobuf fields may be in any order, so each watch ID is prepended.
@@ -237,18 +304,6 @@ void WatchFeed::tell(const pb::WatchResponse& response) {
     (void)listener.client->try_write_long(own.SerializeAsString(), blocks->copy_for(*account));
   }
   for (const auto& client : too_slow) client->end(Status(Code::kUnavailable, "the client is not reading its watch events"));
-}
-
-void WatchFeed::tell_cancelled(const pb::WatchResponse& response) {
-  for (auto next = listeners_.begin(); next != listeners_.end();) {
-    const Listener& listener = *next++;
-    pb::WatchResponse own = response;
-    own.set_watch_id(listener.watch_id);
-    own.set_created(false);
-    (void)listener.client->try_write(own.SerializeAsString(), nullptr);
-    const std::function<void()> cancelled = listener.cancelled;
-    cancelled();
-  }
 }
 
 // Ends the clients' streams with the member's status, so that they react as they would to a member.

@@ -1,14 +1,24 @@
 // One watch on a member, shared by many clients of a proxy. It resumes after the last revision seen when the connection breaks.
 // Owner: one loop. Its coroutine keeps it alive, and ends when the last listener leaves.
 //
-//   revisions   origin_ ........ last_event_ .... seen_ ->       a new watcher may join at any revision after last_event_
+//   revisions   origin_ .... resumed_at_ .... last_event_ .... seen_ ->
+//
+// Invariants
+// - A response is passed on whole, with all its fragments in one turn of the loop. Clients join fragments without looking at
+// their
+//   watch ID, so nothing else may come between them on a stream.
+// - A new watcher joins only while the feed is current, and only after what the feed saw on earlier connections, which may have
+//   been another history.
+// - Each listener has its own position. A compaction cancels only those that still need a compacted revision.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <list>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/metrics.h"
 #include "net/wake.h"
@@ -43,19 +53,22 @@ class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
 
   // Returns once the feed is open or has ended. Any number of callers may wait.
   asio::awaitable<void> decided();
-  // Requests a progress notification. answered() returns after the next response, or when the feed ends. A member does not
-  // respond while the watch waits for a future revision. REQUIRES: open.
+  // Requests a progress notification, and repeats that for a while, because a member ignores it while the watch is behind or
+  // waits for a future revision. answered() returns after the next response, or when the feed ends. REQUIRES: not opening.
   uint64_t ask_progress();
   asio::awaitable<void> answered(uint64_t question);
   State state() const { return state_; }
   // The member's first response: `created`, with the reason if it refused the watch.
   const etcdserverpb::WatchResponse& first_answer() const { return first_answer_; }
   bool has_opened() const { return first_answer_.created() && !first_answer_.canceled(); }
-  // Whether a watcher that starts at `revision` can join without missing an event. REQUIRES: open.
-  bool covers(int64_t revision) const { return revision >= origin_ && revision > last_event_; }
+  // Whether the feed is connected, has caught up with its member, and has not waited for its clients since.
+  bool is_current() const { return is_current_; }
+  bool waits_for_future() const { return seen_ + 1 < origin_; }
+  // Whether a watcher that starts at `revision` can join without missing an event or waiting for a backlog. REQUIRES: open.
+  bool may_join(int64_t revision) const { return is_current_ && revision >= resumed_at_ && revision > last_event_; }
   // All events up to this revision have been received.
   int64_t seen() const { return seen_; }
-  // The revision of the last event that was passed on, which may be in an incomplete series of fragments.
+  // The revision of the last event that was passed on.
   int64_t last_event() const { return last_event_; }
   // The header of the member's last response that had a revision.
   const etcdserverpb::ResponseHeader& header() const { return header_; }
@@ -73,9 +86,13 @@ class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
  private:
   asio::awaitable<base::Status> serve(std::shared_ptr<rpc::ClientStream> stream);
   base::Status take(std::string bytes);
+  void on_created(etcdserverpb::WatchResponse& response);
+  base::Status on_cancelled(const etcdserverpb::WatchResponse& response);
+  int64_t resume_revision() const { return std::max(seen_ + 1, origin_); }
+  static asio::awaitable<void> write_progress_request(std::shared_ptr<WatchFeed> self);
+  static asio::awaitable<void> repeat_progress_request(std::shared_ptr<WatchFeed> self);
   bool all_clients_are_behind() const;
   void tell(const etcdserverpb::WatchResponse& response);
-  void tell_cancelled(const etcdserverpb::WatchResponse& response);
   void end_clients(const base::Status& why);
   void decide(State state);
   asio::awaitable<void> change();
@@ -93,10 +110,16 @@ class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
   std::list<Listener> listeners_;
   std::shared_ptr<rpc::ClientStream> stream_;
   etcdserverpb::ResponseHeader header_;
-  uint64_t answers_ = 0;  // responses received
+  std::vector<etcdserverpb::WatchResponse> fragments_;  // of the response that is arriving
+  size_t fragment_bytes_ = 0;
+  uint64_t answers_ = 0;   // whole responses received
+  uint64_t question_ = 0;  // answers_ at the last ask_progress()
+  int repeats_left_ = 0;   // of the progress request
   int64_t origin_ = 0, last_event_ = 0, seen_ = 0;
-  bool created_ = false;       // on this connection
-  bool in_fragments_ = false;  // only some fragments of a revision have arrived
+  int64_t resumed_at_ = 0;  // the first revision on this connection
+  bool created_ = false;    // on this connection
+  bool is_current_ = false;
+  bool is_writing_progress_ = false;
   bool over_ = false;
 };
 

@@ -17,6 +17,7 @@ using base::Status;
 namespace {
 
 constexpr size_t kProgressAskedMax = 16;  // per client; further requests are dropped, as a member does
+constexpr int kProgressRoundsMax = 4;
 constexpr std::string_view kRangeMethod = "/etcdserverpb.KV/Range";
 constexpr base::Duration kPermissionRetryPause = std::chrono::milliseconds(100);  // while no member is reachable
 constexpr base::Duration kCatchUpPollInterval = std::chrono::milliseconds(5);     // shorter than a paused feed's, to get a turn
@@ -96,7 +97,7 @@ asio::awaitable<Status> WatchHub::serve(std::shared_ptr<rpc::ServerStream> clien
     } else if (request.has_progress_request()) {
       if (session.watches.empty() || session.progress_asked == kProgressAskedMax) continue;
       ++session.progress_asked;
-      net::spawn(loop_.get_executor(), "progress", send_progress(session.end));
+      net::spawn(loop_.get_executor(), "progress", answer_progress(session.end, feeds_except(session, FeedsByWatch())));
     }
   }
   session.end->session = nullptr;
@@ -104,21 +105,44 @@ asio::awaitable<Status> WatchHub::serve(std::shared_ptr<rpc::ServerStream> clien
   co_return status;
 }
 
-// Asks the members, because a feed without events does not know the current revision.
-asio::awaitable<void> WatchHub::send_progress(std::shared_ptr<Session::End> end) {
-  std::vector<std::pair<std::shared_ptr<WatchFeed>, uint64_t>> questions;
-  if (end->session == nullptr) co_return;
-  for (const auto& [id, watch] : end->session->watches) questions.emplace_back(watch.feed, watch.feed->ask_progress());
-  for (const auto& [feed, question] : questions) {
-    co_await feed->answered(question);
-    // Events may come before the answer, with a header above the last of them. Progress must not fall below that header.
-    while (feed->state() == WatchFeed::State::kOpen && feed->seen() < feed->header().revision()) {
-      co_await feed->answered(feed->ask_progress());
-    }
+WatchHub::FeedsByWatch WatchHub::feeds_except(const Session& session, const FeedsByWatch& known) {
+  FeedsByWatch others;
+  for (const auto& [id, watch] : session.watches) {
+    const auto found = known.find(id);
+    if (found == known.end() || found->second != watch.feed) others.emplace(id, watch.feed);
   }
-  if (end->session == nullptr) co_return;
-  Session& session = *end->session;
-  --session.progress_asked;
+  return others;
+}
+
+// Asks the members, because a feed without events does not know the current revision. The client applies the answer to all its
+// watches, so each further round asks for those that were added meanwhile.
+asio::awaitable<void> WatchHub::answer_progress(std::shared_ptr<Session::End> end, FeedsByWatch to_ask) {
+  FeedsByWatch asked;
+  for (int round = 0; round < kProgressRoundsMax && !to_ask.empty(); ++round) {
+    std::vector<std::pair<std::shared_ptr<WatchFeed>, uint64_t>> questions;
+    for (const auto& entry : to_ask) {
+      const std::shared_ptr<WatchFeed> feed = entry.second;
+      co_await feed->decided();
+      if (round > 0 && feed->waits_for_future()) continue;
+      asked[entry.first] = feed;
+      questions.emplace_back(feed, feed->ask_progress());
+    }
+    for (const auto& [feed, question] : questions) {
+      co_await feed->answered(question);
+      // Events may come before the answer, with a header above the last of them. Progress must not fall below that header.
+      while (feed->state() == WatchFeed::State::kOpen && (!feed->is_current() || feed->seen() < feed->header().revision())) {
+        co_await feed->answered(feed->ask_progress());
+      }
+    }
+    if (end->session == nullptr) co_return;
+    to_ask = feeds_except(*end->session, asked);
+  }
+  --end->session->progress_asked;
+  send_progress(*end->session, asked);
+}
+
+void WatchHub::send_progress(const Session& session, const FeedsByWatch& asked) {
+  const FeedsByWatch unasked = feeds_except(session, asked);
   // Clients resume a watch after the revision of a progress notification. So it must be neither above what the feed has seen,
   // nor below the watch's start or last event.
   const auto lowest = [](const Session::Watch& watch) {
@@ -137,13 +161,10 @@ asio::awaitable<void> WatchHub::send_progress(std::shared_ptr<Session::End> end)
     if (last == nullptr || watch.feed->seen() < last->seen()) last = watch.feed.get();
     lowest_for_all = std::max(lowest_for_all, lowest(watch));
   }
-  if (last == nullptr) co_return;
-  if (last->seen() >= lowest_for_all) {
-    send(kNoWatch, *last);
-    co_return;
-  }
+  if (last == nullptr) return;
+  if (unasked.empty() && last->seen() >= lowest_for_all) return send(kNoWatch, *last);
   for (const auto& [id, watch] : session.watches) {
-    if (watch.feed->seen() >= lowest(watch)) send(id, *watch.feed);
+    if (!unasked.contains(id) && watch.feed->seen() >= lowest(watch)) send(id, *watch.feed);
   }
 }
 
@@ -234,12 +255,18 @@ asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateReques
     if (!expired.ok()) co_return expired;
     if (!allowed.ok()) co_return co_await refuse(session, *feed, client::rpc_error_text(allowed.status()));
     if (feed->state() == WatchFeed::State::kOver) continue;
-    const int64_t now = std::max(allowed->revision(), feed->seen());
+    const int64_t now = std::max(allowed->revision(), feed->is_current() ? feed->seen() : 0);
     const int64_t next = request.start_revision() > 0 ? request.start_revision() : now + 1;
-    if (!feed->covers(next)) co_return co_await found(session, id, std::move(request), std::string());
+    if (!feed->may_join(next)) {
+      if (next != now + 1) co_return co_await found(session, id, std::move(request), std::string());
+      // A feed that starts now is the better one to share, unless another client has just created one.
+      if (const auto shared = feeds_.find(subject); shared != feeds_.end() && shared->second == feed) feeds_.erase(shared);
+      continue;
+    }
     Listener listener{
         session.client, id, next, request.progress_notify(), /*founded=*/false, forget_when_cancelled(session, id)};
-    session.keep(id, Session::Watch{feed, feed->add(std::move(listener)), subject});
+    session.watches[id] = Session::Watch{feed, feed->add(std::move(listener)), subject};
+    session.consume_id(id);
     ++watches_;
     count();
     pb::WatchResponse response;
@@ -258,19 +285,18 @@ asio::awaitable<Status> WatchHub::found(Session& session, int64_t id, pb::WatchC
   if (!subject.empty()) feeds_[subject] = feed;
   const std::function<void()> cancelled = forget_when_cancelled(session, id);
   Listener founder{session.client, id, 0, request.progress_notify(), /*founded=*/true, cancelled};
-  const Session::Watch watch{feed, feed->add(std::move(founder)), subject};
+  session.watches[id] = Session::Watch{feed, feed->add(std::move(founder)), subject};
   ++watches_;
   session.end->opening = feed;
   net::spawn(loop_.get_executor(), "watch feed", feed->run());
   co_await feed->decided();
   session.end->opening.reset();
   if (feed->has_opened()) {
-    session.keep(id, watch);
-    if (feed->state() == WatchFeed::State::kOver) cancelled();  // Its listeners already have the cancellation.
+    session.consume_id(id);
     count();
     co_return Status();
   }
-  leave(watch);
+  cancelled();
   pb::WatchResponse response = feed->first_answer();
   if (!response.canceled()) co_return Status();
   const Status expired = end_for_expired_token(!session.watches.empty(), response.cancel_reason());

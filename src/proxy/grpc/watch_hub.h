@@ -1,5 +1,5 @@
-// The watches of a proxy's clients, and their feeds. Clients with the same token and the same request share a feed if they
-// start now, or at a revision after the feed's last event. Owner: one loop.
+// The watches of a proxy's clients, and their feeds. Clients with the same token and the same request share a feed that is
+// current, if they start now or after its last event. Owner: one loop.
 #pragma once
 
 #include <map>
@@ -33,13 +33,12 @@ class WatchHub {
       std::weak_ptr<WatchFeed> opening;
       Session* session = nullptr;  // null after the coroutine has ended
     };
-    void keep(int64_t id, Watch watch) {
-      watches[id] = std::move(watch);
+    void consume_id(int64_t id) {
       if (id == next_id) ++next_id;
     }
     std::shared_ptr<rpc::ServerStream> client;
     std::shared_ptr<End> end;
-    std::map<int64_t, Watch> watches;
+    std::map<int64_t, Watch> watches;  // each from before its client hears of it
     int64_t next_id = 0;
     size_t progress_asked = 0;  // unanswered progress requests
   };
@@ -50,7 +49,10 @@ class WatchHub {
   asio::awaitable<base::Status> refuse(Session& session, const WatchFeed& feed, std::string reason);
   asio::awaitable<base::Result<etcdserverpb::ResponseHeader>> ask_permission(const Session& session,
                                                                              const etcdserverpb::WatchCreateRequest& request);
-  asio::awaitable<void> send_progress(std::shared_ptr<Session::End> end);
+  using FeedsByWatch = std::map<int64_t, std::shared_ptr<WatchFeed>>;
+  static FeedsByWatch feeds_except(const Session& session, const FeedsByWatch& known);
+  static asio::awaitable<void> answer_progress(std::shared_ptr<Session::End> end, FeedsByWatch to_ask);
+  static void send_progress(const Session& session, const FeedsByWatch& asked);
   void cancel(Session& session, int64_t id);
   // The callback for a watch that the member cancels.
   std::function<void()> forget_when_cancelled(const Session& session, int64_t id);

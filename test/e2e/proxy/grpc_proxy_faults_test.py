@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""etcd grpc-proxy when its connection to the member ends or is delayed."""
+"""etcd grpc-proxy when its connection to the member ends or is delayed, and when a client lags."""
 
 import unittest
 
@@ -7,7 +7,7 @@ import harness
 from harness.faulty_relay import FaultyRelay
 from harness.grpc_proxy import Proxy
 from harness.raw_grpc import Connection, call_at_once, field
-from harness.watch_client import PUT, put_op
+from harness.watch_client import PUT, Watch, create, put_op
 
 RANGE = "/etcdserverpb.KV/Range"
 
@@ -36,6 +36,59 @@ class Connections(unittest.TestCase):
             relay.delay_request(b"interrupted")
             with Connection(proxy.url) as connection:
                 self.assertIn(b"value", connection.call(RANGE, field(1, b"interrupted")))
+
+
+class Watches(unittest.TestCase):
+    @harness.only_ours("grpc-proxy with a client that reads")
+    def test_a_client_that_lags_does_not_affect_a_new_watch(self):
+        with harness.Member() as member, Proxy(member) as proxy, Watch(proxy.url, create(b"k"), window=1000) as lagging:
+            self.assertTrue(lagging.next().created)
+            for _ in range(12):
+                member.ctl("put", "k", stdin="x" * 500_000)
+            member.ctl("compaction", member.status()["header"]["revision"])
+            with Watch(proxy.url, create(b"k")) as fresh:
+                self.assertTrue(fresh.next().created)
+                member.ctl("put", "k", "new")
+                self.assertEqual([pair[1] for _, pair, _ in fresh.next().events], [b"new"])
+
+
+def read(target, key):
+    return target.ctl("get", key, "--print-value-only").stdout.strip()
+
+
+class Leasing(unittest.TestCase):
+    FLAG = "--experimental-leasing-prefix=own/"
+
+    def acquire(self, member, proxy, key):
+        harness.wait_until("the proxy owns the key", lambda: read(proxy, key) is not None and self.is_owned(member, key))
+
+    def is_owned(self, member, key):
+        return member.ctl("get", "own/" + key, "--keys-only").stdout
+
+    def test_the_response_that_acquires_a_key_arrives_after_its_release(self):
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay, self.FLAG) as owner, \
+                Proxy(member, self.FLAG) as writer, Connection(owner.url) as connection:
+            member.ctl("put", "k", "old")
+            self.acquire(member, owner, "other")
+            deliver = relay.delay_response(b"own/k")
+            stream = connection.start(RANGE, field(1, b"k"))
+            harness.wait_until("the leasing key", lambda: self.is_owned(member, "k"))
+            for key in "k", "other":
+                writer.ctl("put", key, "new")
+            self.acquire(member, owner, "other")  # The proxy no longer avoids either key as contended.
+            deliver()
+            connection.finish(stream)
+            self.assertEqual(read(owner, "k"), "new")
+
+    def test_a_write_of_the_owner_arrives_after_it_has_failed(self):
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay, self.FLAG) as owner:
+            member.ctl("put", "k", "old")
+            self.acquire(member, owner, "k")
+            deliver = relay.delay_request(b"delayed")
+            self.assertEqual(owner.ctl("put", "k", "delayed", check=False).returncode, 1)
+            self.assertEqual(read(owner, "k"), "old")
+            deliver()
+            self.assertEqual(read(owner, "k"), read(member, "k"))
 
 
 if __name__ == "__main__":

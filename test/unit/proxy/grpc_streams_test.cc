@@ -2,6 +2,7 @@
 #include <doctest/doctest.h>
 #include <unistd.h>
 
+#include <deque>
 #include <filesystem>
 
 #include "proxy/grpc/proxy.h"
@@ -35,7 +36,8 @@ std::string describe(const Result<std::optional<std::string>>& message) {
   if (!message.ok() || !message->has_value()) return message.status().to_string();
   pb::WatchResponse got;
   REQUIRE(got.ParseFromString(**message));
-  const std::string what = got.canceled() ? "canceled " : got.created() ? "created " : "events ";
+  std::string what = got.fragment() ? "fragment " : got.events().empty() ? "progress " : "events ";
+  if (got.canceled() || got.created()) what = got.canceled() ? "canceled " : "created ";
   return what + std::to_string(got.watch_id()) + (got.cancel_reason().empty() ? "" : ": " + got.cancel_reason());
 }
 
@@ -52,11 +54,14 @@ class Client {
     request.mutable_create_request()->set_watch_id(watch_id);
     CHECK(wait_for(loop_, stream_->write(request.SerializeAsString())).ok());
   }
-  // Requests a progress notification and returns its revision.
-  int64_t progress() {
+  void request_progress() {
     pb::WatchRequest request;
     (void)request.mutable_progress_request();
     CHECK(wait_for(loop_, stream_->write(request.SerializeAsString())).ok());
+  }
+  // Requests a progress notification and returns its revision.
+  int64_t progress() {
+    request_progress();
     const Result<std::optional<std::string>> message = wait_for(loop_, stream_->read());
     pb::WatchResponse got;
     REQUIRE((message.ok() && message->has_value() && got.ParseFromString(**message)));
@@ -361,6 +366,139 @@ TEST_CASE("proxy: a renewal does not get the response to one that was sent befor
   run_until(world.loop, [&] { return member.requests.size() == 3; });
   respond(20);
   CHECK(client->renewed_ttl() == 20);
+}
+
+pb::WatchResponse event_at(int64_t revision, bool is_fragment = false) {
+  pb::WatchResponse out;
+  out.mutable_header()->set_revision(revision);
+  out.add_events()->mutable_kv()->set_mod_revision(revision);
+  out.set_fragment(is_fragment);
+  return out;
+}
+
+pb::WatchResponse progress_at(int64_t revision) {
+  pb::WatchResponse out;
+  out.mutable_header()->set_revision(revision);
+  out.set_watch_id(-1);
+  return out;
+}
+
+// A proxy whose member is at revision 10, and leaves each response on its watch streams to the test.
+class ManualWatches {
+ public:
+  ManualWatches() {
+    world.member.add_stream(kWatch,
+                            [this](Stream stream) { return record_requests(&streams.emplace_back(), std::move(stream)); });
+    world.start_member();
+  }
+  // Waits until the member's stream `number` has had `count` requests.
+  void wait_for_requests(size_t number, size_t count) {
+    run_until(world.loop, [&] { return streams.size() > number && streams[number].requests.size() >= count; });
+  }
+  void send(size_t number, const pb::WatchResponse& response) {
+    wait_for_requests(number, 1);
+    REQUIRE(streams[number].stream != nullptr);
+    (void)streams[number].stream->try_write(response.SerializeAsString(), nullptr);
+  }
+  int64_t start_revision(size_t number) {
+    wait_for_requests(number, 1);
+    pb::WatchRequest request;
+    REQUIRE(request.ParseFromString(streams[number].requests[0]));
+    return request.create_request().start_revision();
+  }
+  // A new client, whose watch is expected to get the member's stream `number`, created at `revision`.
+  std::unique_ptr<Client> found_feed(size_t number, int64_t revision, int64_t start = 0) {
+    std::unique_ptr<Client> client = world.client(kWatch);
+    client->watch("a", start);
+    send(number, created(revision));
+    CHECK(client->next() == "created 0");
+    return client;
+  }
+  std::unique_ptr<Client> join_feed() {
+    std::unique_ptr<Client> client = world.client(kWatch);
+    client->watch("a");
+    CHECK(client->next() == "created 0");
+    return client;
+  }
+
+  std::deque<Recorded> streams;
+  World world;
+};
+
+TEST_CASE("proxy: nothing comes between the fragments of a response") {
+  ManualWatches member;
+  const auto client = member.found_feed(0, 10);
+  client->watch("b");
+  member.send(1, created());
+  CHECK(client->next() == "created 1");
+  member.send(0, event_at(11, /*is_fragment=*/true));
+  member.send(1, event_at(12));
+  CHECK(client->next() == "events 1");
+  member.send(0, event_at(11));
+  CHECK(client->next() == "fragment 0");
+  CHECK(client->next() == "events 0");
+}
+
+TEST_CASE("proxy: progress for all watches comes after the old events of a watch that was added meanwhile") {
+  ManualWatches member;
+  const auto client = member.found_feed(0, 10);
+  client->request_progress();
+  member.wait_for_requests(0, 2);
+  client->watch("b", 5);
+  member.wait_for_requests(1, 1);
+  member.send(0, progress_at(20));
+  member.send(1, created(20));
+  CHECK(client->next() == "created 1");
+  member.send(1, event_at(6));
+  REQUIRE(client->next() == "events 1");
+  member.wait_for_requests(1, 2);
+  member.send(1, progress_at(20));
+  CHECK(client->next() == "progress -1");
+}
+
+TEST_CASE("proxy: a feed is shared only while it is current") {
+  ManualWatches member;
+  const auto old = member.found_feed(0, 10, /*start=*/5);
+  const auto fresh = member.found_feed(1, 10);
+  const auto joined = member.join_feed();
+  member.send(1, event_at(11));
+  CHECK(joined->next() == "events 0");
+}
+
+TEST_CASE("proxy: a feed that started in the past is shared once it has caught up") {
+  ManualWatches member;
+  const auto old = member.found_feed(0, 10, /*start=*/5);
+  member.wait_for_requests(0, 2);
+  member.send(0, progress_at(10));
+  member.send(0, event_at(11));
+  CHECK(old->next() == "events 0");
+  const auto joined = member.join_feed();
+  CHECK(member.streams.size() == 1);
+}
+
+TEST_CASE("proxy: a compaction cancels only the watches that need compacted revisions") {
+  ManualWatches member;
+  const auto early = member.found_feed(0, 5);
+  const auto late = member.join_feed();
+  pb::WatchResponse cancellation;
+  cancellation.set_canceled(true);
+  cancellation.set_compact_revision(8);
+  member.send(0, cancellation);
+  CHECK(early->next() == "canceled 0");
+  CHECK(member.start_revision(1) == 11);
+  member.send(1, created());
+  member.send(1, event_at(11));
+  CHECK(late->next() == "events 0");
+}
+
+TEST_CASE("proxy: a feed is not shared after the cluster was restored to an earlier revision") {
+  ManualWatches member;
+  const auto before = member.found_feed(0, 50);
+  member.streams[0].stream->end(Status(Code::kUnavailable, "the member stops"));
+  member.send(1, created(10));
+  const auto after = member.found_feed(2, 10);
+  member.send(2, event_at(11));
+  CHECK(after->next() == "events 0");
 }
 
 }  // namespace
