@@ -33,12 +33,13 @@ namespace {
 constexpr std::string_view kRangeMethod = "/etcdserverpb.KV/Range";
 constexpr std::string_view kTxnMethod = "/etcdserverpb.KV/Txn";
 constexpr auto kReportInterval = std::chrono::seconds(30);
-constexpr auto kReportDelay = std::chrono::seconds(1);  // for changes in flight
+constexpr auto kReportDelay = std::chrono::seconds(1);                  // for changes in flight
+constexpr auto kDestinationCheckIntervalMin = std::chrono::seconds(1);  // while other clients write there
 constexpr auto kLatePutUndoInterval = std::chrono::seconds(1);
 constexpr auto kLatePutAgeMax = std::chrono::hours(1);  // far longer than TCP retransmits
 // Keys per page. The first page is small because the size of the values is not known yet.
 constexpr int64_t kCopiedPageKeysMax = 1000, kPageKeysMin = 16;
-constexpr size_t kWitnessKeyBytesMax = 4096, kResumeFileBytesMax = 2 * kWitnessKeyBytesMax;
+constexpr size_t kWitnessKeyBytesMax = 4096, kResumeFileBytesMax = 4 * kWitnessKeyBytesMax;
 constexpr int64_t kProbeLeaseTtlSeconds = 10;
 
 uint64_t hash(std::string_view key) { return std::hash<std::string_view>()(key); }
@@ -306,6 +307,39 @@ Status Mirror::stop_for_compaction() {
                     "destination may hold newer data. To overwrite it, run make-mirror again with --resync");
 }
 
+// Another client may have changed or deleted the key since. A deletion that is already compacted counts as a restore.
+base::Result<bool> Mirror::destination_has_last_put() {
+  if (last_put_.key.empty() || !destination_readable_) return true;
+  etcdserverpb::RangeRequest request;
+  request.set_key(last_put_.key);
+  request.set_keys_only(true);
+  etcdserverpb::RangeResponse response;
+  Status status = call(destination_, kRangeMethod, request, response);
+  if (!status.ok()) return status;
+  if (!response.kvs().empty()) return response.kvs(0).mod_revision() >= last_put_.revision;
+  request.set_revision(last_put_.revision);
+  status = call(destination_, kRangeMethod, request, response);
+  if (wire::etcd_errors::kCompacted.matches(status) || wire::etcd_errors::kFutureRevision.matches(status)) return false;
+  if (!status.ok()) return status;
+  if (response.kvs().empty()) return false;
+  last_put_ = {};
+  return true;
+}
+
+Status Mirror::check_destination_history() {
+  next_destination_check_ = base::RealClock().now() + kDestinationCheckIntervalMin;
+  const base::Result<bool> has_put = destination_has_last_put();
+  return !has_put.ok() || *has_put ? has_put.status() : stop_for_destination();
+}
+
+// The resume file keeps what the destination should have, so the next run sees the same and copies all keys.
+Status Mirror::stop_for_destination() {
+  history_changed_ = true;
+  return Status(Code::kFailedPrecondition,
+                "the destination's revision has gone backwards, or it has lost a mirrored write; it was probably restored or "
+                "replaced. To copy all keys again, run make-mirror again without --rev");
+}
+
 // --- the resume file ---
 
 // A revision of another source is meaningless here. A destination that has lost what we wrote gets all keys again.
@@ -324,7 +358,16 @@ Status Mirror::read_resume_file() {
     return Status(Code::kInvalidArgument, options_.resume_file + " belongs to another source cluster; remove it to start over");
   }
   const std::optional<Position> destination = lines.size() > 1 ? parse_position(lines[1]) : std::nullopt;
-  if (destination && (destination->cluster != destination_id_ || destination->revision > destination_revision_)) {
+  if (const std::vector<std::string> fields = base::split(lines.size() > 3 ? lines[3] : "", ' '); fields.size() == 2) {
+    const std::optional<uint64_t> revision = base::parse_hex(fields[0]);
+    const std::optional<std::string> key = base::base64_decode(fields[1]);
+    if (revision && key) last_put_ = {*key, static_cast<int64_t>(*revision)};
+  }
+  const base::Result<bool> has_put = destination_has_last_put();
+  if (!has_put.ok()) return has_put.status();
+  if (!*has_put ||
+      (destination && (destination->cluster != destination_id_ || destination->revision > destination_revision_))) {
+    last_put_ = {};
     terminal_.err << "the destination was replaced or restored since " << options_.resume_file
                   << " was written; copying all keys again\n"
                   << std::flush;
@@ -340,14 +383,19 @@ Status Mirror::read_resume_file() {
   return Status();
 }
 
-// Three lines: the Position of the source, that of the destination, and the witness. Older files lack the last one or two.
+// Four lines: the Position of the source, that of the destination, the witness and the last put. The last two may be empty, and
+// older files end earlier.
 void Mirror::write_resume_file() {
   if (options_.resume_file.empty() || saved_revision_ == copied_revision_ || awaits_first_event_) return;
   io::RealDisk disk;
   std::string text = position_text({cluster_id_, copied_revision_}) + position_text({destination_id_, destination_revision_});
   if (!witness_.key.empty()) {
     text += base::hex(static_cast<uint64_t>(witness_.mod_revision)) + " " + base::hex(witness_.value_crc) + " " +
-            base::base64_encode(witness_.key) + "\n";
+            base::base64_encode(witness_.key);
+  }
+  text += "\n";
+  if (!last_put_.key.empty()) {
+    text += base::hex(static_cast<uint64_t>(last_put_.revision)) + " " + base::base64_encode(last_put_.key) + "\n";
   }
   const Status written = io::write_file_durably(disk, options_.resume_file, text);
   if (written.ok()) saved_revision_ = copied_revision_;
@@ -498,6 +546,7 @@ Status Mirror::follow() {
     }
     if (std::exchange(history_check_due_, false)) {
       if (Status status = check_source_history(); !status.ok()) return status;
+      if (Status status = check_destination_history(); !status.ok()) return status;
       continue;
     }
     if (!update_) continue;
@@ -598,16 +647,30 @@ Status Mirror::send() {
       continue;
     }
     if (!status.ok()) return with_key_in_error(status, batch_.only_key());
-    if (response.header().revision() < destination_revision_) {
-      // The resume file keeps the higher revision, so the next run sees the same and copies all keys.
-      history_changed_ = true;
-      return Status(Code::kFailedPrecondition,
-                    "the destination's revision has gone backwards; it was probably restored or replaced. To copy all keys "
-                    "again, run make-mirror again without --rev");
-    }
-    destination_revision_ = response.header().revision();
+    if (Status recorded = record_write(request, response); !recorded.ok()) return recorded;
     conflicts = response.succeeded() ? 0 : conflicts + 1;
     if (response.succeeded()) total_ += batch_.pop();
+  }
+  return Status();
+}
+
+Status Mirror::record_write(const etcdserverpb::TxnRequest& request, const etcdserverpb::TxnResponse& response) {
+  const int64_t revision = response.header().revision();
+  if (revision < destination_revision_) return stop_for_destination();
+  if (revision > destination_revision_ + 1 && base::RealClock().now() >= next_destination_check_) {
+    const auto deletes_last_put = [this](const auto& operation) {
+      return operation.request_delete_range().key() == last_put_.key;
+    };
+    if (!response.succeeded() || std::ranges::none_of(request.success(), deletes_last_put)) {
+      if (Status status = check_destination_history(); !status.ok()) return status;
+    }
+  }
+  destination_revision_ = revision;
+  if (!response.succeeded()) return Status();
+  for (const etcdserverpb::RequestOp& operation : request.success()) {
+    if (operation.request_delete_range().key() == last_put_.key) last_put_ = {};
+    const std::string& key = operation.request_put().key();
+    if (!key.empty() && key.size() <= kWitnessKeyBytesMax) last_put_ = {key, revision};
   }
   return Status();
 }

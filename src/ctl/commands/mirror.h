@@ -115,6 +115,11 @@ class Mirror {
     void observe(const mvccpb::KeyValue& pair, bool is_delete);
   };
 
+  // The newest put at the destination. One that was restored with a higher revision lacks it.
+  struct LastPut {
+    std::string key;  // empty: there is none, or it was deleted
+    int64_t revision = 0;
+  };
   // A put whose outcome is unknown.
   struct LatePut {
     base::Instant sent_at;
@@ -130,6 +135,9 @@ class Mirror {
   base::Status check_not_circular();
   base::Status check_source_history();
   base::Status stop_for_compaction();
+  base::Result<bool> destination_has_last_put();
+  base::Status check_destination_history();
+  base::Status stop_for_destination();
   base::Status read_resume_file();
   void write_resume_file();
   base::Status copy_all();
@@ -141,6 +149,7 @@ class Mirror {
   base::Status handle_update(const client::WatchUpdate& update);
   base::Status add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revision = 0);
   base::Status send();
+  base::Status record_write(const etcdserverpb::TxnRequest& request, const etcdserverpb::TxnResponse& response);
   base::Status undo_late_puts();
   void watch();
   asio::awaitable<void> deliver_update(std::optional<client::WatchUpdate> update, uint64_t number);
@@ -161,8 +170,10 @@ class Mirror {
 
   absl::flat_hash_set<uint64_t> copied_;          // hashes of the source keys that we have copied
   absl::flat_hash_set<std::string> copied_keys_;  // the keys themselves, only if the destination cannot be listed
-  std::map<std::string, LatePut> late_puts_;      // by destination key
-  Witness witness_;                               // as of copied_revision_
+  LastPut last_put_;
+  base::Instant next_destination_check_{};
+  std::map<std::string, LatePut> late_puts_;  // by destination key
+  Witness witness_;                           // as of copied_revision_
   uint64_t cluster_id_ = 0, destination_id_ = 0;
   int64_t destination_revision_ = 0;                          // after the last write
   int64_t copied_revision_ = 0;                               // the destination has all changes up to here

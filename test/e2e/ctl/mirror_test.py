@@ -272,6 +272,18 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following()
         self.stop(mirror)
 
+    def test_stops_when_the_destination_is_restored_with_a_higher_revision(self):
+        snapshot, resume = self.source.root / "empty.db", f"--resume-file={self.source.root / 'resume'}"
+        self.destination.ctl("snapshot", "save", str(snapshot))
+        mirror = self.mirror(resume)
+        for key in "abc":
+            self.wait_until_following(key)
+        self.restore(self.destination, snapshot, "--bump-revision=1000000", "--mark-compacted")
+        self.source.ctl("put", "d", "x")
+        self.check_stops(mirror, "has lost a mirrored write")
+        self.mirror(resume)
+        self.wait_for(dict.fromkeys("abcd", "x"))
+
     def test_a_user_that_may_only_write(self):
         self.source.ctl("txn", stdin="\nput a/1 x\nput a/2 x\n\n\n")
         admin = User(self.destination)
