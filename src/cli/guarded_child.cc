@@ -197,7 +197,7 @@ void GuardedChild::send_signal(int number) { write_to_pipe(orders_[1], GuardOrde
 // The guard exits right after its report, so waiting for it does not hold up the loop.
 void GuardedChild::read_report() {
   GuardReport report;
-  const bool has_report = ::read(report_.native_handle(), &report, sizeof report) == sizeof report;
+  const bool has_report = ::read(report_.native_handle(), &report, sizeof report) > 0;
   int guard_status = 0;
   while (::waitpid(guard_, &guard_status, 0) < 0 && errno == EINTR) continue;
   if (!has_report) {  // The guard was killed, and the program with it.

@@ -174,7 +174,7 @@ void Channel::Impl::start(std::shared_ptr<ClientCall> call) {
 }
 
 void Channel::Impl::start_again(std::shared_ptr<ClientCall> call) {
-  if (!call->finished() && is_unwanted(*call)) return call->finish(Status(Code::kCancelled, "context canceled"));
+  if (!call->finished() && is_unwanted(*call)) return call->finish(Status(Code::kUnavailable, "no connection is available"));
   start(std::move(call));
 }
 

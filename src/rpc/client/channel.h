@@ -61,7 +61,7 @@ struct CallOptions {
   std::shared_ptr<CallPeer> peer;  // filled in before the call is done, unless null
   bool wait_for_ready = false;     // false: kUnavailable at once when no connection can be had (after one dial round)
   bool is_idempotent = false;      // sent once more if its connection breaks before the response begins
-  // May be null. Polled while the call waits for a connection; false ends it with kCancelled, and it is never sent.
+  // May be null. Polled while the call waits for a connection; false ends it with kUnavailable, and it is never sent.
   std::function<bool()> is_wanted = nullptr;
   // Of a unary call; may be null. Gets a long response instead of `done`, as soon as it begins. The server can then send only
   // as fast as the source is read. An error of the call comes from the source, and destroying the source cancels the call.

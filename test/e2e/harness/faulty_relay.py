@@ -159,8 +159,8 @@ class FaultyRelay:
         return deliver
 
     def delay_response(self, marker):
-        """Keeps back the response to the next request that contains `marker`, while other streams go on. Returns a function that
-        delivers it. REQUIRES: the connection has carried responses, so that this one adds nothing to the HPACK table."""
+        """Keeps back the response to the next request that contains `marker`, while other streams go on. Returns a function
+        that delivers it. REQUIRES: the connection has carried responses, so that this one adds nothing to the HPACK table."""
         caught = []
 
         def catch(link, stream, payload):

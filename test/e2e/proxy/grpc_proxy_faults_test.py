@@ -13,6 +13,7 @@ RANGE = "/etcdserverpb.KV/Range"
 
 
 class Connections(unittest.TestCase):
+    @harness.only_ours("grpc-proxy when its connection")
     def test_a_load_balancer_that_limits_the_requests_of_a_connection(self):
         with harness.Member() as member, FaultyRelay(member, requests_max=20) as relay, Proxy(relay) as proxy:
             self.assertEqual(len(call_at_once(proxy, RANGE, [field(1, b"k")] * 300)), 300)
@@ -30,6 +31,7 @@ class Connections(unittest.TestCase):
             self.assertTrue(patient.finish(stream))
             self.assertEqual(member.ctl("get", "a", "--prefix", "--keys-only").stdout.split(), ["awaited"])
 
+    @harness.only_ours("grpc-proxy when its connection")
     def test_a_read_is_repeated_when_its_connection_breaks(self):
         with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay) as proxy:
             member.ctl("put", "interrupted", "value")
@@ -56,6 +58,7 @@ def read(target, key):
     return target.ctl("get", key, "--print-value-only").stdout.strip()
 
 
+@harness.only_ours("grpc-proxy leasing")
 class Leasing(unittest.TestCase):
     FLAG = "--experimental-leasing-prefix=own/"
 
