@@ -149,16 +149,16 @@ Status check_not_emptied(Archive& archive, const Cluster& cluster) {
                                      std::to_string(newest->last_revision));
 }
 
-Result<int64_t> highest_revision(Archive& archive) {
+Result<Span> highest_span(Archive& archive) {
   Result<std::vector<Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return clusters.status();
-  int64_t highest = 0;
+  Span highest;
   for (Cluster& cluster : *clusters) {
     if (cluster.emptied) cluster.timelines.push_back(*cluster.emptied);
     for (const Timeline& timeline : cluster.timelines) {
       const Result<Span> span = read_span(archive, timeline);
       if (!span.ok()) return span.status();
-      highest = std::max(highest, span->last_revision);
+      if (span->last_revision >= highest.last_revision) highest = *span;
     }
   }
   return highest;

@@ -1,8 +1,10 @@
 #include "backup/prune.h"
 
+#include <algorithm>
 #include <map>
 
 #include "backup/lineage.h"
+#include "backup/time_text.h"
 
 namespace backup {
 namespace {
@@ -11,13 +13,29 @@ using base::Index;
 using base::Result;
 using base::Status;
 
+// The times of the full copies, by name, without those that are in the future or before an earlier copy's. So they ascend with
+// the order of the copies. Sets `read_error` if a copy could not be read.
+std::map<std::string, int64_t> credible_times(Archive& archive, const Cluster& cluster, int64_t now_ms, Status* read_error) {
+  std::map<std::string, int64_t> times;
+  int64_t latest = INT64_MIN;
+  for (const Timeline& timeline : cluster.timelines) {
+    for (const ArchiveFile& copy : timeline.copies) {
+      const Result<Header> header = archive.header(copy.name);
+      if (!header.ok() && read_error->ok()) *read_error = header.status();
+      if (header.ok() && header->unix_ms >= latest && header->unix_ms <= now_ms) times[copy.name] = latest = header->unix_ms;
+    }
+  }
+  return times;
+}
+
 // The index of the newest sound copy from before `unix_ms`. Sets `read_error` if a copy could not be read.
-std::optional<Index> copy_to_keep(Archive& archive, const Timeline& timeline, int64_t unix_ms, Status* read_error) {
+std::optional<Index> copy_to_keep(Archive& archive, const Timeline& timeline, const std::map<std::string, int64_t>& times,
+                                  int64_t unix_ms, Status* read_error) {
   for (size_t i = timeline.copies.size(); i-- > 0;) {
     const ArchiveFile& copy = timeline.copies[i];
-    Result<Header> header = archive.header(copy.name);
-    if (header.ok() && header->unix_ms > unix_ms) continue;
-    if (header.ok()) header = archive.verify(copy.name);
+    const auto time = times.find(copy.name);
+    if (time == times.end() || time->second > unix_ms) continue;
+    const Result<Header> header = archive.verify(copy.name);
     if (header.ok()) return copy.first;
     if (read_error->ok()) *read_error = header.status();
   }
@@ -43,7 +61,22 @@ void add_all_files(const Timeline& timeline, std::vector<std::string>* names) {
 
 }  // namespace
 
-Result<uint64_t> prune(Archive& archive, const Cluster& cluster, int64_t unix_ms) {
+int64_t retention_start(Archive& archive, const Cluster& cluster, const Retention& retention) {
+  Status ignored;  // A missing time only lengthens an interval.
+  std::vector<int64_t> times;
+  for (const auto& [name, time] : credible_times(archive, cluster, retention.now_ms, &ignored)) times.push_back(time);
+  std::ranges::sort(times, std::greater());
+  int64_t start = retention.now_ms - retention.keep_ms, later = retention.now_ms;
+  for (const int64_t time : times) {
+    if (later <= start) break;
+    const int64_t unobserved_until = std::min(later, retention.now_ms - retention.observed_ms);
+    if (unobserved_until - time > to_ms(kCopyGapMax) && unobserved_until > start) start -= unobserved_until - time;
+    later = time;
+  }
+  return start;
+}
+
+Result<uint64_t> prune(Archive& archive, const Cluster& cluster, int64_t unix_ms, int64_t now_ms) {
   const Result<std::optional<Rewind>> rewind = find_rewind(archive, cluster.id);
   if (!rewind.ok()) return rewind.status();
   if (const std::optional<Rewind>& found = *rewind) {
@@ -51,8 +84,9 @@ Result<uint64_t> prune(Archive& archive, const Cluster& cluster, int64_t unix_ms
   }
   std::map<TimelineId, Index> keep;
   Status read_error;
+  const std::map<std::string, int64_t> times = credible_times(archive, cluster, now_ms, &read_error);
   for (const Timeline& timeline : cluster.timelines) {
-    if (const std::optional<Index> copy = copy_to_keep(archive, timeline, unix_ms, &read_error)) keep[timeline.id] = *copy;
+    if (const std::optional<Index> copy = copy_to_keep(archive, timeline, times, unix_ms, &read_error)) keep[timeline.id] = *copy;
   }
   if (keep.empty() && !read_error.ok()) return read_error;
   std::vector<std::string> names;

@@ -18,6 +18,7 @@
 #include "datadir/repair/repair_history.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_repair.h"
+#include "datadir/restore.h"
 #include "datadir/small_files.h"
 #include "datadir/snapshot_installer.h"
 #include "datadir/takeover/legacy_store.h"
@@ -202,6 +203,11 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
                                        " is marked as damaged: this member has lost its files; mount its disk, or " +
                                        std::string(storage::kRecoveryAdvice));
   }
+  const std::string unfinished = config.member_dir() + std::string(kUnfinishedSuffix);
+  if (store.kind == FoundStore::Kind::kNone && disk.stat(unfinished).ok()) {
+    return Status(Code::kFailedPrecondition, "a restore into " + config.data_dir + " has not finished; run it again, or remove " +
+                                                 unfinished + " to start without its data");
+  }
   if (store.kind == FoundStore::Kind::kNone) return {};
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};
   std::string text = "no log in " + config.effective_wal_dir() + " though " + store.path + " holds a member's data: ";
@@ -244,7 +250,7 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
   const std::string aside = store->path + ".purged";
   base::log::warn("the snap directory is missing; rebuilding the store from the log",
                   {{"folder", config.snap_dir()}, {"data-of-before", aside}});
-  Status moved = io::remove_tree(disk, aside);
+  Status moved = disk.stat(aside).ok() ? set_aside(disk, aside).status() : Status();
   if (moved.ok()) moved = disk.rename(store->path, aside);
   if (moved.ok()) moved = disk.sync_dir(config.member_dir());
   if (moved.ok()) *store = FoundStore{.path = store->path};

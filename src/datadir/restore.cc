@@ -13,9 +13,12 @@
 #include "cluster/membership.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/auto_start/volume.h"
+#include "datadir/data_dir.h"
+#include "datadir/database_file.h"
 #include "datadir/repair/damage_mark.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/sha256.h"
+#include "datadir/staged_restore.h"
 #include "etcdserver.pb.h"
 #include "io/tree.h"
 #include "kv.pb.h"
@@ -41,8 +44,7 @@ using storage::bucket_name;
 
 constexpr size_t kReadBytes = 1u << 20;
 constexpr size_t kRevisionBytes = 17;
-constexpr std::string_view kUnfinished = ".restoring";  // suffix of directories under construction
-constexpr int64_t kBumpedRevisionMax = INT64_MAX / 2;   // leaves as many revisions for later writes
+constexpr int64_t kBumpedRevisionMax = INT64_MAX / 2;  // leaves as many revisions for later writes
 
 Status invalid_restore(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
@@ -84,7 +86,7 @@ class Unfinished {
   Result<std::string> make(const std::string& final_name) {
     const Result<bool> exists = io::exists(disk_, final_name);
     if (!exists.ok()) return exists.status();
-    const std::string path = (*exists ? final_name + "/member" : final_name) + std::string(kUnfinished);
+    const std::string path = (*exists ? final_name + "/member" : final_name) + std::string(kUnfinishedSuffix);
     Status status = io::remove_tree(disk_, path);
     if (status.ok()) status = make_parents(io::parent(final_name));
     if (!status.ok()) return status;
@@ -94,7 +96,9 @@ class Unfinished {
     renames_.emplace_back(path, final_name);
     return path;
   }
-  Status finish() {
+  // `is_reversed`: the first directory is renamed last, so it never appears without the others.
+  Status finish(bool is_reversed) {
+    if (is_reversed) std::ranges::reverse(renames_);
     for (const auto& [from, to] : renames_) {
       if (Status moved = io::parent(from) == to ? move_up(from) : move(from, to); !moved.ok()) return moved;
     }
@@ -284,6 +288,13 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
   return OldCluster{options.store_revision, known ? Term(base::load_be64((*term)->data())) : Term()};
 }
 
+Status write_database_of(storage::Engine& engine, io::Disk& disk, const std::string& snap_dir) {
+  const storage::View view({}, engine, engine.snapshot());
+  storage::bolt::Writer writer(storage::bolt::bucket_names(), [&view] { return storage::bolt::rows_of(view); });
+  const std::string path = io::join(snap_dir, kDatabaseName);
+  return write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), nullptr);
+}
+
 // Writes the store: all rows except the old membership, the new membership, and the applied index.
 Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions& options, const Progress& progress,
                    const NewCluster& cluster, OldCluster* old, std::string* v2_json) {
@@ -300,9 +311,9 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
     if (!adopted.ok()) return adopted.status();
     *old = *adopted;
   }
-  if (options.choose_bump || (options.mark_compacted && options.bump_revision > 0)) {
-    const int64_t latest = old->latest_revision;
-    const uint64_t bump = options.choose_bump ? options.choose_bump(latest) : options.bump_revision;
+  const int64_t latest = old->latest_revision;
+  const uint64_t bump = options.choose_bump ? options.choose_bump(latest) : options.mark_compacted ? options.bump_revision : 0;
+  if (bump > 0) {
     if (bump > static_cast<uint64_t>(kBumpedRevisionMax - std::min(latest, kBumpedRevisionMax))) {
       return invalid_restore("--bump-revision " + std::to_string(bump) + " leaves no revisions to write to");
     }
@@ -325,7 +336,7 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
   Status status = membership.recover();
   if (status.ok()) status = backend.commit_now(cluster.members.size());
   *v2_json = cluster::v2_store_json(membership);
-  return status;
+  return status.ok() && options.leaves_database ? write_database_of(**engine, disk, io::parent(dir) + "/snap") : status;
 }
 
 // The first term of the new cluster. No member has used a later one, so entries of a member that still has its old data cannot
@@ -374,15 +385,15 @@ bool is_empty_or_missing(io::Disk& disk, const std::string& dir, const std::stri
            const std::string path = io::join(dir, name);
            if (name == "member" && holds_only_damage_mark(disk, path)) return true;
            if ((whole_path(wal_dir) + "/").starts_with(whole_path(path) + "/")) return is_empty_or_missing(disk, path, wal_dir);
-           return name == "member" + std::string(kUnfinished) || name == "lost+found" || name == kReplayedFolder ||
+           return name == "member" + std::string(kUnfinishedSuffix) || name == "lost+found" || name == kReplayedFolder ||
                   auto_start::is_own_file(name);
          });
 }
 
-// The WAL's path relative to `member`, usually "wal". Empty: it is elsewhere, or its directory exists.
+// The WAL's path relative to `member`, usually "wal". Empty: it is elsewhere, or its directory exists and stays.
 std::string place_of_log(io::Disk& disk, const RestoreOptions& options) {
   const std::string member = whole_path(options.data_dir + "/member") + "/", log = whole_path(options.wal_dir);
-  return log.starts_with(member) && !disk.stat(options.wal_dir).ok() ? log.substr(member.size()) : "";
+  return log.starts_with(member) && (options.is_staged || !disk.stat(options.wal_dir).ok()) ? log.substr(member.size()) : "";
 }
 
 Status check_target(io::Disk& disk, const RestoreOptions& options) {
@@ -409,7 +420,7 @@ Status check_file(io::Disk& disk, const RestoreOptions& options, const Progress&
 Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Progress& progress) {
   Result<NewCluster> cluster = plan_cluster(options);
   if (!cluster.ok()) return cluster.status();
-  if (Status target = check_target(disk, options); !target.ok()) return target;
+  if (Status target = options.is_staged ? Status() : check_target(disk, options); !target.ok()) return target;
   const auto tell = [&](const char* what) {
     base::log::info(what, {{"path", options.snapshot_path},
                            {"wal-dir", options.wal_dir},
@@ -423,14 +434,18 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   }
 
   // The copy keeps the directory from counting as empty if the restore fails.
-  if (holds_only_damage_mark(disk, options.data_dir + "/member")) {
+  if (!options.is_staged && holds_only_damage_mark(disk, options.data_dir + "/member")) {
     if (Result<std::string> aside = set_aside(disk, options.data_dir + "/member"); !aside.ok()) return aside.status();
   }
   Unfinished unfinished(disk);
-  Result<std::string> member_dir = unfinished.make(options.data_dir + "/member");
+  Result<std::string> member_dir = unfinished.make(io::join(options.data_dir, options.is_staged ? kStagedMemberName : "member"));
   if (!member_dir.ok()) return member_dir.status();
   const std::string place = place_of_log(disk, options);
-  Result<std::string> wal_dir = place.empty() ? unfinished.make(options.wal_dir) : *member_dir + "/" + place;
+  const std::string separate_log = options.is_staged ? io::join(options.wal_dir, kStagedLogName) : options.wal_dir;
+  if (options.is_staged && place.empty()) {
+    if (Status removed = io::remove_tree(disk, separate_log); !removed.ok()) return removed;
+  }
+  Result<std::string> wal_dir = place.empty() ? unfinished.make(separate_log) : *member_dir + "/" + place;
   if (!wal_dir.ok()) return wal_dir.status();
   std::string v2_json;
   const std::string store = *member_dir + "/store";
@@ -441,7 +456,7 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   if (status.ok()) {
     status = write_log(disk, *wal_dir, *member_dir + "/snap", *cluster, unused_term(old.term), std::move(v2_json));
   }
-  if (status.ok()) status = unfinished.finish();
+  if (status.ok()) status = unfinished.finish(options.is_staged);
   if (status.ok()) tell("restored snapshot");
   return status;
 }

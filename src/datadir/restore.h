@@ -17,6 +17,8 @@ namespace datadir {
 // A scratch directory next to `member`, used during a restore. One left by a crash does not make the target non-empty.
 inline constexpr const char* kReplayedFolder = "member.replayed";
 
+inline constexpr std::string_view kUnfinishedSuffix = ".restoring";  // of directories under construction
+
 struct RestoreOptions {
   std::string snapshot_path;
   // Instead of a file: the store of a stopped member, which is moved into the new directory, and its revision.
@@ -35,8 +37,11 @@ struct RestoreOptions {
   uint64_t initial_memory_map_bytes = 0;  // only logged
   uint64_t bump_revision = 0;             // both or neither
   bool mark_compacted = false;
-  // If set, it replaces those two: it gets the snapshot's revision, and returns a positive bump that is marked compacted.
+  // If set, it replaces those two: it gets the snapshot's revision, and returns a bump that is marked compacted, or 0.
   std::function<uint64_t(int64_t revision)> choose_bump;
+  // The directory holds a member, which stays as it is: finish_staged_restore() then swaps the result in.
+  bool is_staged = false;
+  bool leaves_database = false;  // also writes member/snap/db, so that Go etcd can start on the result
   WaitForLock wait;  // the file may be the database of a running member
 };
 

@@ -1,6 +1,7 @@
 #include "lifecycle/runner.h"
 
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "base/log.h"
@@ -9,6 +10,7 @@
 #include "datadir/stopped_member.h"
 #include "datadir/takeover/outdated_database.h"
 #include "io/real_disk.h"
+#include "lifecycle/directory_claim.h"
 #include "lifecycle/ports.h"
 #include "lifecycle/probes.h"
 #include "lifecycle/service.h"
@@ -20,10 +22,11 @@ namespace {
 class Runner {
  public:
   Runner(cluster::Config config, const Observer& observer, const std::stop_token& stop)
-      : config_(std::move(config)), observer_(observer), context_{config_, ports_, probes_, stop, directories_} {}
+      : config_(std::move(config)), observer_(observer), context_{config_, ports_, probes_, claim_, stop, directories_} {}
   void run(StateMachine& machine);
 
  private:
+  std::optional<Event> prepare(State state);
   base::Status hold_directories(State state);
   Event carry_out(const StateMachine& machine);
   Failure hold_clients();
@@ -38,6 +41,7 @@ class Runner {
   io::RealDisk disk_;  // on directories_
   Ports ports_;
   Probes probes_{config_, ports_};
+  DirectoryClaim claim_{config_};
   const StepContext context_;
   member::History history_;           // outlasts a repair
   std::unique_ptr<Service> service_;  // from opening to the end of serving
@@ -56,17 +60,31 @@ void Runner::run(StateMachine& machine) {
   while (!machine.has_ended()) {
     observer_.on_state(machine.state(), machine.failure());
     config_.force_new_cluster = machine.forces_new_cluster();
-    const base::Status held = hold_directories(machine.state());
-    machine.step(held.ok() ? carry_out(machine) : Failure{held, kDirectoryGone});
+    const std::optional<Event> refusal = prepare(machine.state());
+    machine.step(refusal ? *refusal : carry_out(machine));
     // An open member closes itself, and a verdict is worth one attempt to write it.
     const bool has_work = machine.state() == State::kServing || machine.state() == State::kRecording;
     if (context_.stop.stop_requested() && !machine.has_ended() && !has_work) machine.step(event::Stopped());
   }
 }
 
+// The result of the step, if it cannot begin.
+std::optional<Event> Runner::prepare(State state) {
+  if (state == State::kHalted) {
+    claim_.release();
+    return std::nullopt;
+  }
+  if (const base::Status held = hold_directories(state); !held.ok()) return Failure{held, kDirectoryGone};
+  if (state == State::kWaiting) return std::nullopt;
+  // A directory that did not exist at the start is claimed now, also by a member that is open already.
+  const base::Status claimed = claim_.take(state == State::kServing ? nullptr : context_.wait_for_store());
+  if (claimed.ok() || state == State::kServing) return std::nullopt;
+  return context_.stop.stop_requested() ? Event(event::Stopped()) : Failure{claimed};
+}
+
 // A member that has closed goes on only if its directories are still at their paths. An open one has a FileWatch.
 base::Status Runner::hold_directories(State state) {
-  if (state == State::kServing || state == State::kSettling || state == State::kHalted) return {};
+  if (state == State::kServing || state == State::kSettling) return {};
   if (directories_ != nullptr) {
     if (base::Status in_place = directories_->check_in_place(); !in_place.ok()) return in_place;
   }

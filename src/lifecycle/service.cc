@@ -13,7 +13,7 @@
 #include "base/os/huge_pages.h"
 #include "base/os/scheduling.h"
 #include "cluster/memory_plan.h"
-#include "datadir/auto_start/volume.h"
+#include "datadir/auto_start/protocol.h"
 #include "datadir/force_new_cluster.h"
 #include "lifecycle/probes.h"
 #include "lifecycle/removal.h"
@@ -294,10 +294,6 @@ void Service::become_ready() {
   schedule_memory_release();
   context_.probes.release(web::Port::kClient);
   for (Frontend& frontend : frontends_) serve_ports(frontend);
-  // The member has caught up with its cluster, so a join is complete.
-  if (auto_member_ != nullptr) {
-    side_workers_.back()->submit([this] { datadir::auto_start::prune_old_members(config_, runtime_.disk()); }, [] {});
-  }
   on_ready_();
 }
 

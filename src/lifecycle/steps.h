@@ -14,6 +14,7 @@
 
 namespace lifecycle {
 
+class DirectoryClaim;
 class Ports;
 class Probes;
 
@@ -22,6 +23,7 @@ struct StepContext {
   const cluster::Config& config;
   Ports& ports;
   Probes& probes;
+  DirectoryClaim& claim;
   std::stop_token stop;
   // The member's directories. Null while it waits, because an operator may then restore into them or replace them.
   const std::shared_ptr<io::HeldDirectories>& directories;

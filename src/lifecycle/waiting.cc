@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "datadir/auto_start/starter.h"
+#include "lifecycle/directory_claim.h"
 #include "lifecycle/ports.h"
 #include "lifecycle/probes.h"
 #include "lifecycle/standby.h"
@@ -56,8 +57,8 @@ class Waiting {
   explicit Waiting(const StepContext& context)
       : context_(context),
         standby_(context),
-        starter_(context.config,
-                 {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed(), reason_reporter()}) {}
+        starter_(context.config, {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed(), reason_reporter(),
+                                  [&context] { return context.claim.take(nullptr); }, [&context] { context.claim.release(); }}) {}
   Event run();
 
  private:
@@ -99,7 +100,9 @@ rpc::HttpResponse Waiting::handle_peer_request(const rpc::HttpRequest& http) {
 Event Waiting::run() {
   members_.set_dialling(context_.ports.dial_options());
   Status status = context_.probes.answer(Probes::Clients::kRefuse, waiting_outage(starter_.reason()));
+  if (status.ok()) status = context_.claim.take(context_.wait_for_store());
   if (status.ok()) status = starter_.open(context_.wait_for_store());
+  context_.claim.release();
   if (context_.stop.stop_requested()) return event::Stopped();
   const auto handler = [this](const std::shared_ptr<rpc::HttpCall>& call) {
     call->finish(handle_peer_request(call->request()));

@@ -17,8 +17,10 @@ constexpr size_t kAppendOnlyMergeAt = 16 * kMergedFiles;
 void Housekeeper::watch_clock() {
   const int64_t offset = unix_ms(member_.loop().clock()) - to_ms(member_.now().time_since_epoch());
   const int64_t step = offset - clock_offset_ms_.value_or(offset);
+  if (!clock_offset_ms_) steady_since_ = member_.now();
   clock_offset_ms_ = offset;
   if (std::abs(step) < to_ms(kClockStep)) return;
+  steady_since_ = member_.now();
   no_pruning_until_ = member_.now() + kNoPruningAfterStep;
   base::log::warn("the system clock jumped; times in the backup jump with it, and pruning is paused",
                   {{"step", base::log::duration_text(step * kNsPerMs)}});
@@ -60,10 +62,11 @@ void Housekeeper::merge(const TimelineId& timeline) {
 
 void Housekeeper::prune() {
   if (keep_ == base::Duration(0) || member_.now() < no_pruning_until_) return;
+  const Retention retention{unix_ms(member_.loop().clock()), to_ms(keep_), to_ms(member_.now() - steady_since_)};
   io_.submit(
-      [since_ms = unix_ms(member_.loop().clock()) - to_ms(keep_), id = member_.cluster_id()](Archive& archive) {
+      [retention, id = member_.cluster_id()](Archive& archive) {
         const Result<Cluster> cluster = archive.list_cluster(id);
-        const Result<uint64_t> removed = cluster.ok() ? backup::prune(archive, *cluster, since_ms) : cluster.status();
+        const Result<uint64_t> removed = cluster.ok() ? backup::prune(archive, *cluster, retention_start(archive, *cluster, retention), retention.now_ms) : cluster.status();
         if (!removed.ok()) {
           base::log::warn("cannot remove old backups", {{"error", removed.status()}});
         } else if (*removed > 0) {

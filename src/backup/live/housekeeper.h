@@ -43,6 +43,7 @@ class Housekeeper {
   size_t new_chunks_ = 0, merge_at_ = kMergedFiles;
   std::optional<int64_t> clock_offset_ms_;  // the system clock minus the monotonic clock
   base::Instant no_pruning_until_{};
+  base::Instant steady_since_{};  // the first look at the clock, or its last step
 };
 
 }  // namespace backup

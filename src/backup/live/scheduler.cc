@@ -153,7 +153,8 @@ void BackupScheduler::copy_if_due() {
   if (copies_.order() != nullptr && copies_.order()->timeline != timeline) copies_.cancel();
   if (copies_.order() != nullptr || member_->now() < next_copy_) return;
   if (const std::optional<CopyInfo>& copy = position->copy) {
-    const bool is_old = unix_ms(member_->loop().clock()) - copy->unix_ms > to_ms(kCopyInterval);
+    // A copy from the future was made by a wrong clock, and its age is unknown.
+    const bool is_old = std::abs(unix_ms(member_->loop().clock()) - copy->unix_ms) > to_ms(kCopyInterval);
     const bool is_outgrown = position->bytes_since_copy > std::max(kBytesBetweenCopiesMin, copy->bytes);
     if (position->last.last <= copy->index || (!is_old && !is_outgrown)) return;
   }
@@ -178,7 +179,8 @@ void BackupScheduler::finish_copy(const TimelineId& timeline, const Result<CopyI
                   {{"timeline", timeline_text(timeline)}, {"index", copy->index.value()}, {"bytes", copy->bytes}});
   next_copy_ = {};
   if (!is_current) return;
-  writer_.set_copy(*copy);
+  // By this member's clock: that of the member which wrote it may be far off, and each new copy would be due at once.
+  writer_.set_copy(CopyInfo{copy->index, unix_ms(member_->loop().clock()), copy->bytes});
   verified_copy_ = copy->index;
   copies_locally_ = false;
   audits_.invalidate();

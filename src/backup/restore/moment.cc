@@ -4,6 +4,7 @@
 #include <asio.hpp>
 
 #include "backup/lineage.h"
+#include "backup/restore/time_bounds.h"
 #include "backup/time_text.h"
 #include "base/bytes.h"
 
@@ -15,7 +16,6 @@ using base::Result;
 using base::Status;
 
 constexpr auto kCoveragePoll = std::chrono::milliseconds(500);
-constexpr int64_t kClockSkewMs = 2000;  // a time that is further in the future is not waited for
 
 bool starts_by(const Span& span, const Moment& moment) {
   if (moment.revision) return span.has_copy && span.first_revision <= *moment.revision;

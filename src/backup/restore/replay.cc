@@ -7,6 +7,7 @@
 #include "backup/restore/copy_rows.h"
 #include "backup/restore/log_suppressor.h"
 #include "backup/restore/replay_member.h"
+#include "backup/restore/time_bounds.h"
 #include "backup/time_text.h"
 #include "base/bytes.h"
 #include "base/log.h"
@@ -36,7 +37,7 @@ Status check_free_space(const std::string& folder) {
 }
 
 // The newest full copy at or before the moment. Copies that cannot be read are added to `skipped`.
-Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Moment& moment,
+Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Moment& moment, const TimeBounds& bounds,
                            std::vector<std::string>* skipped) {
   std::optional<Header> oldest;
   Status read_error;
@@ -48,7 +49,7 @@ Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Mom
       continue;
     }
     const bool is_later = (moment.revision && header->revision > *moment.revision) ||
-                          (moment.unix_ms && header->unix_ms > *moment.unix_ms) ||
+                          (moment.unix_ms && header->unix_ms > *moment.unix_ms) || header->last >= bounds.too_late ||
                           (moment.index && header->last > *moment.index);
     if (!is_later) return header;
     oldest = *header;
@@ -60,6 +61,13 @@ Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Mom
   }
   return Status(Code::kNotFound,
                 "timeline " + timeline_text(timeline.id) + " has no full copy: nothing can be restored from it");
+}
+
+// With --timeline, the operator has said which clock counts, so the end of the previous timeline does not.
+Result<TimeBounds> bounds_of(Archive& archive, const Timeline& timeline, const Moment& moment) {
+  if (!moment.unix_ms) return TimeBounds();
+  const Result<Span> span = moment.timeline ? Span() : read_span(archive, timeline);
+  return span.ok() ? find_time_bounds(archive, timeline, *moment.unix_ms, span->previous_end_ms) : span.status();
 }
 
 // Writes a full copy as a snapshot file: the database followed by its digest.
@@ -86,9 +94,9 @@ Status write_database(Reader& copy, const std::string& path, const datadir::Prog
 // One pass from a full copy through the chunks of its timeline.
 class Replay {
  public:
-  // `excluded`: the files that `timeline` was listed without.
-  Replay(Archive& archive, Timeline timeline, Archive::Names excluded, Header copy, const Moment& moment, std::string scratch,
-         const datadir::Progress& progress)
+  // `excluded`: the files that `timeline` was listed without. `certain_index`: see TimeBounds.
+  Replay(Archive& archive, Timeline timeline, Archive::Names excluded, Header copy, const Moment& moment, Index certain_index,
+ std::string scratch, const datadir::Progress& progress)
       : archive_(archive),
         timeline_(std::move(timeline)),
         excluded_(std::move(excluded)),
@@ -96,7 +104,8 @@ class Replay {
         moment_(moment),
         scratch_(std::move(scratch)),
         progress_(progress),
-        covered_ms_(copy_.unix_ms) {
+        covered_ms_(copy_.unix_ms),
+        certain_index_(certain_index) {
     reached_.timeline = timeline_.id;
     reached_.index = copy_.last;
     reached_.revision = copy_.revision;
@@ -113,7 +122,6 @@ class Replay {
   // A running cluster adds and merges chunks meanwhile. So a missing chunk counts only if a new listing brings no progress.
   Status run() {
     ended_ = is_at_moment();
-    if (Status found = find_certain_index(); !found.ok()) return found;
     std::optional<Heartbeat> heartbeat;
     for (std::optional<Index> listed_at;;) {
       Status status = apply_chunks();
@@ -256,40 +264,6 @@ class Replay {
     return {};
   }
 
-  // Clocks are adjusted and differ between writers, so a later mark may have an earlier time. All entries up to the last chunk
-  // that ends by the moment belong to it. No entry after the next full copy does, or that copy would have been chosen. A chunk
-  // whose header cannot be read counts as late; the replay reports the damage if it gets there.
-  Status find_certain_index() {
-    if (!moment_.unix_ms) return {};
-    Index limit(UINT64_MAX);
-    for (const ArchiveFile& copy : timeline_.copies) {
-      if (copy.first > copy_.last) limit = std::min(limit, copy.first);
-    }
-    const auto first_at = [this](Index index) {
-      return std::ranges::lower_bound(timeline_.chunks, index, {}, &ArchiveFile::first);
-    };
-    const auto begin = first_at(copy_.last + 1);
-    for (auto end = first_at(limit); end > begin;) {
-      const Result<Header> last = archive_.header((end - 1)->name);
-      if (!last.ok() && !is_unreadable(last.status())) return last.status();
-      if (last.ok() && last->unix_ms <= *moment_.unix_ms) {
-        certain_index_ = last->last;
-        return {};
-      }
-      --end;
-      if (!last.ok() || last->clock_epoch == 0) continue;
-      // Binary search for the first late chunk of this clock epoch: each header costs a request.
-      for (auto low = begin; low < end;) {
-        const auto middle = low + (end - low) / 2;
-        const Result<Header> chunk = archive_.header(middle->name);
-        if (!chunk.ok() && !is_unreadable(chunk.status())) return chunk.status();
-        const bool is_late = !chunk.ok() || (chunk->clock_epoch == last->clock_epoch && chunk->unix_ms > *moment_.unix_ms);
-        is_late ? end = middle : low = middle + 1;
-      }
-    }
-    return {};
-  }
-
   // For a time between two marks, it is unknown which of their entries had been applied, so none of them is.
   Status apply(const std::vector<raft::Entry>& entries, const Mark& mark, const std::string& chunk) {
     if (moment_.unix_ms && mark.unix_ms > *moment_.unix_ms && mark.index > certain_index_) {
@@ -316,7 +290,7 @@ class Replay {
         return {};
       }
     }
-    covered_ms_ = std::max(covered_ms_, mark.unix_ms);
+    if (mark.index > certain_index_) covered_ms_ = std::max(covered_ms_, mark.unix_ms);
     if (mark.index <= copy_.last || mark.index < reached_.index || mark.revision == reached_.revision) return {};
     return Status(Code::kDataLoss, "after entry " + std::to_string(mark.index.value()) + " of " + chunk +
                                        " the cluster was at revision " + std::to_string(mark.revision) +
@@ -333,7 +307,7 @@ class Replay {
   std::unique_ptr<ReplayMember> member_;
   ReplayResult reached_;
   int64_t covered_ms_;   // until this time, the cluster had no state later than reached_
-  Index certain_index_;  // entries up to here belong to the moment, whatever their marks say
+  const Index certain_index_;  // entries up to here belong to the moment, whatever their marks say
   bool ended_ = false;
   std::optional<Mark> next_mark_;  // after the moment, while all marks since the moment may be late
   std::string replaceable_file_;
@@ -407,13 +381,15 @@ Result<ReplayResult> replay_into(Archive& archive, const Cluster& cluster, const
   std::vector<std::string> skipped;
   Status first_error;
   while (excluded.size() < kSkippedFilesMax) {
-    const Result<Header> copy = choose_copy(archive, timeline, moment, &skipped);
+    const Result<TimeBounds> bounds = bounds_of(archive, timeline, moment);
+    if (!bounds.ok()) return bounds.status();
+    const Result<Header> copy = choose_copy(archive, timeline, moment, *bounds, &skipped);
     if (!copy.ok()) {
       if (first_error.ok()) first_error = copy.status();
       return moment.is_newest() && !moment.timeline ? suggest_older_timeline(archive, cluster, first_error) : first_error;
     }
     if (Status created = recreate_folder(scratch); !created.ok()) return created;
-    Replay replay(archive, timeline, excluded, *copy, moment, scratch, progress);
+    Replay replay(archive, timeline, excluded, *copy, moment, bounds->certain, scratch, progress);
     Status done = run_to_moment(archive, cluster, moment, replay);
     if (done.ok()) done = use(replay);
     if (done.ok()) {
@@ -448,7 +424,7 @@ Status replay_between(Archive& archive, const Header& copy, Index until, const s
   Moment moment;
   moment.index = until;
   moment.timeline = copy.timeline;
-  Replay replay(archive, *timeline, {}, copy, moment, scratch, progress);
+  Replay replay(archive, *timeline, {}, copy, moment, Index(0), scratch, progress);
   if (Status done = run_to_moment(archive, *cluster, moment, replay); !done.ok()) return done;
   const Result<std::unique_ptr<ReplayMember>> replay_member = replay.take_member();
   if (replay_member.ok()) (*replay_member)->close();

@@ -165,8 +165,9 @@ Exit prune(const Invocation& invocation, backup::Archive& archive, const BackupF
   if (flags.keep_days < 0) return fail(kExitBadArguments, "--keep-days must not be negative");
   const Result<backup::Cluster> cluster = backup::current_cluster(archive, flags.cluster_id);
   if (!cluster.ok()) return fail(kExitError, std::string(cluster.status().text()));
-  const int64_t since_ms = backup::unix_ms(base::RealClock()) - std::min(flags.keep_days, kKeepDaysMax) * kMsPerDay;
-  const Result<uint64_t> removed = backup::prune(archive, *cluster, since_ms);
+  const int64_t now_ms = backup::unix_ms(base::RealClock());
+  const int64_t since_ms = now_ms - std::min(flags.keep_days, kKeepDaysMax) * kMsPerDay;
+  const Result<uint64_t> removed = backup::prune(archive, *cluster, since_ms, now_ms);
   if (!removed.ok()) return fail(kExitError, std::string(removed.status().text()));
   invocation.terminal.out << "removed " << *removed << " files\n";
   return Exit();

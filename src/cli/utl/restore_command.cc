@@ -13,15 +13,22 @@
 #include <cstdlib>
 #include <cstring>
 #include <fstream>
+#include <optional>
 #include <ostream>
+#include <utility>
 
 #include "backup/time_text.h"
+#include "base/log.h"
 #include "cli/utl/commands.h"
+#include "cli/utl/lock_wait.h"
 #include "cli/utl/member_settings.h"
 #include "cli/utl/restore_flags.h"
 #include "cli/utl/restored_revision.h"
-#include "datadir/auto_start/volume.h"
+#include "datadir/data_dir.h"
+#include "datadir/directory_state.h"
 #include "datadir/restore.h"
+#include "datadir/staged_restore.h"
+#include "io/directory_lock.h"
 #include "io/real_disk.h"
 #include "io/tree.h"
 
@@ -34,17 +41,19 @@ using base::Status;
 
 constexpr size_t kCopyBytes = 1u << 20;
 constexpr size_t kUserEntryBytesMax = 16u << 10;
+constexpr auto kMemberLockTimeout = std::chrono::seconds(3);
 
 constexpr const char* kDetails =
     R"(Restores a cluster whose members use --initial-cluster-state auto. Run it on one member, which is stopped or waits to
 start. The data comes from the member's --backup-url, or from a snapshot file; "-" is standard input. The member's name, peer
 URLs, directories, backup key and AWS variables come from its configuration, by default the service's.
-Existing data of this member is renamed; once the member serves, it keeps the two newest such copies. If root runs the
-command, it acts as the owner of the data directory.)";
+Existing data of this member is renamed once the new data is complete, and is never deleted. If root runs the command, it
+acts as the owner of the data directory.)";
 
 struct ClusterRestoreFlags {
   SettingsSource source;
   RestoreFlags restore;
+  uint64_t bump = 0;
 };
 
 Status check_joins_by_itself(const MemberSettings& settings) {
@@ -115,20 +124,12 @@ Status copy_to_file(std::istream& input, io::Disk& disk, const std::string& path
   return input.bad() ? Status(Code::kUnknown, "cannot read the snapshot") : Status();
 }
 
-Status check_snapshot(io::Disk& disk, const std::string& path) {
-  const Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
-  if (!file.ok()) return file.status();
-  const Result<uint64_t> size = (*file)->size();
-  return size.ok() ? datadir::check_digest(**file, *size, false, nullptr) : size.status();
-}
-
 // `input` is null if the restore can open the file by its name.
 Exit restore_file(const Invocation& invocation, const RestoreFlags& flags, std::istream* input) {
   io::RealDisk disk;
   const std::string scratch = io::join(flags.data_dir, datadir::kReplayedFolder);
   const std::string path = input != nullptr ? io::join(scratch, "snapshot.db") : invocation.arguments[0];
-  Status usable = input != nullptr ? copy_to_file(*input, disk, path) : Status();
-  if (usable.ok()) usable = check_snapshot(disk, path);  // before the old data is moved
+  const Status usable = input != nullptr ? copy_to_file(*input, disk, path) : Status();
   const Invocation with_path{invocation.command, {path}, invocation.terminal};
   Exit exit = usable.ok() ? run_snapshot_restore(with_path, flags) : fail(kExitError, std::string(usable.text()));
   (void)io::remove_tree(disk, scratch);
@@ -145,38 +146,88 @@ RestoreFlags flags_for(const cluster::Config& config, RestoreFlags flags, bool f
   flags.initial_cluster_token = config.initial_cluster_token;
   if (flags.from.empty() && !from_file) flags.from = config.backup_url;
   if (flags.key_file.empty()) flags.key_file = config.backup_key_file;
-  const auto highest = std::make_shared<int64_t>(0);
-  flags.make_room = [&config, from = flags.from, highest] {
-    io::RealDisk disk;
-    if (Status stopped = check_not_running(config, disk); !stopped.ok()) return stopped;
-    *highest = highest_known_revision(disk, config.data_dir, {config.backup_url, from});
-    return datadir::auto_start::set_member_aside(config, disk);
-  };
-  flags.choose_bump = [highest](int64_t revision) {
-    return static_cast<uint64_t>(restored_revision(std::max(revision, *highest), backup::unix_ms(base::RealClock())) -
-                                 revision);
-  };
+  flags.replaces_member = true;
+  flags.leaves_database = false;
   return flags;
 }
 
-Exit restore_member(const Invocation& invocation, const MemberSettings& settings, const RestoreFlags& given) {
+// A waiting member holds its share of the lock only for moments.
+Result<std::unique_ptr<io::DirectoryLock>> lock_out_member(const cluster::Config& config, io::Disk& disk,
+                                                           const datadir::WaitForLock& wait) {
+  for (;;) {
+    auto lock = io::DirectoryLock::take(config.data_dir, io::DirectoryLock::Mode::kExclusive);
+    // Go etcd and earlier releases lock only their store.
+    if (lock.ok()) {
+      const Status stopped = check_not_running(config, disk);
+      if (!stopped.ok()) return stopped;
+      return lock;
+    }
+    if (wait()) continue;
+    return Status(Code::kFailedPrecondition,
+                  "member " + config.name + " or another restore is running on " + config.data_dir + "; stop it first");
+  }
+}
+
+// Whether there is a member to replace.
+Result<bool> holds_member(const cluster::Config& config, io::Disk& disk) {
+  Result<bool> has_files = datadir::has_member_files(config, disk);
+  return has_files.ok() && !*has_files ? datadir::has_log(config, disk) : has_files;
+}
+
+// If the old member cannot be moved, as when it is a mount point, no start could finish the restore.
+Status swap_or_withdraw(const cluster::Config& config, io::Disk& disk) {
+  Status swapped = datadir::finish_staged_restore(config, disk);
+  const std::string staged = io::join(config.data_dir, datadir::kStagedMemberName);
+  if (swapped.ok() || !disk.stat(staged).ok()) return swapped;
+  const std::string scratch = staged + std::string(datadir::kUnfinishedSuffix);
+  const bool is_withdrawn =
+      disk.stat(config.member_dir()).ok() && disk.rename(staged, scratch).ok() && disk.sync_dir(config.data_dir).ok();
+  if (is_withdrawn) (void)io::remove_tree(disk, scratch);
+  const char* const outcome = is_withdrawn ? "; the old data stays" : "; the member's next start finishes the restore";
+  return Status(swapped.code(), std::string(swapped.text()) + outcome);
+}
+
+std::function<uint64_t(int64_t)> bump_chooser(const cluster::Config& config, const std::string& from,
+                                              std::optional<uint64_t> given) {
+  return [&config, from, given](int64_t revision) {
+    io::RealDisk disk;
+    const KnownRevisions known = read_known_revisions(disk, config.data_dir, {config.backup_url, from});
+    if (!given) return static_cast<uint64_t>(restored_revision(revision, known, backup::unix_ms(base::RealClock())) - revision);
+    if (const int64_t highest = std::max(known.in_store, known.in_backup); std::cmp_less(*given, highest - revision)) {
+      base::log::warn("--bump-revision stays below revisions that clients may have seen", {{"highest", highest}});
+    }
+    return *given;
+  };
+}
+
+Exit restore_member(const Invocation& invocation, const MemberSettings& settings, const RestoreFlags& given,
+                    std::optional<uint64_t> bump) {
   const auto refuse = [](const Status& why) { return fail(kExitError, std::string(why.text())); };
   const bool from_file = !invocation.arguments.empty(), from_input = from_file && invocation.arguments[0] == "-";
-  const RestoreFlags flags = flags_for(settings.config, given, from_file);
+  RestoreFlags flags = flags_for(settings.config, given, from_file);
   if (!from_file && flags.from.empty()) {
     return fail(kExitBadArguments, settings.origin + " has no backup URL; name a snapshot file, or a backup with --from");
   }
   if (const Status joins = check_joins_by_itself(settings); !joins.ok()) return refuse(joins);
   io::RealDisk disk;
-  if (const Status stopped = check_not_running(settings.config, disk); !stopped.ok()) return refuse(stopped);
+  const cluster::Config& config = settings.config;
+  const auto lock = lock_out_member(config, disk, wait_for_lock(kMemberLockTimeout));
+  if (!lock.ok()) return refuse(lock.status());
   std::ifstream file;  // opened now, because the owner may have no access to it
   if (from_file && !from_input) file.open(invocation.arguments[0], std::ios::binary);
   const Result<bool> is_other_user = become_owner_of(settings.config.data_dir);
   if (!is_other_user.ok()) return refuse(is_other_user.status());
   adopt_storage_variables(settings.variables);
-  if (!from_file) return run_snapshot_restore(invocation, flags);
+  if (const Status earlier = datadir::finish_staged_restore(config, disk); !earlier.ok()) return refuse(earlier);
+  const Result<bool> has_member = holds_member(config, disk);
+  if (!has_member.ok()) return refuse(has_member.status());
+  flags.is_staged = *has_member;
+  flags.choose_bump = bump_chooser(config, flags.from, bump);
   std::istream* opened = *is_other_user && file.is_open() ? &file : nullptr;
-  return restore_file(invocation, flags, from_input ? &invocation.terminal.in : opened);
+  Exit exit = from_file ? restore_file(invocation, flags, from_input ? &invocation.terminal.in : opened)
+                        : run_snapshot_restore(invocation, flags);
+  const Status swapped = exit.code == kExitOk ? swap_or_withdraw(config, disk) : Status();
+  return swapped.ok() ? exit : refuse(swapped);
 }
 
 Exit run_cluster_restore(const Invocation& invocation, const ClusterRestoreFlags& flags) {
@@ -189,7 +240,8 @@ Exit run_cluster_restore(const Invocation& invocation, const ClusterRestoreFlags
   }
   const Result<MemberSettings> settings = read_member_settings(source);
   if (!settings.ok()) return fail(kExitError, std::string(settings.status().text()));
-  Exit exit = restore_member(invocation, *settings, flags.restore);
+  const bool has_bump = invocation.command.flags().changed("bump-revision");
+  Exit exit = restore_member(invocation, *settings, flags.restore, has_bump ? std::optional(flags.bump) : std::nullopt);
   if (exit.code != kExitOk) return exit;
   invocation.terminal.out << "restored member " << settings->config.name << " in " << settings->config.data_dir << "\n"
                           << "Start it, unless it is waiting to start. Other members join it if their data directory is empty; "
@@ -211,6 +263,8 @@ std::unique_ptr<Command> make_cluster_restore_command() {
   flags.add("revision", &values.restore.moment.revision, "as of this revision");
   flags.add("timeline", &values.restore.moment.timeline, "which timeline, as 'etcdutl backup list' names it");
   flags.add("cluster-id", &values.restore.cluster_id, "which cluster's backup, if the URL has several");
+  flags.add("bump-revision", &values.bump,
+            "raise the revision by this amount; 0 keeps it (default: above all that clients may have seen)");
   flags.add("from", &values.restore.from, "another backup than the member's --backup-url");
   flags.add("backup-key-file", &values.restore.key_file, "another key file than the member's");
   command->details = kDetails;

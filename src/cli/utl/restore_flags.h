@@ -27,9 +27,11 @@ struct RestoreFlags {
   // --- with --from ---
   std::string from, output, key_file, cluster_id;
   backup::MomentFlags moment;
-  // If set, the data directory may hold a member. This moves it away, and is called only after the replay has succeeded.
-  std::function<base::Status()> make_room;
-  std::function<uint64_t(int64_t revision)> choose_bump;  // as in datadir::RestoreOptions; called after make_room
+  // --- set by `etcdutl restore` ---
+  bool replaces_member = false;  // the data directory may hold one
+  bool is_staged = false;        // these as in datadir::RestoreOptions
+  bool leaves_database = true;
+  std::function<uint64_t(int64_t revision)> choose_bump;
 };
 
 // The only argument of `invocation` is the snapshot file; with `from` there is none.

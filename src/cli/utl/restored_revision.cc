@@ -18,33 +18,42 @@ base::Result<int64_t> revision_in_directory(io::Disk& disk, const std::string& d
   return member.ok() ? (*member)->revision() : member.status();
 }
 
-base::Result<int64_t> revision_in_backup(const std::string& url) {
+base::Result<backup::Span> highest_span_in_backup(const std::string& url) {
   const base::Result<std::unique_ptr<backup::Archive>> archive = backup::Archive::open(url, "");  // Headers need no key.
-  return archive.ok() ? backup::highest_revision(**archive) : archive.status();
+  return archive.ok() ? backup::highest_span(**archive) : archive.status();
 }
+
+int64_t add_saturating(int64_t revision, int64_t margin) { return std::min(revision, INT64_MAX - margin) + margin; }
 
 }  // namespace
 
-int64_t restored_revision(int64_t highest_known, int64_t unix_ms) {
+int64_t restored_revision(int64_t restored, const KnownRevisions& known, int64_t unix_ms) {
+  const int64_t highest = std::max({restored, known.in_store, known.in_backup});
+  if (known.in_backup > 0 && known.in_backup >= restored) {
+    return add_saturating(highest, known.has_stopped && highest == known.in_backup ? kMarginAfterStop : kMarginAfterLoss);
+  }
   const int64_t by_clock = (unix_ms - kRevisionEpochMs) * kRevisionsPerMs;
-  return by_clock > highest_known ? by_clock : std::min(highest_known, INT64_MAX - kBumpStep) + kBumpStep;
+  return by_clock > highest ? by_clock : add_saturating(highest, kBumpStep);
 }
 
-int64_t highest_known_revision(io::Disk& disk, const std::string& data_dir, const std::set<std::string>& backup_urls) {
-  int64_t highest = 0;
-  const auto include = [&highest](const std::string& source, const base::Result<int64_t>& revision) {
-    if (revision.ok()) {
-      highest = std::max(highest, *revision);
-    } else {
+KnownRevisions read_known_revisions(io::Disk& disk, const std::string& data_dir, const std::set<std::string>& backup_urls) {
+  const auto is_read = [](const std::string& source, const base::Status& status) {
+    if (!status.ok()) {
       base::log::warn("cannot read the last revision, so the new one is chosen without it",
-                      {{"source", source}, {"error", revision.status()}});
+                      {{"source", source}, {"error", status}});
     }
+    return status.ok();
   };
-  include(data_dir, revision_in_directory(disk, data_dir));
+  KnownRevisions known;
+  if (const auto revision = revision_in_directory(disk, data_dir); is_read(data_dir, revision.status())) known.in_store = *revision;
   for (const std::string& url : backup_urls) {
-    if (!url.empty()) include("backup", revision_in_backup(url));
+    if (url.empty()) continue;
+    const base::Result<backup::Span> span = highest_span_in_backup(url);
+    if (!is_read("backup", span.status()) || span->last_revision <= known.in_backup) continue;
+    known.in_backup = span->last_revision;
+    known.has_stopped = span->stopped;
   }
-  return highest;
+  return known;
 }
 
 }  // namespace cli::utl

@@ -53,7 +53,7 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
       file.empty() ? backup::replay_store(archive, *cluster, moment, folder, line.progress())
                    : backup::replay(archive, *cluster, moment, file + ".replaying", disk, file, line.progress());
   if (!done.ok()) return done.status();
-  const base::Result<int64_t> highest = file.empty() ? backup::highest_revision(archive) : 0;
+  const base::Result<backup::Span> highest = file.empty() ? backup::highest_span(archive) : backup::Span();
   if (interruption.interrupted() && file.empty()) return base::Status(base::Code::kCancelled, "interrupted");
   if (!highest.ok()) return highest.status();
   for (const std::string& why : done->skipped) {
@@ -63,7 +63,7 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
       "replayed the backup",
       {{"revision", done->revision}, {"written-at", backup::time_text(done->unix_ms)}, {"entries-applied", done->entries},
        {"cluster-id", base::hex(cluster->id)}, {"timeline", backup::timeline_text(done->timeline)}});
-  return FromBackup{*done, *highest, cluster->timelines.size() > 1, archive.cluster("").ok() ? 0 : cluster->id};
+  return FromBackup{*done, highest->last_revision, cluster->timelines.size() > 1, archive.cluster("").ok() ? 0 : cluster->id};
 }
 
 // Sets the options that depend on the replay. Returns the flags that give another member the same state.
@@ -116,6 +116,8 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
   options.bump_revision = flags.bump_revision;
   options.mark_compacted = flags.mark_compacted;
   options.choose_bump = flags.choose_bump;
+  options.is_staged = flags.is_staged;
+  options.leaves_database = flags.leaves_database;
   options.wait = wait_for_lock(lock_timeout(invocation.command));
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
@@ -129,7 +131,7 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
     if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
     const std::string made = flags.output.empty() ? options.data_dir + "/member" : flags.output;
     const base::Result<bool> there = io::exists(disk, made);
-    if (!there.ok() || (*there && !flags.make_room)) return fail(kExitError, made + " exists or cannot be accessed");
+    if (!there.ok() || (*there && !flags.replaces_member)) return fail(kExitError, made + " exists or cannot be accessed");
     const base::Result<bool> had_folder = io::exists(disk, options.data_dir);
     const std::string replayed_dir = options.data_dir + "/" + datadir::kReplayedFolder;
     const base::Result<FromBackup> replayed = replay(invocation, flags, *moment, disk, replayed_dir);
@@ -141,13 +143,13 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
     if (!flags.output.empty()) return Exit();
     options.store_dir = replayed_dir + "/member/store";
     FlagSet& given = invocation.command.flags();
-    same_state_flags = adopt_replay(*replayed, given.changed("bump-revision") || given.changed("mark-compacted"), options);
+    const bool bump_is_given = !flags.choose_bump && (given.changed("bump-revision") || given.changed("mark-compacted"));
+    same_state_flags = adopt_replay(*replayed, bump_is_given, options);
   }
   // The remaining work on a replayed store is short, so a signal does not interrupt it.
   const net::Interruption interruption([&] { from_backup ? void() : disk.stop(); });
   ProgressLine line(invocation.terminal.err, "restoring");
-  base::Status restored = flags.make_room ? flags.make_room() : base::Status();
-  if (restored.ok()) restored = datadir::restore_snapshot(disk, options, line.progress());
+  const base::Status restored = datadir::restore_snapshot(disk, options, line.progress());
   if (from_backup) {
     const base::Status removed = io::remove_tree(disk, options.data_dir + "/" + datadir::kReplayedFolder);
     if (!removed.ok()) base::log::warn("cannot remove the temporary files of the restore", {{"error", removed}});

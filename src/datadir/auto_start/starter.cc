@@ -226,6 +226,14 @@ Status Starter::detect_restored_data() {
 }
 
 void Starter::step() {
+  if (const Status claimed = parts_.claim_directory(); !claimed.ok()) {
+    return claimed.code() == Code::kUnavailable ? wait(std::string(claimed.text()), "") : finish(claimed);
+  }
+  decide_and_act();
+  if (done_) parts_.release_directory();
+}
+
+void Starter::decide_and_act() {
   if (Status detected = detect_restored_data(); !detected.ok()) return finish(detected);
   // What is known of the log would be written into a directory that the operator has cleared.
   if (local_.volume == VolumeState::kLog && log_fingerprint_.empty()) {

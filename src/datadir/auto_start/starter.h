@@ -33,6 +33,9 @@ class Starter {
     std::function<void(Done)> read_backup;
     uint64_t seed;
     std::function<void(const std::string&)> on_reason = nullptr;  // called when reason() changes
+    // Keep a restore out of the data directory while a decision is made and carried out, and for good after the last one.
+    std::function<base::Status()> claim_directory = [] { return base::Status(); };
+    std::function<void()> release_directory = [] {};
   };
 
   Starter(const cluster::Config& config, Parts parts) : config_(config), parts_(std::move(parts)), rng_(parts_.seed) {}
@@ -62,6 +65,7 @@ class Starter {
   void on_report(size_t contact, base::Result<Report> answer);
   base::Status detect_restored_data();
   void step();
+  void decide_and_act();
   void send_join_request(const Decision& decision);
   void exclude_log(const Decision& decision);
   base::Status save_verdicts();

@@ -53,20 +53,8 @@ Status rename_log_files(io::Disk& disk, const std::string& dir, const std::strin
   return {};
 }
 
-// Removes the set-aside log files whose member directory has been pruned.
-void prune_log_files(const cluster::Config& config, io::Disk& disk) {
-  const Result<Names> names = list_if_present(disk, config.wal_dir);
-  if (!names.ok()) return;
-  for (const std::string& name : *names) {
-    const std::string suffix = set_aside_suffix(name);
-    if (suffix.empty()) continue;
-    const Result<bool> is_kept = io::exists(disk, config.member_dir() + suffix);
-    if (is_kept.ok() && !*is_kept) (void)disk.unlink(io::join(config.wal_dir, name));
-  }
-}
-
 // The suffix of the newest copy, if the log's files can continue it: its member directory was renamed, and then a failure or a
-// crash kept the log from following. Otherwise empty. Another copy for each attempt would push out those that hold data.
+// crash kept the log from following. Otherwise empty.
 std::string unfinished_suffix(const cluster::Config& config, io::Disk& disk) {
   std::string suffix = set_aside_suffix(newest_set_aside(disk, config.member_dir()));
   const Result<Names> names = config.wal_dir.empty() ? Names() : list_if_present(disk, config.wal_dir);
@@ -151,11 +139,6 @@ Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const 
   if (done.ok()) done = io::write_file_durably(disk, io::join(config.member_dir(), kFirstStartFile), to_json(bootstrap));
   if (done.ok()) done = create_empty_log(config, disk, bootstrap.self, bootstrap.cluster_id);
   return done;
-}
-
-void prune_old_members(const cluster::Config& config, io::Disk& disk) {
-  prune_set_aside(disk, config.member_dir());
-  if (!config.wal_dir.empty()) prune_log_files(config, disk);
 }
 
 Result<Bootstrap> read_first_start(const cluster::Config& config, io::Disk& disk) {

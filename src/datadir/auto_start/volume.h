@@ -34,8 +34,6 @@ base::Status set_member_aside(const cluster::Config& config, io::Disk& disk);
 // REQUIRES: the volume is empty, or a cluster has admitted this member.
 base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const Bootstrap& bootstrap);
 base::Result<Bootstrap> read_first_start(const cluster::Config& config, io::Disk& disk);
-// Deletes the oldest set-aside copies. Call it only once the member runs in its cluster. Failures are logged.
-void prune_old_members(const cluster::Config& config, io::Disk& disk);
 
 // Differs between two logs, and is empty without one. A waiting member notices a restore into its directory by it.
 std::string log_fingerprint(const cluster::Config& config, io::Disk& disk);

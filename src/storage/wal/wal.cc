@@ -312,10 +312,11 @@ Status Wal::scan(io::Disk& disk, const std::string& dir, Index first, const Visi
 // --- creating and opening ---
 
 Result<bool> Wal::exists(io::Disk& disk, const std::string& dir) {
-  const Result<std::vector<SegmentName>> segments = list_segments(disk, dir);
-  if (segments.ok()) return !segments->empty();
-  if (segments.status().code() == Code::kNotFound) return false;
-  return segments.status();
+  // Not list_segments(), which would warn of each set-aside file at every check of a running member.
+  const Result<std::vector<std::string>> names = disk.list(dir);
+  if (names.status().code() == Code::kNotFound) return false;
+  if (!names.ok()) return names.status();
+  return std::ranges::any_of(*names, [](const std::string& name) { return wal::parse_segment_name(name).has_value(); });
 }
 
 Result<std::unique_ptr<Wal>> Wal::create(io::Disk& disk, const std::string& dir, std::string_view metadata,

@@ -16,7 +16,7 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.auth_client import User, enable
 from harness.backup_load import backup_lag
-from harness.etcdutl import UTL, utl
+from harness.etcdutl import UTL, config_file_flag, utl
 from harness.initialized import InitializedCluster
 
 AUTO = "--initial-cluster-state=auto"
@@ -54,11 +54,7 @@ class RecoveryCase(unittest.TestCase):
         self.flag = f"--backup-url={self.url}"
 
     def config_of(self, member):
-        """A flag that names a file with the settings of `member`; JSON is YAML."""
-        path = self.dir / f"{member.name}.yml"
-        settings = dict(flag[2:].split("=", 1) for flag in member.command()[1:])
-        path.write_text(json.dumps({name: int(value) if value.isdigit() else value for name, value in settings.items()}))
-        return f"--config-file={path}"
+        return config_file_flag(member, self.dir)
 
     def succeeds(self, *arguments):
         done = utl(*arguments)
@@ -239,6 +235,17 @@ class RisingRevision(RecoveryCase):
                 member.kill()
                 shutil.rmtree(member.data_dir)
                 highest = self.check_restore(member, highest)
+
+    def test_with_a_backup_the_revision_fits_into_32_bits(self):
+        with Member(AUTO, self.flag) as member:
+            self.save(member)
+            highest = revision_after_put(member)
+            for end in (Member.stop, Member.kill):
+                wait_until_backed_up(member)
+                end(member)
+                shutil.rmtree(member.data_dir)
+                highest = self.check_restore(member, highest)
+                self.assertLess(highest, 2 ** 27)
 
     def test_a_snapshot_of_a_restored_cluster_can_be_imported(self):
         with Member(AUTO) as member:

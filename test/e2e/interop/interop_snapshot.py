@@ -50,6 +50,24 @@ class Snapshot(unittest.TestCase):
         status = json.loads(etcdutl("snapshot", "status", scratch / "again.db", "-w", "json"))
         self.assertEqual(status["revision"], hashed[1])
 
+    def test_real_etcd_starts_on_what_we_restored_and_ours_goes_on_after_it(self):
+        scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        with harness.Member() as ours:
+            write_history(ours)
+            pairs = json.loads(ours.ctl("get", "", "--prefix", "-w", "json").stdout)["kvs"]
+            ours.ctl("snapshot", "save", str(scratch / "ours.db"))
+        for number, bump in enumerate(([], ["--bump-revision=1000", "--mark-compacted"])):
+            real = Real(data_dir=scratch / f"restored{number}")
+            subprocess.run([harness.BIN / "etcdutl", "snapshot", "restore", scratch / "ours.db", f"--data-dir={real.data_dir}",
+                            f"--initial-cluster=default={real.peer_url}", f"--initial-advertise-peer-urls={real.peer_url}",
+                            *bump], check=True, capture_output=True)
+            with real:
+                self.assertEqual(json.loads(real.ctl("get", "", "--prefix", "-w", "json").stdout)["kvs"], pairs)
+                real.ctl("put", "written", "by Go")
+                real.stop()
+                real.program = harness.SERVER
+                self.assertEqual(real.start().ctl("get", "written").stdout, "written\nby Go\n")
+
     def test_ours_starts_again_and_again_on_what_real_etcdutl_restored(self):
         scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
         with harness.Member() as ours:

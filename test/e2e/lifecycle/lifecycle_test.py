@@ -144,7 +144,7 @@ class Lifecycle(unittest.TestCase):
             wait_until_repaired(member)
             self.check_data(member, data)
 
-    def test_a_join_that_fails_prunes_nothing(self):
+    def test_a_join_that_fails_keeps_one_copy(self):
         with Cluster(AUTO) as cluster:
             member = cluster.members[0]
             cluster.put("key", "value")
@@ -168,16 +168,16 @@ class Lifecycle(unittest.TestCase):
             self.check_data(member, {b"key": b"value"})
             self.assertTrue((copies_of(member)[0] / "store/CURRENT").exists())
 
-    def test_a_completed_join_prunes(self):
+    def test_a_completed_join_deletes_no_copy(self):
         with Cluster(AUTO) as cluster:
             member = cluster.members[0]
             stop(member)  # After an early kill, its store could be empty.
             for number in (1, 2):
                 (member.data_dir / f"member.set-aside-{number}").mkdir()
             shutil.rmtree(member.data_dir / "member/wal")
-            wait_for_line(member.launch(), "removed an old set-aside copy")
-            self.assertLess(member.log.text().index(harness.READY), member.log.text().index("removed an old set-aside copy"))
-            self.assertEqual([path.name[-1] for path in copies_of(member)], ["2", "3"])
+            wait_for_line(member.launch(), "promoted this member to a voter")
+            member.stop()
+            self.assertEqual([path.name[-1] for path in copies_of(member)], ["1", "2", "3"])
 
     def test_after_a_forced_start_a_survivor_joins_and_repairs_work(self):
         with Cluster(AUTO, "--scrub-interval=500ms") as cluster:

@@ -100,6 +100,39 @@ TEST_CASE("archive: an unreadable full copy does not block pruning") {
   CHECK(prune(backup.archive, *backup.archive.cluster(""), 1'000'000).status().code() == Code::kDataLoss);
 }
 
+TEST_CASE("archive: retention counts only time that is known to have passed") {
+  constexpr int64_t kHourMs = 3'600'000, kDay = 24, kYear = 365 * kDay, kStart = 56 * kYear;
+  struct Row {
+    const char* rule;
+    std::vector<int64_t> copy_hours;  // since kStart; the last one is now
+    int64_t observed_hours;
+    uint64_t first_kept;  // counted from 1
+  };
+  for (const Row& row : {
+           Row{"daily copies", {0, 24, 48, 72, 96}, 0, 2},
+           Row{"a boot with the clock a year ahead", {0, 24, 48, kYear}, 0, 1},
+           Row{"the days after that boot", {0, 24, kYear, 48, 72, 96, 120}, 0, 4},
+           Row{"the clock stays ahead", {0, 24, kYear, kYear + 24, kYear + 48, kYear + 72, kYear + 96}, 96, 4},
+           Row{"a copy by a clock in 1970", {0, 24, -kStart, 48}, 1000, 1},
+           Row{"rare copies, while the member has watched its clock", {0, 200, 400}, 400, 2},
+           Row{"rare copies, after a restart", {0, 200, 400}, 1, 1},
+       }) {
+    CAPTURE(row.rule);
+    Backup backup({}, 0);
+    uint64_t index = 0;
+    for (const int64_t hour : row.copy_hours) {
+      ++index;
+      Header copy = backup.header(Kind::kCopy, index, index);
+      copy.unix_ms = (kStart + hour) * kHourMs;
+      REQUIRE((*backup.archive.create(copy, true))->finish().ok());
+    }
+    const Cluster cluster = *backup.archive.cluster("");
+    const Retention retention{(kStart + row.copy_hours.back()) * kHourMs, 3 * kDay * kHourMs, row.observed_hours * kHourMs};
+    REQUIRE(prune(backup.archive, cluster, retention_start(backup.archive, cluster, retention), retention.now_ms).ok());
+    CHECK(backup.archive.cluster("")->timelines[0].copies.front().first == Index(row.first_kept));
+  }
+}
+
 // Two clusters with the same id, or one before and after a restore: each timeline has its own end.
 TEST_CASE("archive: a whole timeline is pruned only if it has ended") {
   struct Row {

@@ -8,6 +8,7 @@
 #include "auth.pb.h"
 #include "backup/coverage.h"
 #include "backup/live/merger.h"
+#include "backup/time_text.h"
 #include "io/real_disk.h"
 #include "temporary_folder.h"
 #include "test_backup.h"
@@ -19,6 +20,7 @@ namespace backup {
 namespace {
 
 constexpr uint64_t kCopyAt = 100;  // as the database says
+constexpr int64_t kYear = 365L * 24 * 3600;
 
 // A full copy at second 100, and a chunk of two entries, which change nothing, for each of `seconds`.
 void fill(TestBackup& backup, const std::vector<int64_t>& seconds,
@@ -79,8 +81,13 @@ TEST_CASE("replay: the state of a time is the last one that existed by then") {
   for (const Row& row : {
            Row{"in order", {101, 102, 103, 104}, 102, 4},
            Row{"before the first chunk", {101, 102}, 100, 0},
-           Row{"the clock ran ahead for a while", {101, 3600, 102, 103, 104}, 103, 8},
-           Row{"the clock was set back", {3600, 3601, 101, 102, 103}, 102, 8},
+           Row{"the clock was a year ahead for a while", {101, kYear, 102, 103, 104}, 103, 8},
+           Row{"the clock was set back by a year", {kYear, kYear + 1, 101, 102, 103}, 102, 8},
+           Row{"a later boot was a year behind", {101, 102, 103, -kYear, 110}, 102, 4},
+           Row{"the last boot was a year behind", {101, 102, 103, -kYear}, 102, 4},
+           Row{"before the times in doubt", {101, 110, 120, 140, 130, 150}, 101, 2},
+           Row{"after the times in doubt", {101, 140, 130, 150, 160}, 150, 8},
+           Row{"the members' clocks differ a little", {101, 103, 102, 104}, 102, 2},
        }) {
     for (const uint64_t clock_epoch : {0, 1}) {  // 0: as older versions wrote
       CAPTURE(row.what);
@@ -100,6 +107,49 @@ TEST_CASE("replay: the state of a time is the last one that existed by then") {
   }
 }
 
+TEST_CASE("replay: a time that a step of the clock leaves in doubt is refused") {
+  struct Row {
+    const char* what;
+    std::vector<int64_t> seconds;
+    int64_t at, from, to;  // the last two: the step that the error names
+  };
+  for (const Row& row : {
+           Row{"a later boot was an hour behind", {5000, 5010, 1420, 5030}, 5005, 5010, 1420},
+           Row{"the cluster was idle before that boot", {5000, 1420, 5030}, 5005, 5000, 1420},
+           Row{"that boot was the last", {5000, 5010, 1420}, 5005, 5010, 1420},
+           Row{"the clock was an hour ahead", {101, 3700, 110, 120}, 115, 3700, 110},
+           Row{"the time may be during a boot in the past", {101, -kYear, 120}, 110, 101, -kYear},
+           Row{"the time may be during a boot in the future", {101, kYear, 120}, 110, kYear, 120},
+       }) {
+    for (const uint64_t clock_epoch : {0, 1}) {
+      CAPTURE(row.what);
+      TestBackup backup({}, 0);
+      backup.clock_epoch = clock_epoch;
+      fill(backup, row.seconds);
+      check_refused(backup, {{}, 1000 * row.at},
+                    "the clock went back between " + revision_text(41, 1000 * row.from) + " and " + revision_text(41, 1000 * row.to));
+    }
+  }
+}
+
+TEST_CASE("replay: a full copy with too early a time is not taken for an earlier state") {
+  TestBackup backup({}, 0);
+  fill(backup, {110, 120, 130, 140});
+  add_copy(backup, kCopyAt + 6, 105);
+  CHECK(replay_to(backup, {{}, 115'000})->index == Index(kCopyAt + 2));
+}
+
+TEST_CASE("replay: a timeline that began with its clock behind does not pass for the previous one") {
+  TestBackup backup({}, 0);
+  fill(backup, {5000, 5010});
+  const TimelineId first = backup.timeline;
+  backup.timeline = {base::Term(2), Index(200)};
+  add_copy(backup, 200, 1420);
+  add_heartbeat(backup, 200, 5030, 5010);
+  check_refused(backup, {{}, 5'005'000}, "that time is ambiguous");
+  CHECK(replay_to(backup, {{}, 5'005'000, {}, first})->index == Index(kCopyAt + 2));
+}
+
 TEST_CASE("replay: a time is found among thousands of chunks without opening each") {
   TestBackup backup({}, 0);
   backup.clock_epoch = 1;
@@ -107,7 +157,7 @@ TEST_CASE("replay: a time is found among thousands of chunks without opening eac
   for (int64_t i = 0; i < 3000; ++i) seconds.push_back(101 + (i < 2000 ? i : i - 500));  // set back once, by 500 s
   fill(backup, seconds);
   const TemporaryFolder folder;
-  for (const auto& [at, entries] : {std::pair(110, 20), std::pair(1700, 2 * 2100), std::pair(2200, 2 * 2600)}) {
+  for (const auto& [at, entries] : {std::pair(110, 20), std::pair(1500, 2 * 1400), std::pair(2200, 2 * 2600)}) {
     backup.store->opened = 0;
     const base::Result<std::unique_ptr<RestoredStore>> restored =
         RestoredStore::open(backup.archive, *backup.archive.cluster(""), {{}, 1000 * at}, folder.path + "/scratch");

@@ -1,0 +1,25 @@
+#include "lifecycle/directory_claim.h"
+
+#include "base/log.h"
+#include "datadir/staged_restore.h"
+#include "io/real_disk.h"
+
+namespace lifecycle {
+
+base::Status DirectoryClaim::take(const datadir::WaitForLock& wait) {
+  if (lock_ != nullptr) return {};
+  for (bool is_first = true;; is_first = false) {
+    base::Result<std::unique_ptr<io::DirectoryLock>> taken =
+        io::DirectoryLock::take(config_.data_dir, io::DirectoryLock::Mode::kShared);
+    if (taken.ok()) {
+      io::RealDisk disk;
+      base::Status finished = datadir::finish_staged_restore(config_, disk);
+      if (finished.ok()) lock_ = std::move(*taken);
+      return finished;
+    }
+    if (wait && is_first) base::log::info("waiting for a restore to end", {{"data-dir", config_.data_dir}});
+    if (!wait || !wait()) return {base::Code::kUnavailable, "a restore is running in " + config_.data_dir};
+  }
+}
+
+}  // namespace lifecycle
