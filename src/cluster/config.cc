@@ -209,7 +209,7 @@ Status check_listeners(const Config& config) {
   }
   for (const net::Url& url : config.listen_client_urls) taken.insert(url.address());
   for (const net::Url& url : config.listen_client_http_urls) {
-    if (taken.contains(url.address())) {
+    if (taken.contains(url.address()) && (url.is_unix() || url.port() != "0")) {
       return invalid("cannot bind both --listen-client-urls and --listen-client-http-urls on the same url " + url.text);
     }
   }

@@ -17,7 +17,9 @@ namespace etcd {
 namespace {
 
 // A longer wait would overflow the clock.
-constexpr std::chrono::milliseconds kReadyTimeoutMax = std::chrono::hours(24 * 365);
+constexpr std::chrono::milliseconds kWaitMax = std::chrono::hours(24 * 365);
+
+thread_local bool t_is_in_log_handler = false;
 
 // Signals that report a fault of the thread itself, and those of the profiles, stay open.
 sigset_t signals_of_host() {
@@ -34,12 +36,14 @@ sigset_t signals_of_host() {
 struct Server::Running {
   void run(const Settings& settings);
   void on_state(lifecycle::State state, const lifecycle::Failure& failure);
-  void on_ready(const lifecycle::BoundUrls& urls);
+  void on_ready(const lifecycle::BoundUrls& bound);
+  lifecycle::BoundUrls bound_urls();
 
   std::mutex mutex;  // guards the fields up to `error`
   std::condition_variable changed;
-  bool is_ready = false, has_ended = false;
-  std::vector<std::string> client_urls;
+  bool is_ready = false;
+  EndReason end_reason = EndReason::kNone;
+  lifecycle::BoundUrls urls;
   std::string error;
 
   std::stop_source stop;
@@ -54,9 +58,9 @@ void Server::Running::run(const Settings& settings) {
     on_state(state, failure);
     settings.observer.on_state(state, failure);
   };
-  observer.on_ready = [&](const lifecycle::BoundUrls& urls) {
-    on_ready(urls);
-    settings.observer.on_ready(urls);
+  observer.on_ready = [&](const lifecycle::BoundUrls& bound) {
+    on_ready(bound);
+    settings.observer.on_ready(bound);
   };
   lifecycle::run(settings.config, observer, stop.get_token());
 }
@@ -64,16 +68,23 @@ void Server::Running::run(const Settings& settings) {
 void Server::Running::on_state(lifecycle::State state, const lifecycle::Failure& failure) {
   const std::lock_guard lock(mutex);
   is_ready = false;
-  has_ended = state == lifecycle::State::kStopped || state == lifecycle::State::kFailed;
+  if (state == lifecycle::State::kFailed) end_reason = EndReason::kFailed;
+  // Only a removal stops a member without a request.
+  if (state == lifecycle::State::kStopped) end_reason = stop.stop_requested() ? EndReason::kStopped : EndReason::kRemoved;
   error = failure.error.text();
   changed.notify_all();
 }
 
-void Server::Running::on_ready(const lifecycle::BoundUrls& urls) {
+void Server::Running::on_ready(const lifecycle::BoundUrls& bound) {
   const std::lock_guard lock(mutex);
   is_ready = true;
-  client_urls = urls.client;
+  urls = bound;
   changed.notify_all();
+}
+
+lifecycle::BoundUrls Server::Running::bound_urls() {
+  const std::lock_guard lock(mutex);
+  return urls;
 }
 
 Server::Server(const Settings& settings) : running_(std::make_unique<Running>()) {
@@ -93,26 +104,34 @@ Server::~Server() { stop(); }
 
 bool Server::wait_until_ready(std::chrono::milliseconds timeout) {
   std::unique_lock lock(running_->mutex);
-  running_->changed.wait_for(lock, std::min(timeout, kReadyTimeoutMax),
-                             [this] { return running_->is_ready || running_->has_ended; });
+  running_->changed.wait_for(lock, std::min(timeout, kWaitMax),
+                             [this] { return running_->is_ready || running_->end_reason != EndReason::kNone; });
   return running_->is_ready;
 }
 
-std::vector<std::string> Server::client_urls() const {
-  const std::lock_guard lock(running_->mutex);
-  return running_->client_urls;
-}
+std::vector<std::string> Server::client_urls() const { return running_->bound_urls().client; }
+std::vector<std::string> Server::client_http_urls() const { return running_->bound_urls().client_http; }
+std::vector<std::string> Server::peer_urls() const { return running_->bound_urls().peer; }
+std::vector<std::string> Server::metrics_urls() const { return running_->bound_urls().metrics; }
 
 void Server::stop() {
   running_->stop.request_stop();
+  if (t_is_in_log_handler) return;
   std::call_once(running_->joining, [this] {
     if (running_->thread.joinable()) running_->thread.join();
   });
 }
 
-bool Server::has_ended() const {
+bool Server::has_ended() const { return end_reason() != EndReason::kNone; }
+
+bool Server::wait_until_ended(std::chrono::milliseconds timeout) {
+  std::unique_lock lock(running_->mutex);
+  return running_->changed.wait_for(lock, std::min(timeout, kWaitMax), [this] { return running_->end_reason != EndReason::kNone; });
+}
+
+Server::EndReason Server::end_reason() const {
   const std::lock_guard lock(running_->mutex);
-  return running_->has_ended;
+  return running_->end_reason;
 }
 
 std::string Server::error() const {
@@ -120,6 +139,13 @@ std::string Server::error() const {
   return running_->error;
 }
 
-void set_log_handler(std::function<void(std::string_view line)> handler) { base::log::set_handler(std::move(handler)); }
+void set_log_handler(std::function<void(std::string_view line)> handler) {
+  if (!handler) return base::log::set_handler(nullptr);
+  base::log::set_handler([host = std::move(handler)](std::string_view line) {
+    const bool was_inside = std::exchange(t_is_in_log_handler, true);
+    host(line);
+    t_is_in_log_handler = was_inside;
+  });
+}
 
 }  // namespace etcd

@@ -22,20 +22,29 @@ class Server {
   // For the etcd program, which reads its flags itself.
   struct Settings;
   explicit Server(const Settings& settings);
-  // Calls stop().
+  // Calls stop(). Not for the log handler.
   ~Server();
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
   // True once the member serves clients, which needs a quorum. False after `timeout`, or as soon as the member has ended.
   bool wait_until_ready(std::chrono::milliseconds timeout);
-  // The URLs of --listen-client-urls, with the chosen ports in place of 0. Empty until the member has been ready.
+  // The URLs of each --listen-*-urls flag, with the chosen ports in place of 0. Empty until the member has been ready.
   std::vector<std::string> client_urls() const;
+  std::vector<std::string> client_http_urls() const;
+  std::vector<std::string> peer_urls() const;
+  std::vector<std::string> metrics_urls() const;
 
-  // Hands over the leadership, lets calls finish, and returns when the member's threads, ports and files are closed.
+  // Hands over the leadership, lets calls finish, and returns when the member's threads, ports and files are closed. In the log
+  // handler it only begins the stop, because the member's threads wait for that handler.
   void stop();
   // The member was stopped, has failed, or was removed from its cluster.
   bool has_ended() const;
+  // True once it has ended, with its ports and files closed. False after `timeout`. Not for the log handler.
+  bool wait_until_ended(std::chrono::milliseconds timeout);
+  enum class EndReason { kNone, kStopped, kRemoved, kFailed };
+  // kNone until it has ended.
+  EndReason end_reason() const;
   // Why it has failed; empty if it has not.
   std::string error() const;
 

@@ -9,6 +9,8 @@
 #include <string_view>
 
 #include "base/json/writer.h"
+#include "datadir/locked_file.h"
+#include "io/real_disk.h"
 #include "net/sys.h"
 
 namespace cli {
@@ -57,6 +59,9 @@ base::Status ReadyFile::prepare() {
   }
   is_regular_ = !exists || S_ISREG(info.st_mode);
   if (!is_regular_) return {};
+  io::RealDisk disk;
+  const base::Status unlocked = datadir::open_locked(disk, path_, io::OpenMode::kReadWrite, nullptr).status();
+  if (unlocked.code() == base::Code::kFailedPrecondition) return {};
   // The folder may be the data directory, which does not exist yet.
   return exists && ::unlink(path_.c_str()) != 0 ? ready_file_error(path_) : base::Status();
 }
@@ -73,6 +78,11 @@ base::Status ReadyFile::write(const lifecycle::BoundUrls& urls) {
   const std::string line = json.end_object().take() + "\n";
   const std::string target = is_regular_ ? path + ".tmp" : path;
   const int fd = descriptor_ ? *descriptor_ : ::open(target.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+  if (fd >= 0 && is_regular_) {
+    // Shared, so that readers may lock it too. Without locks, a second start takes the file for stale.
+    io::RealDisk disk;
+    if (auto locked = datadir::open_locked(disk, target, io::OpenMode::kRead, nullptr); locked.ok()) lock_ = std::move(*locked);
+  }
   const bool is_written = fd >= 0 && write_all(fd, line) && (!is_regular_ || ::rename(target.c_str(), path.c_str()) == 0);
   base::Status status = is_written ? base::Status() : ready_file_error(path);
   if (fd > STDERR_FILENO) ::close(fd);

@@ -20,6 +20,9 @@ namespace {
 using lifecycle::State;
 
 constexpr const char* kReadyFileFailed = "cannot write --ready-file";
+constexpr auto kExtensionInterval = std::chrono::seconds(1);
+// What is left after the last one is for the member to catch up and find its quorum.
+constexpr std::string_view kExtension = "EXTEND_TIMEOUT_USEC=90000000";
 
 // The main thread waits here, while the member runs on threads of its own.
 class Process {
@@ -32,6 +35,7 @@ class Process {
   void on_state(State state, const lifecycle::Failure& failure);
   void on_ready(const lifecycle::BoundUrls& urls);
 
+  void extend_start_timeout();
   void on_signal(int signal);
   void report_failure() const;
 
@@ -39,7 +43,9 @@ class Process {
   ReadyFile& ready_file_;
   asio::io_context loop_;
   asio::signal_set signals_{loop_, SIGINT, SIGTERM};
+  asio::steady_timer extension_timer_{loop_};
   std::atomic<State> state_{State::kInspecting};
+  std::atomic<bool> was_ready_{false};
   lifecycle::Failure failure_;  // read after the member's thread has ended
   base::Status ready_file_error_;
   int stop_signal_ = 0;
@@ -55,11 +61,23 @@ void Process::on_state(State state, const lifecycle::Failure& failure) {
 }
 
 void Process::on_ready(const lifecycle::BoundUrls& urls) {
+  was_ready_ = true;
   base::log::info("notifying init daemon");
   if (notify_service_manager("READY=1")) base::log::info("successfully notified init daemon");
   asio::post(loop_, [this, urls] {
     ready_file_error_ = ready_file_.write(urls);
     if (!ready_file_error_.ok()) loop_.stop();  // Its reader would wait forever.
+  });
+}
+
+// An import or a repair takes as long as the data is large, and would begin again after a timeout.
+void Process::extend_start_timeout() {
+  extension_timer_.expires_after(kExtensionInterval);
+  extension_timer_.async_wait([this](const asio::error_code& error) {
+    if (error || was_ready_) return;
+    const State state = state_;
+    if (state == State::kInspecting || state == State::kOpening || state == State::kRepairing) (void)notify_service_manager(kExtension);
+    extend_start_timeout();
   });
 }
 
@@ -92,6 +110,7 @@ void Process::run() {
   settings.observer.on_state = std::bind_front(&Process::on_state, this);
   settings.observer.on_ready = std::bind_front(&Process::on_ready, this);
   etcd::Server server(settings);
+  extend_start_timeout();
   loop_.run();
   server.stop();
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The server as a process: its files and their modes, signals, exit codes, flags that are wrong, logs that are JSON."""
 
+import fcntl
 import json
 import os
 import signal
@@ -137,7 +138,22 @@ class Life(unittest.TestCase):
                 notified.settimeout(harness.START_SECONDS_MAX)
                 member.environment["NOTIFY_SOCKET"] = path
                 member.start()
-                self.assertEqual(notified.recv(64), b"READY=1")
+                while (message := notified.recv(64)) != b"READY=1":
+                    self.assertRegex(message, b"^EXTEND_TIMEOUT_USEC=")
+
+    def test_a_long_opening_extends_the_start_timeout(self):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notified, harness.Member() as member:
+            member.kill()
+            member.environment["NOTIFY_SOCKET"] = str(member.root / "notify")
+            notified.bind(member.environment["NOTIFY_SOCKET"])
+            notified.settimeout(harness.START_SECONDS_MAX)
+            with open(member.data_dir / "member/store/LOCK", "r+b") as lock:
+                fcntl.lockf(lock, fcntl.LOCK_EX)  # The opening lasts as long as this.
+                member.launch()
+                for _ in range(2):
+                    self.assertEqual(notified.recv(64), b"EXTEND_TIMEOUT_USEC=90000000")
+            while notified.recv(64) != b"READY=1":
+                pass
 
 
 class Flags(unittest.TestCase):

@@ -2,6 +2,8 @@
 """Members inside another program (embed_client.cc), and the flags for test fixtures. ROUNDS=n changes the number of starts.
 In a sanitizer build, the host's exit code also reports leaked memory."""
 
+import contextlib
+import http.client
 import json
 import os
 import re
@@ -138,7 +140,35 @@ class Embedded(unittest.TestCase):
                                  (running.command()[1:], "address already in use")):
                 host = Host(self, flags)
                 self.assertRegex(" ".join(host.ask("start")), f"^failed .*{error}")
+                self.assertEqual(host.ask("end"), ["ended", "failed"])
                 host.end()
+
+    def test_all_urls_and_a_stop_from_the_log_handler(self):
+        member = Member(*ANY_CLIENT_PORT, *(f"--listen-{kind}-urls={ANY_PORT}" for kind in ("client-http", "peer", "metrics")))
+        self.addCleanup(member.remove)
+        host = Host(self, member.command()[1:])
+        host.start()
+        _, client_http, peer, metrics = host.ask("urls")
+        self.assertEqual(harness.http_request(peer, "/members")[0], 200)
+        self.assertEqual(harness.http_request(metrics, "/readyz")[0], 200)
+        port = harness.free_port()
+        host.ask("stop at added member")
+        with contextlib.suppress(OSError, http.client.HTTPException):  # The member may close before it answers.
+            post(client_http, "/v3/cluster/member/add", {"peerURLs": [f"http://127.0.0.1:{port}"], "isLearner": True})
+        self.assertEqual(host.ask("end"), ["ended", "stopped"])
+        host.end()
+
+    def test_a_removal_is_told_from_a_stop(self):
+        cluster = self.cluster()
+        embedded, *others = cluster.members
+        host = Host(self, embedded.command()[1:])
+        for member in others:
+            member.launch()
+        host.start()
+        wait_until("the others", lambda: all(member.status() for member in others))
+        cluster.take_out(embedded)
+        self.assertEqual(host.ask("end"), ["ended", "removed"])
+        host.end()
 
     def test_configuration_file(self):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -163,6 +193,27 @@ class Fixture(unittest.TestCase):
         self.assertEqual(harness.http_request(urls["peer_urls"][0], "/version")[0], 200)
         self.assertEqual(post(urls["client_urls"][0], "/v3/cluster/member/list", {})["members"][0]["clientURLs"],
                          urls["client_urls"])
+
+    def test_both_client_flags_take_port_zero(self):
+        member = Member(*ANY_CLIENT_PORT, f"--listen-client-http-urls={ANY_PORT}", "--ready-file=ready.json")
+        with member:
+            ready = member.root / "ready.json"
+            urls = json.loads(wait_until("the file", lambda: ready.exists() and ready.read_text()))
+            harness.ctl("put", "key", "value", endpoint=urls["client_urls"][0])
+            self.assertEqual(post(urls["client_http_urls"][0], "/v3/kv/range", {"key": text(b"key")})["count"], "1")
+
+    def test_a_failed_start_removes_only_the_ready_file_of_a_dead_member(self):
+        with Member("--ready-file=ready.json") as member:
+            ready = member.root / "ready.json"
+            line = wait_until("the file", lambda: ready.exists() and ready.read_text())
+            second = subprocess.run(member.command(), cwd=member.root, capture_output=True, text=True,
+                                    env=harness.clean_environment(), timeout=harness.START_SECONDS_MAX)
+            self.assertIn("address already in use", second.stderr)
+            self.assertEqual(ready.read_text(), line)
+            member.kill()
+            with socket.create_server(("127.0.0.1", int(member.peer_url.rsplit(":", 1)[1]))):
+                self.assertEqual(member.launch().wait(), 1)
+            self.assertFalse(ready.exists())
 
     def test_a_ready_file_that_cannot_be_written_ends_the_start(self):
         for path in ("/dev/fd/77", "/dev/fd/x", "/nonexistent/ready.json", "."):

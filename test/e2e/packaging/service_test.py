@@ -78,7 +78,8 @@ class Unit(unittest.TestCase):
             manager.settimeout(harness.START_SECONDS_MAX)
             service.environment = {"NOTIFY_SOCKET": f"@{service.root.name}"}
             service.start()
-            self.assertIn(b"READY=1", manager.recv(4096))
+            while b"READY=1" not in (message := manager.recv(4096)):
+                self.assertIn(b"EXTEND_TIMEOUT_USEC", message)
         service.environment = {}
         cluster.ctl("put", "key", "value")
         saved = cluster.folder / "saved.db"
