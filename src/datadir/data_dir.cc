@@ -159,6 +159,7 @@ Result<uint64_t> import_database(storage::bolt::Rows& rows, io::Disk& disk, cons
 }
 
 constexpr const char* kOutdatedSuffix = ".outdated";  // suffix of the store that an imported one replaces
+constexpr const char* kDisplacedSuffix = ".displaced";
 
 // Imports the database of a Go etcd into a new store. The store is renamed into place only when it is complete, and an older
 // store is removed then. The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
@@ -180,7 +181,8 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   Result<bool> has_outdated = io::exists(disk, store);
   if (!has_outdated.ok()) return has_outdated.status();
   if (*has_outdated && database.displaces_store) {
-    const Result<std::string> aside = set_aside(disk, store);
+    // Not under the name of the stores that repairs leave, of which only the newest stay.
+    const Result<std::string> aside = set_aside(disk, store, store + kDisplacedSuffix);
     if (!aside.ok()) return aside.status();
     base::log::warn("the database replaces the store, which was set aside", {{"database", database.path}, {"path", *aside}});
   } else if (*has_outdated) {

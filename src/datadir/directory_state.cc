@@ -123,6 +123,13 @@ Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk
     state.last_index = log.entries.empty() ? log.start.index : log.entries.back().index;
     state.log_is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
     if (log.entries.empty() && log.start.term == base::Term(1)) state.restored_voters = log.start.conf_state.voters;
+    state.lineage = read_lineage(disk, config.member_dir(), state.self);
+    if (!state.restored_voters.empty()) {
+      const uint64_t source = state.lineage.is_pending ? state.lineage.source : 0;
+      state.lineage = {0, true, 0, source, parse_chain(store.ok() ? store->head.lineage : "")};
+    } else if (state.log_is_empty || state.lineage.is_pending) {
+      state.lineage = {};
+    }
     std::map<NodeId, cluster::Member> members = members_outside_store(config, disk, log);
     state.own_peer_urls = members[state.self].peer_urls;
     state.peers = find_peers(config, std::move(members), log, state.self);
@@ -133,6 +140,7 @@ Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk
   if (read.code() != Code::kDataLoss && read.code() != Code::kNotFound) return read;
   state.log = DirectoryState::Log::kDamaged;
   state.log_damage = read.text();
+  state.lineage = read_lineage(disk, config.member_dir(), base::kNoNode);
   return state;
 }
 
@@ -152,6 +160,7 @@ Result<DirectoryState> classify_without_log(const cluster::Config& config, io::D
   if (*has_files || has_copies) {
     state.log = DirectoryState::Log::kLost;
     state.log_damage = "no log in " + config.effective_wal_dir() + " though " + config.data_dir + " holds a member's data";
+    state.lineage = read_lineage(disk, config.member_dir(), base::kNoNode);
   }
   return state;
 }

@@ -12,6 +12,7 @@
 #include "base/status.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
+#include "datadir/lineage.h"
 #include "datadir/locked_file.h"
 #include "datadir/repair/damage_mark.h"
 #include "io/disk.h"
@@ -28,6 +29,7 @@ struct DirectoryState {
   };
   Log log = Log::kNone;
   std::string log_damage;  // kLost and kDamaged: what is wrong
+  Lineage lineage;         // without its origin while it is pending
 
   // --- kSound only ---
   base::NodeId self;

@@ -15,6 +15,7 @@
 #include "datadir/auto_start/volume.h"
 #include "datadir/data_dir.h"
 #include "datadir/database_file.h"
+#include "datadir/lineage.h"
 #include "datadir/repair/damage_mark.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/sha256.h"
@@ -295,6 +296,13 @@ Status write_database_of(storage::Engine& engine, io::Disk& disk, const std::str
   return write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), nullptr);
 }
 
+// Members that were each restored alone recognize each other by this (auto_start/decision.h).
+Status write_source(io::Disk& disk, const std::string& member_dir, NodeId self, const storage::Engine& engine, int64_t revision) {
+  const Result<uint64_t> digest = state_digest(engine, revision);
+  if (!digest.ok()) return digest.status();
+  return io::write_file_durably(disk, lineage_path(member_dir), lineage_file_text(self, {0, true, 0, *digest | 1, {}}));
+}
+
 // Writes the store: all rows except the old membership, the new membership, and the applied index.
 Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions& options, const Progress& progress,
                    const NewCluster& cluster, OldCluster* old, std::string* v2_json) {
@@ -312,6 +320,9 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
     *old = *adopted;
   }
   const int64_t latest = old->latest_revision;
+  if (cluster.members.size() == 1) {
+    if (Status noted = write_source(disk, io::parent(dir), cluster.self, **engine, latest); !noted.ok()) return noted;
+  }
   const uint64_t bump = options.choose_bump ? options.choose_bump(latest) : options.mark_compacted ? options.bump_revision : 0;
   if (bump > 0) {
     if (bump > static_cast<uint64_t>(kBumpedRevisionMax - std::min(latest, kBumpedRevisionMax))) {

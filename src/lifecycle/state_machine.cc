@@ -44,7 +44,7 @@ void StateMachine::on(const event::Inspected& inspected) {
   // A forced start says that the peers are gone.
   if (is_repairable && may_repair_ && !forces_new_cluster_) {
     plan_ = {found->store_damage->cause,        found->self, found->cluster_id, found->term, found->log_start, found->peers,
-             found->store_damage->is_divergence};
+             found->store_damage->is_divergence, found->lineage};
     state_ = State::kRepairing;
   } else if (open_error_.ok()) {
     state_ = State::kOpening;

@@ -137,6 +137,7 @@ std::unique_ptr<web::Pages> make_pages(asio::io_context& home, member::Node& nod
                                            .reconfiguration = all.reconfiguration,
                                            .maintainer = all.maintainer,
                                            .divergence = all.divergence,
+                                           .lineage = all.lineage,
                                            .fitness = all.fitness,
                                            .leader_priority = all.leader_priority,
                                            .reports = report_parts(node)},
@@ -198,7 +199,8 @@ backup::MemberParts backup_parts(const member::Node& node) {
           .store = all.store,
           .driver = all.driver,
           .maintainer = all.maintainer,
-          .divergence = all.divergence};
+          .divergence = all.divergence,
+          .lineage = all.lineage.lineage()};
 }
 
 RemovalParts removal_parts(const member::Node& node) {

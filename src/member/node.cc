@@ -22,6 +22,7 @@
 #include "member/admission/admission.h"
 #include "member/errors.h"
 #include "member/leases.h"
+#include "member/lineage_keeper.h"
 #include "member/maintenance/auto_compactor.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/defragmenter.h"
@@ -243,6 +244,7 @@ Status Node::recover(datadir::DataDir& data) {
   create_applier();
   create_maintenance();
   if (Status status = prefix_quotas_->recover(); !status.ok()) return status;
+  if (Status status = lineage_->recover(data, *engine_); !status.ok()) return status;
   create_repair(data);
 
   // 4. The log: entries after the applied index are applied again.
@@ -280,6 +282,7 @@ void Node::start(std::function<void()> on_ready) {
   versions_->start();
   auto_compactor_->start();
   corruption_checker_->start();
+  lineage_->start();
   divergence_->start();
   releases_->start();
   go_comparison_->start();
@@ -615,6 +618,7 @@ base::Result<StorePosition> Node::swap_images(Images& images) {
     report_if_ready();
   }
   commits_.on_store_replaced();
+  lineage_->on_store_replaced();
   watchers_->on_restart(revision_before);
   return StorePosition{commits_.index(), store_->current_revision()};
 }
@@ -703,7 +707,7 @@ void Node::on_store_corrupt(const Status& error) {
 }
 
 void Node::on_diverged() {
-  repair_->on_diverged(divergence_->state().index);
+  lineage_->when_replaceable([this] { repair_->on_diverged(divergence_->state().index); });
   health_.fail(errors::diverged());
 }
 

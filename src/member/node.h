@@ -58,6 +58,7 @@ class GoComparison;
 class LeaderGuard;
 class LeaderPriority;
 class Leases;
+class LineageKeeper;
 class IndexKeeper;
 class Quota;
 class QuotaTable;
@@ -104,6 +105,7 @@ struct Components {
   Quota& quota;
   QuotaTable& prefix_quotas;
   DivergenceMonitor& divergence;
+  LineageKeeper& lineage;
   CorruptionChecker& corruption_checker;
   VersionMonitor& versions;
   ReleaseMonitor& releases;
@@ -266,6 +268,7 @@ class Node final : public Consensus {
   std::unique_ptr<Quota> quota_;
   std::unique_ptr<QuotaTable> prefix_quotas_;
   std::unique_ptr<DivergenceMonitor> divergence_;
+  std::unique_ptr<LineageKeeper> lineage_;
   std::unique_ptr<ReleaseMonitor> releases_;
   std::unique_ptr<GoComparison> go_comparison_;
   std::unique_ptr<RaftDriver> driver_;

@@ -4,6 +4,7 @@
 #include "datadir/takeover/downgrade_guard.h"
 #include "member/access/access.h"
 #include "member/leases.h"
+#include "member/lineage_keeper.h"
 #include "member/maintenance/maintainer.h"
 #include "member/maintenance/quota.h"
 #include "member/maintenance/release_monitor.h"
@@ -72,6 +73,7 @@ void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> wait
     datadir::update_downgrade_guard(environment_.files, config_, membership_);
   const wire::InternalRequest& request = entry.request;
   if (entry.outcome.status.ok()) {
+    if (request.op == wire::Op::kClusterMemberAttrSet) lineage_->on_publication(entry.bytes);
     if (request.op == wire::Op::kCompaction) maintainer_->on_compaction();
     prefix_quotas_->on_applied(request.op, request.body);
     quota_->on_applied(request.op, request.body);

@@ -9,6 +9,7 @@
 #include "member/access/access.h"
 #include "member/entry_check.h"
 #include "member/leases.h"
+#include "member/lineage_keeper.h"
 #include "member/maintenance/auto_compactor.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/defragmenter.h"
@@ -219,6 +220,16 @@ void Node::create_maintenance() {
       .maintainer = *maintainer_,
       .on_diverged = [this] { on_diverged(); },
   });
+  lineage_ = std::make_unique<LineageKeeper>(LineageKeeper::Parts{
+      .config = config_,
+      .environment = environment_,
+      .membership = membership_,
+      .backend = backend_,
+      .consensus = *this,
+      .revision = [this] { return store_->current_revision(); },
+      .has_same_data = [this](base::NodeId id) { return divergence_->has_same_data(id); },
+      .on_same_origin = [this] { driver_->accept_low_terms(); },
+  });
   releases_ = std::make_unique<ReleaseMonitor>(environment_, membership_, [this] {
     return cluster::ClusterUse{.auth = access_->enabled(), .alarm = !alarms_.all().empty()};
   });
@@ -277,6 +288,8 @@ void Node::create_replication() {
       .on_store_corrupt = std::bind_front(&Node::on_store_corrupt, this),
       .on_removed = [this] { on_removed(base::Duration(0)); },
       .after_turn = [this] { after_turn(); },
+      .lineage = [this] { return datadir::to_text(lineage_->lineage()); },
+      .admits_lineage = std::bind_front(&LineageKeeper::admits, lineage_.get()),
   });
   reconfiguration_ = std::make_unique<Reconfiguration>(Reconfiguration::Parts{
       .config = config_, .environment = environment_, .membership = membership_, .driver = *driver_, .consensus = *this});
@@ -321,6 +334,7 @@ void Node::list_components() {
                                  .quota = *quota_,
                                  .prefix_quotas = *prefix_quotas_,
                                  .divergence = *divergence_,
+                                 .lineage = *lineage_,
                                  .corruption_checker = *corruption_checker_,
                                  .versions = *versions_,
                                  .releases = *releases_,
@@ -349,6 +363,7 @@ std::unique_ptr<AutoMember> make_auto_member(Node& node) {
   AutoMember::Parts parts{.config = all.config,
                           .environment = all.environment,
                           .membership = all.membership,
+                          .lineage = all.lineage.lineage(),
                           .health = all.health,
                           .driver = all.driver,
                           .reconfiguration = all.reconfiguration,
@@ -364,6 +379,7 @@ bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared
                          .alarms = all.alarms,
                          .health = all.health,
                          .divergence = all.divergence,
+                         .lineage = all.lineage.lineage(),
                          .maintainer = all.maintainer,
                          .consensus = node};
   return donate_snapshot(loop, parts, call);

@@ -39,6 +39,9 @@ struct Request {
 // The bodies of status 412, which are Go etcd's.
 inline constexpr const char* kClusterIdMismatch = "cluster ID mismatch";
 inline constexpr const char* kIncompatibleVersion = "incompatible version";
+// Ours. The field is in requests and in the responses that open a stream.
+inline constexpr const char* kLineageMismatch = "lineage mismatch";
+inline constexpr const char* kLineageField = "x-etcd-lineage";
 
 struct Refusal {
   int status = 400;

@@ -180,12 +180,19 @@ void HttpTransport::add_remote(const Request& request) {
   remotes_.emplace(sender.id, std::make_shared<Peer>(shared_, sender.id, std::move(sender.urls), false));
 }
 
+std::optional<Refusal> HttpTransport::check_lineage(const Request& request) const {
+  if (shared_->admits_lineage(sender_of(request).id, request.header(kLineageField))) return std::nullopt;
+  return Refusal{412, kLineageMismatch, {}, "lineage"};
+}
+
 std::optional<Refusal> HttpTransport::admit_stream(const Request& request, Channel* channel, NodeId* from) {
   std::optional<Refusal> refusal = check_stream(shared_->us, request, channel, from);
   if (refusal) {
     log_refusal(shared_->us, request, *refusal);
     return refusal;
   }
+  // Before the removal: one in another history must not stop the sender.
+  if (std::optional<Refusal> foreign = check_lineage(request)) return foreign;
   if (removed_.contains(*from)) {
     base::log::warn("rejected stream from remote peer because it was removed",
                     {{"local-member-id", base::hex(shared_->us.self.value())},
@@ -220,10 +227,12 @@ void HttpTransport::open_stream(NodeId from, Channel channel, std::shared_ptr<Ou
 
 std::optional<Refusal> HttpTransport::admit_post(const Request& request) {
   std::optional<Refusal> refusal = check_post(shared_->us, request);
-  if (refusal)
+  if (refusal) {
     log_refusal(shared_->us, request, *refusal);
-  else
-    add_remote(request);
+    return refusal;
+  }
+  refusal = check_lineage(request);
+  if (!refusal) add_remote(request);
   return refusal;
 }
 

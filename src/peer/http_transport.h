@@ -46,6 +46,7 @@ class HttpTransport final : public Transport {
 
   // --- for the peer port ---
   const Identity& us() const { return shared_->us; }
+  std::string lineage() const { return shared_->lineage(); }
   // GET /raft/stream/...: null, and the caller begins the answer and calls open_stream(); or what to answer.
   std::optional<Refusal> admit_stream(const Request& request, Channel* channel, base::NodeId* from);
   void open_stream(base::NodeId from, Channel channel, std::shared_ptr<Outlet> outlet);
@@ -62,6 +63,7 @@ class HttpTransport final : public Transport {
 
  private:
   void add_remote(const Request& request);
+  std::optional<Refusal> check_lineage(const Request& request) const;
   std::shared_ptr<Peer> find(base::NodeId id) const;
 
   const std::shared_ptr<Shared> shared_;

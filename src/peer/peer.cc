@@ -438,7 +438,7 @@ asio::awaitable<Status> Peer::post_message(HttpClient& client, const raft::Messa
   std::string body;
   append_message(message, body);
   const size_t bytes = body.size();
-  http1::Fields fields = request_fields(shared_->us, std::nullopt, "application/protobuf");
+  http1::Fields fields = shared_->fields_for(std::nullopt, "application/protobuf");
   Status sent = co_await client.request("POST", "/raft", std::move(fields), bytes, shared_->timeouts.write);
   if (sent.ok()) sent = co_await client.write(std::move(body), shared_->timeouts.write);
   if (!sent.ok()) co_return sent;
@@ -447,7 +447,7 @@ asio::awaitable<Status> Peer::post_message(HttpClient& client, const raft::Messa
   sent_bytes_.add(bytes);
   if (answer->status == 204) co_return Status();
   if (answer->status == 403 && shared_->events != nullptr) shared_->events->on_self_removed();
-  if (answer->status == 412) {
+  if (answer->status == 412 && !answer->body.starts_with(kLineageMismatch)) {
     const bool version = answer->body.starts_with(kIncompatibleVersion);
     base::log::warn(version ? "request sent was ignored by remote peer due to server version incompatibility"
                             : "request sent was ignored by remote peer due to cluster ID mismatch",
@@ -520,7 +520,7 @@ asio::awaitable<Status> Peer::send_database(HttpClient& client, const raft::Mess
   base::append_be64(head, serialized_size(message));
   append_message(message, head);
   const uint64_t length = head.size() + **arrival->size;
-  http1::Fields fields = request_fields(shared_->us, std::nullopt, "application/octet-stream");
+  http1::Fields fields = shared_->fields_for(std::nullopt, "application/octet-stream");
   Status sent = co_await client.request("POST", "/raft/snapshot", std::move(fields), length, kSnapshotStall);
   if (sent.ok()) sent = co_await client.write(std::move(head), kSnapshotStall);
   while (sent.ok() && !closed_) {
@@ -583,7 +583,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   Status status = co_await client.open(url, shared_->timeouts.dial);
   if (!status.ok()) co_return status;
   client.set_dead_after(shared_->timeouts.read);
-  http1::Fields fields = request_fields(shared_->us, id_, {});
+  http1::Fields fields = shared_->fields_for(id_, {});
   std::string path = std::string(kStreamPrefix) + std::string(path_of(channel)) + "/" + base::hex(shared_->us.self.value());
   status = co_await client.request("GET", std::move(path), std::move(fields), 0, shared_->timeouts.write);
   if (!status.ok()) co_return status;
@@ -606,6 +606,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
     }
     co_return Status(Code::kUnavailable, "unhandled stream status " + http1::reason_phrase(answered));
   }
+  if (!shared_->admits_lineage(id_, client.head().find(kLineageField))) co_return Status(Code::kUnavailable, kLineageMismatch);
   *was_open = true;
   set_active();
   base::log::info("established TCP streaming connection with remote peer",

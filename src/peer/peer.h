@@ -82,6 +82,15 @@ struct Shared {
   Events* events = nullptr;  // null: stopped
 
   base::Instant now() const { return timers.clock().now(); }
+  std::string lineage() const { return events != nullptr ? events->lineage() : std::string(); }
+  bool admits_lineage(base::NodeId from, std::string_view text) const {
+    return events == nullptr || events->admits_lineage(from, text);
+  }
+  http1::Fields fields_for(std::optional<base::NodeId> to, std::string_view content_type) const {
+    http1::Fields fields = request_fields(us, to, content_type);
+    if (std::string text = lineage(); !text.empty()) fields.emplace_back(kLineageField, std::move(text));
+    return fields;
+  }
 };
 
 class Peer : public std::enable_shared_from_this<Peer> {

@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/clock.h"
@@ -43,6 +44,10 @@ class Events {
   virtual void on_gone(base::NodeId id) = 0;
   // Another member says that we were removed from the cluster.
   virtual void on_self_removed() = 0;
+
+  // The text of this member's lineage (datadir/lineage.h), and whether one that another member names fits it. Empty: none.
+  virtual std::string lineage() const { return {}; }
+  virtual bool admits_lineage(base::NodeId /*from*/, std::string_view /*lineage*/) { return true; }
 };
 
 class Transport {

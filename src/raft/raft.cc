@@ -104,7 +104,7 @@ void Raft::load(const HardState& state) {
   log_.set_committed(state.commit);
   term_ = state.term;
   vote_ = state.vote;
-  if (term_ >= kRestoredTermMin && log_.last_entry_id().term == kFoundersTerm) restored_from_ = term_ - kRestoreSpread;
+  is_restored_ = term_ >= kRestoredTermMin && log_.last_entry_id().term == kFoundersTerm;
 }
 
 // A member that was not restored along with the others still has the longer log, and the same first entries:
@@ -113,8 +113,9 @@ void Raft::load(const HardState& state) {
 //   old       1 1 1 2 2 2 4 4         no term of these can be the new cluster's
 // As long as our log holds nothing but the founders' entries, it must not be joined with such a log: neither by our vote, which
 // would bring back what the restore undid, nor by taking its entries, which belong to another state than our store's.
+// The transport keeps members with a lineage apart (datadir/lineage.h). This rule is for those without one.
 bool Raft::is_from_before_restore(Term term) const {
-  return term > kFoundersTerm && term < restored_from_ && log_.last_entry_id().term == kFoundersTerm;
+  return is_restored_ && term > kFoundersTerm && term < kRestoredTermMin && log_.last_entry_id().term == kFoundersTerm;
 }
 
 void Raft::bootstrap(const std::vector<ConfChange>& members) {

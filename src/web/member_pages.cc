@@ -237,6 +237,8 @@ bool serve_member_page(const MemberPageParts& parts, const Call& call, const std
     serve_checksums(parts, call, member::ChecksumsVersion::kV2, std::string_view(path).substr(member::kChecksumsPage.size()));
   } else if (path.starts_with(member::kChecksumsPageV1)) {
     serve_checksums(parts, call, member::ChecksumsVersion::kV1, std::string_view(path).substr(member::kChecksumsPageV1.size()));
+  } else if (path == member::kLineagePage) {
+    if (require_method(*call, "GET")) send_response(parts, *call, 200, "text/plain", parts.lineage.page());
   } else if (path.starts_with(kPromotePrefix)) {
     serve_promotion(parts, call, std::string_view(path).substr(kPromotePrefix.size()));
   } else if (path == member::kFitnessPage || path == member::kPriorityPage) {

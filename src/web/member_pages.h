@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "member/lineage_keeper.h"
 #include "member/observe/report_parts.h"
 #include "rpc/server.h"
 
@@ -23,6 +24,7 @@ struct MemberPageParts {
   member::Reconfiguration& reconfiguration;
   member::Maintainer& maintainer;
   member::DivergenceMonitor& divergence;
+  const member::LineageKeeper& lineage;
   member::FitnessCheck& fitness;
   member::LeaderPriority& leader_priority;
   member::ReportParts reports;

@@ -37,7 +37,8 @@ class RunningMember final : public LocalMember {
     state.term = parts_.consensus.term();
     state.leader = parts_.consensus.leader();
     state.installing = parts_.consensus.installing();
-    state.leads = driver.leads() && driver.applied_term() == state.term && !state.installing;
+    // The first full copy must name the lineage.
+    state.leads = driver.leads() && driver.applied_term() == state.term && !state.installing && !parts_.lineage.is_pending;
     state.members = parts_.membership.members().size();
     state.alone = driver.alone();
     state.mid_entry = parts_.consensus.is_mid_entry();

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "backup/live/scheduler.h"
+#include "datadir/lineage.h"
 
 namespace cluster {
 struct Config;
@@ -33,6 +34,7 @@ struct MemberParts {
   member::RaftDriver& driver;
   member::Maintainer& maintainer;
   member::DivergenceMonitor& divergence;
+  const datadir::Lineage& lineage;
 };
 
 std::unique_ptr<BackupScheduler> make_scheduler(const MemberParts& parts, BackupScheduler::Workers workers);

@@ -181,6 +181,44 @@ Decision decide_restored(const LocalState& local, const Contacts& contacts, cons
                   "or, to join a cluster that runs already, move this data directory away");
 }
 
+// Operators are used to restoring on every member. That gives several clusters of one, of which only the one with the lowest
+// name may run. It waits until the others say that they will join it. nullopt: this member may run.
+std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, const Contacts& contacts) {
+  const auto other_state = [](const Contact& contact) {
+    return wait_for(label(contact) + " was restored too, and not from the same state",
+                    "keep one of the restores: stop the other members, move their data directories away, and start them");
+  };
+  const auto has_our_source = [&](const Report& r) { return r.lineage.source != 0 && r.lineage.source == local.lineage.source; };
+  const Contact *first = nullptr, *undecided = nullptr;
+  bool all_answered = true;
+  for (const Contact& contact : contacts) {
+    if (share_url(contact.urls, local.peer_urls)) continue;
+    all_answered = all_answered && contact.answer.ok();
+    if (!contact.answer.ok() && contact.was_restored_alone) {
+      return wait_for("no answer from " + label(contact) + ", which was restored too and may be starting",
+                      "start that member; if it is gone for good, restart this one");
+    }
+    if (!contact.answer.ok() || contact.answer->token_digest != local.token_digest) continue;
+    const Report& report = *contact.answer;
+    if (report.state == State::kRunning && has_our_source(report) && !lists_address(report, local)) {
+      return exclude(VolumeState::kDamaged, label(contact) + " runs a cluster that was restored from the same state");
+    }
+    if (report.state == State::kRunning && report.lineage.source != 0 && report.members.size() == 1) return other_state(contact);
+    if (!contact.was_restored_alone) continue;
+    if (!has_our_source(report)) return other_state(contact);
+    if (report.name < (first != nullptr ? first->answer->name : local.name)) first = &contact;
+    if (report.proposed_cluster_id != local.cluster_id) undecided = &contact;
+  }
+  if (first != nullptr) {
+    Decision out = wait_for("waiting for " + label(*first) + ", which was restored from the same state, to start", "");
+    out.cluster_id = first->answer->cluster_id;
+    return out;
+  }
+  if (undecided != nullptr) return wait_for("waiting for " + label(*undecided) + " to agree to join", "see that member's log");
+  if (all_answered || local.has_listened) return std::nullopt;
+  return wait_for("listening for other restored members", "");
+}
+
 // Whether a member that dials one of `urls` speaks a protocol that this member expects. A proxy may terminate TLS, and the
 // advertised URLs may be outdated, so either flag counts.
 bool has_our_scheme(const LocalState& local, const std::vector<std::string>& urls) {
@@ -216,6 +254,9 @@ Decision decide_restart(const LocalState& local, const Contacts& contacts) {
       responders_where(local, contacts, [&](const Report& r) { return r.cluster_id == local.cluster_id; });
   const bool cluster_has_begun = std::ranges::any_of(same_cluster, [](const Contact* c) { return has_begun(*c->answer); });
   if (local.restored_voters.size() > 1 && !cluster_has_begun) return decide_restored(local, contacts, same_cluster);
+  if (local.is_restored_alone) {
+    if (std::optional<Decision> other = avoid_second_restored_cluster(local, contacts)) return std::move(*other);
+  }
   if (any_has_removed(same_cluster, local.id)) {
     return exclude(VolumeState::kRemoved, member_text(local.id) + " was removed from the cluster");
   }
@@ -330,6 +371,10 @@ Decision decide_join(const LocalState& local, const Responders& running) {
                         " at " + label(*contact),
                     "stop the members of the wrong cluster, or correct --initial-cluster");
   }
+  if (local.volume == VolumeState::kDamaged && are_unrelated(local.lineage, running[0]->answer->lineage)) {
+    return wait_for("the data directory belongs to another history than the cluster of " + label(*running[0]),
+                    "correct --initial-cluster, or move this data directory away to join that cluster");
+  }
   if (any_has_removed(running, local.id) || any_has_seen_running(running, local.id)) {
     return act(Action::kNewId, "the id of " + member_text(local.id) + " has been used");
   }
@@ -430,7 +475,13 @@ Decision wait_for_cluster(const LocalState& local, const Contacts& contacts) {
 
 }  // namespace
 
-// A restore and a forced start begin at a term that is the time in seconds (incarnation.h), so terms order the incarnations.
+bool is_restored_alone(const Report& report) {
+  return report.state == State::kHasData && report.lineage.is_pending && report.members.empty();
+}
+
+// The lineages show whether another cluster id stands for a restore of this history, and usually which came later. Only two
+// restores of one parent are ordered by their terms, which are the time in seconds (incarnation.h). Whichever of them stops
+// keeps its data.
 // With the same cluster id: a member that has applied an entry of a later term than ours has applied our addition too, unless
 // its history is another one.
 std::optional<std::string> find_later_incarnation(const LocalState& local, const Contact& contact) {
@@ -447,9 +498,13 @@ std::optional<std::string> find_later_incarnation(const LocalState& local, const
   // A founding has no such term. So a volume that needs this address for a quorum may be older than ours despite its term.
   const bool has_later_entries = local.term >= raft::kRestoredTermMin && report.last_term > local.term;
   const bool is_viable = has_later_entries || report.leader != base::kNoNode || !lists_address(report, local);
+  const bool has_later_term = report.term >= raft::kRestoredTermMin &&
+                              std::tie(report.term, report.cluster_id) > std::tie(local.term, local.cluster_id);
+  const bool is_sibling = (are_related(report.lineage, local.lineage) && !descends_from(local.lineage, report.lineage)) ||
+                          (report.lineage.source != 0 && report.lineage.source == local.lineage.source);
   const bool is_later = report.cluster_id == local.cluster_id
-                            ? report.applied_term > local.term && !knows_us
-                            : report.term > local.term && report.term >= raft::kRestoredTermMin && is_viable;
+                            ? report.applied_term > local.term && !knows_us && !are_unrelated(report.lineage, local.lineage)
+                            : is_viable && (descends_from(report.lineage, local.lineage) || (is_sibling && has_later_term));
   if (!is_later) return std::nullopt;
   return "this data directory is superseded: " + label(contact) + " belongs to cluster " + base::hex(report.cluster_id) +
          ", which was restored or forced without " + member_text(local.id);

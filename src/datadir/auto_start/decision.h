@@ -35,6 +35,8 @@ struct LocalState {
   std::vector<cluster::Member> peers;         // the other members that the log names
   std::vector<std::string> known_peer_urls;   // kLog: this member's, as the log has or had them; empty if unknown
   std::vector<base::NodeId> restored_voters;  // kLog: set while the log has no entry since its restore
+  bool is_restored_alone = false;             // kLog: as a cluster of one, and the log has no entry since
+  Lineage lineage;
   bool is_forced = false;                     // --force-new-cluster is set, and there is a log, sound or not
   std::string damage;                         // kDamaged, kRemoved and kSuperseded: what is wrong
 
@@ -48,6 +50,7 @@ struct Contact {
   std::string founder_name;  // empty: not a founder
   std::vector<std::string> urls;
   base::Result<Report> answer = base::Status(base::Code::kUnavailable, "not asked yet");
+  bool was_restored_alone = false;  // by its latest answer, which may be an earlier round's
 };
 
 struct Decision {
@@ -80,12 +83,15 @@ inline constexpr std::string_view kQuorumRemedy =
     "--force-new-cluster, which may lose the latest writes, or restore a backup; the others then join by themselves";
 
 // Why this log must not run again, if `contact` is at the address of one of its members and belongs to a later incarnation of
-// the cluster. Uses only the id, peer URLs, cluster id, term, token and peers of `local`.
+// the cluster. Uses only the id, peer URLs, cluster id, term, token, lineage and peers of `local`.
 std::optional<std::string> find_later_incarnation(const LocalState& local, const Contact& contact);
 
 // The cluster id that a member which was restored with others should take instead of its own. Uses only the id, cluster id,
 // token, last index and restored voters of `local`. `runs`: this member runs.
 std::optional<uint64_t> find_restored_cluster(const LocalState& local, bool runs, const std::vector<Contact>& contacts);
+
+// It waits to start as a restored cluster of one.
+bool is_restored_alone(const Report& report);
 
 // REQUIRES: `contacts` has every founder.
 Decision decide(const LocalState& local, const std::vector<Contact>& contacts);

@@ -41,6 +41,7 @@ class FieldReader {
     reject(key);
     return {};
   }
+  std::string text_or_empty(const char* key) { return object_.contains(key) ? text(key) : std::string(); }
   uint64_t hex(const char* key) { return hex_of(text(key), key); }
   uint64_t hex_or_zero(const char* key) { return object_.contains(key) ? hex(key) : 0; }
   std::set<NodeId> ids(const char* key) {
@@ -122,6 +123,7 @@ std::string to_json(const Report& report) {
   out["term"] = base::hex(report.term.value());
   out["lastTerm"] = base::hex(report.last_term.value());
   out["lastIndex"] = base::hex(report.last_index.value());
+  out["lineage"] = to_text(report.lineage);
   out["appliedTerm"] = base::hex(report.applied_term.value());
   out["acknowledged"] = json::object();
   for (const auto& [id, index] : report.acknowledged) out["acknowledged"][base::hex(id.value())] = base::hex(index.value());
@@ -148,6 +150,7 @@ Result<Report> parse_report(std::string_view text) {
   out.term = base::Term(fields.hex("term"));
   out.last_term = base::Term(fields.hex_or_zero("lastTerm"));
   out.last_index = base::Index(fields.hex_or_zero("lastIndex"));
+  out.lineage = parse_lineage(fields.text_or_empty("lineage"));
   out.applied_term = base::Term(fields.hex_or_zero("appliedTerm"));
   out.acknowledged = fields.indexes("acknowledged");
   if (!fields.status().ok()) return fields.status();

@@ -18,6 +18,7 @@
 #include "cluster/config.h"
 #include "cluster/membership.h"
 #include "datadir/bootstrap.h"
+#include "datadir/lineage.h"
 
 namespace datadir::auto_start {
 
@@ -41,14 +42,16 @@ struct Report {
   std::string token_digest;
   uint64_t cluster_id = 0;  // 0: none, or unknown
 
-  // With a sound log. Earlier releases send `term` only while they run, and not the other two.
+  // With a sound log. Earlier releases send `term` only while they run, and not the others.
   base::Term term;
   base::Term last_term;  // of the last entry
   base::Index last_index;
+  Lineage lineage;
 
   // kEmpty only
   std::string founders_digest;
-  uint64_t proposed_cluster_id = 0;  // of the cluster that it agrees to found; 0: none
+  // Of the cluster that it agrees to found; of a member that was restored alone, the cluster that it will join. 0: none.
+  uint64_t proposed_cluster_id = 0;
 
   // kRunning only: its local view, which may be outdated. With a sound log, kHasData has the other `members` that it names.
   base::NodeId leader;

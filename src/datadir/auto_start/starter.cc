@@ -85,6 +85,7 @@ Status Starter::open(const WaitForLock& wait_for_lock) {
 
 Status Starter::inspect(const WaitForLock& wait_for_lock) {
   if (Status status = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !status.ok()) return status;
+  local_.is_restored_alone = false;
   if (local_.volume == VolumeState::kLog && !local_.restored_voters.empty()) {
     if (Status begun = begin_incarnation(); !begun.ok()) return begun;
   }
@@ -112,7 +113,8 @@ base::Term Starter::term_of_the_time() const {
 // A restore computes the ids from the flags, so each one would get the same.
 Status Starter::begin_incarnation() {
   const bool is_alone = local_.restored_voters.size() == 1;
-  if (is_alone) local_.restored_voters.clear();  // There is nobody to agree with.
+  local_.is_restored_alone = is_alone;
+  if (is_alone) local_.restored_voters.clear();  // There is no cluster id to agree on.
   // A forced start finds longer logs by the cluster id.
   const bool keeps_id =
       is_alone ? local_.cluster_id != cluster::cluster_id({local_.id}) : local_.is_forced || was_renamed(config_, parts_.disk);
@@ -150,6 +152,7 @@ Report Starter::report() const {
     out.last_term = local_.last_term;
     out.last_index = local_.last_index;
     out.members = local_.peers;
+    out.lineage = local_.lineage;
   }
   out.founders_digest = founders_digest(local_.founders);
   out.proposed_cluster_id = proposed_cluster_id_;
@@ -212,6 +215,7 @@ void Starter::on_report(size_t contact, Result<Report> answer) {
   if (answer.ok() && (answer->state == Report::State::kPlain || answer->token_digest == local_.token_digest)) {
     for (const cluster::Member& member : answer->members) add_contact(member.peer_urls);
   }
+  if (answer.ok()) contacts_[contact].was_restored_alone = answer->id != local_.id && is_restored_alone(*answer);
   contacts_[contact].answer = std::move(answer);
   if (--reports_pending_ == 0) step();
 }

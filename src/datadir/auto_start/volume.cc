@@ -91,6 +91,7 @@ Status inspect_volume(const cluster::Config& config, io::Disk& disk, const WaitF
   local->is_forced = config.force_new_cluster && (state->log == Log::kSound || state->log == Log::kDamaged);
   local->log_is_empty = state->log_is_empty;
   local->restored_voters.clear();
+  local->lineage = state->lineage;
   if (state->log == Log::kNone) {
     local->volume = VolumeState::kEmpty;
   } else if (state->log != Log::kSound) {

@@ -31,10 +31,11 @@ base::Result<std::vector<uint64_t>> set_aside_numbers(io::Disk& disk, const std:
 
 }  // namespace
 
-base::Result<std::string> set_aside(io::Disk& disk, const std::string& path) {
-  const base::Result<std::vector<uint64_t>> numbers = set_aside_numbers(disk, path);
+base::Result<std::string> set_aside(io::Disk& disk, const std::string& path, const std::string& stem) {
+  const std::string& name = stem.empty() ? path : stem;
+  const base::Result<std::vector<uint64_t>> numbers = set_aside_numbers(disk, name);
   if (!numbers.ok()) return numbers.status();
-  std::string aside = set_aside_path(path, numbers->empty() ? 1 : numbers->back() + 1);
+  std::string aside = set_aside_path(name, numbers->empty() ? 1 : numbers->back() + 1);
   base::Status moved = disk.rename(path, aside);
   if (moved.ok()) moved = disk.sync_dir(io::parent(path));
   if (!moved.ok()) return moved;

@@ -1,5 +1,5 @@
-// Moves data that a member no longer trusts out of its way. The data is renamed, never deleted: only copies older than the
-// newest kSetAsideCopiesMax are removed. Blocking.
+// Moves data that a member no longer trusts out of its way. The data is renamed, never deleted. Only of the stores that a
+// repair has replaced within one history, all but the newest kSetAsideCopiesMax are removed. Blocking.
 #pragma once
 
 #include <cstddef>
@@ -13,8 +13,9 @@ namespace datadir {
 inline constexpr size_t kSetAsideCopiesMax = 2;
 inline constexpr const char* kSetAsideInfix = ".set-aside-";
 
-// Durably renames `path` to `path`.set-aside-N, with N above that of all earlier copies, and returns the new path.
-base::Result<std::string> set_aside(io::Disk& disk, const std::string& path);
+// Durably renames `path` to `path`.set-aside-N, with N above that of all earlier copies, and returns the new path. `stem`, if
+// given, takes the place of `path` in the new name.
+base::Result<std::string> set_aside(io::Disk& disk, const std::string& path, const std::string& stem = "");
 // The path of the newest copy of `path`; empty if there is none, or the directory cannot be listed.
 std::string newest_set_aside(io::Disk& disk, const std::string& path);
 // Removes the oldest copies of `path` beyond the bound. Call it once `path` has been replaced. Failures are logged.

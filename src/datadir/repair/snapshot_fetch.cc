@@ -10,6 +10,7 @@
 #include "datadir/restore.h"
 #include "datadir/sha256.h"
 #include "net/run_until.h"
+#include "peer/handshake.h"
 #include "peer/http_client.h"
 #include "rpc.pb.h"
 #include "wire/etcd_errors.h"
@@ -80,6 +81,7 @@ asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::
   http1::Fields fields;
   fields.emplace_back("X-Etcd-Cluster-ID", base::hex(request->plan.cluster_id));
   fields.emplace_back("X-Server-From", base::hex(request->plan.self.value()));
+  if (request->plan.lineage.has_begun()) fields.emplace_back(peer::kLineageField, to_text(request->plan.lineage));
   std::string target = std::string(kRepairSnapshotPage) + base::hex(request->applied_min.value());
   done = co_await client->request("GET", std::move(target), std::move(fields), 0, kPeerResponseTimeout);
   if (!done.ok()) co_return done;

@@ -47,7 +47,7 @@ Status check_same_history(const storage::WalContents& log, const storage::SnapFi
   // See Raft::is_from_before_restore().
   const Term last_term = log.entries.empty() ? log.start.term : log.entries.back().term;
   const bool predates_restore = last_term == Term(1) && log.state.term >= raft::kRestoredTermMin && fetched.term > Term(1) &&
-                                fetched.term < log.state.term - raft::kRestoreSpread;
+                                fetched.term < raft::kRestoredTermMin;
   if (continues && !predates_restore) return {};
   return unusable_snapshot("its entry " + std::to_string(fetched.index.value()) + " of term " +
                            std::to_string(fetched.term.value()) +

@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
+#include "datadir/lineage.h"
 #include "datadir/locked_file.h"
 #include "io/disk.h"
 
@@ -34,6 +35,7 @@ struct RepairPlan {
   base::Index log_start;               // of the log's newest snapshot
   std::vector<cluster::Member> peers;  // the id is kNoNode for those that only --initial-cluster names
   bool has_diverged = false;
+  Lineage lineage = {};
 };
 
 // The result of fetching a snapshot, or of a whole attempt to repair.

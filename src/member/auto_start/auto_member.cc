@@ -78,6 +78,7 @@ auto_start::Report AutoMember::report() const {
   const raft::MemoryLog& log = parts_.driver.log();
   out.last_index = log.last_index();
   out.last_term = log.term(out.last_index).value_or(base::Term(0));
+  out.lineage = parts_.lineage;
   out.applied_term = parts_.driver.applied_term();
   for (const auto& [id, progress] : status.progress) out.acknowledged[id] = progress.match;
   return out;
@@ -235,14 +236,26 @@ void AutoMember::look_for_later_incarnation() {
   for (const auto& [id, member] : parts_.membership.members()) {
     if (id == self() || member.peer_urls.empty() || parts_.environment.peers->active_since(id)) continue;
     request_report(member, [this, urls = member.peer_urls](const Result<peer::Answer>& answer) {
-      if (!parts_.consensus.stopping()) leave_if_superseded(urls, answer);
+      if (!parts_.consensus.stopping()) leave_if_superseded("", urls, answer);
+    });
+  }
+  // Another founder may have been restored alone too, and have started while it could not reach this one.
+  if (parts_.lineage.source == 0 || parts_.membership.members().size() > 1) return;
+  const Result<net::UrlsMap> founders = net::parse_urls_map(parts_.config.initial_cluster);
+  if (!founders.ok()) return;
+  for (const auto& [name, urls] : *founders) {
+    if (name == parts_.config.name) continue;
+    const cluster::Member founder{base::kNoNode, name, net::texts(urls), {}, false};
+    request_report(founder, [this, founder](const Result<peer::Answer>& answer) {
+      if (!parts_.consensus.stopping()) leave_if_superseded(founder.name, founder.peer_urls, answer);
     });
   }
 }
 
-void AutoMember::leave_if_superseded(const std::vector<std::string>& urls, const Result<peer::Answer>& answer) {
+void AutoMember::leave_if_superseded(const std::string& founder_name, const std::vector<std::string>& urls,
+                                     const Result<peer::Answer>& answer) {
   if (!answer.ok()) return;
-  const auto_start::Contact contact{"", urls, auto_start::parse_report(answer->body)};
+  const auto_start::Contact contact{founder_name, urls, auto_start::parse_report(answer->body)};
   // A member that replays the log has an outdated list.
   const bool has_current_list = parts_.membership.find(self()) != nullptr;
   if (!has_current_list || !contact.answer.ok() || contact.answer->state != auto_start::Report::State::kRunning) return;
@@ -251,6 +264,7 @@ void AutoMember::leave_if_superseded(const std::vector<std::string>& urls, const
   local.peer_urls = parts_.membership.find(self())->peer_urls;
   local.cluster_id = parts_.membership.cluster_id();
   local.term = parts_.driver.term();
+  local.lineage = parts_.lineage;
   local.token_digest = auto_start::token_digest(parts_.config.initial_cluster_token);
   for (const auto& [id, member] : parts_.membership.members()) local.peers.push_back(member);
   const raft::MemoryLog& log = parts_.driver.log();

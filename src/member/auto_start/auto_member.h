@@ -40,6 +40,7 @@ class AutoMember {
     const cluster::Config& config;
     const Environment& environment;
     const cluster::Membership& membership;
+    const datadir::Lineage& lineage;
     const Health& health;
     const RaftDriver& driver;
     Reconfiguration& reconfiguration;
@@ -69,7 +70,8 @@ class AutoMember {
   void propose_promotion();
   void warn_without_quorum();
   void look_for_later_incarnation();
-  void leave_if_superseded(const std::vector<std::string>& urls, const base::Result<peer::Answer>& answer);
+  void leave_if_superseded(const std::string& founder_name, const std::vector<std::string>& urls,
+                           const base::Result<peer::Answer>& answer);
   base::Instant now() const;
   base::NodeId self() const { return parts_.membership.self(); }
   bool is_learner() const { return parts_.membership.is_learner(self()); }

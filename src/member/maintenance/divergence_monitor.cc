@@ -86,6 +86,12 @@ void DivergenceMonitor::require_comparison(HashStep first) {
   next_hash_at_ = {};
 }
 
+bool DivergenceMonitor::has_same_data(NodeId id) const {
+  const auto peer = peers_.find(id);
+  return !hash_needed_ && state_.kind == Divergence::kNone && peer != peers_.end() &&
+         peer->second.checksums == Agreement::kAgrees;
+}
+
 // --- for other members ---
 
 Status DivergenceMonitor::check_verdict() const {

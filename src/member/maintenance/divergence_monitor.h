@@ -92,6 +92,8 @@ class DivergenceMonitor {
   const DivergenceState& state() const { return state_; }
   bool has_diverged() const { return state_.kind == DivergenceState::Kind::kDiverged; }
   bool is_copy() const { return copy_.holds(); }
+  // The stored data has been compared, and the checksums of the entries since then equal that voter's.
+  bool has_same_data(base::NodeId id) const;
   // Ok unless the store is diverged or disputed.
   base::Status check_verdict() const;
   // Ok if the store may be sent to another member now. If it only lacks a comparison, that is sped up.

@@ -11,6 +11,7 @@
 #include "member/maintenance/database_export.h"
 #include "member/stall_detector.h"
 #include "net/spawn.h"
+#include "peer/handshake.h"
 #include "peer/transport.h"
 
 namespace member {
@@ -143,6 +144,8 @@ bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const std:
     refuse_donation(*call, 400, "malformed request");
   } else if (request.headers.find("x-etcd-cluster-id") != base::hex(parts.membership.cluster_id())) {
     refuse_donation(*call, 412, "it belongs to another cluster");
+  } else if (datadir::are_in_conflict(parts.lineage, datadir::parse_lineage(request.headers.find(peer::kLineageField)))) {
+    refuse_donation(*call, 412, "it has another history: one of the two was restored, or founded again");
   } else {
     check_requester(loop, parts, call, base::NodeId(*to), base::Index(*applied_min));
   }

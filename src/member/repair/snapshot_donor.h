@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "cluster/membership.h"
+#include "datadir/lineage.h"
 #include "member/alarms.h"
 #include "member/consensus.h"
 #include "member/environment.h"
@@ -22,6 +23,7 @@ struct DonorParts {
   const Alarms& alarms;
   const Health& health;
   DivergenceMonitor& divergence;
+  const datadir::Lineage& lineage;
   Maintainer& maintainer;
   const Consensus& consensus;
 };

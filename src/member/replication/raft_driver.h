@@ -84,6 +84,10 @@ class RaftDriver final : public peer::Events {
     std::function<void(const base::Status& error)> on_store_corrupt;
     std::function<void()> on_removed;
     std::function<void()> after_turn;
+
+    // --- as in peer::Events
+    std::function<std::string()> lineage = [] { return std::string(); };
+    std::function<bool(base::NodeId from, std::string_view lineage)> admits_lineage = [](auto, auto) { return true; };
   };
 
   explicit RaftDriver(Parts parts);
@@ -98,6 +102,8 @@ class RaftDriver final : public peer::Events {
   void tick();
   // Starts an election at once if this member is the only voter and not yet the leader.
   void campaign_if_alone();
+  // See raft::Raft::accept_low_terms().
+  void accept_low_terms() { raft_->accept_low_terms(); }
   // Schedules a turn. Several calls before it runs give one turn.
   void wake();
 
@@ -142,6 +148,8 @@ class RaftDriver final : public peer::Events {
   void on_unreachable(base::NodeId id) override;
   void on_snapshot_sent(base::NodeId id, bool sent) override;
   void on_gone(base::NodeId id) override;
+  std::string lineage() const override { return parts_.lineage(); }
+  bool admits_lineage(base::NodeId from, std::string_view text) override { return parts_.admits_lineage(from, text); }
   void on_self_removed() override;
   // Steps Raft with the message. The responses leave in the next turn.
   base::Status step(raft::Message message);

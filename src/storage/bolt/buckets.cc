@@ -89,9 +89,10 @@ uint32_t DatabaseHash::finish() {
 
 bool left_out_of_hash(std::string_view bucket, std::string_view key) {
   if (bucket != bucket_name(Bucket::kMeta)) return false;
-  // The last two kinds are ours alone: members written in Go hold none of them (member/access/tokens.cc, cluster/v2_store.cc).
+  // The last three kinds are ours alone: members written in Go hold none of them (member/access/tokens.cc, datadir/lineage.h,
+  // cluster/v2_store.cc).
   return key == "consistent_index" || key == "term" || key == "storageVersion" || key == "authEnabledIndex" ||
-         key.starts_with("v2/");
+         key == "lineage" || key.starts_with("v2/");
 }
 
 Result<Imported> import_rows(Rows& rows, Engine& engine) {

@@ -199,7 +199,7 @@ class Stopped(unittest.TestCase):
             member.stop()
             copy_over(member.root / "copy", member.data_dir)
             self.assertEqual(contents(member.start()), data)
-            self.assertTrue((member.data_dir / "member/store.set-aside-1/CURRENT").exists())
+            self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
 
     def test_a_database_that_is_left_over_from_a_later_run_is_not_used(self):
         with Member() as member:
@@ -228,7 +228,7 @@ class Stopped(unittest.TestCase):
             member.stop()
             shutil.copy(member.root / "saved.db", member.data_dir / "member/snap/db")
             self.assertEqual(contents(member.start()), data)
-            self.assertTrue((member.data_dir / "member/store.set-aside-1/CURRENT").exists())
+            self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
             self.assertEqual(contents(member.restart()), data)
 
     def test_a_snapshot_of_another_cluster_is_refused(self):

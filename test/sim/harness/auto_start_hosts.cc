@@ -16,6 +16,7 @@
 #include "lifecycle/removal.h"
 #include "lifecycle/steps.h"
 #include "lifecycle/wiring.h"
+#include "member/lineage_keeper.h"
 #include "member/maintenance/database_export.h"
 #include "member/node_wiring.h"
 #include "member/repair/self_repair.h"
@@ -111,6 +112,7 @@ void Host::answer(const peer::Question& question, const std::function<void(peer:
     return done({200, {}, auto_start::to_json(running != nullptr ? running->report() : starter().report())});
   }
   if (running == nullptr) return done({503, {}, "not started"});
+  if (question.target == member::kLineagePage) return done({200, {}, node()->components().lineage.page()});
   if (question.target != auto_start::kJoinPath) return done({404, {}, "not simulated"});
   running->admit(question.body,
                  [done](const Status& admitted) { done({admitted.ok() ? 200 : 503, {}, std::string(admitted.text())}); });

@@ -290,7 +290,7 @@ TEST_CASE("replay: an older timeline is not taken for the newest state if only t
   REQUIRE(write_heartbeat(backup.archive, {5, newer, Index(600), 90, 200'000, false, 101'000}).ok());
   check_refused(backup, {}, "has no full copy and no log; for the end of the previous one, try --revision 41");
   CHECK_FALSE(backup.verify().restores_newest);
-  CHECK(*highest_revision(backup.archive) == 90);
+  CHECK(highest_span(backup.archive)->last_revision == 90);
   CHECK(replay_to(backup, {41})->timeline == older);
   // The older timeline is the cluster's again once it has grown past the newer one.
   backup.add_chunk(300'000, 41);

@@ -83,7 +83,7 @@ TEST_CASE("raft: votes of a member that was just restored from a snapshot") {
     bool granted;
   };
   for (const Row& row : {Row{"another that was restored", 1, 3, true}, Row{"one that still has its old data", 4, 900, false},
-                         Row{"one from an earlier restore, hours ago, with more entries", kRestored - 9999, 900, false},
+                         Row{"one restored hours earlier, with more entries", kRestored - 9999, 900, true},
                          Row{"one that was elected since", kRestored + 2, 4, true},
                          Row{"one restored a minute earlier, and elected", kRestored - 60, 4, true}}) {
     CAPTURE(row.rule);

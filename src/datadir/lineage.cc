@@ -1,0 +1,122 @@
+#include "datadir/lineage.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+
+#include "base/bytes.h"
+#include "base/text/split.h"
+#include "base/text/trimmed.h"
+#include "datadir/sha256.h"
+#include "datadir/verdict.h"
+#include "storage/keyspace.h"
+
+namespace datadir {
+namespace {
+
+// FOUNDING/ORIGIN/SOURCE/CHAIN in hex, with FOUNDING 0 while it is pending.
+constexpr size_t kLineageFields = 4;
+constexpr size_t kPutRowKeyBytes = 18;  // bucket, revision, '_' and position; a deletion's has one more
+
+bool chain_has(const Lineage& lineage, uint64_t id) { return std::ranges::find(lineage.chain, id) != lineage.chain.end(); }
+
+}  // namespace
+
+void Lineage::extend_chain(uint64_t id) {
+  if (chain.size() >= kLineageChainMax) chain.erase(chain.begin() + 1);
+  chain.push_back(id);
+}
+
+// Pending members may have different origins. They then apply one log, and find that their data differs.
+bool are_in_conflict(const Lineage& a, const Lineage& b) {
+  if (!a.is_known() || !b.is_known() || (a.is_pending && b.is_pending)) return false;
+  if (a.is_pending || b.is_pending) return (a.is_pending ? a : b).origin != 0 && a.origin != b.origin;
+  return a.founding != b.founding || a.origin != b.origin;
+}
+
+bool may_be_replaced(const Lineage& own, const Lineage& other) {
+  return own.has_begun() && own.founding == other.founding && (own.origin == other.origin || own.origin == 0);
+}
+
+bool are_related(const Lineage& a, const Lineage& b) {
+  return std::ranges::any_of(a.chain, [&b](uint64_t id) { return chain_has(b, id); });
+}
+
+// The snapshot of a restored cluster may have lacked its chain.
+bool are_unrelated(const Lineage& a, const Lineage& b) {
+  const auto has_root = [](const Lineage& lineage) { return lineage.has_begun() && (lineage.origin == 0 || lineage.chain.size() > 1); };
+  return has_root(a) && has_root(b) && !are_related(a, b);
+}
+
+bool descends_from(const Lineage& later, const Lineage& earlier) {
+  if (!earlier.has_begun() || earlier.chain.empty() || !chain_has(later, earlier.chain.back())) return false;
+  return later.is_pending || later.chain.back() != earlier.chain.back();
+}
+
+std::string chain_text(const std::vector<uint64_t>& chain) {
+  std::string text;
+  for (const uint64_t id : chain) text += (text.empty() ? "" : ",") + base::hex(id);
+  return text;
+}
+
+std::vector<uint64_t> parse_chain(std::string_view text) {
+  std::vector<uint64_t> chain;
+  for (const std::string& word : base::split(text, ',')) {
+    const std::optional<uint64_t> id = base::parse_hex(word);
+    if (!id || chain.size() == kLineageChainMax) return {};
+    chain.push_back(*id);
+  }
+  return chain;
+}
+
+std::string to_text(const Lineage& lineage) {
+  if (!lineage.is_known()) return {};
+  return base::hex(lineage.founding) + "/" + base::hex(lineage.origin) + "/" + base::hex(lineage.source) + "/" +
+         chain_text(lineage.chain);
+}
+
+Lineage parse_lineage(std::string_view text) {
+  const std::vector<std::string> fields = base::split(text, '/');
+  if (fields.size() < kLineageFields) return {};
+  const std::optional<uint64_t> founding = base::parse_hex(fields[0]), origin = base::parse_hex(fields[1]),
+                                source = base::parse_hex(fields[2]);
+  if (!founding || !origin || !source) return {};
+  return {*founding, *founding == 0, *origin, *source, parse_chain(fields[3])};
+}
+
+uint64_t digest_of_entry(std::string_view bytes) {
+  Sha256 hash;
+  hash.add(bytes);
+  return base::load_be64(hash.finish().data()) | 1;
+}
+
+base::Result<uint64_t> state_digest(const storage::Engine& engine, int64_t revision) {
+  if (revision <= 1) return uint64_t{0};
+  std::string state;
+  base::append_be64(state, static_cast<uint64_t>(revision));
+  const std::string prefix = storage::row_key(storage::Bucket::kKey, state);
+  const std::unique_ptr<storage::EngineIterator> row = engine.iterate();
+  // A compaction may remove deletions, and the empty row of a raised revision.
+  for (row->seek(prefix); row->valid() && row->key().starts_with(prefix); row->next()) {
+    if (row->key().size() != kPutRowKeyBytes || row->value().empty()) continue;
+    state += row->value();
+    break;
+  }
+  if (!row->status().ok()) return row->status();
+  return digest_of_entry(state);
+}
+
+std::string lineage_path(const std::string& member_dir) { return io::join(member_dir, kLineageFile); }
+
+std::string lineage_file_text(base::NodeId self, const Lineage& lineage) {
+  return base::hex(self.value()) + " " + to_text(lineage) + "\n";
+}
+
+Lineage read_lineage(io::Disk& disk, const std::string& member_dir, base::NodeId self) {
+  const std::string text = read_verdict(disk, lineage_path(member_dir)).value_or("");
+  const std::vector<std::string> words = base::split(base::trimmed(text), ' ');
+  if (words.size() != 2 || (self != base::kNoNode && words[0] != base::hex(self.value()))) return {};
+  return parse_lineage(words[1]);
+}
+
+}  // namespace datadir
