@@ -58,8 +58,8 @@ base::Status two_writers_error(const Span& older, const Span& newer);
 // timeline is not its newest state. Other errors: the store's.
 base::Status check_not_emptied(Archive& archive, const Cluster& cluster);
 
-// The timeline with the highest revision at this URL; an empty span if there is none. Other clusters count, because a restore may
-// have changed the cluster id.
+// The timeline with the highest revision at this URL; an empty span if there is none. Other clusters count, because a restore
+// may have changed the cluster id.
 base::Result<Span> highest_span(Archive& archive);
 
 }  // namespace backup

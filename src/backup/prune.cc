@@ -86,7 +86,8 @@ Result<uint64_t> prune(Archive& archive, const Cluster& cluster, int64_t unix_ms
   Status read_error;
   const std::map<std::string, int64_t> times = credible_times(archive, cluster, now_ms, &read_error);
   for (const Timeline& timeline : cluster.timelines) {
-    if (const std::optional<Index> copy = copy_to_keep(archive, timeline, times, unix_ms, &read_error)) keep[timeline.id] = *copy;
+    if (const std::optional<Index> copy = copy_to_keep(archive, timeline, times, unix_ms, &read_error))
+      keep[timeline.id] = *copy;
   }
   if (keep.empty() && !read_error.ok()) return read_error;
   std::vector<std::string> names;

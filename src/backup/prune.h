@@ -1,7 +1,7 @@
 // Retention: removes the files that no restore to a recent moment needs. Blocking.
 //
-// Any clock may have been wrong, that of a file's writer or the one that says what time it is now. A full copy counts as old only
-// if its time agrees with the order of the copies, and a member's retention counts only time that is known to have passed.
+// Any clock may have been wrong, that of a file's writer or the one that says what time it is now. A full copy counts as old
+// only if its time agrees with the order of the copies, and a member's retention counts only time that is known to have passed.
 #pragma once
 
 #include "backup/archive.h"

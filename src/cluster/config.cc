@@ -96,8 +96,9 @@ Status check_bootstrap(const Config& config) {
     return invalid("--initial-cluster-state auto needs --initial-cluster and cannot be combined with discovery");
   }
   if (methods > 1) {
-    return invalid("multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \"discovery-endpoints\" "
-                   "or \"discovery-srv\"");
+    return invalid(
+        "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \"discovery-endpoints\" "
+        "or \"discovery-srv\"");
   }
   if (config.discovery.token.empty() != config.discovery.endpoints.empty()) {
     return invalid("both --discovery-token and --discovery-endpoints must be set");
@@ -176,8 +177,8 @@ Status check_allowed_names(const TlsConfig& tls) {
 }
 
 Status check_ports(const Config& config) {
-  for (const net::Urls* urls : {&config.listen_peer_urls, &config.listen_client_urls, &config.listen_client_http_urls,
-                           &config.listen_metrics_urls}) {
+  for (const net::Urls* urls :
+       {&config.listen_peer_urls, &config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls}) {
     for (const net::Url& url : *urls) {
       if (url.is_unix()) continue;
       const Result<uint16_t> port = url.port_number();
@@ -452,9 +453,10 @@ Status validate(Config& config) {
                    ")");
   }
   if (config.name == kDefaultName) {
-    base::log::warn("it isn't recommended to use default name, please set a value for --name. Note that etcd might run into "
-                    "issue when multiple members have the same default name",
-                    {{"name", config.name}});
+    base::log::warn(
+        "it isn't recommended to use default name, please set a value for --name. Note that etcd might run into "
+        "issue when multiple members have the same default name",
+        {{"name", config.name}});
   }
   return check_tls_versions(config);
 }
@@ -575,70 +577,68 @@ void log_start(const Config& c, bool member_initialized, const net::UrlsMap& mem
   const auto text = [](Duration duration) { return duration_text(duration.count()); };
   const int64_t quota = c.quota_backend_bytes == 0 ? kQuotaBytesDefault : c.quota_backend_bytes;
   const Duration heartbeat = std::chrono::milliseconds(c.heartbeat_ms);
-  const int64_t retention = c.auto_compaction_mode == CompactionMode::kPeriodic ? c.auto_compaction_period.count()
-                                                                                 : c.auto_compaction_revisions;
+  const int64_t retention =
+      c.auto_compaction_mode == CompactionMode::kPeriodic ? c.auto_compaction_period.count() : c.auto_compaction_revisions;
   std::string endpoints;
   for (const std::string& endpoint : c.discovery.endpoints) endpoints += (endpoints.empty() ? "" : ",") + endpoint;
-  base::log::info(
-      "starting an etcd server",
-      {{"etcd-version", kVersion},
-       {"git-sha", git_sha()},
-       {"go-version", compiler_text()},
-       {"go-os", os_name()},
-       {"go-arch", architecture()},
-       {"max-cpu-set", base::usable_cpus()},
-       {"max-cpu-available", base::affinity_cpus()},
-       {"member-initialized", member_initialized},
-       {"name", c.name},
-       {"data-dir", c.data_dir},
-       {"wal-dir", c.wal_dir},
-       {"wal-dir-dedicated", c.wal_dir},
-       {"member-dir", c.member_dir()},
-       {"force-new-cluster", c.force_new_cluster},
-       {"heartbeat-interval", text(heartbeat)},
-       {"election-timeout", text(heartbeat * c.election_ticks())},
-       {"initial-election-tick-advance", c.initial_election_tick_advance},
-       {"snapshot-count", c.snapshot_count},
-       {"max-wals", c.max_wals},
-       {"max-snapshots", c.max_snapshots},
-       {"snapshot-catchup-entries", c.snapshot_catchup_entries},
-       {"initial-advertise-peer-urls", net::texts(c.advertise_peer_urls)},
-       {"listen-peer-urls", net::texts(c.listen_peer_urls)},
-       {"advertise-client-urls", net::texts(c.advertise_client_urls)},
-       {"listen-client-urls", net::texts(c.listen_client_urls)},
-       {"listen-metrics-urls", net::texts(c.listen_metrics_urls)},
-       {"local-address", ""},
-       {"cors", list(c.cors)},
-       {"host-whitelist", list(c.host_whitelist)},
-       {"initial-cluster", net::urls_map_text(members)},
-       {"initial-cluster-state", c.initial_cluster_state},
-       {"initial-cluster-token", member_initialized ? "" : c.initial_cluster_token},
-       {"quota-backend-bytes", quota},
-       {"max-request-bytes", c.max_request_bytes},
-       {"max-concurrent-streams", c.max_concurrent_streams},
-       {"pre-vote", c.pre_vote},
-       {"feature-gates", c.feature_gates.text()},
-       {"initial-corrupt-check", c.feature_gates.enabled(Feature::kInitialCorruptCheck)},
-       {"corrupt-check-time-interval", text(c.corrupt_check_time)},
-       {"compact-check-time-interval", text(c.compact_hash_check_time)},
-       {"auto-compaction-mode", c.auto_compaction_mode_text},
-       Field::duration("auto-compaction-retention", retention),
-       Field::duration("auto-compaction-interval", retention),
-       {"discovery-token", c.discovery.token},
-       {"discovery-endpoints", endpoints},
-       {"discovery-dial-timeout", text(c.discovery.dial_timeout)},
-       {"discovery-request-timeout", text(c.discovery.request_timeout)},
-       {"discovery-keepalive-time", text(c.discovery.keepalive_time)},
-       {"discovery-keepalive-timeout", text(c.discovery.keepalive_timeout)},
-       {"discovery-insecure-transport", c.discovery.insecure_transport},
-       {"discovery-insecure-skip-tls-verify", c.discovery.insecure_skip_tls_verify},
-       {"discovery-cert", c.discovery.cert},
-       {"discovery-key", c.discovery.key},
-       {"discovery-cacert", c.discovery.cacert},
-       {"discovery-user", c.discovery.user},
-       {"downgrade-check-interval", text(c.downgrade_check_time)},
-       {"max-learners", c.max_learners},
-       {"v2-deprecation", "write-only"}});
+  base::log::info("starting an etcd server", {{"etcd-version", kVersion},
+                                              {"git-sha", git_sha()},
+                                              {"go-version", compiler_text()},
+                                              {"go-os", os_name()},
+                                              {"go-arch", architecture()},
+                                              {"max-cpu-set", base::usable_cpus()},
+                                              {"max-cpu-available", base::affinity_cpus()},
+                                              {"member-initialized", member_initialized},
+                                              {"name", c.name},
+                                              {"data-dir", c.data_dir},
+                                              {"wal-dir", c.wal_dir},
+                                              {"wal-dir-dedicated", c.wal_dir},
+                                              {"member-dir", c.member_dir()},
+                                              {"force-new-cluster", c.force_new_cluster},
+                                              {"heartbeat-interval", text(heartbeat)},
+                                              {"election-timeout", text(heartbeat * c.election_ticks())},
+                                              {"initial-election-tick-advance", c.initial_election_tick_advance},
+                                              {"snapshot-count", c.snapshot_count},
+                                              {"max-wals", c.max_wals},
+                                              {"max-snapshots", c.max_snapshots},
+                                              {"snapshot-catchup-entries", c.snapshot_catchup_entries},
+                                              {"initial-advertise-peer-urls", net::texts(c.advertise_peer_urls)},
+                                              {"listen-peer-urls", net::texts(c.listen_peer_urls)},
+                                              {"advertise-client-urls", net::texts(c.advertise_client_urls)},
+                                              {"listen-client-urls", net::texts(c.listen_client_urls)},
+                                              {"listen-metrics-urls", net::texts(c.listen_metrics_urls)},
+                                              {"local-address", ""},
+                                              {"cors", list(c.cors)},
+                                              {"host-whitelist", list(c.host_whitelist)},
+                                              {"initial-cluster", net::urls_map_text(members)},
+                                              {"initial-cluster-state", c.initial_cluster_state},
+                                              {"initial-cluster-token", member_initialized ? "" : c.initial_cluster_token},
+                                              {"quota-backend-bytes", quota},
+                                              {"max-request-bytes", c.max_request_bytes},
+                                              {"max-concurrent-streams", c.max_concurrent_streams},
+                                              {"pre-vote", c.pre_vote},
+                                              {"feature-gates", c.feature_gates.text()},
+                                              {"initial-corrupt-check", c.feature_gates.enabled(Feature::kInitialCorruptCheck)},
+                                              {"corrupt-check-time-interval", text(c.corrupt_check_time)},
+                                              {"compact-check-time-interval", text(c.compact_hash_check_time)},
+                                              {"auto-compaction-mode", c.auto_compaction_mode_text},
+                                              Field::duration("auto-compaction-retention", retention),
+                                              Field::duration("auto-compaction-interval", retention),
+                                              {"discovery-token", c.discovery.token},
+                                              {"discovery-endpoints", endpoints},
+                                              {"discovery-dial-timeout", text(c.discovery.dial_timeout)},
+                                              {"discovery-request-timeout", text(c.discovery.request_timeout)},
+                                              {"discovery-keepalive-time", text(c.discovery.keepalive_time)},
+                                              {"discovery-keepalive-timeout", text(c.discovery.keepalive_timeout)},
+                                              {"discovery-insecure-transport", c.discovery.insecure_transport},
+                                              {"discovery-insecure-skip-tls-verify", c.discovery.insecure_skip_tls_verify},
+                                              {"discovery-cert", c.discovery.cert},
+                                              {"discovery-key", c.discovery.key},
+                                              {"discovery-cacert", c.discovery.cacert},
+                                              {"discovery-user", c.discovery.user},
+                                              {"downgrade-check-interval", text(c.downgrade_check_time)},
+                                              {"max-learners", c.max_learners},
+                                              {"v2-deprecation", "write-only"}});
   if (member_initialized && wants_discovery(c)) {
     base::log::warn("discovery token is ignored since cluster already initialized; valid logs are found",
                     {{"wal-dir", c.effective_wal_dir()}});

@@ -207,8 +207,9 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
   }
   const std::string unfinished = config.member_dir() + std::string(kUnfinishedSuffix);
   if (store.kind == FoundStore::Kind::kNone && disk.stat(unfinished).ok()) {
-    return Status(Code::kFailedPrecondition, "a restore into " + config.data_dir + " has not finished; run it again, or remove " +
-                                                 unfinished + " to start without its data");
+    return Status(Code::kFailedPrecondition, "a restore into " + config.data_dir +
+                                                 " has not finished; run it again, or remove " + unfinished +
+                                                 " to start without its data");
   }
   if (store.kind == FoundStore::Kind::kNone) return {};
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};

@@ -44,7 +44,9 @@ bool are_related(const Lineage& a, const Lineage& b) {
 
 // The snapshot of a restored cluster may have lacked its chain.
 bool are_unrelated(const Lineage& a, const Lineage& b) {
-  const auto has_root = [](const Lineage& lineage) { return lineage.has_begun() && (lineage.origin == 0 || lineage.chain.size() > 1); };
+  const auto has_root = [](const Lineage& lineage) {
+    return lineage.has_begun() && (lineage.origin == 0 || lineage.chain.size() > 1);
+  };
   return has_root(a) && has_root(b) && !are_related(a, b);
 }
 

@@ -297,7 +297,8 @@ Status write_database_of(storage::Engine& engine, io::Disk& disk, const std::str
 }
 
 // Members that were each restored alone recognize each other by this (auto_start/decision.h).
-Status write_source(io::Disk& disk, const std::string& member_dir, NodeId self, const storage::Engine& engine, int64_t revision) {
+Status write_source(io::Disk& disk, const std::string& member_dir, NodeId self, const storage::Engine& engine,
+                    int64_t revision) {
   const Result<uint64_t> digest = state_digest(engine, revision);
   if (!digest.ok()) return digest.status();
   return io::write_file_durably(disk, lineage_path(member_dir), lineage_file_text(self, {0, true, 0, *digest | 1, {}}));
@@ -449,7 +450,8 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
     if (Result<std::string> aside = set_aside(disk, options.data_dir + "/member"); !aside.ok()) return aside.status();
   }
   Unfinished unfinished(disk);
-  Result<std::string> member_dir = unfinished.make(io::join(options.data_dir, options.is_staged ? kStagedMemberName : "member"));
+  Result<std::string> member_dir =
+      unfinished.make(io::join(options.data_dir, options.is_staged ? kStagedMemberName : "member"));
   if (!member_dir.ok()) return member_dir.status();
   const std::string place = place_of_log(disk, options);
   const std::string separate_log = options.is_staged ? io::join(options.wal_dir, kStagedLogName) : options.wal_dir;

@@ -42,7 +42,7 @@ struct RestoreOptions {
   // The directory holds a member, which stays as it is: finish_staged_restore() then swaps the result in.
   bool is_staged = false;
   bool leaves_database = false;  // also writes member/snap/db, so that Go etcd can start on the result
-  WaitForLock wait;  // the file may be the database of a running member
+  WaitForLock wait;              // the file may be the database of a running member
 };
 
 // Errors have etcdutl's texts; a corrupt file gives kDataLoss with the position. The file is read twice: for its digest, then

@@ -27,7 +27,8 @@ base::Result<std::unique_ptr<DirectoryLock>> DirectoryLock::take(const std::stri
   struct flock own = lock_of_bytes(F_RDLCK, own_byte, own_byte);
   struct flock other = lock_of_bytes(F_WRLCK, mode == Mode::kShared ? kExclusiveByte : kSharedByte, kExclusiveByte);
   if (::fcntl(fd, F_OFD_SETLK, &own) != 0 || ::fcntl(fd, F_OFD_GETLK, &other) != 0) return std::unique_ptr<DirectoryLock>();
-  if (other.l_type != F_UNLCK) return base::Status(base::Code::kFailedPrecondition, "lock " + dir + ": directory already locked");
+  if (other.l_type != F_UNLCK)
+    return base::Status(base::Code::kFailedPrecondition, "lock " + dir + ": directory already locked");
   return lock;
 }
 

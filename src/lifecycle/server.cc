@@ -126,7 +126,8 @@ bool Server::has_ended() const { return end_reason() != EndReason::kNone; }
 
 bool Server::wait_until_ended(std::chrono::milliseconds timeout) {
   std::unique_lock lock(running_->mutex);
-  return running_->changed.wait_for(lock, std::min(timeout, kWaitMax), [this] { return running_->end_reason != EndReason::kNone; });
+  return running_->changed.wait_for(lock, std::min(timeout, kWaitMax),
+                                    [this] { return running_->end_reason != EndReason::kNone; });
 }
 
 Server::EndReason Server::end_reason() const {

@@ -43,7 +43,7 @@ void StateMachine::on(const event::Inspected& inspected) {
       found && found->log == datadir::DirectoryState::Log::kSound && found->store_damage && !found->peers.empty();
   // A forced start says that the peers are gone.
   if (is_repairable && may_repair_ && !forces_new_cluster_) {
-    plan_ = {found->store_damage->cause,        found->self, found->cluster_id, found->term, found->log_start, found->peers,
+    plan_ = {found->store_damage->cause,         found->self,   found->cluster_id, found->term, found->log_start, found->peers,
              found->store_damage->is_divergence, found->lineage};
     state_ = State::kRepairing;
   } else if (open_error_.ok()) {

@@ -57,8 +57,9 @@ class Waiting {
   explicit Waiting(const StepContext& context)
       : context_(context),
         standby_(context),
-        starter_(context.config, {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed(), reason_reporter(),
-                                  [&context] { return context.claim.take(nullptr); }, [&context] { context.claim.release(); }}) {}
+        starter_(context.config,
+                 {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed(), reason_reporter(),
+                  [&context] { return context.claim.take(nullptr); }, [&context] { context.claim.release(); }}) {}
   Event run();
 
  private:

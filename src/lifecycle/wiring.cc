@@ -22,6 +22,7 @@ member::ReportParts report_parts(const member::Node& node) {
           .quota = all.quota,
           .prefix_quotas = all.prefix_quotas,
           .divergence = all.divergence,
+          .lineage = all.lineage,
           .versions = all.versions,
           .releases = all.releases,
           .repair = all.repair,

@@ -104,14 +104,15 @@ bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
     return true;
   }
   if (may_log()) {
-    base::log::error("another member has the same cluster id but another history; neither changes the other's data",
-                     {{"remote-peer-id", base::hex(from.value())},
-                      {"local-lineage", describe_lineage(lineage_)},
-                      {"remote-lineage", describe_lineage(other)},
-                      {"local-revision", parts_.revision()},
-                      {"remedy",
-                       "decide which data to keep; stop the members of the other history, move their data directories away, and "
-                       "add them again; if the members that you keep are no quorum, first restart one with --force-new-cluster"}});
+    base::log::error(
+        "another member has the same cluster id but another history; neither changes the other's data",
+        {{"remote-peer-id", base::hex(from.value())},
+         {"local-lineage", describe_lineage(lineage_)},
+         {"remote-lineage", describe_lineage(other)},
+         {"local-revision", parts_.revision()},
+         {"remedy",
+          "decide which data to keep; stop the members of the other history, move their data directories away, and "
+          "add them again; if the members that you keep are no quorum, first restart one with --force-new-cluster"}});
   }
   return false;
 }
@@ -195,7 +196,8 @@ void LineageKeeper::judge_replacement(const Answers& answers, int64_t own_revisi
     if (furthest == nullptr || answer.revision > furthest->revision) furthest = &answer;
   }
   const bool is_shared = furthest != nullptr && 2 * sharing > membership_.voter_count();
-  if (is_shared && furthest->revision >= own_revision) {
+  keeps_store_ = !is_shared || furthest->revision < own_revision;
+  if (!keeps_store_) {
     set(furthest->lineage);
     return std::exchange(replace_, nullptr)();
   }

@@ -2,7 +2,8 @@
 //
 //   a founder, or a restored member     derives it from the log's first publication of a member
 //   a member that joins                 takes that of the others
-//   data of Go etcd or an earlier release   takes that of a member with the same data; if no member has one, one of them draws it
+//   data of Go etcd or an earlier release   takes that of a member with the same data; if no member has one, one of them draws
+//   it
 //
 // Invariant: two members of one history never have conflicting lineages. So a member that cannot be sure has none, and one is
 // drawn only when every member has answered that it has none. Owner: core loop.
@@ -58,6 +59,8 @@ class LineageKeeper {
 
   const datadir::Lineage& lineage() const { return lineage_; }
   std::string page() const;
+  // when_replaceable() has found no such majority so far.
+  bool keeps_store() const { return keeps_store_; }
 
  private:
   struct Answer {
@@ -84,6 +87,7 @@ class LineageKeeper {
   bool began_empty_ = false;            // all that the store holds came from the current cluster
   std::function<void()> replace_;       // null: not asked for
   bool is_round_due_ = false;           // scheduled or running
+  bool keeps_store_ = false;
   base::Duration pause_{0};
   base::Instant next_log_at_{};
 };

@@ -88,10 +88,10 @@ struct Peer::Writer {
   net::Wake wake;
   std::deque<raft::Message> queue;
   size_t queue_bytes = 0;
-  std::string out;                    // frames of messages that are no longer in the queue
+  std::string out;                      // frames of messages that are no longer in the queue
   std::optional<raft::Message> commit;  // an append without entries, which may be left out for the next one
-  base::Instant committed{};          // when there was such a one
-  bool goes_on = false;               // the next entries came soon after it
+  base::Instant committed{};            // when there was such a one
+  bool goes_on = false;                 // the next entries came soon after it
   net::Timer commit_due{[](void* at) { static_cast<Writer*>(at)->tell_commit(); }, this};
   bool beat = false;     // a link heartbeat is due
   bool writing = false;  // and may wait for long

@@ -143,8 +143,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   void deliver(std::vector<raft::Message>& messages);
   asio::awaitable<void> work_pipeline(std::shared_ptr<Peer> self);
   asio::awaitable<base::Status> post_message(HttpClient& client, const raft::Message& message);
-  asio::awaitable<void> post_snapshot(std::shared_ptr<Peer> self, raft::Message message,
-                                      std::unique_ptr<SnapshotBody> body);
+  asio::awaitable<void> post_snapshot(std::shared_ptr<Peer> self, raft::Message message, std::unique_ptr<SnapshotBody> body);
   asio::awaitable<base::Status> send_database(HttpClient& client, const raft::Message& message, SnapshotBody& body);
   asio::awaitable<void> probe(std::shared_ptr<Peer> self);
   asio::awaitable<base::Status> probe_once(HttpClient& client, base::Duration* round_trip, base::Duration* drift);
@@ -173,7 +172,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   std::optional<base::Instant> active_since_;
   std::optional<base::Instant> heard_at_;  // the last bytes on its message stream; nullopt: that stream is not open
   base::Instant responded_at_{};           // the last response to a probe or to a request for that stream
-  base::Instant asked_{};  // when it last passed on what a client of its own wants
+  base::Instant asked_{};                  // when it last passed on what a client of its own wants
   bool unreachable_posted_ = false;
   bool gone_told_ = true;               // since it was active last
   std::set<std::string> refused_urls_;  // those of its URLs where nobody listens, as of the last attempts

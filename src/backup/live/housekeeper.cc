@@ -66,7 +66,9 @@ void Housekeeper::prune() {
   io_.submit(
       [retention, id = member_.cluster_id()](Archive& archive) {
         const Result<Cluster> cluster = archive.list_cluster(id);
-        const Result<uint64_t> removed = cluster.ok() ? backup::prune(archive, *cluster, retention_start(archive, *cluster, retention), retention.now_ms) : cluster.status();
+        const Result<uint64_t> removed =
+            cluster.ok() ? backup::prune(archive, *cluster, retention_start(archive, *cluster, retention), retention.now_ms)
+                         : cluster.status();
         if (!removed.ok()) {
           base::log::warn("cannot remove old backups", {{"error", removed.status()}});
         } else if (*removed > 0) {

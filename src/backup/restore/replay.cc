@@ -96,7 +96,7 @@ class Replay {
  public:
   // `excluded`: the files that `timeline` was listed without. `certain_index`: see TimeBounds.
   Replay(Archive& archive, Timeline timeline, Archive::Names excluded, Header copy, const Moment& moment, Index certain_index,
- std::string scratch, const datadir::Progress& progress)
+         std::string scratch, const datadir::Progress& progress)
       : archive_(archive),
         timeline_(std::move(timeline)),
         excluded_(std::move(excluded)),
@@ -306,7 +306,7 @@ class Replay {
   const datadir::Progress& progress_;
   std::unique_ptr<ReplayMember> member_;
   ReplayResult reached_;
-  int64_t covered_ms_;   // until this time, the cluster had no state later than reached_
+  int64_t covered_ms_;         // until this time, the cluster had no state later than reached_
   const Index certain_index_;  // entries up to here belong to the moment, whatever their marks say
   bool ended_ = false;
   std::optional<Mark> next_mark_;  // after the moment, while all marks since the moment may be late

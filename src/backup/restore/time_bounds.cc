@@ -137,12 +137,14 @@ Result<TimeBounds> find_time_bounds(Archive& archive, const Timeline& timeline, 
   Result<std::vector<Mark>> marks = MarkSampler(archive, timeline).sample(unix_ms);
   if (!marks.ok()) return marks.status();
   // Before the first chunk, the first full copy and the previous timeline show what time it was.
-  const Result<Header> copy = timeline.copies.empty() ? Status(Code::kNotFound, "") : archive.peek(timeline.copies.front().name);
+  const Result<Header> copy =
+      timeline.copies.empty() ? Status(Code::kNotFound, "") : archive.peek(timeline.copies.front().name);
   if (!copy.ok() && !is_lost_file(copy.status())) return copy.status();
   if (copy.ok() && (marks->empty() || copy->last < marks->front().index)) {
     marks->insert(marks->begin(), {copy->last, copy->unix_ms, copy->revision});
   }
-  if (previous_end_ms != 0 && !marks->empty()) marks->insert(marks->begin(), {Index(0), previous_end_ms, marks->front().revision});
+  if (previous_end_ms != 0 && !marks->empty())
+    marks->insert(marks->begin(), {Index(0), previous_end_ms, marks->front().revision});
 
   TimeBounds bounds;
   for (size_t at = 1; at < marks->size(); ++at) {

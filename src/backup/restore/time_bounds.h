@@ -22,8 +22,8 @@ struct TimeBounds {
   base::Index too_late{UINT64_MAX};  // entries from here on do not, whatever the header of a full copy says
 };
 
-// `previous_end_ms`: see Heartbeat; 0: none. Reads a few headers for each step of the clock, and skips damaged files. Errors: the
-// store's; kOutOfRange, with the times and revisions in doubt.
+// `previous_end_ms`: see Heartbeat; 0: none. Reads a few headers for each step of the clock, and skips damaged files. Errors:
+// the store's; kOutOfRange, with the times and revisions in doubt.
 base::Result<TimeBounds> find_time_bounds(Archive& archive, const Timeline& timeline, int64_t unix_ms, int64_t previous_end_ms);
 
 }  // namespace backup

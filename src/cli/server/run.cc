@@ -76,7 +76,8 @@ void Process::extend_start_timeout() {
   extension_timer_.async_wait([this](const asio::error_code& error) {
     if (error || was_ready_) return;
     const State state = state_;
-    if (state == State::kInspecting || state == State::kOpening || state == State::kRepairing) (void)notify_service_manager(kExtension);
+    if (state == State::kInspecting || state == State::kOpening || state == State::kRepairing)
+      (void)notify_service_manager(kExtension);
     extend_start_timeout();
   });
 }

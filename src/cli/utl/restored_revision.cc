@@ -45,7 +45,8 @@ KnownRevisions read_known_revisions(io::Disk& disk, const std::string& data_dir,
     return status.ok();
   };
   KnownRevisions known;
-  if (const auto revision = revision_in_directory(disk, data_dir); is_read(data_dir, revision.status())) known.in_store = *revision;
+  if (const auto revision = revision_in_directory(disk, data_dir); is_read(data_dir, revision.status()))
+    known.in_store = *revision;
   for (const std::string& url : backup_urls) {
     if (url.empty()) continue;
     const base::Result<backup::Span> span = highest_span_in_backup(url);

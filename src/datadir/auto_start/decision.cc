@@ -188,7 +188,9 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     return wait_for(label(contact) + " was restored too, and not from the same state",
                     "keep one of the restores: stop the other members, move their data directories away, and start them");
   };
-  const auto has_our_source = [&](const Report& r) { return r.lineage.source != 0 && r.lineage.source == local.lineage.source; };
+  const auto has_our_source = [&](const Report& r) {
+    return r.lineage.source != 0 && r.lineage.source == local.lineage.source;
+  };
   const Contact *first = nullptr, *undecided = nullptr;
   bool all_answered = true;
   for (const Contact& contact : contacts) {
@@ -203,7 +205,8 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     if (report.state == State::kRunning && has_our_source(report) && !lists_address(report, local)) {
       return exclude(VolumeState::kDamaged, label(contact) + " runs a cluster that was restored from the same state");
     }
-    if (report.state == State::kRunning && report.lineage.source != 0 && report.members.size() == 1) return other_state(contact);
+    if (report.state == State::kRunning && report.lineage.source != 0 && report.members.size() == 1)
+      return other_state(contact);
     if (!contact.was_restored_alone) continue;
     if (!has_our_source(report)) return other_state(contact);
     if (report.name < (first != nullptr ? first->answer->name : local.name)) first = &contact;

@@ -37,8 +37,8 @@ struct LocalState {
   std::vector<base::NodeId> restored_voters;  // kLog: set while the log has no entry since its restore
   bool is_restored_alone = false;             // kLog: as a cluster of one, and the log has no entry since
   Lineage lineage;
-  bool is_forced = false;                     // --force-new-cluster is set, and there is a log, sound or not
-  std::string damage;                         // kDamaged, kRemoved and kSuperseded: what is wrong
+  bool is_forced = false;  // --force-new-cluster is set, and there is a log, sound or not
+  std::string damage;      // kDamaged, kRemoved and kSuperseded: what is wrong
 
   bool has_listened = false;  // for long enough that the members of an existing cluster would have connected
   // nullopt: not read yet. Ok: there is no backup URL, or it holds no cluster. Otherwise why it forbids founding.

@@ -19,6 +19,7 @@ class Access;
 class Alarms;
 class Consensus;
 class DivergenceMonitor;
+class LineageKeeper;
 struct Environment;
 class FitnessCheck;
 class Maintainer;
@@ -42,6 +43,7 @@ struct ReportParts {
   const Quota& quota;
   const QuotaTable& prefix_quotas;
   const DivergenceMonitor& divergence;
+  const LineageKeeper& lineage;
   const VersionMonitor& versions;
   const ReleaseMonitor& releases;
   const SelfRepair& repair;

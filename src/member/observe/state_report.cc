@@ -20,6 +20,7 @@
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/errors.h"
+#include "member/lineage_keeper.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
@@ -170,7 +171,7 @@ MemberState state_in_memory(const ReportParts& parts) {
   state.set_memory_limit_bytes(parts.config.memory_limit_bytes);
   state.set_memory_needed_bytes(cluster::memory_limit_needed(parts.config, parts.store.index_bytes()));
   fill_repairs(parts.repair, state.unix_ms(), *state.mutable_repair());
-  state.mutable_repair()->set_automatic(parts.config.self_repair);
+  state.mutable_repair()->set_automatic(parts.config.self_repair && !parts.lineage.keeps_store());
   *state.mutable_condition() = parts.fitness.condition();
   state.mutable_condition()->set_refusal(printable(state.condition().refusal()));
   state.mutable_condition()->set_store_damage(state.repair().store_damage());

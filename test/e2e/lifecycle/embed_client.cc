@@ -100,7 +100,8 @@ int main(int argc, char** argv) {
       continue;
     }
     if (command == "urls" || command == "end") {
-      std::cout << (command == "urls" ? other_urls(*servers.front()) : wait_until_ended(*servers.front())) << '\n' << std::flush;
+      std::cout << (command == "urls" ? other_urls(*servers.front()) : wait_until_ended(*servers.front())) << '\n'
+                << std::flush;
       continue;
     }
     if (command.starts_with("stop")) {

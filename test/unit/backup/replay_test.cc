@@ -126,8 +126,9 @@ TEST_CASE("replay: a time that a step of the clock leaves in doubt is refused") 
       TestBackup backup({}, 0);
       backup.clock_epoch = clock_epoch;
       fill(backup, row.seconds);
-      check_refused(backup, {{}, 1000 * row.at},
-                    "the clock went back between " + revision_text(41, 1000 * row.from) + " and " + revision_text(41, 1000 * row.to));
+      check_refused(
+          backup, {{}, 1000 * row.at},
+          "the clock went back between " + revision_text(41, 1000 * row.from) + " and " + revision_text(41, 1000 * row.to));
     }
   }
 }

@@ -53,6 +53,7 @@ struct Round {
     local.term = base::Term(5);
     local.last_term = base::Term(5);
     local.last_index = base::Index(100);
+    local.lineage = {1, false, 0, 0, {1}};
     local.peers = {{NodeId(2), "m2", {peer_url(2)}, {}, false}, {NodeId(3), "m3", {peer_url(3)}, {}, false}};
   }
   void leader_has_acknowledgement(uint64_t term, uint64_t index) {
@@ -72,6 +73,7 @@ struct Round {
     report.members = {report.members[n - 1]};
     report.cluster_id = as_cluster;
     report.term = report.applied_term = base::Term(2'000'000'000);
+    report.lineage = {2, false, 7, 0, {1, 2}};
     return report;
   }
   Report& has_entries(size_t n, uint64_t term, uint64_t index) {
@@ -79,6 +81,10 @@ struct Round {
     report.last_term = base::Term(term);
     report.last_index = base::Index(index);
     return report;
+  }
+  void was_forced() {
+    local.lineage.extend_chain(9);
+    local.term = base::Term(2'100'000'000);
   }
   // m1 was restored with m2 and m3, has drawn the cluster id 50.
   void is_restored() {
@@ -88,6 +94,7 @@ struct Round {
     local.last_term = base::Term(1);
     local.last_index = base::Index(3);
     local.restored_voters = {NodeId(1), NodeId(2), NodeId(3)};
+    local.lineage = {0, true, 0, 0, {1}};
   }
   Report& waits_as_restored(size_t n, uint64_t as_cluster) {
     Report& report = has_entries(n, 1, 3);
@@ -99,6 +106,7 @@ struct Round {
   Report& runs_since(size_t n, uint64_t term, bool with_us) {
     Report& report = has_entries(n, term, 100);
     report.cluster_id = 7;
+    report.lineage = {3, false, 7, 0, {1, 3}};
     report.term = base::Term(term);
     if (with_us) report.members[0].client_urls = {"http://client"};
     return report;
@@ -185,8 +193,15 @@ TEST_CASE("auto start: what a member does after a round") {
        "superseded"},
       {"a peer has not applied our addition",
        [](Round& r) { r.has_log(), r.was_restored(2, r.cluster_id).applied_term = base::Term(5); }, Action::kRun, ""},
-      {"restored before", [](Round& r) { r.has_log(), r.was_restored(2, 5), r.local.term = base::Term(2'100'000'000); },
+      {"restored since, with a slow clock",
+       [](Round& r) { r.has_log(), r.was_restored(2, 5), r.local.term = base::Term(2'100'000'000); }, Action::kExclude,
+       "superseded"},
+      {"an unrelated cluster, once restored", [](Round& r) { r.has_log(), r.was_restored(2, 5).lineage.chain = {8, 2}; },
        Action::kRun, ""},
+      {"restored, and this log has no lineage", [](Round& r) { r.has_log(), r.was_restored(2, 5), r.local.lineage = {}; },
+       Action::kRun, ""},
+      {"restored before this log was forced", [](Round& r) { r.has_log(), r.was_restored(2, 5), r.was_forced(); }, Action::kRun,
+       ""},
       {"a volume of an earlier restore, without a quorum",
        [](Round& r) {
          r.has_log(), r.was_restored(2, 5), r.runs(3, NodeId(1));

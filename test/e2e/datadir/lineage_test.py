@@ -1,0 +1,190 @@
+#!/usr/bin/env python3
+"""Members with the same ids but different histories leave each other's data alone, and those of one history find together."""
+
+import json
+import shutil
+import subprocess
+import unittest
+
+import harness
+from harness import Cluster, Member, wait_until
+from harness.etcdutl import config_file_flag, utl
+from harness.store_damage import contents, fill, put, stop, wait_for_line, wait_until_repaired
+
+AUTO = "--initial-cluster-state=auto"
+OTHER_HISTORY = "another member has the same cluster id but another history"
+KEPT = "keeping the store, which may be the only copy of its data"
+
+
+def lineage_of(member):
+    path = member.data_dir / "member/LINEAGE"
+    return path.read_text().split()[1] if path.exists() else None
+
+
+def wait_for_one_lineage(members):
+    wait_until("one lineage", lambda: len(found := {lineage_of(member) for member in members}) == 1 and None not in found, 60)
+
+
+def wipe(*members):
+    for member in members:
+        member.kill()
+    for member in members:
+        shutil.rmtree(member.data_dir)
+
+
+def start_together(*members):
+    for member in members:
+        member.launch()
+    for member in members:
+        wait_for_line(member, harness.READY)
+
+
+def alter(member, key, value):
+    stop(member)
+    subprocess.run([harness.PROGRAMS / "alter_store_client", member.data_dir / "member/store", key, value], check=True,
+                   capture_output=True)
+
+
+class LineageCase(unittest.TestCase):
+    def save(self, member):
+        saved = member.root / "saved.db"
+        member.ctl("snapshot", "save", saved)
+        return saved
+
+    def restore_as_founder(self, cluster, member, saved):
+        done = utl("snapshot", "restore", saved, f"--data-dir={member.data_dir}", f"--name={member.name}",
+                   "--initial-cluster=" + ",".join(f"{other.name}={other.peer_url}" for other in cluster.members),
+                   f"--initial-advertise-peer-urls={member.peer_url}")
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def restore_alone(self, member, saved):
+        done = utl("restore", config_file_flag(member, member.root), saved)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def check_data_is_in_place(self, member, data):
+        member.kill()
+        self.assertEqual(list(member.data_dir.rglob("*.set-aside-*")), [])
+        member.flags.append("--force-new-cluster")
+        self.assertLessEqual(data.items(), contents(member.start()).items())
+
+
+class PlainFlags(LineageCase):
+    def test_a_majority_that_was_founded_again_leaves_the_old_member_alone(self):
+        with Cluster() as cluster:
+            data = fill(cluster, 2)
+            old, *empty = cluster.members
+            old.kill()
+            wipe(*empty)
+            start_together(*empty)
+            self.assertTrue(put(empty[0], b"new", b"history"))
+            self.assertIn("--force-new-cluster", json.loads(wait_for_line(old.launch(), OTHER_HISTORY))["remedy"])
+            wait_for_line(empty[0], OTHER_HISTORY)
+            self.assertNotEqual(empty[0].ctl("doctor", check=False).returncode, 0)
+            self.assertEqual(contents(empty[0]), {b"new": b"history"})
+            self.check_data_is_in_place(old, data)
+
+    def test_empty_founders_do_not_replace_the_only_restored_member(self):
+        for is_first in (True, False):
+            with self.subTest(is_first=is_first), Cluster() as cluster:
+                data = fill(cluster, 2)
+                restored, *empty = cluster.members
+                saved = self.save(restored)
+                wipe(*cluster.members)
+                self.restore_as_founder(cluster, restored, saved)
+                if is_first:
+                    wait_for_line(restored.launch(), "starting etcd server")
+                start_together(*empty)
+                if not is_first:
+                    restored.launch()
+                wait_until("a verdict", lambda: OTHER_HISTORY in restored.log.text() or KEPT in restored.log.text(), 60)
+                self.check_data_is_in_place(restored, data)
+
+    def test_a_member_that_is_restored_later_joins(self):
+        with Cluster() as cluster:
+            data = fill(cluster, 2)
+            *early, late = cluster.members
+            saved = self.save(late)
+            wipe(*cluster.members)
+            for member in early:
+                self.restore_as_founder(cluster, member, saved)
+            start_together(*early)
+            self.assertTrue(put(early[0], b"since", b"restore"))
+            self.restore_as_founder(cluster, late, saved)
+            self.assertEqual(contents(late.start()), data | {b"since": b"restore"})
+            wait_for_one_lineage(cluster.members)
+
+    def test_data_without_a_lineage_is_in_doubt_until_the_members_have_drawn_one(self):
+        with Cluster() as cluster:
+            cluster.put("key", "value")
+            cluster.wait_for_equal_hashes()
+            founded = lineage_of(cluster.members[0])
+            for member in cluster.members:
+                stop(member)
+                (member.data_dir / "member/LINEAGE").unlink()
+            cluster.start()
+            wait_for_one_lineage(cluster.members)
+            self.assertNotEqual(lineage_of(cluster.members[0]), founded)
+            altered = cluster.followers()[0]
+            alter(altered, "key", "VALUE")
+            wait_until_repaired(altered.launch())
+            alter(altered, "key", "VALUE")
+            (altered.data_dir / "member/LINEAGE").unlink()
+            wait_for_line(altered.launch(), KEPT)
+            self.assertFalse((altered.data_dir / "member/store/DAMAGED").exists())
+            self.assertNotIn("it repairs itself", cluster.leader().ctl("doctor", check=False).stdout)
+
+    def test_a_new_member_takes_the_lineage_of_its_cluster(self):
+        with Cluster(size=1) as cluster:
+            cluster.put("key", "value")
+            cluster.add(learner=True).start()
+            wait_for_one_lineage(cluster.members)
+
+
+class Auto(LineageCase):
+    def test_a_restore_on_every_member_gives_one_cluster(self):
+        with Cluster(AUTO) as cluster:
+            data = fill(cluster, 2)
+            saved = self.save(cluster.members[0])
+            for member in cluster.members:
+                member.kill()
+            for member in cluster.members:
+                self.restore_alone(member, saved)
+            start_together(*cluster.members)
+            self.assertEqual(len({member.status()["header"]["cluster_id"] for member in cluster.members}), 1)
+            for member in cluster.members:
+                wait_until("the data", lambda: contents(member) == data, 90)
+
+    def test_restores_of_different_states_wait_for_the_operator(self):
+        with Cluster(AUTO, size=2) as cluster:
+            first, second = cluster.members
+            cluster.put("key", "earlier")
+            earlier = self.save(first)
+            cluster.put("key", "later")
+            later = self.save(second)
+            wipe(first, second)
+            self.restore_alone(first, earlier)
+            self.restore_alone(second, later)
+            first.start()
+            wait_for_line(second.launch(), "was restored too, and not from the same state")
+            self.assertEqual(contents(first), {b"key": b"earlier"})
+
+    def test_an_unrelated_restored_cluster_at_a_dead_address_supersedes_nobody(self):
+        with Cluster(AUTO) as cluster, Member(AUTO) as stranger:
+            data = fill(cluster, 2)
+            dead, *healthy = cluster.members
+            dead.kill()
+            put(stranger, b"other", b"data")
+            saved = self.save(stranger)
+            wipe(stranger)
+            stranger.peer_url = dead.peer_url
+            self.restore_alone(stranger, saved)
+            stranger.start()
+            # A start asks that address, as a running member does.
+            for member in healthy:
+                member.kill()
+            start_together(*healthy)
+            self.assertEqual(contents(healthy[0]), data)
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=3)

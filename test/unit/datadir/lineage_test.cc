@@ -1,0 +1,72 @@
+#include "datadir/lineage.h"
+
+#include <doctest/doctest.h>
+
+#include "io/mem_disk.h"
+
+namespace datadir_lineage_test {
+namespace {
+
+using datadir::Lineage;
+
+Lineage begun(uint64_t founding, uint64_t origin, std::vector<uint64_t> chain = {}) {
+  return {founding, false, origin, 0, std::move(chain)};
+}
+Lineage pending(uint64_t origin, std::vector<uint64_t> chain = {}) { return {0, true, origin, 0, std::move(chain)}; }
+
+TEST_CASE("lineage: which members exchange messages, and whose store may be replaced") {
+  struct Row {
+    const char* rule;
+    Lineage own, other;
+    bool is_conflict, may_be_replaced;
+  };
+  for (const Row& row : {
+           Row{"one history", begun(1, 7), begun(1, 7), false, true},
+           Row{"founded again", begun(1, 0), begun(2, 0), true, false},
+           Row{"the only restored founder", begun(1, 7), begun(1, 0), true, false},
+           Row{"the only empty founder", begun(1, 0), begun(1, 7), true, true},
+           Row{"a late founder", pending(0), begun(1, 0), false, false},
+           Row{"restored later from the same state", pending(7), begun(1, 7), false, false},
+           Row{"restored beside the old cluster", pending(7), begun(1, 0), true, false},
+           Row{"none has begun", pending(7), pending(8), false, false},
+           Row{"a member without one", Lineage(), begun(1, 7), false, false},
+           Row{"neither has one", Lineage(), Lineage(), false, false},
+       }) {
+    CAPTURE(row.rule);
+    CHECK(are_in_conflict(row.own, row.other) == row.is_conflict);
+    CHECK(are_in_conflict(row.other, row.own) == row.is_conflict);
+    CHECK(may_be_replaced(row.own, row.other) == row.may_be_replaced);
+  }
+}
+
+TEST_CASE("lineage: descent") {
+  const Lineage parent = begun(1, 0, {1}), child = begun(2, 7, {1, 2}), forced_parent = begun(1, 0, {1, 9});
+  CHECK(descends_from(child, parent));
+  CHECK(descends_from(pending(7, {1}), parent));
+  CHECK(!descends_from(parent, child));
+  CHECK(!descends_from(parent, parent));
+  CHECK(!descends_from(child, forced_parent));
+  CHECK(are_related(child, forced_parent));
+  CHECK(are_unrelated(child, begun(3, 0, {3})));
+  CHECK(!are_unrelated(parent, begun(3, 7, {3})));  // Its snapshot named no parent.
+
+  Lineage restored_often = parent;
+  for (uint64_t id = 100; id < 200; ++id) restored_often.extend_chain(id);
+  CHECK(restored_often.chain.size() == datadir::kLineageChainMax);
+  CHECK(descends_from(restored_often, parent));
+}
+
+TEST_CASE("lineage: its text, and a file that is not this member's") {
+  for (const Lineage& lineage : {begun(1, 7, {5, 1}), pending(0), Lineage()})
+    CHECK(datadir::parse_lineage(to_text(lineage)) == lineage);
+  for (const char* text : {"1/2", "x/0/0/", "///"}) CHECK(!datadir::parse_lineage(text).is_known());
+  io::MemDisk disk;
+  REQUIRE(io::make_dirs(disk, "/member").ok());
+  const std::string text = lineage_file_text(base::NodeId(4), begun(1, 7));
+  REQUIRE(io::write_file_durably(disk, datadir::lineage_path("/member"), text).ok());
+  CHECK(datadir::read_lineage(disk, "/member", base::NodeId(4)) == begun(1, 7));
+  CHECK(!datadir::read_lineage(disk, "/member", base::NodeId(5)).is_known());
+}
+
+}  // namespace
+}  // namespace datadir_lineage_test
