@@ -10,6 +10,7 @@
 #include <asio/ip/address.hpp>
 
 #include "base/bytes.h"
+#include "net/tls/certificate.h"
 #include "net/tls/openssl_types.h"
 #include "net/tls/tls_files.h"
 
@@ -118,6 +119,36 @@ Result<std::string> date_and_sign(X509* certificate, const X509* issuer, EVP_PKE
   return text_of(text.get());
 }
 
+// A certificate for `key`. Without a certificate in `signer` it is self-signed.
+Result<std::string> certify(EVP_PKEY* key, const CertificateRequest& request, const ParsedPair& signer) {
+  const Certificate certificate(X509_new());
+  X509* const made = certificate.get();
+  const bool is_self_signed = signer.certificate == nullptr;
+  X509* const issuer = is_self_signed ? made : signer.certificate.get();
+  const bool filled = made != nullptr && X509_set_version(made, X509_VERSION_3) == 1 && add_to_subject(made, "O", "etcd") &&
+                      add_to_subject(made, "OU", request.unit) && add_to_subject(made, "CN", request.common_name) &&
+                      X509_set_issuer_name(made, X509_get_subject_name(issuer)) == 1 && X509_set_pubkey(made, key) == 1 &&
+                      add_extensions(made, issuer, request);
+  if (!filled) return openssl_failed("x509: certificate creation");
+  const long backdate_seconds = request.kind == CertificateRequest::Kind::kAutoTls ? 0 : kBackdateSeconds;
+  return date_and_sign(made, issuer, is_self_signed ? key : signer.key.get(), backdate_seconds, request.days);
+}
+
+using Asn1Time = std::unique_ptr<ASN1_TIME, Free<ASN1_TIME, ASN1_TIME_free>>;
+
+bool add_revoked(X509_CRL* list, const std::string& serial, ASN1_TIME* when) {
+  BIGNUM* parsed = nullptr;
+  const bool is_hex = static_cast<size_t>(BN_hex2bn(&parsed, serial.c_str())) == serial.size();
+  const BigNumber number(parsed);
+  if (!is_hex || number == nullptr) return false;
+  const std::unique_ptr<ASN1_INTEGER, Free<ASN1_INTEGER, ASN1_INTEGER_free>> integer(BN_to_ASN1_INTEGER(parsed, nullptr));
+  X509_REVOKED* const entry = X509_REVOKED_new();
+  const bool added = entry != nullptr && integer != nullptr && X509_REVOKED_set_serialNumber(entry, integer.get()) == 1 &&
+                     X509_REVOKED_set_revocationDate(entry, when) == 1 && X509_CRL_add0_revoked(list, entry) == 1;
+  if (!added) X509_REVOKED_free(entry);
+  return added;
+}
+
 }  // namespace
 
 Result<KeyPair> create_certificate(const CertificateRequest& request, const KeyPair* authority) {
@@ -126,17 +157,8 @@ Result<KeyPair> create_certificate(const CertificateRequest& request, const KeyP
   // Browsers do not support P-521, and Java reads only PKCS #8 keys.
   const bool like_go = request.kind == CertificateRequest::Kind::kAutoTls;
   const Key key(EVP_EC_gen(like_go ? "P-521" : "P-256"));
-  const Certificate certificate(X509_new());
-  if (key == nullptr || certificate == nullptr) return openssl_failed("ecdsa: key generation");
-  X509* const made = certificate.get();
-  X509* const issuer = authority != nullptr ? signer->certificate.get() : made;
-  const bool filled = X509_set_version(made, X509_VERSION_3) == 1 && add_to_subject(made, "O", "etcd") &&
-                      add_to_subject(made, "OU", request.unit) && add_to_subject(made, "CN", request.common_name) &&
-                      X509_set_issuer_name(made, X509_get_subject_name(issuer)) == 1 && X509_set_pubkey(made, key.get()) == 1 &&
-                      add_extensions(made, issuer, request);
-  if (!filled) return openssl_failed("x509: certificate creation");
-  Result<std::string> text = date_and_sign(made, issuer, authority != nullptr ? signer->key.get() : key.get(),
-                                           like_go ? 0 : kBackdateSeconds, request.days);
+  if (key == nullptr) return openssl_failed("ecdsa: key generation");
+  Result<std::string> text = certify(key.get(), request, *signer);
   if (!text.ok()) return text.status();
   const Bio key_text(BIO_new(BIO_s_mem()));
   const auto write_key = like_go ? PEM_write_bio_PrivateKey_traditional : PEM_write_bio_PrivateKey;
@@ -154,6 +176,47 @@ Result<std::string> renew_certificate(const std::string& certificate, const KeyP
     return Status(Code::kInvalidArgument, "the certificate is from another CA");
   }
   return date_and_sign(parsed->get(), signer->certificate.get(), signer->key.get(), kBackdateSeconds, days);
+}
+
+Result<std::string> reissue_certificate(const std::string& certificate, const CertificateRequest& request,
+                                        const KeyPair& authority) {
+  const Result<ParsedPair> signer = parse_pair(authority);
+  if (!signer.ok()) return signer.status();
+  const Result<Certificate> parsed = parse_pem_certificate(certificate);
+  if (!parsed.ok()) return parsed.status();
+  return certify(X509_get0_pubkey(parsed->get()), request, *signer);
+}
+
+Result<CertificateFacts> inspect_certificate(const std::string& certificate, const std::string& ca_certificate) {
+  const Result<Certificate> parsed = parse_pem_certificate(certificate);
+  if (!parsed.ok()) return parsed.status();
+  const Result<Certificate> ca = parse_pem_certificate(ca_certificate);
+  if (!ca.ok()) return ca.status();
+  const TlsPeer names = subject_alt_names(parsed->get());
+  CertificateFacts facts{base::hex_bytes(serial_of(parsed->get())), common_name_of(parsed->get()), names.dns_names,
+                         X509_verify(parsed->get(), X509_get0_pubkey(ca->get())) == 1};
+  ERR_clear_error();
+  facts.hosts.insert(facts.hosts.end(), names.ip_addresses.begin(), names.ip_addresses.end());
+  return facts;
+}
+
+Result<std::string> create_revocation_list(const std::vector<std::string>& serials, const KeyPair& authority) {
+  const Result<ParsedPair> signer = parse_pair(authority);
+  if (!signer.ok()) return signer.status();
+  const X509* const ca = signer->certificate.get();
+  const RevocationList list(X509_CRL_new());
+  const Asn1Time now(X509_gmtime_adj(nullptr, -kBackdateSeconds));
+  bool made = list != nullptr && now != nullptr && X509_CRL_set_version(list.get(), X509_CRL_VERSION_2) == 1 &&
+              X509_CRL_set_issuer_name(list.get(), X509_get_subject_name(ca)) == 1 &&
+              X509_CRL_set1_lastUpdate(list.get(), now.get()) == 1 &&
+              X509_CRL_set1_nextUpdate(list.get(), X509_get0_notAfter(ca)) == 1;
+  for (const std::string& serial : serials) made = made && add_revoked(list.get(), serial, now.get());
+  const Bio text(BIO_new(BIO_s_mem()));
+  if (!made || X509_CRL_sign(list.get(), signer->key.get(), EVP_sha256()) == 0 ||
+      PEM_write_bio_X509_CRL(text.get(), list.get()) != 1) {
+    return openssl_failed("x509: revocation list creation");
+  }
+  return text_of(text.get());
 }
 
 Result<std::string> make_pkcs12(const KeyPair& pair, const std::string& ca_certificate, const std::string& label,

@@ -34,6 +34,21 @@ base::Result<KeyPair> create_certificate(const CertificateRequest& request, cons
 // sign `certificate`.
 base::Result<std::string> renew_certificate(const std::string& certificate, const KeyPair& authority, int days);
 
+// A certificate for the key of `certificate`, with the contents of `request`. Any authority may have signed the old one.
+base::Result<std::string> reissue_certificate(const std::string& certificate, const CertificateRequest& request,
+                                              const KeyPair& authority);
+
+struct CertificateFacts {
+  std::string serial;  // hexadecimal
+  std::string common_name;
+  std::vector<std::string> hosts;  // IP addresses in their shortest form
+  bool is_from_authority = false;
+};
+base::Result<CertificateFacts> inspect_certificate(const std::string& certificate, const std::string& ca_certificate);
+
+// A revocation list with these hexadecimal serial numbers, valid for as long as `authority`.
+base::Result<std::string> create_revocation_list(const std::vector<std::string>& serials, const KeyPair& authority);
+
 // A PKCS #12 file for browsers, with `pair` and the certificate of its CA. `label` is the name that they show.
 base::Result<std::string> make_pkcs12(const KeyPair& pair, const std::string& ca_certificate, const std::string& label,
                                       const std::string& password);

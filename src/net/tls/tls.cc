@@ -16,6 +16,7 @@
 #include "net/sys.h"
 #include "net/tls/certificate.h"
 #include "net/tls/go_compat.h"
+#include "net/tls/tls_files.h"
 #include "net/tls/tls_policy.h"
 
 namespace net {
@@ -271,6 +272,7 @@ class TlsStream final : public Stream {
       beneath_.first.clear();
       return {IoState::kDone, 1};
     }
+    if (has_been_revoked()) return {IoState::kFailed, 0};
     size_t total = 0;
     while (total < size_max) {
       ERR_clear_error();
@@ -291,6 +293,7 @@ class TlsStream final : public Stream {
 
   IoResult try_write(std::string_view bytes) override {
     if (clear_text_) return below_->try_write(bytes);
+    if (has_been_revoked()) return {IoState::kFailed, 0};
     // A call seals one record of up to 16 KB.
     size_t total = 0;
     while (total < bytes.size()) {
@@ -412,7 +415,8 @@ class TlsStream final : public Stream {
   asio::awaitable<Status> admit_client() {
     X509* const certificate = server_ && material_ != nullptr ? SSL_get0_peer_certificate(ssl_) : nullptr;
     if (certificate == nullptr) co_return Status();
-    if (Status revoked = check_revoked(certificate); !revoked.ok()) co_return revoked;
+    revocations_ = material_->revocations();
+    if (Status revoked = check_revoked(); !revoked.ok()) co_return revoked;
     // A resumed session's certificate was verified when it was new.
     if (SSL_session_reused(ssl_) == 1 && X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0) {
       co_return verify_error(X509_V_ERR_CERT_HAS_EXPIRED);
@@ -440,14 +444,29 @@ class TlsStream final : public Stream {
                      "tls: \"" + host + "\" does not match any of DNSNames " + base::flags::quote_list(names.dns_names));
   }
 
-  Status check_revoked(X509* certificate) const {
+  Status check_revoked() const {
+    if (revocations_ == nullptr) return Status();
     const STACK_OF(X509)* chain = SSL_get_peer_cert_chain(ssl_);
     const int signers = std::max(0, sk_X509_num(chain));  // none of a resumed session
     for (int i = -1; i < signers; ++i) {
-      const auto serial = material_->revoked_serial(i < 0 ? certificate : sk_X509_value(chain, i));
-      if (serial) return Status(Code::kUnavailable, "transport: certificate serial " + base::hex_bytes(*serial) + " revoked");
+      const std::string serial = serial_of(i < 0 ? SSL_get0_peer_certificate(ssl_) : sk_X509_value(chain, i));
+      if (!revocations_->serials().contains(serial)) continue;
+      return Status(Code::kUnavailable, "transport: certificate serial " + base::hex_bytes(serial) + " revoked");
     }
     return Status();
+  }
+
+  // Whether a list that was loaded after the handshake names the client's certificate. The stream then fails.
+  bool has_been_revoked() {
+    while (revocations_ != nullptr && !is_revoked_) {
+      std::shared_ptr<const Revocations> next = revocations_->next();
+      if (next == nullptr) break;
+      revocations_ = std::move(next);
+      Status revoked = check_revoked();
+      is_revoked_ = !revoked.ok();
+      if (is_revoked_) error_ = std::move(revoked);
+    }
+    return is_revoked_;
   }
 
   // OpenSSL tells each certificate of a chain that it has verified, ours last. It could compare names itself, but knows fewer
@@ -474,6 +493,8 @@ class TlsStream final : public Stream {
   std::unique_ptr<Stream> below_;
   Below beneath_;
   std::shared_ptr<const TlsMaterial> material_;
+  std::shared_ptr<const Revocations> revocations_;  // the latest that was checked; null: none applies
+  bool is_revoked_ = false;
   SSL* ssl_;
   const bool server_;
   bool undecided_;  // the first byte tells

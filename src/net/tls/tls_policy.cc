@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/log.h"
+#include "base/verify.h"
 #include "net/tls/certificate.h"
 #include "net/tls/go_compat.h"
 #include "net/tls/system_trust.h"
@@ -36,6 +37,12 @@ void warn_of_suites(const TlsOptions& options, SSL_CTX* server) {
 }
 
 }  // namespace
+
+void Revocations::set_next(std::shared_ptr<const Revocations> next) {
+  VERIFY(next_ == nullptr);
+  next_ = std::move(next);
+  has_next_.store(true, std::memory_order_release);
+}
 
 // --- TlsMaterial ------------------------------------------------------------------------------------------------------------
 
@@ -108,7 +115,7 @@ Status TlsMaterial::load_server() {
   if (!require || options_.crl_file.empty()) return Status();  // The list may be missing if no client certificate is required.
   Result<std::set<std::string>> revoked = read_revoked(options_.crl_file);
   if (!revoked.ok()) return revoked.status();
-  revoked_ = std::move(*revoked);
+  revocations_ = std::make_shared<Revocations>(std::move(*revoked));
   return Status();
 }
 
@@ -120,10 +127,13 @@ asio::ssl::context& TlsMaterial::client() const {
   return client_;
 }
 
-std::optional<std::string> TlsMaterial::revoked_serial(const X509* certificate) const {
-  std::string serial = serial_of(certificate);
-  if (!revoked_.contains(serial)) return std::nullopt;
-  return serial;
+void TlsMaterial::succeed(const TlsMaterial& previous) {
+  if (revocations_ == nullptr) return;
+  if (revocations_->serials() == previous.revocations_->serials()) {
+    revocations_ = previous.revocations_;
+  } else {
+    previous.revocations_->set_next(revocations_);
+  }
 }
 
 // --- TlsPolicy --------------------------------------------------------------------------------------------------------------
@@ -164,6 +174,7 @@ std::shared_ptr<const TlsMaterial> TlsPolicy::current() {
                     {{"cert-file", options_.cert_file}, {"key-file", options_.key_file}, {"error", reload_error_}});
     return material_;
   }
+  fresh->succeed(*material_);
   material_ = std::move(fresh);
   return material_;
 }

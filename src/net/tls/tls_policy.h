@@ -6,6 +6,7 @@
 
 #include <array>
 #include <asio/ssl/context.hpp>
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -35,6 +36,23 @@ struct TlsOptions {
   int version_min = 2, version_max = 0;                     // of TLS 1.x; 0: no bound
 };
 
+// The serial numbers of a revocation list, big-endian and without leading zeros. Each version leads to the next, so that an
+// open connection on any thread can follow them.
+class Revocations {
+ public:
+  explicit Revocations(std::set<std::string> serials) : serials_(std::move(serials)) {}
+  const std::set<std::string>& serials() const { return serials_; }
+  // Null: this is the latest.
+  std::shared_ptr<const Revocations> next() const { return has_next_.load(std::memory_order_acquire) ? next_ : nullptr; }
+  // REQUIRES: the first call.
+  void set_next(std::shared_ptr<const Revocations> next);
+
+ private:
+  const std::set<std::string> serials_;
+  std::shared_ptr<const Revocations> next_;
+  std::atomic<bool> has_next_{false};
+};
+
 // Files read at one moment.
 class TlsMaterial {
  public:
@@ -46,8 +64,10 @@ class TlsMaterial {
   // REQUIRES: not only_dials.
   asio::ssl::context& server() const { return server_.value(); }
   asio::ssl::context& client() const;
-  // The serial number, big-endian, if the list names it.
-  std::optional<std::string> revoked_serial(const X509* certificate) const;
+  // Null without a revocation list.
+  std::shared_ptr<const Revocations> revocations() const { return revocations_; }
+  // Makes the connections of `previous` follow this revocation list. REQUIRES: no other thread has this material yet.
+  void succeed(const TlsMaterial& previous);
 
   // Of cert_file, client_cert_file and trusted_ca_file, as they were loaded.
   struct Certificates {
@@ -63,7 +83,7 @@ class TlsMaterial {
   mutable std::optional<asio::ssl::context> server_;
   mutable asio::ssl::context client_;
   mutable std::once_flag authorities_read_;
-  std::set<std::string> revoked_;  // big-endian, without leading zeros
+  std::shared_ptr<Revocations> revocations_;
   Certificates certificates_;
 };
 

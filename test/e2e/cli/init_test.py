@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """etcdutl init: the files that it writes, and a cluster that runs on copies of them."""
 
+import http.client
 import json
 import os
+import re
 import resource
 import shutil
 import signal
@@ -17,6 +19,7 @@ import harness
 from harness import wait_until
 from harness.certificates import openssl
 from harness.etcdutl import utl
+from harness.health_reports import findings
 from harness.initialized import InitializedCluster
 
 THREE = ("m1=10.0.0.1", "m2=Etcd-2.Example.", "m3=[FD00:0::3]:4001")
@@ -34,6 +37,7 @@ class Files(unittest.TestCase):
     def init(self, *arguments, **options):
         done = utl("init", *arguments, cwd=self.top, **options)
         self.assertEqual(done.returncode, 0, done.stderr)
+        return done
 
     def refused(self, text, *arguments, **options):
         before = contents(self.top)
@@ -48,7 +52,8 @@ class Files(unittest.TestCase):
     def test_only_certificates_are_public_and_only_the_ca_folder_has_its_keys(self):
         self.init(*THREE, limits=lambda: os.umask(0))
         for path in (self.folder, *self.folder.rglob("*")):
-            self.assertEqual(path.stat().st_mode & 0o777, 0o700 if path.is_dir() else 0o644 if path.suffix == ".crt" else 0o600)
+            mode = 0o700 if path.is_dir() else 0o644 if path.suffix in (".crt", ".crl") else 0o600
+            self.assertEqual(path.stat().st_mode & 0o777, mode)
         keys = [text for path, text in contents(self.folder).items() if b"PRIVATE KEY" in text]
         self.assertEqual((len(keys), len(set(keys))), (2 + 3 * 2 + 1,) * 2)
 
@@ -71,7 +76,11 @@ class Files(unittest.TestCase):
         self.refused("--days", "m1=a", "--days=0")
         self.refused("--extra-hosts", "m1=a", "--extra-hosts=a b")
         self.refused("not a folder from `etcdutl init`", "client", "app")
+        self.refused("m2 at 10.0.0.2 could not reach m1 at localhost", "m1=localhost", "m2=10.0.0.2")
         self.init(*THREE)
+        self.refused("could not reach m4 at 127.0.0.1", "member", "m4=127.0.0.1")
+        self.refused("no member or client is named m9", "revoke", "m1", "m9")
+        self.refused("the next step is `etcdutl init rotate-ca trust`", "rotate-ca", "issue")
         self.refused("already holds a cluster", "m4=a")
         self.refused("never overwritten", "member", "m4=a", "m1=b")
         self.refused("etcd-2.example:2379 is used twice", "member", "m4=etcd-2.example")
@@ -102,8 +111,52 @@ class Files(unittest.TestCase):
         settings = (self.folder / "members/m1/etcd.yml").read_text()
         self.assertIn("m3=https://[fd00::3]:4002,m4=https://four:2380,m2=https://two:2380'\n", settings)
         self.assertNotIn("etcd-2.example", settings)
-        self.assertTrue(settings.endswith("log-level: warn\n"))
+        self.assertIn("log-level: 'warn'\n", settings)
         self.assertIn("https://four:2379", (self.folder / "clients/root/etcdctl.env").read_text())
+
+    def test_a_lifetime_that_apple_refuses_is_warned_of(self):
+        self.assertEqual(self.init("m1=a", "--days=825").stderr, "")
+        self.assertIn("825 days", self.init("renew", "--days=826").stderr)
+
+    def test_the_description_reaches_old_and_new_members(self):
+        self.init(*THREE, "--extra-hosts=lb.example")
+        description = self.folder / "cluster.yml"
+        text = description.read_text().replace("10.0.0.1", "10.0.0.7") + "  backup-url: s3://bucket  # mine\n"
+        description.write_text(text + "  scrub-interval: 24\n")
+        self.refused("24 nanoseconds")
+        description.write_text(text + "  quota-bakend-bytes: 1\n")
+        self.assertIn("quota-bakend-bytes", self.init().stderr)
+        description.write_text(text)
+        self.assertIn("for their new settings: m1, m2, m3\n", self.init().stdout)
+        self.assertEqual((self.init().stdout.count("\n"), description.read_text()), (1, text))
+        self.assertIn("10.0.0.7", self.x509("members/m1/peer.crt", "-ext", "subjectAltName"))
+        self.assertIn("need no restart", self.init("member", "m4=four").stdout)
+        self.assertIn("backup-url: 's3://bucket'", (self.folder / "members/m4/etcd.yml").read_text())
+        self.assertIn("lb.example", self.x509("members/m4/server.crt", "-ext", "subjectAltName"))
+        self.init("remove", "m2")
+        self.assertEqual([path for path, text in contents(self.folder).items() if b"etcd-2.example" in text], [])
+
+    def test_a_folder_without_a_description_is_adopted(self):
+        """Release 4 kept only ca/members, and no revocation lists."""
+        self.init(*THREE, "--extra-hosts=lb.example")
+        self.init("client", "scraper", "--no-common-name")
+        described = (self.folder / "cluster.yml").read_text()
+        for pattern in ("*.crl", "cluster.yml", "applied.yml", "issued"):
+            for path in list(self.folder.rglob(pattern)):
+                path.unlink()
+        (self.folder / "ca/members").write_text("\n".join(THREE))
+        for path in self.folder.glob("members/*/etcd.yml"):
+            path.write_text(re.sub(r".*crl-file.*\n", "", path.read_text()) + "quota-backend-bytes: 8589934592\n")
+        before = contents(self.folder)
+        self.assertIn("for their new settings: m1, m2, m3\n", self.init().stdout)
+        self.assertEqual((self.folder / "cluster.yml").read_text(), described + "  quota-backend-bytes: 8589934592\n")
+        after = contents(self.folder)
+        self.assertEqual({Path(path).name for path in before if after.get(path) != before[path]}, {"members", "etcd.yml"})
+        self.assertIn("did not record", self.init("revoke", "root").stderr)
+        (self.top / "old.crt").write_bytes(before["clients/root/client.crt"])
+        verify = ("verify", "-crl_check", "-CAfile", self.folder / "ca/ca.crt", "-CRLfile", self.folder / "members/m1/ca.crl")
+        openssl(*verify, self.folder / "clients/root/client.crt")
+        self.assertRaisesRegex(AssertionError, "certificate revoked", openssl, *verify, self.top / "old.crt")
 
     def test_renewal_changes_only_the_named_certificates_and_bundles(self):
         self.init(*THREE, "--days=1")
@@ -111,7 +164,8 @@ class Files(unittest.TestCase):
         before, names = contents(self.folder), self.x509("members/m2/server.crt", "-subject", "-ext", "subjectAltName")
         self.init("renew", "m2", "jürgen", "--days=30")
         self.assertEqual({path for path, text in contents(self.folder).items() if text != before[path]}, {
-            "members/m2/server.crt", "members/m2/peer.crt", "clients/jürgen/client.crt", "clients/jürgen/browser.p12"})
+            "ca/issued", "members/m2/server.crt", "members/m2/peer.crt",
+            "clients/jürgen/client.crt", "clients/jürgen/browser.p12"})
         self.assertEqual(self.x509("members/m2/server.crt", "-subject", "-ext", "subjectAltName"), names)
         self.x509("members/m2/peer.crt", "-checkend", str(29 * 86400))
         client = self.folder / "clients/jürgen"
@@ -190,6 +244,66 @@ class Running(unittest.TestCase):
         with context.wrap_socket(socket.create_connection((host, port)), server_hostname=host) as connection:
             self.assertEqual(connection.getpeercert(True), ssl.PEM_cert_to_DER_cert((own / "peer.crt").read_text()))
         self.cluster.ctl("endpoint", "health")
+
+
+class SecondDay(unittest.TestCase):
+    def test_a_stolen_key_is_locked_out_with_its_renewals_and_open_connections(self):
+        cluster = self.enterContext(InitializedCluster("127.0.0.1"))
+        (member,), clients = cluster.members, cluster.folder / "clients"
+        stolen = shutil.copytree(clients / "root", cluster.folder / "stolen")
+        cluster.init("renew", "root")
+        shutil.copytree(clients / "root", cluster.folder / "renewed")
+        context = harness.Credentials(stolen / "ca.crt", (stolen / "client.crt", stolen / "client.key")).context
+        connection = http.client.HTTPSConnection(member.client_url.removeprefix("https://"), context=context,
+                                                 timeout=harness.COMMAND_SECONDS_MAX)
+        self.addCleanup(connection.close)
+
+        def read():
+            connection.request("GET", "/kv/?prefix")
+            response = connection.getresponse()
+            response.read()
+            return response.status
+        self.assertEqual(read(), 200)
+        cluster.init("revoke", "root")
+        cluster.copy()
+        cluster.ctl("put", "a", "1")
+        self.assertRaises(OSError, read)
+        for client in ("../stolen", "../renewed"):
+            done = cluster.ctl("get", "a", "--command-timeout=1s", client=client, check=False)
+            self.assertEqual((done.returncode != 0, done.stdout), (True, ""))
+
+    def test_a_removed_member_stays_out_until_it_is_added_again(self):
+        cluster = self.enterContext(InitializedCluster("127.0.0.1", "127.0.0.2", "127.0.0.3"))
+        removed = cluster.members[2]
+        removed.stop()
+        saved = cluster.ctl("snapshot", "save", str(cluster.folder / "saved.db"))
+        self.assertRegex(saved.stderr, r"Saving the snapshot of https://127\.0\.0\.[12]:")
+        cluster.init("remove", "m3")
+        cluster.copy(*cluster.members[:2])
+        wait_until("the removal", lambda: cluster.ctl("member", "retire", "m3", check=False).returncode == 0)
+        removed.launch()
+        for member in cluster.members[:2]:
+            self.assertTrue(member.log.wait_for("revoked", harness.START_SECONDS_MAX), member.log.text())
+        self.assertNotIn(", m3, ", cluster.ctl("member", "list").stdout)
+        removed.kill()
+        cluster.init("member", removed.argument)
+        cluster.launch(removed)
+        wait_until("m3 joins", lambda: ", m3, " in cluster.ctl("member", "list", check=False).stdout)
+
+    def test_a_survivor_is_forced_with_the_flag_and_names_what_it_ignores(self):
+        cluster = self.enterContext(InitializedCluster("127.0.0.1", "127.0.0.2"))
+        survivor = cluster.members[0]
+        for member in cluster.members:
+            member.kill()
+        refused = cluster.ctl("snapshot", "save", str(cluster.folder / "saved.db"), check=False)
+        self.assertRegex(refused.stderr, "(?s)none is healthy.*refused.*refused")
+        survivor.flags += ["--force-new-cluster", "--audit-log-outputs=stderr"]
+        survivor.environment = {"ETCD_BACKUP_URL": "file:///nonexistent"}
+        survivor.start()
+        self.assertIn('"setting":"ETCD_BACKUP_URL"', survivor.log.text())
+        report = json.loads(cluster.ctl("doctor", "-w", "json", check=False).stdout)
+        self.assertLessEqual({("force_new_cluster", "m1"), ("settings_ignored", "m1")}, findings(report))
+        self.assertIn("ignores --audit-log-outputs, ETCD_BACKUP_URL", json.dumps(report))
 
 
 class Moving(unittest.TestCase):

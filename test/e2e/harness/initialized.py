@@ -20,7 +20,7 @@ class InitializedMember(harness.Member):
 
     def command(self):
         """It starts in another directory than its folder."""
-        return ["env", "--chdir=/", str(Path(self.program).absolute()), f"--config-file={self.root}/etcd.yml"]
+        return ["env", "--chdir=/", str(Path(self.program).absolute()), f"--config-file={self.root}/etcd.yml", *self.flags]
 
 
 class InitializedCluster:
@@ -51,8 +51,14 @@ class InitializedCluster:
         done = utl("init", *arguments, "--dir", self.folder)
         assert done.returncode == 0, done.stderr
 
+    def copy(self, *members):
+        """Replaces each file at once, so that a member never reads half of one."""
+        for member in members or self.members:
+            for file in (self.folder / "members" / member.name).iterdir():
+                Path(shutil.copy(file, member.root / "copying")).replace(member.root / file.name)
+
     def launch(self, member):
-        shutil.copytree(self.folder / "members" / member.name, member.root, dirs_exist_ok=True)
+        self.copy(member)
         return member.launch()
 
     def add(self, host, name):

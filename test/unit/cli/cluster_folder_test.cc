@@ -22,12 +22,12 @@ struct InitFolder {
   InitFolder() { REQUIRE(utl::create_cluster(disk, options, parsed("a=10.0.0.1")).ok()); }
 
   Files files() { return datadir::stopped_data::files_of(disk, "/c"); }
-  // The files of `before` that are gone or have other bytes.
+  // The files of `before` that are gone or have other bytes, except those that record each change.
   Names changed_since(const Files& before) {
     Files now = files();
     Names changed;
     for (const auto& [path, bytes] : before) {
-      if (now[path] != bytes) changed.push_back(path);
+      if (now[path] != bytes && path != "/c/ca/issued" && path != "/c/ca/applied.yml") changed.push_back(path);
     }
     return changed;
   }
@@ -36,19 +36,22 @@ struct InitFolder {
   const utl::IssueOptions options{"/c"};
 };
 
-TEST_CASE("cluster folder: the layout, in which only certificates are readable by others") {
+TEST_CASE("cluster folder: the layout, in which only certificates and their lists are readable by others") {
   InitFolder folder;
   using Row = std::pair<const char*, Names>;
   for (const Row& row :
-       {Row{"/c/ca", {"ca.crt", "ca.key", "members", "peer-ca.crt", "peer-ca.key", "token"}},
+       {Row{"/c/ca",
+            {"applied.yml", "ca.crl", "ca.crt", "ca.key", "issued", "peer-ca.crl", "peer-ca.crt", "peer-ca.key", "token"}},
         Row{"/c/members/a",
-            {"ca.crt", "etcd.yml", "peer-ca.crt", "peer.crt", "peer.key", "server.crt", "server.key", "service.env"}},
+            {"ca.crl", "ca.crt", "etcd.yml", "peer-ca.crl", "peer-ca.crt", "peer.crt", "peer.key", "server.crt", "server.key",
+             "service.env"}},
         Row{"/c/clients/root", {"browser.p12", "browser.password", "ca.crt", "client.crt", "client.key", "etcdctl.env"}}}) {
     CAPTURE(row.first);
     CHECK(folder.disk.list(row.first).value() == row.second);
     for (const std::string& name : row.second) {
       CAPTURE(name);
-      CHECK(folder.disk.stat(io::join(row.first, name))->mode == (name.ends_with(".crt") ? 0644u : 0600u));
+      CHECK(folder.disk.stat(io::join(row.first, name))->mode ==
+            (name.ends_with(".crt") || name.ends_with(".crl") ? 0644u : 0600u));
     }
   }
 }
@@ -70,7 +73,7 @@ TEST_CASE("cluster folder: a new member changes only the lists of members, and m
   InitFolder folder;
   const Files before = folder.files();
   REQUIRE(utl::add_members(folder.disk, folder.options, parsed("b=10.0.0.2")).ok());
-  const Names lists{"/c/ca/members", "/c/clients/root/etcdctl.env", "/c/members/a/etcd.yml"};
+  const Names lists{"/c/clients/root/etcdctl.env", "/c/cluster.yml", "/c/members/a/etcd.yml"};
   CHECK(folder.changed_since(before) == lists);
 
   REQUIRE(io::remove_tree(folder.disk, "/c/members/b").ok());
@@ -88,24 +91,51 @@ TEST_CASE("cluster folder: renewal replaces the chosen certificates and no key")
   InitFolder folder;
   const Files before = folder.files();
   const Names of_client{"/c/clients/root/browser.p12", "/c/clients/root/client.crt"};
-  CHECK(utl::renew_certificates(folder.disk, folder.options, {"root"}).value() == Names{"clients/root"});
+  CHECK(utl::renew_certificates(folder.disk, folder.options, {"root"})->renewed == Names{"clients/root"});
   CHECK(folder.changed_since(before) == of_client);
 
   REQUIRE(folder.disk.unlink("/c/clients/root/client.key").ok());
   const Files without_key = folder.files();
-  CHECK((utl::renew_certificates(folder.disk, folder.options, {}).value() == Names{"members/a", "clients/root"}));
+  CHECK((utl::renew_certificates(folder.disk, folder.options, {})->renewed == Names{"members/a", "clients/root"}));
   CHECK((folder.changed_since(without_key) == Names{of_client[1], "/c/members/a/peer.crt", "/c/members/a/server.crt"}));
+}
+
+TEST_CASE("cluster folder: a removal keeps the data in a member's folder") {
+  InitFolder folder;
+  REQUIRE(utl::add_members(folder.disk, folder.options, parsed("b=10.0.0.2,c=10.0.0.3")).ok());
+  REQUIRE(folder.disk.make_dir("/c/members/b/b.etcd").ok());
+  REQUIRE(utl::remove_from_cluster(folder.disk, folder.options, {"b", "members/c"}).ok());
+  CHECK((folder.disk.list("/c/members").value() == Names{"a", "b"}));
+  CHECK(folder.disk.list("/c/members/b").value() == Names{"b.etcd"});
+  CHECK(utl::remove_from_cluster(folder.disk, folder.options, {"a"}).status().code() == Code::kFailedPrecondition);
+}
+
+TEST_CASE("cluster folder: each step of a rotation can be repeated after a failed write") {
+  for (const uint64_t changes : {0u, 3u, 7u, 12u, 20u, 35u}) {
+    CAPTURE(changes);
+    InitFolder folder;
+    const std::string old_ca = folder.files().at("/c/ca/ca.crt");
+    for (const utl::Rotation step : {utl::Rotation::kTrust, utl::Rotation::kIssue, utl::Rotation::kNone}) {
+      folder.disk.fail_change_after(changes);
+      REQUIRE_FALSE(utl::rotate_authorities(folder.disk, folder.options, step).ok());
+      REQUIRE(utl::rotate_authorities(folder.disk, folder.options, step).ok());
+    }
+    const Files files = folder.files();
+    CHECK(files.at("/c/members/a/ca.crt") == files.at("/c/ca/ca.crt"));
+    CHECK(files.at("/c/ca/ca.crt") != old_ca);
+    CHECK(utl::renew_certificates(folder.disk, folder.options, {}).ok());
+  }
 }
 
 TEST_CASE("cluster folder: a refused operation writes nothing") {
   InitFolder folder;
   io::MemDisk& disk = folder.disk;
   const uint64_t changes = disk.changes();
-  CHECK(utl::create_cluster(disk, folder.options, parsed("b=10.0.0.2")).code() == Code::kAlreadyExists);
-  CHECK(utl::add_members(disk, folder.options, parsed("b=10.0.0.2,a=10.0.0.3")).code() == Code::kAlreadyExists);
-  CHECK(utl::add_members(disk, folder.options, parsed("b=10.0.0.1")).code() == Code::kInvalidArgument);  // a's ports
-  CHECK(utl::add_client(disk, folder.options, "root", true).code() == Code::kAlreadyExists);
-  CHECK(utl::add_client(disk, {"/other"}, "app", true).code() == Code::kNotFound);
+  CHECK(utl::create_cluster(disk, folder.options, parsed("b=10.0.0.2")).status().code() == Code::kAlreadyExists);
+  CHECK(utl::add_members(disk, folder.options, parsed("b=10.0.0.2,a=10.0.0.3")).status().code() == Code::kAlreadyExists);
+  CHECK(utl::add_members(disk, folder.options, parsed("b=10.0.0.1")).status().code() == Code::kInvalidArgument);  // a's ports
+  CHECK(utl::add_client(disk, folder.options, "root", true).status().code() == Code::kAlreadyExists);
+  CHECK(utl::add_client(disk, {"/other"}, "app", true).status().code() == Code::kNotFound);
   CHECK(utl::renew_certificates(disk, folder.options, {"a", "unknown"}).status().code() == Code::kNotFound);
   CHECK(disk.changes() == changes);
 }
@@ -116,7 +146,7 @@ TEST_CASE("cluster folder: an operation whose write fails can be repeated") {
   for (const uint64_t changes : {0u, 1u, 10u, 20u}) {
     CAPTURE(changes);
     folder.disk.fail_change_after(changes);
-    CHECK(utl::add_client(folder.disk, folder.options, "app", true).code() == Code::kInternal);
+    CHECK(utl::add_client(folder.disk, folder.options, "app", true).status().code() == Code::kInternal);
     CHECK((folder.files() == before));
   }
   CHECK(utl::add_client(folder.disk, folder.options, "app", true).ok());

@@ -151,6 +151,14 @@ base::Status check_distinct(const InitMembers& members) {
   return {};
 }
 
+base::Status check_reachable(const InitMembers& members) {
+  const auto is_local = [](const InitMember& member) { return member.host == "localhost" || is_loopback_ip(member.host); };
+  const auto local = std::ranges::find_if(members, is_local), remote = std::ranges::find_if_not(members, is_local);
+  if (local == members.end() || remote == members.end()) return {};
+  return bad_member(remote->name + " at " + remote->host + " could not reach " + local->name + " at " + local->host +
+                    "; give every member an address that the others can reach");
+}
+
 base::Status check_client_name(std::string_view name) {
   const bool is_valid = !name.empty() && name.size() <= kSubjectBytesMax && name[0] != '.' && base::trimmed(name) == name &&
                         name.find('/') == std::string_view::npos && base::valid_utf8(name) &&

@@ -36,6 +36,9 @@ base::Result<InitMembers> parse_members(const std::vector<std::string>& words);
 // Fails if two members have the same name, ignoring case, or would use the same port of one host.
 base::Status check_distinct(const InitMembers& members);
 
+// Fails if some members are at a loopback address and others are not: those could not reach them.
+base::Status check_reachable(const InitMembers& members);
+
 // Fails unless `name` can be a user, a common name and a folder.
 base::Status check_client_name(std::string_view name);
 
