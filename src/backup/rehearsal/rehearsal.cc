@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "cluster/v2_store.h"
 #include "cluster/v2_store_json.h"
+#include "datadir/bootstrap.h"
 #include "datadir/restore.h"
 #include "datadir/stopped_member.h"
 #include "datadir/store_head.h"
@@ -20,6 +21,7 @@
 #include "member/applier.h"
 #include "member/entry_check.h"
 #include "raft.pb.h"
+#include "rpc.pb.h"
 #include "storage/backend.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/bolt/reader.h"
@@ -96,6 +98,29 @@ bool may_cause(const storage::WalEntry& entry, const RowDifference& difference) 
   }
 }
 
+// Whether the entry is a transaction with a range, not nested, at a revision outside [oldest, newest].
+bool reads_outside(const storage::WalEntry& entry, int64_t oldest, int64_t newest) {
+  wire::InternalRequest request;
+  etcdserverpb::TxnRequest txn;
+  if (op_of(entry) != wire::Op::kTxn || !wire::parse(*entry.data, request) ||
+      !txn.ParseFromArray(request.body.data(), static_cast<int>(request.body.size()))) {
+    return false;
+  }
+  const auto is_outside = [&](const etcdserverpb::RequestOp& op) {
+    const int64_t revision = op.request_range().revision();
+    return revision != 0 && (revision < oldest || revision > newest);
+  };
+  return std::ranges::any_of(txn.success(), is_outside) || std::ranges::any_of(txn.failure(), is_outside);
+}
+
+std::string hash_difference(const mvcc::KeyHash& replayed, const mvcc::KeyHash& go) {
+  if (replayed.hash != go.hash) return "the hashes of the keys differ";
+  const auto text = [](const mvcc::KeyHash& one) {
+    return "revision " + std::to_string(one.revision) + ", compacted at " + std::to_string(one.compact_revision);
+  };
+  return "Go etcd is at " + text(go) + ", and the replay at " + text(replayed);
+}
+
 uint64_t peak_memory_bytes() {
   rusage usage{};
   (void)::getrusage(RUSAGE_SELF, &usage);
@@ -108,9 +133,9 @@ class Rehearser {
       : disk_(disk), clock_(clock), inputs_(inputs), progress_(progress) {}
 
   Result<Rehearsal> run() {
-    for (const auto step :
-         {&Rehearser::open_snapshots, &Rehearser::check_wal, &Rehearser::read_cluster, &Rehearser::count_v2_keys,
-          &Rehearser::take_over, &Rehearser::replay, &Rehearser::compare, &Rehearser::find_differing_entry}) {
+    for (const auto step : {&Rehearser::open_snapshots, &Rehearser::check_wal, &Rehearser::read_cluster,
+                            &Rehearser::count_v2_keys, &Rehearser::take_over, &Rehearser::replay, &Rehearser::compare,
+                            &Rehearser::find_differing_entry, &Rehearser::find_ambiguous_entry}) {
       const Status done = (this->*step)();
       if (done.ok()) continue;
       if (member_ != nullptr) member_->close();
@@ -183,6 +208,11 @@ class Rehearser {
       result_.use.alarm = use->alarm;
     }
     storage::Backend rows(*later_.database);
+    const auto on_alarm = [this](std::string_view row, std::string_view) {
+      etcdserverpb::AlarmMember alarm;
+      result_.corrupt_alarm |= alarm.ParseFromString(std::string(row)) && alarm.alarm() == etcdserverpb::CORRUPT;
+    };
+    if (Status read = storage::for_each_row(rows, storage::Bucket::kAlarm, on_alarm); !read.ok()) return read;
     cluster::Membership membership(rows, base::kNoNode, 0, 0);
     if (Status recovered = membership.recover(); !recovered.ok()) return recovered;
     for (const auto& [id, member] : membership.members()) result_.members.push_back(member);
@@ -293,7 +323,7 @@ class Rehearser {
     result_.replayed_hash = *replayed;
     result_.go_hash = *go;
     result_.comparison = std::move(*comparison);
-    if (*replayed != *go) result_.difference = "the hashes of the keys differ";
+    if (*replayed != *go) result_.difference = hash_difference(*replayed, *go);
     if (result_.comparison.difference) result_.difference = result_.comparison.difference->text;
     return {};
   }
@@ -325,6 +355,23 @@ class Rehearser {
       result_.differing_request = member::op_name(op_of(entry));
     };
     return read_wal("searching", after, last, visit).status();
+  }
+
+  // Such a transaction shifts all later revisions, so it explains any difference in the keys from its own revision on.
+  Status find_ambiguous_entry() {
+    const std::optional<RowDifference>& row = result_.comparison.difference;
+    const std::optional<datadir::MinorVersion> version = datadir::parse_minor_version(result_.cluster_version);
+    if (!result_.difference || (row && row->bucket != storage::Bucket::kKey)) return {};
+    if (!version || *version >= datadir::MinorVersion{3, 7}) return {};
+    const Index last = row ? entry_of(row->revision) : result_.later_index;
+    if (last == result_.first_index) return {};
+    const auto visit = [&](const storage::WalEntry& entry) {
+      const auto made = std::ranges::lower_bound(entry_of_revision_, entry.index);
+      if (result_.ambiguous_entry > Index(0) || made == entry_of_revision_.end() || *made != entry.index) return;
+      const int64_t before = result_.first_revision + (made - entry_of_revision_.begin());
+      if (reads_outside(entry, result_.comparison.compact_revision, before)) result_.ambiguous_entry = entry.index;
+    };
+    return read_wal("searching", result_.first_index, last, visit).status();
   }
 
   io::Disk& disk_;

@@ -34,6 +34,7 @@ struct Rehearsal {
   std::string cluster_version;
   std::vector<cluster::Member> members;
   cluster::ClusterUse use;
+  bool corrupt_alarm = false;
   std::optional<uint64_t> v2_keys;  // nullopt: the copied files do not tell
   uint64_t v2_writes = 0;           // among the entries
 
@@ -49,6 +50,9 @@ struct Rehearsal {
   std::optional<std::string> difference;  // nullopt: the stores are equal
   base::Index differing_entry;            // the first entry that can have caused it; 0: unknown
   std::string differing_request;          // the kind of that entry, such as "Txn"
+  // A transaction that can explain the difference, because Go members before 3.7 disagree about it: it reads an unavailable
+  // revision, so the member that was asked refuses it, and the others apply it. 0: there is none.
+  base::Index ambiguous_entry;
 };
 
 // `activity` is a verb such as "replaying"; `total` is 0 if the amount of work is unknown.

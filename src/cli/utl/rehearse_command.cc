@@ -21,8 +21,8 @@ constexpr size_t kInputCount = 3;
 constexpr const char* kRehearseDetails =
     "Replays the writes of a Go etcd cluster on this program's state machine, and compares the result with Go etcd's.\n"
     "Save a snapshot, wait, save a later one, and then copy member/wal from one member. The inputs are not changed. The\n"
-    "replay needs space for one store below TMPDIR. To check a member's flags too, put its command line after --.\n"
-    "Exit code 0: the switch is safe; 2: it is not, for the reported reasons; 1: the inputs allow no verdict.\n";
+    "replay needs space for one store below TMPDIR. Put a member's command line after --, to check its flags.\n"
+    "Exit code 0: the switch is safe; 2: it is not, for the reported reasons; 1: the inputs are incomplete or unusable.\n";
 
 struct RehearseFlags {
   std::vector<std::string> releases;
@@ -100,7 +100,8 @@ Exit run_rehearse(const Invocation& invocation, const RehearseFlags& flags) {
   } else {
     print_report(report, invocation.terminal.out);
   }
-  return Exit{report.obstacles.empty() ? kExitOk : kExitUnsafe, ""};
+  if (report.verdict() == SwitchReport::Verdict::kIncomplete) return Exit{kExitError, ""};
+  return Exit{report.verdict() == SwitchReport::Verdict::kSafe ? kExitOk : kExitUnsafe, ""};
 }
 
 }  // namespace

@@ -17,6 +17,7 @@ namespace cli::utl {
 namespace {
 
 using Lines = std::vector<std::string>;
+using Verdict = SwitchReport::Verdict;
 
 // "3.5"
 std::string minor_of(const std::string& version) { return version.substr(0, version.find('.', version.find('.') + 1)); }
@@ -32,7 +33,22 @@ double seconds_of(base::Duration duration) { return std::chrono::duration<double
 
 void judge_data(SwitchReport& report) {
   const backup::Rehearsal& rehearsal = report.rehearsal;
+  if (rehearsal.corrupt_alarm) {
+    report.obstacles.emplace_back(
+        "A CORRUPT alarm is active: the members' data may differ, and writes are refused. Find the member with `etcdctl "
+        "doctor`, "
+        "replace it, disarm the alarm and rehearse again.");
+  }
   if (!rehearsal.difference) return;
+  if (rehearsal.ambiguous_entry > base::Index(0)) {
+    report.missing.push_back(fmt::format(
+        "the data from entry {} on: that transaction reads an unavailable revision, so the Go member that was asked refused "
+        "it, "
+        "while other members and this program apply it; check that `etcdctl endpoint hashkv --cluster` shows equal hashes, and "
+        "rehearse again with two new snapshots",
+        rehearsal.ambiguous_entry.value()));
+    return;
+  }
   std::string text = "The data differs: " + *rehearsal.difference + ".";
   if (rehearsal.differing_entry > base::Index(0)) {
     text += fmt::format(" The first entry that can have caused it is {} ({}).", rehearsal.differing_entry.value(),
@@ -56,10 +72,10 @@ void judge_releases(SwitchReport& report) {
   const std::string minor = minor_of(rehearsal.cluster_version);
   if (std::ranges::any_of(report.releases, [&minor](const std::string& release) { return minor_of(release) == minor; })) return;
   if (const std::optional<cluster::ReleaseProblem> problem = cluster::check_release(minor + ".0", rehearsal.use)) {
-    report.obstacles.push_back(
-        fmt::format("The cluster version is {}. Its members must run {} or later, and snapshots do not record that: give "
-                    "--release with the versions that `etcdctl endpoint status --cluster` shows.",
-                    minor, problem->upgrade_to));
+    report.missing.push_back(fmt::format(
+        "whether the members of this {} cluster run {} or later, which snapshots do not record; give --release with "
+        "the versions that `etcdctl endpoint status --cluster` shows",
+        minor, problem->upgrade_to));
   }
 }
 
@@ -72,7 +88,7 @@ void judge_v2(SwitchReport& report) {
     report.obstacles.push_back(
         "--enable-v2 is refused beside members of etcd 3.5. Remove it from all members, or switch with a full stop.");
   } else if (!rehearsal.v2_keys) {
-    report.not_checked.push_back(
+    report.missing.emplace_back(
         "v2 keys from before the first snapshot; copy all .wal files, and member/snap/*.snap into the WAL folder");
   }
 }
@@ -147,15 +163,17 @@ Lines findings_of(const SwitchReport& report) {
 }  // namespace
 
 void judge(SwitchReport& report) {
-  report.not_checked = {"reads and watches, which the log does not contain", "your clients, certificates and network"};
   judge_data(report);
   judge_releases(report);
   judge_v2(report);
   if (report.flags) {
     for (const std::string& error : report.flags->refused) report.obstacles.push_back("A flag is refused: " + error);
   } else {
-    report.not_checked.emplace_back("the members' flags; give --config-file, or a command line after --");
+    report.missing.emplace_back("the members' flags; give --config-file, or a command line after --");
   }
+  report.not_checked = report.missing;
+  report.not_checked.emplace_back("reads and watches, which the log does not contain");
+  report.not_checked.emplace_back("your clients, certificates and network");
   for (const cluster::Member& member : report.rehearsal.members) add_commands(report, member);
   if (needs_hold(report.rehearsal)) {
     report.there.emplace_back("# When you no longer need the way back, restart each member without hold-cluster-version.");
@@ -163,14 +181,19 @@ void judge(SwitchReport& report) {
 }
 
 void print_report(const SwitchReport& report, std::ostream& out) {
-  out << (report.obstacles.empty() ? "The switch is safe: this program computed the same data as Go etcd.\n"
-                                   : "Do not switch yet.\n");
+  const Verdict verdict = report.verdict();
+  out << (verdict == Verdict::kSafe     ? "The switch is safe: this program computed the same data as Go etcd.\n"
+          : verdict == Verdict::kUnsafe ? "Do not switch yet.\n"
+                                        : "The rehearsal is incomplete: the switch may still be refused.\n");
   print_list(out, "Resolve first:", report.obstacles, "- ");
+  print_list(out, "Still to check:", report.missing, "- ");
   print_list(out, "Findings:", findings_of(report), "- ");
   if (report.flags) print_list(out, "Settings without effect:", report.flags->no_effect, "- ");
-  print_list(out, "Not checked:", report.not_checked, "- ");
-  if (!report.obstacles.empty()) return;
-  print_list(out, "To switch, one member at a time (add your TLS and user flags to etcdctl):", report.there, "");
+  const auto never_checked = report.not_checked.begin() + static_cast<std::ptrdiff_t>(report.missing.size());
+  print_list(out, "Not checked:", Lines(never_checked, report.not_checked.end()), "- ");
+  if (verdict != Verdict::kSafe) return;
+  print_list(out, "To switch, one member at a time and the leader last (add your TLS and user flags to etcdctl):", report.there,
+             "");
   print_list(out, "To go back, one member at a time:", report.back, "");
 }
 
@@ -178,8 +201,13 @@ void print_report_json(const SwitchReport& report, std::ostream& out) {
   const backup::Rehearsal& rehearsal = report.rehearsal;
   base::JsonWriter json;
   json.begin_object();
-  json.field("safe", report.obstacles.empty());
+  const Verdict verdict = report.verdict();
+  json.field("safe", verdict == Verdict::kSafe);
+  json.field("verdict", std::string(verdict == Verdict::kSafe     ? "safe"
+                                    : verdict == Verdict::kUnsafe ? "unsafe"
+                                                                  : "incomplete"));
   json.key("obstacles").array(report.obstacles);
+  json.key("missing").array(report.missing);
   json.field("equal", !rehearsal.difference);
   if (rehearsal.difference) json.field("difference", *rehearsal.difference);
   if (rehearsal.differing_entry > base::Index(0)) json.field("differingEntry", rehearsal.differing_entry.value());

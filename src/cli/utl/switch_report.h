@@ -16,9 +16,15 @@ struct SwitchReport {
   std::optional<FlagReview> flags;
   std::vector<std::string> releases;  // as the operator stated them
 
-  std::vector<std::string> obstacles;  // none: the switch is safe
-  std::vector<std::string> not_checked;
+  std::vector<std::string> obstacles;
+  std::vector<std::string> missing;      // checks that can stop a switch, and for which the inputs did not suffice
+  std::vector<std::string> not_checked;  // those, and what a rehearsal never checks
   std::vector<std::string> there, back;  // lines of a shell script; a step by hand is a comment
+
+  enum class Verdict : uint8_t { kSafe, kIncomplete, kUnsafe };
+  Verdict verdict() const {
+    return !obstacles.empty() ? Verdict::kUnsafe : missing.empty() ? Verdict::kSafe : Verdict::kIncomplete;
+  }
 };
 
 // Fills in the second group of fields from the first.

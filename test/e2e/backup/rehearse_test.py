@@ -63,7 +63,10 @@ class Rehearsal(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.scratch)
         (self.scratch / "tmp").mkdir()
 
-    def rehearse(self, *more, first=None, later=None, wal=None, code=0):
+    def rehearse(self, *more, first=None, later=None, wal=None, code=0, flags=("--", "etcd", "--name=m1")):
+        """`flags` is the member's command line, unless `more` has its settings."""
+        if not any(word == "--" or word.startswith("--config-file") for word in more):
+            more += flags
         inputs = [first or self.first, later or self.later, wal or self.wal]
         done = subprocess.run([harness.BIN / "etcdutl", "rehearse", *inputs, f"--release={self.release}", *more],
                               capture_output=True, text=True, timeout=harness.COMMAND_SECONDS_MAX, cwd=self.scratch,
@@ -109,6 +112,35 @@ class Rehearsal(unittest.TestCase):
         self.assertEqual(commands, [start + ["--hold-cluster-version"] * (minor != "3.7"), health,
                                     ["etcdutl", "migrate", "--data-dir", "/var/lib/my etcd", "--target-version", minor],
                                     start, health])
+
+    def test_without_the_flags_the_verdict_is_incomplete(self):
+        report = self.report(flags=(), code=1)
+        self.assertEqual((report["verdict"], report["safe"], report["equal"]), ("incomplete", False, True))
+        self.assertIn("the members' flags", report["missing"][0])
+
+    def test_a_corrupt_alarm_is_an_obstacle(self):
+        first, later = self.scratch / "first.db", self.scratch / "later.db"
+        with harness.Member() as member:
+            member.ctl("put", "key", "value")
+            member.ctl("snapshot", "save", str(first))
+            alarm = {"action": "ACTIVATE", "alarm": "CORRUPT", "memberID": member.status()["header"]["member_id"]}
+            self.assertEqual(member.get("/v3/maintenance/alarm", "POST", json.dumps(alarm))[0], 200)
+            member.ctl("snapshot", "save", str(later))
+            self.assertIn("CORRUPT", self.report(first=first, later=later, wal=member.data_dir, code=2)["obstacles"][0])
+
+    def test_a_transaction_that_only_the_asked_member_refused(self):
+        if self.release.startswith("3.7."):
+            self.skipTest("since 3.7 all members refuse it")
+        first, later = self.scratch / "first.db", self.scratch / "later.db"
+        with harness.Member() as member:
+            member.ctl("put", "key", "value")
+            member.ctl("snapshot", "save", str(first))
+            self.assertIn("future revision", member.ctl("txn", stdin="\nput a 1\nget key --rev=99\n\n\n", check=False).stderr)
+            member.ctl("put", "b", "1")
+            member.ctl("snapshot", "save", str(later))
+            report = self.report(first=first, later=later, wal=member.data_dir, code=1)
+        self.assertEqual(report["obstacles"], [])
+        self.assertIn("the Go member that was asked refused it", report["missing"][0])
 
     def test_a_planted_value_is_reported_with_its_entry(self):
         report = self.report(later=self.altered_snapshot(b"planted-value", b"changed-value"), code=2)

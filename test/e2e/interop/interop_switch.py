@@ -263,7 +263,8 @@ class ClientUrls(unittest.TestCase):
             for name in ("first.db", "later.db"):
                 member.ctl("put", "key", name)
                 member.ctl("snapshot", "save", str(member.root / name))
-            done = subprocess.run([harness.BIN / "etcdutl", "rehearse", "first.db", "later.db", "data", "--release=3.5.16"],
+            done = subprocess.run([harness.BIN / "etcdutl", "rehearse", "first.db", "later.db", "data", "--release=3.5.16",
+                                   "--", "etcd", "--name=m1"],
                                   cwd=member.root, capture_output=True, text=True, check=True)
             self.assertIn("--target-version 3.5", done.stdout)
 

@@ -14,6 +14,7 @@ SwitchReport sound_switch(const char* cluster_version) {
   report.rehearsal.cluster_version = cluster_version;
   report.rehearsal.members = {{base::NodeId(1), "m1", {"http://a:2380"}, {"http://a:2379"}, false}};
   report.rehearsal.v2_keys = 0;
+  report.flags = FlagReview();
   return report;
 }
 
@@ -38,8 +39,12 @@ TEST_CASE("switch report: which releases and v2 keys are obstacles") {
     report.rehearsal.v2_keys = row.v2_keys;
     judge(report);
     INFO(row.version, " ", row.release, " ", row.obstacle);
-    REQUIRE(report.obstacles.size() == (*row.obstacle == '\0' ? 0u : 1u));
-    for (const std::string& obstacle : report.obstacles) CHECK(obstacle.find(row.obstacle) != std::string::npos);
+    // Releases that were not stated are unknown, and no obstacle.
+    const bool is_stated = std::string_view(row.release).substr(0, 3) == std::string_view(row.version).substr(0, 3);
+    const std::vector<std::string>& found = is_stated ? report.obstacles : report.missing;
+    CHECK((is_stated ? report.missing : report.obstacles).empty());
+    REQUIRE(found.size() == (*row.obstacle == '\0' ? 0u : 1u));
+    for (const std::string& obstacle : found) CHECK(obstacle.find(row.obstacle) != std::string::npos);
   }
 }
 
@@ -52,6 +57,35 @@ TEST_CASE("switch report: the commands hold an older cluster version, and the wa
     CHECK(report.there.at(1) == start + (minor == "3.6" ? " --hold-cluster-version" : ""));
     CHECK(report.back.at(1) == "etcdutl migrate --data-dir '/my data' --target-version " + minor);
     CHECK(report.back.at(2) == start);
+  }
+}
+
+TEST_CASE("switch report: safe needs every check that can stop a switch") {
+  using Verdict = SwitchReport::Verdict;
+  struct Row {
+    void (*change)(SwitchReport&);
+    Verdict verdict;
+    const char* text;
+  };
+  const Row rows[] = {
+      {[](SwitchReport&) {}, Verdict::kSafe, "the leader last"},
+      {[](SwitchReport& r) { r.rehearsal.v2_keys.reset(); }, Verdict::kIncomplete, "member/snap/*.snap"},
+      {[](SwitchReport& r) { r.flags.reset(); }, Verdict::kIncomplete, "the members' flags"},
+      {[](SwitchReport& r) { r.rehearsal.corrupt_alarm = true; }, Verdict::kUnsafe, "CORRUPT"},
+      {[](SwitchReport& r) { r.rehearsal.difference = "key a", r.rehearsal.ambiguous_entry = base::Index(7); },
+       Verdict::kIncomplete, "from entry 7 on"},
+  };
+  for (const Row& row : rows) {
+    CAPTURE(row.text);
+    SwitchReport report = sound_switch("3.5.0");
+    report.releases = {"3.5.37"};
+    row.change(report);
+    judge(report);
+    std::ostringstream text;
+    print_report(report, text);
+    CHECK(report.verdict() == row.verdict);
+    CHECK(text.str().find(row.text) != std::string::npos);
+    CHECK((text.str().find("To switch") != std::string::npos) == (row.verdict == Verdict::kSafe));
   }
 }
 
