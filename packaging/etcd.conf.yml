@@ -329,6 +329,8 @@ client-transport-security:
   #allowed-hostname: []
   # CA file for verifying client certificates.
   #trusted-ca-file: ''
+  # Revocation list file for client certificates.
+  #crl-file: ''
   # Generate a self-signed certificate for client connections.
   #auto-tls: false
 
@@ -347,6 +349,8 @@ peer-transport-security:
   #client-key-file: ''
   # CA file for verifying peer certificates.
   #trusted-ca-file: ''
+  # Revocation list file for peer certificates.
+  #crl-file: ''
   # List of common names that are allowed in peer certificates.
   #allowed-cn: []
   # List of host names that are allowed in peer certificates.

@@ -72,7 +72,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: the store uses {{ $value | humanizePercentage }} of its quota; at 100 % the cluster takes no writes"
-          action: "See operations.md#free-space in the manual."
+          action: "See recovery.md#free-space in the manual."
       - alert: EtcdStoreFillsWithinHours
         expr: >-
           predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd"}[4h], 4 * 3600)
@@ -117,7 +117,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} holds different data than the majority and refuses clients"
-          action: "See operations.md#a-member-has-different-data in the manual."
+          action: "See recovery.md#a-member-has-different-data in the manual."
       - alert: EtcdRepairStuck
         expr: etcd_server_repairing{job="etcd"} == 1
         for: 5m
@@ -139,7 +139,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} holds different data than another member, and no majority decides"
-          action: "See operations.md#no-majority-agrees in the manual."
+          action: "See recovery.md#no-majority-agrees in the manual."
       - alert: EtcdBackupNotRestorable
         expr: etcd_server_backup_healthy{job="etcd"} == 0
         for: 30s
@@ -208,7 +208,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.member }}: the members' data differs ({{ $labels.check }})"
-          action: "See operations.md#a-member-has-different-data in the manual."
+          action: "See recovery.md#a-member-has-different-data in the manual."
       - alert: EtcdAlarm
         expr: >-
           max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"no_space|unknown_alarm"})
@@ -216,7 +216,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.member }} raised an alarm ({{ $labels.check }}); the cluster refuses writes"
-          action: "For NOSPACE, see operations.md#free-space in the manual."
+          action: "For NOSPACE, see recovery.md#free-space in the manual."
       - alert: EtcdDiskStalled
         expr: >-
           max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"disk_stalled"})
@@ -251,7 +251,7 @@ groups:
           action: "etcdctl doctor shows the figures and the remedy."
       - alert: EtcdMisconfigured
         expr: >-
-          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"even_voters|mixed_versions|incompatible_release|downgrade_enabled|clock_skew|force_new_cluster|settings_differ"})
+          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"even_voters|mixed_versions|incompatible_release|downgrade_enabled|clock_skew|force_new_cluster|settings_differ|settings_ignored"})
         for: 1h
         labels: {severity: warning}
         annotations:

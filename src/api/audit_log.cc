@@ -314,6 +314,12 @@ void AuditLog::report_drops() {
   drops_reported_at_ = now;
 }
 
+uint64_t AuditLog::recent_drops() const {
+  constexpr auto kRecent = std::chrono::minutes(10);
+  const uint64_t dropped = output_.lines_dropped();
+  return dropped != drops_reported_ || clock_.now() - drops_reported_at_ < kRecent ? dropped : 0;
+}
+
 // --- unary calls ---
 
 namespace {

@@ -54,6 +54,9 @@ class AuditLog {
   // A finished request of the v2 API. `path` is percent-decoded.
   void record_v2(const rpc::HttpRequest& request, std::string_view path, int http_status, std::string_view body);
 
+  // All lines dropped so far, or 0 if none was dropped in the last ten minutes.
+  uint64_t recent_drops() const;
+
   // These wrap a call, so that it is recorded when it is answered.
   rpc::UnaryCall wrap(rpc::UnaryCall call, std::string user);
   std::shared_ptr<rpc::HttpCall> wrap_v2(std::shared_ptr<rpc::HttpCall> call, std::string path);

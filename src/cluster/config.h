@@ -201,6 +201,7 @@ struct Config {
 
   // --- how it came about ---
   std::set<std::string> set_explicitly;             // flag names given by flag, environment or file
+  std::vector<std::string> ignored_settings;        // "--name", "ETCD_NAME": without effect beside a configuration file
 
   // etcd's defaults, URLs included.
   static Config defaults();

@@ -15,7 +15,7 @@ Result<std::unique_ptr<io::File>> open_locked(io::Disk& disk, const std::string&
     Status locked = (*file)->lock();
     if (locked.ok()) return file;
     if (locked.code() != Code::kFailedPrecondition || !wait) return locked;
-    if (!wait()) return Status(Code::kDeadlineExceeded, "timeout");
+    if (!wait()) return lock_timed_out();
   }
 }
 

@@ -17,4 +17,11 @@ using WaitForLock = std::function<bool()>;
 base::Result<std::unique_ptr<io::File>> open_locked(io::Disk& disk, const std::string& path, io::OpenMode mode,
                                                     const WaitForLock& wait);
 
+// The error of a wait for a lock that has ended. It begins with bbolt's text.
+inline base::Status lock_timed_out() {
+  return base::Status(base::Code::kDeadlineExceeded,
+                      "timeout: another process has the store open; if that is a running member, stop it first, or ask it "
+                      "with etcdctl");
+}
+
 }  // namespace datadir

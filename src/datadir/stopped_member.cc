@@ -81,7 +81,7 @@ Result<std::unique_ptr<StoppedMember>> StoppedMember::open(io::Disk& disk, const
     Status opened = member->try_open();
     if (opened.ok()) return member;
     if (opened.code() != Code::kFailedPrecondition) return opened;
-    if (!wait()) return Status(Code::kDeadlineExceeded, "timeout");
+    if (!wait()) return lock_timed_out();
   }
 }
 

@@ -139,6 +139,7 @@ Status Service::open_node() {
   environment.add_read_worker = [this] { return add_read_worker(); };
   environment.client_tls = context_.ports.client_tls().get();
   environment.peer_tls = dial_options.tls.get();
+  if (audit_ != nullptr) environment.recent_audit_drops = [this] { return audit_->log().recent_drops(); };
   base::Result<std::unique_ptr<member::Node>> node = member::Node::open(config_, environment, std::move(*data));
   if (node.ok()) node_ = std::move(*node);
   return node.status();

@@ -45,6 +45,7 @@ struct Environment {
   // Starts a thread for the ReadPool or for hashes; returns null if it cannot. Null: reads wait for the disk on the core loop.
   std::function<base::Worker*()> add_read_worker = nullptr;
   std::optional<size_t> value_cache_bytes = std::nullopt;  // nullopt: as cluster::MemoryPlan says
+  std::function<uint64_t()> recent_audit_drops = nullptr;  // see api::AuditLog; null: there is no audit log
 
   // The one thread that writes to the engine: commits, and the short steps of value GC, defragmentation and installation.
   base::Worker& engine_writer() const { return commit_worker != nullptr ? *commit_worker : helper; }

@@ -167,12 +167,23 @@ class ConfigReader {
     config_.set_explicitly.emplace(flag->name);
     const FileProblem problem = flag->binding.from_file(config_, value);
     switch (problem.kind) {
-      case FileProblem::Kind::kNone: return;
+      case FileProblem::Kind::kNone: return check_unit(*flag, value);
       case FileProblem::Kind::kMismatch:
         return fail_type(type_error(problem.text, "struct field " + go_field(path), flag->binding.go_type), value);
       case FileProblem::Kind::kUrl: return fail_url(*flag, problem.text);
       case FileProblem::Kind::kOther: return fail(problem.text);
     }
+  }
+
+  // A duration without a unit is in nanoseconds. Less than a millisecond was meant in another unit, but Go etcd starts with it.
+  void check_unit(const ServerFlag& flag, const YamlValue& value) {
+    constexpr size_t kMillisecondDigits = 7;
+    if (flag.binding.go_type != "time.Duration" || value.kind != Kind::kNumber) return;
+    if (value.text == "0" || value.text.starts_with('-') || value.text.size() >= kMillisecondDigits) return;
+    const std::string why = std::string(flag.file_key) + ": " + value.text + " means " + value.text +
+                            " nanoseconds; add a unit, as in " + value.text + "s or " + value.text + "h";
+    if (flag.origin != FlagOrigin::kEtcd) return fail(why + " (line " + std::to_string(value.line) + ")");
+    notes_.push_back({base::log::Level::kWarn, "a duration in the configuration file has no unit", {{"error", why}}});
   }
 
   // Go's reader takes the lines as text, and the member starts without what they say.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <utility>
 
 #include "base/flags.h"
 #include "base/text/quote.h"
@@ -196,16 +197,40 @@ class CommandLineReader {
     bool plain = false;
     out_.notes.clear();
     const Status status = text.ok() ? read_config_text(*text, config, plain, out_.notes, out_.config_file) : text.status();
-    // Ignoring this one setting would raise the cluster version for good.
-    config.hold_cluster_version |= out_.config.hold_cluster_version;
-    out_.config = std::move(config);
+    const cluster::Config from_line = std::exchange(out_.config, std::move(config));
     if (!status.ok()) return end(plain ? Outcome::kPlain : Outcome::kInvalid, std::string(status.text()));
-    if (const auto hold = variables_.find("ETCD_HOLD_CLUSTER_VERSION"); hold != variables_.end() && !hold->second.empty()) {
-      const base::Result<bool> on = base::flags::parse_bool(hold->second);
-      if (!on.ok()) return end(Outcome::kInvalid, "invalid value " + quote(hold->second) + " for " + hold->first);
-      out_.config.hold_cluster_version |= *on;
+    // Ignoring this setting would raise the cluster version for good.
+    std::map<std::string, bool cluster::Config::*> switches{{"hold-cluster-version", &cluster::Config::hold_cluster_version}};
+    // This one is given for a single start. Go etcd cannot read a file with `auto`, and `auto` refuses it beside a quorum.
+    if (out_.config.initial_cluster_state == "auto") switches["force-new-cluster"] = &cluster::Config::force_new_cluster;
+    for (const auto& [name, field] : switches) {
+      out_.config.*field |= from_line.*field;
+      const auto variable = variables_.find(environment_name(kPrefix, name));
+      if (variable == variables_.end() || variable->second.empty()) continue;
+      const base::Result<bool> on = base::flags::parse_bool(variable->second);
+      if (!on.ok()) return end(Outcome::kInvalid, "invalid value " + quote(variable->second) + " for " + variable->first);
+      out_.config.*field |= *on;
+    }
+    for (const auto& [name, flag] : flags_.all()) {
+      if (!switches.contains(name)) note_if_ignored(name);
     }
     return end(Outcome::kRun);
+  }
+
+  // Values are not logged: they may hold credentials.
+  void note_if_ignored(const std::string& name) {
+    if (name == "config-file" || name == "version") return;
+    const auto ignore = [this](const std::string& given) {
+      out_.config.ignored_settings.push_back(given);
+      note(Level::kWarn, "ignored a setting that is not in the configuration file",
+           {{"setting", given}, {"path", out_.config_file}});
+    };
+    const bool is_of_process = name == "ready-file" || name == "proxy" || name.starts_with("proxy-");  // not of the Config
+    if (flags_.is_set(name) && !is_of_process) ignore("--" + name);
+    // The systemd unit always sets these two, as defaults.
+    if ((name == "name" || name == "data-dir") && out_.config.set_explicitly.contains(name)) return;
+    const auto variable = variables_.find(environment_name(kPrefix, name));
+    if (variable != variables_.end() && !variable->second.empty()) ignore(variable->first);
   }
 
   // etcd sets the flags in the order of their names and reports the last that fails, after complaining about the others.

@@ -62,7 +62,8 @@ FlagReview review_flags(const Words& words, const ReadFile& read_file) {
     if (has_no_effect(name)) review.no_effect.push_back("--" + name);
   }
   for (const Note& note : line.notes) {
-    const bool is_unused = note.level == base::log::Level::kWarn && !note.fields.empty() && note.fields[0].key() != "flag-name";
+    const std::string_view subject = note.fields.empty() ? "error" : note.fields[0].key();
+    const bool is_unused = note.level == base::log::Level::kWarn && subject != "flag-name" && subject != "error";
     if (is_unused) review.no_effect.push_back(std::string(note.fields[0].value_json()) + " (" + note.msg + ")");
   }
   review.config_file = line.config_file;

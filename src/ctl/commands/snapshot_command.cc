@@ -11,6 +11,7 @@
 #include "cli/text.h"
 #include "cli/utl/commands.h"
 #include "ctl/commands/commands.h"
+#include "ctl/endpoint_connection.h"
 #include "ctl/interrupts.h"
 #include "ctl/session.h"
 #include "io/real_disk.h"
@@ -18,6 +19,7 @@
 #include "net/spawn.h"
 #include "net/timer_wait.h"
 #include "rpc/client/channel.h"
+#include "wire/etcd_errors.h"
 
 namespace ctl {
 namespace {
@@ -265,6 +267,52 @@ Status save_to_output(Connection& connection, const Interrupts& interrupts, cons
   return status.ok() ? release(held.size()) : status;
 }
 
+// Why a snapshot of this member may be stale or wrong; empty: it is sound. A full store is no reason.
+std::string flaw_of(const etcdserverpb::StatusResponse& status) {
+  using Kind = wire::StatusProblem::Kind;
+  if (status.leader() == 0) return "it has no leader";
+  if (status.islearner()) return "it is a learner";
+  for (const std::string& error : status.errors()) {
+    const wire::StatusProblem problem = wire::parse_status_problem(error);
+    const bool is_corrupt = problem.kind == Kind::kAlarm && problem.detail == "CORRUPT";
+    if (is_corrupt || problem.kind == Kind::kDiverged || problem.kind == Kind::kDisputed) return error;
+  }
+  return "";
+}
+
+// The sound endpoint that has applied the most. Shortens `setup.command_timeout`, which is meant for the download.
+Result<std::string> choose_source(Setup& setup) {
+  setup.command_timeout = std::min(setup.command_timeout, GlobalFlags().command_timeout);
+  const std::string refusal =
+      "snapshot must be requested to one selected node, not multiple [" + absl::StrJoin(setup.config.endpoints, " ") + "]";
+  std::string chosen, flaws;
+  uint64_t cluster_id = 0, applied_max = 0;
+  for (const std::string& endpoint : setup.config.endpoints) {
+    EndpointConnection connection;
+    etcdserverpb::StatusResponse status;
+    Exit asked = connection.open(setup, endpoint);
+    if (asked.code == kExitOk) {
+      const Status called =
+          connection.call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(), client::Retry::kRead, status);
+      if (!called.ok()) asked = failed(called);
+    }
+    if (asked.code == kExitOk) {
+      const uint64_t before = std::exchange(cluster_id, status.header().cluster_id());
+      if (before != 0 && before != cluster_id)
+        return Status(Code::kInvalidArgument, refusal + ": they are of different clusters");
+    }
+    const std::string flaw = asked.code == kExitOk ? flaw_of(status) : asked.error;
+    if (asked.code != kExitOk || !flaw.empty()) {
+      flaws += "\n  " + endpoint + ": " + flaw;
+    } else if (chosen.empty() || status.raftappliedindex() > applied_max) {
+      chosen = endpoint;
+      applied_max = status.raftappliedindex();
+    }
+  }
+  if (!chosen.empty()) return chosen;
+  return Status(Code::kUnavailable, refusal + ": none is healthy, so choose one with --endpoints" + flaws);
+}
+
 Exit run_save(const Invocation& invocation) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "snapshot save expects one argument <filename>");
   const bool to_output = invocation.arguments[0] == "-";
@@ -284,8 +332,10 @@ Exit run_save(const Invocation& invocation) {
   if (global.changed("command-timeout")) deadline = connection.deadline(setup);
   const std::vector<std::string>& endpoints = setup.config.endpoints;
   if (endpoints.size() != 1) {
-    return fail(kExitInterrupted,
-                "snapshot must be requested to one selected node, not multiple [" + absl::StrJoin(endpoints, " ") + "]");
+    const Result<std::string> chosen = choose_source(setup);
+    if (!chosen.ok()) return fail(kExitInterrupted, std::string(chosen.status().text()));
+    invocation.terminal.err << "Saving the snapshot of " << *chosen << "\n";
+    setup.config = config_for(setup, *chosen);
   }
   setup.config.only_for_snapshot = true;
   exit = connect(setup.config, connection);

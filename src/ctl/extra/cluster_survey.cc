@@ -6,9 +6,12 @@
 #include <tuple>
 
 #include "base/bytes.h"
+#include "base/key_file.h"
 #include "cli/page_reader.h"
 #include "ctl/endpoint_connection.h"
 #include "ctl/extra/metrics_facts.h"
+#include "net/tls/certificate.h"
+#include "net/tls/tls_files.h"
 #include "wire/json.h"
 
 namespace ctl {
@@ -30,6 +33,20 @@ int64_t wall_clock_ms() {
 const MemberState* find_state(const std::vector<MemberState>& states, uint64_t id) {
   const auto found = std::ranges::find(states, id, [](const MemberState& state) { return state.member().id(); });
   return found == states.end() ? nullptr : &*found;
+}
+
+// Empty if there is none. A file that cannot be loaded has already failed the connections.
+std::vector<browsepb::Certificate> read_own_certificate(const std::string& path) {
+  if (path.empty()) return {};
+  const Result<std::string> text = base::read_key_file(path);
+  const Result<net::Certificate> parsed = text.ok() ? net::parse_pem_certificate(*text) : text.status();
+  if (!parsed.ok()) return {};
+  const net::CertificateValidity validity = net::validity_of(parsed->get());
+  browsepb::Certificate certificate;
+  certificate.set_name(validity.common_name);
+  certificate.set_not_before(validity.not_before);
+  certificate.set_not_after(validity.not_after);
+  return {certificate};
 }
 
 // The connection to one URL, and what the member there reports about itself.
@@ -171,6 +188,7 @@ class ClusterSurvey {
     for (const MemberState& state : facts_.members) check_advertised_urls(state);
     check_endpoints();
     if (compare_data) collect_hashes(best);
+    facts_.observer_certificates = read_own_certificate(setup_.config.tls.certificate);
     facts_.unix_s = wall_clock_ms() / 1000;
     return {};
   }

@@ -182,6 +182,7 @@ std::unique_ptr<Command> make_du_command() {
   auto command = std::make_unique<Command>("du [options] [prefix]", "Shows which keys fill the store");
   DuOptions& options = command->run_with(run_du);
   command->flags().add("depth", &options.depth, "group by this many folder levels (0: one level, or by Kubernetes resource)");
+  accept_prefix_flag(*command);
   command->details = kDuDetails;
   return command;
 }

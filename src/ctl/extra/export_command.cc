@@ -66,6 +66,7 @@ std::unique_ptr<Command> make_export_command() {
   auto command = std::make_unique<Command>("export [options] [prefix]", "Writes keys and values as lines of JSON");
   ExportOptions& options = command->run_with(run_export);
   command->flags().add("rev", &options.revision, "export at this revision (0: the newest)");
+  accept_prefix_flag(*command);
   command->details = kExportDetails;
   return command;
 }

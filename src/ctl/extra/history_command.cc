@@ -211,6 +211,7 @@ std::unique_ptr<Command> make_history_command() {
 std::unique_ptr<Command> make_diff_command() {
   auto command =
       std::make_unique<Command>("diff <revision> [revision] [prefix]", "Shows which keys changed between two revisions");
+  accept_prefix_flag(*command);
   command->details = kDiffDetails;
   command->run = run_diff;
   return command;

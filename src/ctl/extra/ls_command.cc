@@ -175,6 +175,7 @@ std::unique_ptr<Command> make_ls_command() {
   auto command = std::make_unique<Command>("ls [options] [prefix]", "Lists keys and folders of keys, one level deep");
   LsOptions& options = command->run_with(run_ls);
   command->flags().add("size", &options.sizes, "also show the size of keys and values, which reads all of them", 's');
+  accept_prefix_flag(*command);
   command->details = kLsDetails;
   return command;
 }
@@ -184,6 +185,7 @@ std::unique_ptr<Command> make_tree_command() {
   LsOptions& options = command->run_with(run_tree);
   command->flags().add("size", &options.sizes, "also show the size of keys and values, which reads all of them", 's');
   command->flags().add("depth", &options.depth, "levels to show (0: all); deeper keys are only counted", 'L');
+  accept_prefix_flag(*command);
   command->details = kTreeDetails;
   return command;
 }

@@ -10,6 +10,12 @@ namespace ctl {
 
 using cli::Command;
 
+// For a command whose argument is always a prefix: accepts the flag that `get`, `del` and `watch` need for one.
+inline void accept_prefix_flag(Command& command) {
+  static bool given = false;
+  command.flags().add("prefix", &given, "no effect: the argument is always a prefix");
+}
+
 std::unique_ptr<Command> make_ls_command();
 std::unique_ptr<Command> make_tree_command();
 std::unique_ptr<Command> make_export_command();

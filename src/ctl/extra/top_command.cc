@@ -11,6 +11,7 @@
 #include <map>
 #include <optional>
 #include <ostream>
+#include <set>
 
 #include "api/usage.h"
 #include "base/json/writer.h"
@@ -136,11 +137,14 @@ std::string failure_reason(const Member& member) {
 
 TrafficSample gather(const Members& members, std::string_view prefix, const TopOptions& options) {
   TrafficSample out;
+  std::set<std::pair<uint64_t, uint64_t>> counted;  // cluster and member: several endpoints may lead to one
   for (const std::unique_ptr<Member>& member : members) {
     if (!member->traffic) {
       out.unreachable.emplace_back(member->endpoint, failure_reason(*member));
       continue;
     }
+    const etcdserverpb::ResponseHeader& header = member->traffic->header();
+    if (!counted.emplace(header.cluster_id(), header.member_id()).second) continue;
     ++out.answered;
     const double seconds = std::max<double>(1, static_cast<double>(member->traffic->window_ms())) / 1000;
     for (const FolderTraffic& folder : member->traffic->folders()) {
@@ -397,6 +401,7 @@ std::unique_ptr<Command> make_top_command() {
   flags.add("depth", &options.depth, "group by this many folder levels (0: one level, or by Kubernetes resource)");
   flags.add("limit", &options.limit, "folders shown (0: all)");
   flags.add("once", &options.once, "print once and exit, even on a terminal");
+  accept_prefix_flag(*command);
   command->details = kTopDetails;
   return command;
 }

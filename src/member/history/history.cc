@@ -16,6 +16,7 @@ void merge_sample(const History::Sample& sample, base::Instant now, historypb::S
   point.set_span_ms(point.span_ms() + static_cast<uint32_t>(whole_ms(sample.end - sample.begin)));
   point.set_reads(point.reads() + sample.reads);
   point.set_writes(point.writes() + sample.writes);
+  point.set_failures(point.failures() + sample.failures);
   point.set_read_p99_us(std::max(point.read_p99_us(), sample.read_p99_us));
   point.set_write_p99_us(std::max(point.write_p99_us(), sample.write_p99_us));
   point.set_sync_p99_us(std::max(point.sync_p99_us(), sample.sync_p99_us));

@@ -26,7 +26,7 @@ class History {
   // The fields are those of historypb.Sample.
   struct Sample {
     base::Instant begin{}, end{};
-    uint32_t reads = 0, writes = 0;
+    uint32_t reads = 0, writes = 0, failures = 0;
     uint32_t read_p99_us = 0, write_p99_us = 0, sync_p99_us = 0;
     uint32_t store_kib = 0, memory_kib = 0, cpu_permille = 0, backup_lag_ms = 0;
   };

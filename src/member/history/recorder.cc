@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/debug/process_metrics.h"
+#include "base/verify.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
 #include "member/alarms.h"
@@ -24,6 +25,9 @@ namespace {
 constexpr base::Duration kSampleSpanMin = std::chrono::seconds(1);
 constexpr base::Duration kSampleSpanMax = 2 * History::kSampleInterval;
 constexpr base::Duration kProcessMeasurementLead = std::chrono::seconds(1);  // before the sample ends
+constexpr std::string_view kMethodsWithFailures[] = {"/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put",
+                                                     "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn",
+                                                     "/etcdserverpb.Lease/LeaseGrant"};
 
 template <class Number>
 uint32_t saturated(Number value) {
@@ -161,6 +165,12 @@ HistoryRecorder::Reading HistoryRecorder::read_metrics() const {
     if (type == "Put" || type == "DeleteRange" || type == "Txn") add_bucket_counts(*histogram, reading.writes);
   }
   add_bucket_counts(parts_.environment.metrics.wal_fsync_duration, reading.syncs);
+  // The histograms follow etcd, which counts a write that fails at apply as good, and omits most refusals.
+  for (const std::string_view path : kMethodsWithFailures) {
+    const GrpcMethodMetrics* const method = parts_.environment.metrics.grpc_method(path);
+    VERIFY(method != nullptr);
+    for (const base::metrics::Counter* ended : std::span(method->handled).subspan(1)) reading.failures += ended->value();
+  }
   return reading;
 }
 
@@ -173,6 +183,7 @@ std::optional<History::Sample> HistoryRecorder::sample_until(const Reading& read
   sample.end = reading.at;
   sample.reads = saturated(observations_in(reading.reads) - observations_in(last_.reads));
   sample.writes = saturated(observations_in(reading.writes) - observations_in(last_.writes));
+  sample.failures = saturated(reading.failures - last_.failures);
   if (!metrics.request_durations().empty()) {
     const std::vector<double>& bounds = metrics.request_durations().begin()->second->bounds();
     sample.read_p99_us = p99_us_between(bounds, last_.reads, reading.reads);

@@ -63,6 +63,7 @@ class HistoryRecorder {
   struct Reading {
     base::Instant at{};
     std::vector<uint64_t> reads, writes, syncs;
+    uint64_t failures = 0;
   };
 
   base::Instant now() const;

@@ -36,6 +36,11 @@ int64_t renewal_notice_s(const browsepb::Certificate& certificate) {
   return std::min((certificate.not_after() - certificate.not_before()) / 4, kRenewalNoticeSecondsMax);
 }
 
+std::string days_text(int64_t seconds) {
+  const int64_t days = seconds / kDaySeconds;
+  return days == 0 ? "less than a day" : std::to_string(days) + (days == 1 ? " day" : " days");
+}
+
 void check_certificates(const MemberState& state, int64_t unix_s, std::vector<Observation>& out) {
   const std::string name = display_name(state.member());
   for (const browsepb::Certificate& certificate : state.certificates()) {
@@ -55,9 +60,7 @@ void check_certificates(const MemberState& state, int64_t unix_s, std::vector<Ob
     } else if (!is_ca && certificate.not_before() > unix_s + kIssuerClockLeadSecondsMax) {
       out.push_back({"certificate_expired", name, subject + " is not valid yet", advice});
     } else if (left < renewal_notice_s(certificate)) {
-      const int64_t days = left / kDaySeconds;
-      const std::string when = days == 0 ? "less than a day" : std::to_string(days) + (days == 1 ? " day" : " days");
-      out.push_back({"certificate_expiring", name, subject + " ends in " + when, advice});
+      out.push_back({"certificate_expiring", name, subject + " ends in " + days_text(left), advice});
     }
   }
 }
@@ -122,8 +125,26 @@ std::vector<Observation> check_configuration(const std::vector<MemberState>& mem
                      "runs with --force-new-cluster: another start with that flag removes all other members",
                      "remove the flag from its configuration, then restart it"});
     }
+    if (!state.ignored_settings().empty()) {
+      out.push_back({"settings_ignored", display_name(state.member()),
+                     "has a configuration file, and so ignores " + absl::StrJoin(state.ignored_settings(), ", "),
+                     "move these settings into that file, or into cluster.yml if it is from `etcdutl init`, and restart it"});
+    }
   }
   check_settings(members, out);
+  return out;
+}
+
+std::vector<Observation> check_observer(const std::vector<browsepb::Certificate>& certificates, int64_t unix_s) {
+  std::vector<Observation> out;
+  for (const browsepb::Certificate& certificate : certificates) {
+    const int64_t left = certificate.not_after() - unix_s - 1;
+    if (left >= renewal_notice_s(certificate)) continue;
+    const std::string subject = "its certificate" + (certificate.name().empty() ? "" : " \"" + certificate.name() + "\"");
+    out.push_back({left < 0 ? "certificate_expired" : "certificate_expiring", "this client",
+                   subject + (left < 0 ? " has expired" : " ends in " + days_text(left)),
+                   "replace the file that --cert names; `etcdutl init renew` renews the certificates that it has issued"});
+  }
   return out;
 }
 

@@ -17,5 +17,7 @@ struct Observation {
 };
 
 std::vector<Observation> check_configuration(const std::vector<browsepb::MemberState>& members, int64_t unix_s);
+// The client certificate of the program that collected the facts.
+std::vector<Observation> check_observer(const std::vector<browsepb::Certificate>& certificates, int64_t unix_s);
 
 }  // namespace member

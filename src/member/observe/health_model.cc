@@ -42,7 +42,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"behind_backup", Severity::kCritical},
     {"certificate_expired", Severity::kCritical},
     {"other_cluster", Severity::kCritical},
-    {"member_down", Severity::kWarning},
+    {"member_down", Severity::kCritical},
     {"member_not_started", Severity::kWarning},
     {"member_isolated", Severity::kWarning},
     {"not_serving", Severity::kWarning},
@@ -68,6 +68,8 @@ constexpr HealthCheck kHealthChecks[] = {
     {"reload_failed", Severity::kWarning},
     {"force_new_cluster", Severity::kWarning},
     {"settings_differ", Severity::kWarning},
+    {"settings_ignored", Severity::kWarning},
+    {"audit_incomplete", Severity::kWarning},
     {"wrong_address", Severity::kWarning},
     {"advertised_url", Severity::kNote},
     {"learner", Severity::kNote},
@@ -106,11 +108,11 @@ constexpr int64_t kCommitSlowdown = 4;  // a backend commit writes much more tha
 // The remedies in the manual.
 constexpr const char* kFreeSpaceAdvice =
     "delete what you do not need and compact the history, or raise --quota-backend-bytes on all members: see "
-    "operations.md#free-space in the manual";
-constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see operations.md#a-nearly-full-disk in the manual";
-constexpr const char* kDifferentDataSection = ": see operations.md#a-member-has-different-data in the manual";
+    "recovery.md#free-space in the manual";
+constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see recovery.md#a-nearly-full-disk in the manual";
+constexpr const char* kDifferentDataSection = ": see recovery.md#a-member-has-different-data in the manual";
 constexpr const char* kDisputeAdvice =
-    "no majority agrees: start any member that is down; otherwise see operations.md#no-majority-agrees in the manual";
+    "no majority agrees: start any member that is down; otherwise see recovery.md#no-majority-agrees in the manual";
 
 std::string size_text(int64_t bytes) {
   int64_t tenths = std::max<int64_t>(bytes, 0) / 100;
@@ -171,12 +173,16 @@ class Assessment {
     find_alarms();
     check_quorum();
     check_topology();
+    check_store_size();
     check_alarms();
     check_data();
     check_backup();
     for (const MemberState& state : members_) check_member(state);
     check_prefix_quotas();
     for (const Observation& one : check_configuration(members_, facts_.unix_s)) add(one.check, one.where, one.what, one.advice);
+    for (const Observation& one : check_observer(facts_.observer_certificates, facts_.unix_s)) {
+      add(one.check, one.where, one.what, one.advice);
+    }
     for (const AddressProblem& problem : facts_.addresses) check_address(problem);
     for (browsepb::Finding& warning : warnings_) *report_.add_findings() = std::move(warning);
     return std::move(report_);
@@ -372,18 +378,44 @@ class Assessment {
     }
   }
 
+  // All members store the same data, so a full store is one finding, however many of them report it.
+  void check_store_size() {
+    std::vector<uint64_t> raisers;
+    bool is_disk = true;
+    for (const auto& [id, type] : alarms_) {
+      if (type != "NOSPACE") continue;
+      raisers.push_back(id);
+      const MemberState* raiser = find_member(id);
+      is_disk = is_disk && raiser != nullptr && has_full_disk(*raiser) && !is_near_quota(*raiser);
+    }
+    std::vector<const MemberState*> full;
+    for (const MemberState& state : members_) {
+      if (is_near_quota(state)) full.push_back(&state);
+    }
+    std::string usage;
+    if (!full.empty()) {
+      const auto room_of = [](const MemberState* state) { return state->status().dbsizequota() - bytes_against_quota(*state); };
+      const MemberState& fullest = **std::ranges::min_element(full, {}, room_of);
+      usage =
+          "uses " + size_text(bytes_against_quota(fullest)) + " of its quota of " + size_text(fullest.status().dbsizequota());
+    }
+    if (!raisers.empty()) {
+      add("no_space", raisers.size() == 1 ? name_by_id(raisers[0]) : "cluster",
+          "alarm NOSPACE: the cluster refuses writes" + (usage.empty() ? "" : "; the store " + usage),
+          is_disk ? kFreeDiskAdvice : kFreeSpaceAdvice);
+    } else if (!full.empty()) {
+      add("quota_nearly_full", full.size() == 1 ? name_of(*full[0]) : "cluster", usage + "; at the quota it refuses writes",
+          kFreeSpaceAdvice);
+    }
+  }
+
   void check_alarms() {
     for (const auto& [id, type] : alarms_) {
-      if (type == "NOSPACE") {
-        const MemberState* raiser = find_member(id);
-        const bool is_disk = raiser != nullptr && has_full_disk(*raiser) && !is_near_quota(*raiser);
-        add("no_space", name_by_id(id), "alarm NOSPACE: the cluster refuses writes",
-            is_disk ? kFreeDiskAdvice : kFreeSpaceAdvice);
-      } else if (type == "CORRUPT") {
+      if (type == "CORRUPT") {
         // The alarm may name a sound member: etcd's periodic check blames any follower that differs from the leader.
         add("corrupt", name_by_id(id), "alarm CORRUPT: the members' data differs, and the cluster refuses writes",
             std::string("deal with the member that has different data, then `etcdctl alarm disarm`") + kDifferentDataSection);
-      } else if (type != "NONE") {
+      } else if (type != "NONE" && type != "NOSPACE") {
         add("unknown_alarm", name_by_id(id), "alarm " + type + " is active", "see the documentation of the server's version");
       }
     }
@@ -561,13 +593,7 @@ class Assessment {
   }
 
   void check_space(const MemberState& state) {
-    const int64_t size = state.status().dbsize(), in_use = state.status().dbsizeinuse(), quota = state.status().dbsizequota();
-    if (is_near_quota(state)) {
-      add("quota_nearly_full", name_of(state),
-          "uses " + size_text(bytes_against_quota(state)) + " of its quota of " + size_text(quota) +
-              "; at the quota it refuses writes",
-          kFreeSpaceAdvice);
-    }
+    const int64_t size = state.status().dbsize(), in_use = state.status().dbsizeinuse();
     const int64_t unused = in_use == 0 ? 0 : size - in_use;
     if (unused > kUnusedBytesMin && unused > size / 2) {
       add("fragmented", name_of(state), size_text(unused) + " of its " + size_text(size) + " on disk are unused",
@@ -626,6 +652,11 @@ class Assessment {
       add("file_descriptors", name_of(state),
           "uses " + std::to_string(state.open_fds()) + " of " + std::to_string(state.max_fds()) + " file descriptors",
           "raise the limit (LimitNOFILE), or find the client that leaks connections");
+    }
+    if (state.audit_lines_dropped() > 0) {
+      add("audit_incomplete", name_of(state),
+          "its audit log is losing lines: " + std::to_string(state.audit_lines_dropped()) + " dropped since its start",
+          "check the free space, permissions and speed of its --audit-log-outputs; its main log has the error");
     }
     if (state.memory_needed_bytes() > state.memory_limit_bytes()) {
       add("memory_limit", name_of(state),

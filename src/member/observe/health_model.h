@@ -40,6 +40,7 @@ struct ClusterFacts {
   std::optional<base::Status> commit;  // the outcome of a request that was sent through the log
   // Committed before any of the statuses was read. Without it, the statuses must be from one moment.
   std::optional<uint64_t> committed_index;
+  std::vector<browsepb::Certificate> observer_certificates;  // with which the observer logs in
   int64_t unix_s = 0;
   std::string observer = "this machine";  // whose clock the members' clocks are compared with
 };

@@ -181,6 +181,8 @@ MemberState state_in_memory(const ReportParts& parts) {
   fill_settings(parts, state);
   fill_full_quotas(parts.prefix_quotas, state);
   state.set_force_new_cluster(parts.config.was_forced);
+  for (const std::string& name : parts.config.ignored_settings) state.add_ignored_settings(name);
+  if (parts.environment.recent_audit_drops) state.set_audit_lines_dropped(parts.environment.recent_audit_drops());
   if (parts.config.hold_cluster_version) state.set_held_cluster_version(parts.membership.cluster_version());
   state.set_backup_configured(parts.maintainer.backup() != nullptr);
   if (const std::optional<browsepb::BackupState> backup = find_backup_state(state.status())) *state.mutable_backup() = *backup;

@@ -94,6 +94,7 @@ void Traffic::count_folder(const rpc::FinishedUnary& call) {
   if (!read_call(call, &access)) return;
   Folder& folder = folder_of(access.key);
   (access.writes ? folder.writes : folder.reads) += weight;
+  if (!call.status.ok()) folder.failures += weight;
   folder.bytes_in += weight * call.request.size();
   folder.bytes_out += weight * (call.source != nullptr ? call.source->size() : call.response.size());
   const size_t bit = std::hash<std::string_view>()(call.context.peer) % (64 * folder.clients.size());
@@ -147,6 +148,7 @@ void Traffic::report(browsepb::TrafficResponse& response) const {
     browsepb::FolderTraffic& out = *response.add_folders();
     out.set_folder(name);
     out.set_reads(folder.reads);
+    out.set_failures(folder.failures);
     out.set_writes(folder.writes);
     out.set_bytes_in(static_cast<int64_t>(folder.bytes_in));
     out.set_bytes_out(static_cast<int64_t>(folder.bytes_out));

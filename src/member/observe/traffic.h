@@ -51,7 +51,7 @@ class Traffic {
   // A bitmap that connections are hashed into.
   using Clients = std::array<uint64_t, 8>;
   struct Folder {
-    int64_t reads = 0, writes = 0;
+    int64_t reads = 0, writes = 0, failures = 0;
     uint64_t bytes_in = 0, bytes_out = 0;
     Clients clients{};
   };

@@ -15,6 +15,7 @@ const latency = (title, name) => ({ title, value: (one) => one[name] / 1000 || n
 const bytes = (title, name) => ({ title, value: (one) => one[name] * 1024 || null, text: size, least: 1000 });
 const kCharts = [
   rate('Reads per second', 'reads'), rate('Writes per second', 'writes'),
+  rate('Failed requests per second', 'failures'),
   { title: 'CPU, of one core', value: (one) => (one.cpu_permille || 0) / 10, text: (value) => value + ' %', least: 10 },
   latency('Read latency, p99', 'read_p99_us'), latency('Write latency, p99', 'write_p99_us'),
   latency('Disk sync time, p99', 'sync_p99_us'), bytes('Store size', 'store_kib'), bytes('Memory', 'memory_kib'),

@@ -75,10 +75,10 @@ function show_quotas({ quotas = [], quota_count }) {
 function show_load({ folders = [], slowest = [], window_ms }) {
   const rate = (rows, name) => (total(rows, name) * 1000) / (window_ms || 1);
   const row = (name, rows) =>
-    [name, rate(rows, 'reads').toFixed(1), rate(rows, 'writes').toFixed(1), size(rate(rows, 'bytes_out'))];
+    [name, ...['reads', 'writes', 'failures'].map((kind) => rate(rows, kind).toFixed(1)), size(rate(rows, 'bytes_out'))];
   const slow = slowest[0];
   return [
-    table(['Folder', 'Reads/s', 'Writes/s', 'Out/s'],
+    table(['Folder', 'Reads/s', 'Writes/s', 'Failed/s', 'Out/s'],
       [...largest(folders, 'reads', 'writes').map((one) => row(folder_link(one.folder), [one])), row('Total', folders)]),
     slow && el('p', 'about', `Slowest call in the last minute: ${slow.method.split('/').pop()} ${show(bytes_of(slow.key))}, `,
       `${number(Math.round(slow.took_us / 1000))} ms`),

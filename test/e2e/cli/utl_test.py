@@ -232,7 +232,7 @@ class StoppedMember(unittest.TestCase):
             for command in (["defrag", "--data-dir", str(running.data_dir)], ["hashkv", str(running.data_dir)],
                             ["check", str(running.data_dir)]):
                 done = self.utl("--timeout", "100ms", *command, code=1)
-                self.assertIn("timeout", done.stderr)
+                self.assertRegex(done.stderr, "timeout: .* running member, stop it first")
             running.ctl("put", "still", "here")
 
 

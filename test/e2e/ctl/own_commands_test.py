@@ -85,6 +85,8 @@ class OwnCommands(unittest.TestCase):
         self.put_all({"ex/a": "é\n", "ex/b": "2"})
         self.run_ctl("put", "ex/leased", "3", f"--lease={lease}")
         lines = self.run_ctl("export", "ex/")
+        self.assertEqual(self.run_ctl("export", "--prefix", "ex/"), lines)
+        self.assertEqual(self.run_ctl("ls", "ex/", "--prefix"), self.run_ctl("ls", "ex/"))
         self.assertEqual([json.loads(line) for line in lines.splitlines()],
                          [{"key": "ex/a", "value": "é\n"}, {"key": "ex/b", "value": "2"},
                           {"key": "ex/leased", "value": "3", "lease": lease.lstrip("0")}])
@@ -281,6 +283,13 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual([folder["name"] for folder in report["folders"]] or ["/registry/top/a/"], ["/registry/top/a/"])
         self.assertLessEqual({call["key"] for call in report["slowest"]}, {"/registry/top/a/b"})
         self.assertRegex(self.run_ctl("top"), r"^  READS/S  WRITES/S +IN/S +OUT/S  CLIENTS  NAME\n")
+
+    @harness.only_ours("Additional commands")
+    def test_top_counts_a_member_once(self):
+        with harness.Member(*FAST) as member:
+            member.ctl("put", "once", "1")
+            done = harness.ctl("top", "once", "-w", "json", endpoint=",".join([member.client_url] * 3))
+            self.assertEqual([call["key"] for call in json.loads(done.stdout)["slowest"]], ["once"])
 
     @harness.only_ours("Additional commands")
     def test_top_continues_while_members_are_down(self):

@@ -44,6 +44,15 @@ class Certificates(WithFolder):
         with self.peer_member(authority, authority.sign("peer", names="IP:127.0.0.1", days=7)) as member:
             self.expect_everywhere(member, set(), 0)
 
+    def test_the_certificate_of_doctor_itself_expires(self):
+        authority = Authority(self.folder())
+        served, own = authority.sign("server", names="IP:127.0.0.1"), authority.sign("own", common_name="admin")
+        authority.backdate(*own, days_ago=30, days_left=1)
+        with Member(f"--cert-file={served[0]}", f"--key-file={served[1]}",
+                    credentials=harness.Credentials(authority.file, own)) as member:
+            report = self.expect(lambda: doctor(member), {("certificate_expiring", "this client")}, 0)
+            self.assertIn('its certificate "admin" ends in less than a day', texts(report))
+
     def test_a_renewal_with_the_wrong_key(self):
         authority = Authority(self.folder())
         served, renewed = (authority.sign(name, names="IP:127.0.0.1") for name in ("served", "renewed"))
@@ -72,6 +81,11 @@ class Certificates(WithFolder):
 
 
 class Settings(WithFolder):
+    def test_dropped_audit_lines(self):
+        with Member("--audit-log-outputs=/dev/full") as member:
+            member.ctl("put", "a", "1")
+            self.expect_everywhere(member, {("audit_incomplete", "default")}, 0)
+
     def test_members_with_different_settings(self):
         folder = self.folder()
         cluster = Cluster("--bcrypt-cost=4")

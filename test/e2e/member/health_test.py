@@ -166,7 +166,7 @@ class Health(HealthCase):
         alerted = {name for names in re.findall(r'check=~"([\w|]+)"', rules) for name in names.split("|")}
         self.assertGreater(len(table), 20)
         only_in_doctor = {"no_commit", "other_cluster", "wrong_address"}
-        with_own_metrics = {"backup_failing", "behind_backup", "prefix_quota_full"}
+        with_own_metrics = {"audit_incomplete", "backup_failing", "behind_backup", "prefix_quota_full"}
         self.assertEqual(set(table) - only_in_doctor - with_own_metrics, alerted)
 
     def test_every_section_that_an_advice_names_is_in_the_manual(self):

@@ -213,7 +213,7 @@ class SecureCluster(unittest.TestCase):
                 User(member).put("load")
                 User(member).get("load")
             lines = browser.all(".series", "d")
-            return len(lines) == 9 * 3 and all(line.count("L") >= 2 for line in lines)
+            return len(lines) == 10 * 3 and all(line.count("L") >= 2 for line in lines)
         wait_until("a line of each member in each chart", has_all_lines, WAIT_SECONDS)
         self.assertNotIn("NaN", "".join(browser.all(".series", "d")))
         self.assertRegex(browser.all(".charts .time")[0], r"^\d\d:\d\d$")

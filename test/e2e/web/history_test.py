@@ -65,6 +65,20 @@ class ThreeMembers(unittest.TestCase):
             self.assertIn("connect", decoded(members[busy.name]["error"]))
             self.assertGreater(total(members[asked.name], "span_ms"), 0)
 
+    def test_writes_to_a_full_store_are_failures(self):
+        with Member("--quota-backend-bytes=100000") as member:
+            def put():
+                self.assertIn("space exceeded", member.ctl("put", "big", stdin="x" * 200_000, check=False).stderr)
+
+            def load_has_failures():
+                put()
+                folders = json.loads(member.get("/v3/browse/traffic", "POST", "{}")[2]).get("folders", [])
+                return any(folder.get("failures") for folder in folders)
+            member.ctl("get", "big")
+            put()
+            wait_until("the failure", lambda: total(history(member)[0]["default"], "failures") == 1)
+            wait_until("a failure in the load", load_has_failures)
+
     def test_the_history_survives_a_repair(self):
         with Cluster() as cluster:
             data = fill(cluster)

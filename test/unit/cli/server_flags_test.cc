@@ -214,6 +214,25 @@ TEST_CASE("server flags: the environment") {
         std::vector<std::string>{"cannot set special environment variable \"ETCD_VERSION\" \"3\""});
 }
 
+TEST_CASE("server flags: --force-new-cluster counts beside a configuration file only if that has the auto start") {
+  const std::string automatic = "initial-cluster-state: auto\n";
+  CHECK_FALSE(read_text(automatic).config.force_new_cluster);
+  CHECK(read_text(automatic, {}, {"ETCD_FORCE_NEW_CLUSTER=true"}).config.force_new_cluster);
+  const CommandLine forced = read_text(automatic, {"--force-new-cluster"}), plain = read_text("", {"--force-new-cluster"});
+  CHECK((forced.config.force_new_cluster && forced.config.ignored_settings.empty()));
+  CHECK_FALSE(plain.config.force_new_cluster);
+  CHECK(plain.config.ignored_settings == std::vector<std::string>{"--force-new-cluster"});
+}
+
+TEST_CASE("server flags: a duration in the file that lacks its unit is refused, or warned of if Go etcd has the key") {
+  CHECK(read_text("scrub-interval: 24\n").error.starts_with("scrub-interval: 24 means 24 nanoseconds; add a unit"));
+  for (const std::string value : {"0", "24h", "1000000"}) CHECK(read_text("scrub-interval: " + value).error.empty());
+  const CommandLine of_go = read_text("corrupt-check-time: 24\n");
+  CHECK(of_go.outcome == Outcome::kRun);
+  REQUIRE(of_go.notes.size() == 1);
+  CHECK(of_go.notes[0].msg == "a duration in the configuration file has no unit");
+}
+
 TEST_CASE("server flags: a configuration file counts alone") {
   const CommandLine line = read_text("name: m1\nsnapshot-count: 7\n", {"--name=other", "--pre-vote=false", "--force"},
                                      {"ETCD_SNAPSHOT_COUNT=x", "ETCD_FOO=1", "ETCD_NAME=b"});
@@ -222,7 +241,10 @@ TEST_CASE("server flags: a configuration file counts alone") {
   CHECK(line.config.name == "m1");
   CHECK(line.config.snapshot_count == 7);
   CHECK(line.config.pre_vote);
-  CHECK(line.notes.empty());
+  // Not ETCD_NAME, which the systemd unit always sets.
+  CHECK(line.config.ignored_settings == std::vector<std::string>{"--force", "--name", "--pre-vote", "ETCD_SNAPSHOT_COUNT"});
+  REQUIRE(line.notes.size() == 4);
+  CHECK(messages(line.notes)[3] == R"(ignored a setting that is not in the configuration file "ETCD_SNAPSHOT_COUNT" "x.yml")");
   CHECK(line.config.set_explicitly == std::set<std::string>{"name", "snapshot-count"});
   CHECK(read({}, {"ETCD_CONFIG_FILE=/nonexistent/f"}).error == "open /nonexistent/f: no such file or directory");
   CHECK(read({"--config-file=/"}).error == "read /: is a directory");

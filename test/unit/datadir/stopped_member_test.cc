@@ -90,7 +90,7 @@ TEST_CASE("stopped member: a server that runs is waited for, and kept out while 
   SUBCASE("ours") {
     make_ours(disk);
     std::unique_ptr<StoppedMember> first = open(disk);
-    CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text() == "timeout");
+    CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text().starts_with("timeout: another process"));
     int tries = 0;
     const auto wait = [&] {
       if (++tries == 3) first.reset();

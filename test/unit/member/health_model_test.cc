@@ -266,6 +266,22 @@ TEST_CASE("health model: the advice depends on the cause") {
   CHECK(advice_of(facts).find("#a-nearly-full-disk") != std::string::npos);
 }
 
+TEST_CASE("health model: a full store is one finding, whichever members report it") {
+  ClusterFacts facts = healthy(3);
+  for (MemberState& state : facts.members) state.mutable_status()->set_dbsizeinuse(1'900'000'000);
+  CHECK(findings_of(facts) == "cluster: uses 1.9 GB of its quota of 2.0 GB; at the quota it refuses writes");
+  facts.members[0].mutable_status()->add_errors("memberID:2 alarm:NOSPACE ");
+  facts.members[0].mutable_status()->add_errors("memberID:3 alarm:NOSPACE ");
+  CHECK(findings_of(facts) ==
+        "cluster: alarm NOSPACE: the cluster refuses writes; the store uses 1.9 GB of its quota of 2.0 GB");
+}
+
+TEST_CASE("health model: a member that is down is critical") {
+  ClusterFacts facts = healthy(3);
+  stop(facts.members[2]);
+  CHECK(member::assess_health(facts).findings(0).severity() == "critical");
+}
+
 TEST_CASE("health model: a slow response is not taken for clock skew") {
   CHECK(member::clock_ahead_ms(5000, 0, 9000) == 0);
   CHECK(member::clock_ahead_ms(12'000, 0, 9000) == 3000);
