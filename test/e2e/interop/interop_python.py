@@ -2,6 +2,9 @@
 """The client libraries python3-etcd3 (gRPC) and python3-etcd3gw (JSON gateway), unmodified, work on our server."""
 
 import os
+import re
+import subprocess
+import sys
 import unittest
 
 # The library's generated code is older than the installed protobuf; its pure Python form takes both.
@@ -21,6 +24,12 @@ class PythonClient(unittest.TestCase):
         host, port = cls.member.client_url.split("//")[1].split(":")
         cls.client = etcd3.client(host=host, port=int(port), timeout=10)
         cls.addClassCleanup(cls.client.close)
+
+    def test_the_example_of_the_manual(self):
+        example = re.search(r"```python\n(.*?)```", (harness.TOP / "man/getting-started.md").read_text(), re.DOTALL)[1]
+        example = example.replace('"localhost", 2379', '"127.0.0.1", ' + self.member.client_url.rsplit(":", 1)[1])
+        printed = subprocess.check_output([sys.executable, "-c", example], text=True, timeout=harness.COMMAND_SECONDS_MAX)
+        self.assertEqual(printed, "green\n")
 
     def test_put_and_get(self):
         self.client.put("a/1", "one")

@@ -332,30 +332,82 @@ class Manual(unittest.TestCase):
             for folder in ("tmp", "settings"):
                 (self.scratch / f"host{number}" / folder).mkdir(parents=True)
         self.values |= {"root@10.0.0.": "host", f"{self.scratch}/member": "/settings/member"}
-        tools = 'make() { :; }; ssh() { :; }; scp() { cp "${@/:/}"; }; '
+        tools = 'make() { :; }; ssh() { [ "$2" != mkdir ] || mkdir -p "$1$4"; }; scp() { cp "${@/:/}"; }; '
+        restart, environment, enable_auth = block("secure-start")
+
+        def as_root(*commands):
+            return self.run_all(f"{tools}{environment}; {command}" for command in commands)
+
+        def copy(numbers="1 2 3"):
+            self.shell(tools + block("secure-copy")[0].replace("1 2 3", numbers))
 
         def start(number):
             self.launch(number, f"etcd --config-file {self.scratch}/host{number}/settings/member/etcd.yml")
 
-        *install, environment, enable_auth = block("secure-cluster")
-        self.assertEqual(len(install), 3)
-        self.run_all(tools + command for command in install)
+        def is_refused(client):
+            return self.attempt(f". {client}/etcdctl.env; etcdctl member list --command-timeout=1s").returncode != 0
+
+        self.run_all(tools + command for command in block("secure-cluster"))
+        self.run_all(block("secure-setting"))
+        copy()
+        self.shell(tools + restart)
         for number in (1, 2, 3):
             start(number)
-        self.run_all(f"{environment}; {command}" for command in (enable_auth, *block("secure-client")))
-        self.assertIn("Authentication Status: true", self.shell(f"{environment}; etcdctl auth status"))
+        for number in (1, 2, 3):
+            self.assertTrue(self.hosts[number].log.wait_for(harness.READY, harness.START_SECONDS_MAX))
+        as_root(enable_auth, *block("secure-client"), *block("secure-restart"))
+        self.assertIn("Authentication Status: true", *as_root("etcdctl auth status"))
         self.assertIn("permission denied", self.attempt(f"{environment.replace('root', 'app')}; etcdctl get a").stderr)
+        self.once_accepted("etcdutl backup list file:///backups/etcd")
 
         self.run_all(block("secure-member"))
-        self.shell(tools + install[2].replace("1 2 3", "4"))
+        copy("1 2 3 4")
         start(4)
-        wait_until("m4 joins", lambda: ", m4, " in self.shell(f"{environment}; etcdctl member list"))
+        wait_until("m4 joins", lambda: ", m4, " in self.attempt(f"{environment}; etcdctl member list").stdout)
+        self.hosts[4].kill()
+        self.run_all(block("secure-remove"))
+        copy()
+        (retire,) = block("secure-retire")
+        wait_until("m4 is retired", lambda: self.attempt(f"{environment}; {retire}").returncode == 0)
 
         installed = self.scratch / "host3/settings/member/server.crt"
         old = installed.read_text()
-        self.run_all(tools + command for command in block("secure-renew"))
+        self.run_all(block("secure-renew"))
+        copy()
         self.assertNotEqual(installed.read_text(), old)
-        self.shell(f"{environment}; etcdctl member list")
+        self.shell("cp -r etcd-cluster/clients/root stolen")
+        self.run_all(block("secure-revoke"))
+        copy()
+        self.assertTrue(is_refused("stolen"))
+
+        # During a rotation, a client that is one step behind still works.
+        self.shell("cp -r etcd-cluster/clients/root old")
+        for step in block("secure-rotate"):
+            self.shell("rm -rf behind; cp -r etcd-cluster/clients/root behind")
+            self.shell(step)
+            as_root("etcdctl member list")
+            copy()
+            self.shell(". behind/etcdctl.env; etcdctl member list")
+        self.shell("cp etcd-cluster/clients/root/ca.crt old")
+        self.assertTrue(is_refused("old"))
+        self.hosts[3].stop()
+        start(3)
+        self.once_accepted(f"{environment}; etcdctl endpoint health")
+
+    def test_getting_started(self):
+        self.start_alone()
+        self.assertEqual(self.run_all(block("first-put")), ["OK\n", "/app/color\nblue\n"])
+        program, *words = shlex.split(*block("first-watch"))
+        with subprocess.Popen([PROGRAMS[program], *words], stdout=subprocess.PIPE,
+                              env=harness.clean_environment({"ETCDCTL_ENDPOINTS": self.hosts[1].local})) as watch:
+            try:
+                events = harness.Output(watch.stdout)
+                self.assertIn("keepalived with TTL(60)", self.shell("\n".join(block("first-lease"))))
+                self.assertEqual(self.run_all(block("first-lock")), ["only one at a time\n"])
+                self.assertEqual([self.shell(*block("first-txn")).split()[0] for _ in range(2)], ["SUCCESS", "FAILURE"])
+                wait_until("the events", lambda: re.search("(?s)blue.*workers/a.*green", events.text()))
+            finally:
+                watch.kill()
 
     def test_users_and_audit_log(self):
         self.start_alone([*block("audit-settings"), "ETCD_BCRYPT_COST=4"])

@@ -21,6 +21,7 @@ def blocks(text):
 
 def links(text):
     """The (file, anchor) of each link within the tree."""
+    text = re.sub(r"```.*?```", "", text, flags=re.DOTALL)
     return re.findall(r"\]\(([^)#:]*)(?:#([^)]*))?\)", text)
 
 
