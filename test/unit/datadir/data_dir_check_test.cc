@@ -96,7 +96,7 @@ TEST_CASE("data dir check: what cannot be looked at") {
   make_ours(disk);
   auto engine = storage::LevelDbEngine::open(disk, kStoreDir);
   REQUIRE(engine.ok());
-  CHECK(datadir::check_data_dir(disk, kDataDir, "", do_not_wait).status().text() == "timeout");
+  CHECK(datadir::check_data_dir(disk, kDataDir, "", do_not_wait).status().text().starts_with("timeout: "));
 }
 
 TEST_CASE("data dir check: rows that break a promise") {

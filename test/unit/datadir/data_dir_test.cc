@@ -127,7 +127,7 @@ TEST_CASE("data dir: an interrupted takeover leaves nothing behind") {
     write_file(disk, io::join(left, "000005.ldb"), "rows");
   }
   REQUIRE(start(disk).ok());
-  CHECK(*disk.list("/data/member") == std::vector<std::string>{"snap", "store", "wal"});
+  CHECK(*disk.list("/data/member") == std::vector<std::string>{"LINEAGE", "snap", "store", "wal"});
 }
 
 TEST_CASE("data dir: an unfinished copy of the log is refused unless a flag accepts data loss") {

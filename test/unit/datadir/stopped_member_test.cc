@@ -103,7 +103,7 @@ TEST_CASE("stopped member: a server that runs is waited for, and kept out while 
     make_database(disk);
     auto log = storage::Wal::create(disk, kLogDir, "meta");
     REQUIRE(log.ok());
-    CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text() == "timeout");
+    CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text().starts_with("timeout: "));
     log->reset();
     const std::unique_ptr<StoppedMember> member = open(disk);
     CHECK_FALSE(storage::Wal::open(disk, kLogDir, base::Index(0), base::Term(0)).ok());
@@ -117,8 +117,8 @@ TEST_CASE("stopped member: an etcd written in Go locks its database, wherever it
   Result<std::unique_ptr<io::File>> running = disk.open("/data/member/snap/db", io::OpenMode::kReadWrite);
   REQUIRE(running.ok());
   REQUIRE((*running)->lock().ok());
-  CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text() == "timeout");
-  CHECK(datadir::hash_of_file(disk, "/data/member/snap/db", 0, never_wait).status().text() == "timeout");
+  CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text().starts_with("timeout: "));
+  CHECK(datadir::hash_of_file(disk, "/data/member/snap/db", 0, never_wait).status().text().starts_with("timeout: "));
   int tries = 0;
   const auto wait = [&] {
     if (++tries == 3) running->reset();
