@@ -207,6 +207,11 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     }
     if (report.state == State::kRunning && report.lineage.source != 0 && report.members.size() == 1)
       return other_state(contact);
+    if (report.state == State::kHasData && has_our_source(report) && report.lineage.has_begun() &&
+        !lists_address(report, local)) {
+      return wait_for("waiting for " + label(contact) + ", which has run on the same restored state, to start",
+                      "see that member's log, or move its data directory away");
+    }
     if (!contact.was_restored_alone) continue;
     if (!has_our_source(report)) return other_state(contact);
     if (report.name < (first != nullptr ? first->answer->name : local.name)) first = &contact;
@@ -490,6 +495,7 @@ bool is_restored_alone(const Report& report) {
 std::optional<std::string> find_later_incarnation(const LocalState& local, const Contact& contact) {
   if (!contact.answer.ok() || contact.answer->token_digest != local.token_digest) return std::nullopt;
   const Report& report = *contact.answer;
+  if (is_restored_alone(report) && report.proposed_cluster_id == local.cluster_id) return std::nullopt;  // It will join us.
   // A restored or forced log names only the members that have joined since, but the next restore may be on any founder.
   const bool may_follow_us = !contact.founder_name.empty() && local.term >= raft::kRestoredTermMin;
   if (!may_follow_us && !is_peer_in_log(local, contact)) return std::nullopt;

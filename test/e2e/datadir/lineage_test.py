@@ -172,17 +172,15 @@ class Auto(LineageCase):
         with Cluster(AUTO) as cluster, Member(AUTO) as stranger:
             data = fill(cluster, 2)
             dead, *healthy = cluster.members
-            dead.kill()
+            for member in cluster.members:
+                member.kill()
             put(stranger, b"other", b"data")
             saved = self.save(stranger)
             wipe(stranger)
             stranger.peer_url = dead.peer_url
             self.restore_alone(stranger, saved)
             stranger.start()
-            # A start asks that address, as a running member does.
-            for member in healthy:
-                member.kill()
-            start_together(*healthy)
+            start_together(*healthy)  # A start asks that address, as a running member does.
             self.assertEqual(contents(healthy[0]), data)
 
 

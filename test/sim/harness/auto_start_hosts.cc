@@ -94,7 +94,7 @@ class Host::Client final : public cluster::MemberClient {
 };
 
 Host::Process::Process(Host& host)
-    : loop(host.site_.world_, 1, kHostDateNs),
+    : loop(host.site_.world_, 1, kHostDateNs + host.clock_error.count()),
       disk_worker(host.site_.world_, &loop, 5ms),
       helper_worker(host.site_.world_, &loop, 10ms),
       metrics(host.config_),
@@ -319,7 +319,7 @@ void Host::corrupt_log() {
 
 Volume Host::copy_volume() {
   cut_power();
-  return {volume_.disk->clone(), volume_.id, volume_.log_is_lost, volume_.cluster_id, volume_.incarnation};
+  return {volume_.disk->clone(), volume_.id, volume_.log_is_lost, volume_.cluster_id, volume_.is_foreign, volume_.incarnation};
 }
 
 void Host::restore(const Backup& backup) {
@@ -328,8 +328,14 @@ void Host::restore(const Backup& backup) {
   start(site_.world_.rng().one_in(2) ? site_.world_.rng().below(10) : io::MemDisk::kNever);
 }
 
-void Host::restore_as_one_of(const std::string& initial_cluster, const Backup& backup) {
-  (void)replace_volume();
+Volume Host::become_stranger(const Backup& foreign) {
+  Volume own = replace_volume();
+  write_restored_volume(config_.name + "=" + url(), foreign);
+  volume_.is_foreign = true;
+  return own;
+}
+
+void Host::write_restored_volume(const std::string& initial_cluster, const Backup& backup) {
   datadir::RestoreOptions options;
   options.snapshot_path = "/saved.db";
   options.skip_hash_check = true;
@@ -341,7 +347,12 @@ void Host::restore_as_one_of(const std::string& initial_cluster, const Backup& b
   options.initial_cluster_token = config_.initial_cluster_token;
   Status done = io::write_file_durably(*volume_.disk, options.snapshot_path, backup.database);
   if (done.ok()) done = datadir::restore_snapshot(*volume_.disk, options);
-  if (!done.ok()) return site_.fail("the restore failed: " + done.to_string());
+  if (!done.ok()) site_.fail("the restore failed: " + done.to_string());
+}
+
+void Host::restore_as_one_of(const std::string& initial_cluster, const Backup& backup) {
+  (void)replace_volume();
+  write_restored_volume(initial_cluster, backup);
   volume_.incarnation = site_.incarnation_;
   site_.cluster_id_ = 0;
   site_.acknowledged_ = backup.keys;
@@ -439,7 +450,7 @@ void Site::tick() {
 
 void Site::write() {
   Host& host = random_host();
-  if (!host.is_voter()) return;
+  if (!host.is_voter() || host.volume().is_foreign) return;
   host.loop().post([this, &host] {
     etcdserverpb::PutRequest put;
     put.set_key("key" + std::to_string(++writes_));
@@ -469,6 +480,7 @@ void Site::read_backup(Host& host, auto_start::Starter::Done done) {
 void Site::check_start(Host& host, const datadir::DataDir& data) {
   const Volume& volume = host.volume();
   const std::string& name = host.config().name;
+  if (volume.is_foreign) return;
   if (data.self == volume.id && volume.incarnation != incarnation_) {
     if (!tolerates_old_members) fail(name + " runs on a volume from before a restore or a forced start");
     return;
@@ -524,6 +536,11 @@ Backup Site::save_backup(Host& host) {
 void Site::restore_on_all(const Backup& backup) {
   ++incarnation_;
   for (const auto& host : hosts_) host->restore_as_one_of(all_hosts(), backup);
+}
+
+void Site::restore_on_each(const std::vector<Host*>& some, const Backup& backup) {
+  ++incarnation_;
+  for (Host* host : some) host->restore_as_one_of(host->config().name + "=" + host->url(), backup);
 }
 
 Host* Site::leader() const {

@@ -27,7 +27,8 @@ struct Volume {
   base::NodeId id;           // of the member that last ran on it
   bool log_is_lost = false;  // that member must not run again
   uint64_t cluster_id = 0;
-  int incarnation = 0;  // how many restores and forced starts its cluster has had
+  bool is_foreign = false;  // of another cluster, which the site neither uses nor checks
+  int incarnation = 0;      // how many restores and forced starts its cluster has had
 };
 
 struct Backup {
@@ -52,6 +53,8 @@ class Host {
   Volume copy_volume();
   // What an operator does. Each starts the member, and tells the site that writes may be lost by choice.
   void restore(const Backup& backup);
+  // The address goes to a cluster of one that is restored from another cluster's backup. Returns the host's own volume.
+  Volume become_stranger(const Backup& foreign);
   // Returns the error if the start refuses.
   std::string force();
 
@@ -66,8 +69,9 @@ class Host {
   cluster::Config& config() { return config_; }  // may be changed while the host is down
   const std::string& url() const { return config_.advertise_peer_urls.front().text; }
 
-  int partition = 0;     // hosts reach each other only if this is equal
-  bool is_held = false;  // the supervisor does not start it
+  int partition = 0;              // hosts reach each other only if this is equal
+  bool is_held = false;           // the supervisor does not start it
+  base::Duration clock_error{0};  // of its wall clock, from its next start
 
  private:
   friend class Site;
@@ -87,6 +91,7 @@ class Host {
   };
 
   void restore_as_one_of(const std::string& initial_cluster, const Backup& backup);
+  void write_restored_volume(const std::string& initial_cluster, const Backup& backup);
   // --- the steps, as in lifecycle/runner.cc ---
   void begin();
   void carry_out();
@@ -139,6 +144,8 @@ class Site {
   Backup save_backup(Host& host);
   // Restores the backup on every host, as one cluster. The supervisor starts them.
   void restore_on_all(const Backup& backup);
+  // Restores the backup on each of `some` as a cluster of one, as `etcdutl restore` does.
+  void restore_on_each(const std::vector<Host*>& some, const Backup& backup);
   Host* leader() const;
 
   bool has_slow_answers = true;

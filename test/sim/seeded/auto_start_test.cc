@@ -16,8 +16,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr uint64_t kAutoStartSeeds = 68;
+constexpr uint64_t kAutoStartSeeds = 80;
 constexpr base::Duration kRecoveryMax = 180s;
+constexpr base::Duration kClockErrorMax = 365 * 24h;
 
 void end_partitions(Site& site) {
   for (const auto& host : site.hosts()) host->partition = 0;
@@ -424,12 +425,70 @@ void force_beside_a_learner(Site& site) {
   expect_all_data(site);
 }
 
+// Some hosts are each restored as a cluster of one. They start together, except perhaps one that starts much later.
+void restore_on_some_hosts(Site& site) {
+  if (!settle(site) || !write_more(site)) return;
+  const Backup backup = site.save_backup(*site.hosts()[0]);
+  std::vector<Host*> restored;
+  for (const auto& host : site.hosts()) {
+    (void)host->replace_volume();
+    if (restored.size() < 2 || site.world().rng().one_in(2)) restored.push_back(host.get());
+  }
+  site.restore_on_each(restored, backup);
+  site.has_slow_answers = false;
+  restored[site.world().rng().below(restored.size())]->is_held = site.world().rng().one_in(2);
+  for (Host* host : restored) {
+    if (!host->is_held) host->start();
+  }
+  if (!write_more(site)) return;
+  release_all(site);
+  site.has_slow_answers = false;
+  expect_all_data(site);
+}
+
+// A host gets a copy of another member's volume instead of its own.
+void clone_volume(Site& site) {
+  if (!settle(site)) return;
+  Volume clone = site.hosts()[0]->copy_volume();
+  clone.log_is_lost = true;
+  if (!settle(site)) return;
+  site.has_slow_answers = false;
+  (void)site.hosts()[1]->replace_volume(std::move(clone));
+  expect_all_data(site);
+}
+
+// Made before the site of a run, because a site owns process-wide hooks.
+const Backup& foreign_backup() {
+  static const Backup backup = [] {
+    Site other(0, 1, false);
+    REQUIRE((settle(other) && write_more(other)));
+    other.stop_writing();
+    return other.save_backup(*other.hosts()[0]);
+  }();
+  return backup;
+}
+
+// A dead member's address goes to an unrelated restored cluster with the same token. The others carry on.
+void reuse_address(Site& site) {
+  if (!settle(site)) return;
+  for (const auto& host : site.hosts()) hold_down(*host);
+  Host& reused = site.random_host();
+  Volume own = reused.become_stranger(foreign_backup());
+  reused.start();
+  if (!expect(site, "the other cluster", [&] { return reused.is_voter(); })) return;
+  release_all(site);
+  inject_faults(site, 10s);
+  if (!write_more(site)) return;
+  (void)reused.replace_volume(std::move(own));
+  expect_all_data(site);
+}
+
 struct Scenario {
   const char* name;
   void (*run)(Site&);
   size_t founders = 0;  // 0: three or five
 };
-constexpr std::array<Scenario, 17> kScenarios = {{{"founding under faults", found_under_faults},
+constexpr std::array<Scenario, 20> kScenarios = {{{"founding under faults", found_under_faults},
                                                   {"a minority lost", lose_minority},
                                                   {"a majority lost", lose_majority},
                                                   {"all volumes lost", lose_all_volumes},
@@ -445,16 +504,24 @@ constexpr std::array<Scenario, 17> kScenarios = {{{"founding under faults", foun
                                                   {"damaged stores", damage_stores},
                                                   {"a restore of all members", restore_all_twice},
                                                   {"a restore beside a repair", restore_beside_a_repair, 3},
-                                                  {"a forced start beside a learner", force_beside_a_learner, 1}}};
+                                                  {"a forced start beside a learner", force_beside_a_learner, 1},
+                                                  {"a restore on some hosts", restore_on_some_hosts},
+                                                  {"a cloned volume", clone_volume, 3},
+                                                  {"a reused address", reuse_address}}};
 
 }  // namespace
 
 TEST_CASE("cluster: every automatic start ends in one cluster with all writes, or in members that wait") {
+  (void)foreign_backup();
   for (const uint64_t seed : chosen_seeds(kAutoStartSeeds)) {
     const Scenario& scenario = kScenarios[seed % kScenarios.size()];
     base::Rng rng(seed);
     const size_t founders = scenario.founders != 0 ? scenario.founders : rng.one_in(4) ? 5 : 3;
     Site site(seed, founders, scenario.run == lose_all_volumes || rng.one_in(3));
+    // Only the clocks can tell which of two restores of one backup was the later.
+    if (scenario.run != restore_all_twice && rng.one_in(2)) {
+      for (const auto& host : site.hosts()) host->clock_error = site.world().random(2 * kClockErrorMax) - kClockErrorMax;
+    }
     scenario.run(site);
     CHECK_MESSAGE(site.failure().empty(), "seed ", seed, ", ", std::string(scenario.name), ": ", site.failure());
   }
