@@ -31,7 +31,7 @@ install = @is_there() { [ "$$(dpkg-query -W -f '$${db:Status-Status}' "$$1" 2>/d
   echo "  DEPS  installing:" $$missing; \
   $$get $$(names) || { $$root apt-get update && $$get $$(names); }
 
-.PHONY: deps deps-static deps-test deps-bench deps-clang deps-fuzz deps-chart deps-browser deps-arm64 deps-guest deps-interop
+.PHONY: deps deps-static deps-test deps-bench deps-clang deps-fuzz deps-chart deps-browser deps-model deps-arm64 deps-guest deps-interop
 deps:  ## install what the build needs and is missing (Debian packages; sudo only if needed)
 	$(call install,$(DEPS_BUILD))
 deps-static:  ## ... and what the static programs need, with the source of Debian's mimalloc in build/mimalloc
@@ -49,6 +49,8 @@ deps-chart:  ## ... and what test-chart needs (Helm, promtool, Compose and Kuber
 	$(call install,$(DEPS_CHART))
 deps-browser:  ## ... and what test-browser needs
 	$(call install,$(DEPS_BROWSER))
+deps-model:  ## ... and what model needs
+	$(call install,gcc libc6-dev spin)
 deps-arm64:  ## ... and what arm64 needs
 	$(call install,$(DEPS_ARM64))
 deps-guest:  ## ... and what test-guest needs

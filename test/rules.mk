@@ -145,6 +145,9 @@ $(OUT)/mutants/%.o: $(OUT)/mutants/%.cc $(PCH) | generated
 	$(compile)
 $(OUT)/test/sim_mutants: $(DOCTEST_MAIN) $(call objects,test/sim) $(MUTANT_FILES:%.cc=$(OUT)/mutants/%.o) $(LIBS)
 	$(link)
+.PHONY: model
+model: deps-model  ## check the Raft model of test/model with spin, and that each of its planted mistakes is found; minutes
+	$(Q)test/model/check
 sim-mutants:  ## show that the simulator finds each bug of test/sim/mutants, or those of MUTANTS="name..."; slow
 	$(Q)test/sim/mutants/plant $(OUT)/mutants
 	$(Q)$(MAKE) --no-print-directory ALONE="$(MUTANT_FILES)" $(OUT)/test/sim_mutants
