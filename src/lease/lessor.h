@@ -143,7 +143,7 @@ class Lessor {
 
   static void attach_in(LeaseMap& leases, LeaseId id, std::string_view key);
   static Instant end_of(const Lease& lease, Instant now, Duration extend);
-  void start(LeaseId id, Lease& lease, Instant now);
+  void start(LeaseId id, Lease& lease, Instant now, Instant expiry_min);
   void schedule_checkpoint(LeaseId id, Lease& lease, Instant now);
   Duration remaining(const Lease& lease, Instant now) const;
   static void spread_pile_ups(const std::vector<Lease*>& leases, std::vector<Mark>& deadlines, Pace& pace);

@@ -29,7 +29,6 @@ constexpr Duration kLeaseLateMax = 20s;   // after peace: the longest TTL, an el
 constexpr Duration kAlarmEndsWithin = 25s;  // to free the space, elect a leader and let a follower clear the alarm
 constexpr Duration kCleanupPace = 1s;
 constexpr double kDriftMax = 0.011;
-constexpr Duration kStaleRenewalMax = 1100ms;  // a leader that is none any more finds out within an election timeout
 
 // What all members must agree on at the same applied entry, besides what the oracle sees.
 uint64_t state_of(member::Node& node) {
@@ -328,7 +327,7 @@ class Story {
       if (!wrong.empty()) return cluster_.fail("a watch of " + watch->request.ShortDebugString() + ": " + wrong);
     }
     for (const LeaseRecord& lease : history_.leases) {
-      const std::string wrong = check_lease(oracle, lease, kDriftMax, kStaleRenewalMax);
+      const std::string wrong = check_lease(oracle, lease, kDriftMax, Duration(0));
       if (!wrong.empty()) return cluster_.fail(wrong);
       if (lease.key.empty() || lease.key_lost) continue;
       if (oracle.model().get(lease.key, oracle.revision())) {

@@ -160,6 +160,10 @@ TEST_CASE("lease rules: what a leader promised while another one led already is 
     for (Machine* other : group.others(old)) {
       group.cluster.at_once(*other, [&old](member::Node& node) { node.components().driver.on_gone(old.id()); });
     }
+    if (seed % 2 == 0) {  // A renewal at the new leader must not shorten its allowance for the old one.
+      REQUIRE(group.cluster.world().run_while_not(800ms, [&] { return group.cluster.leader() != &old; }));
+      (void)group.renew(*group.cluster.leader(), kLease);
+    }
     Instant promised{};
     while (old.node().is_leader()) {
       const auto renewal = group.renew(old, kLease);
