@@ -41,6 +41,9 @@ inline Status corrupt() { return Status(Code::kDataLoss, "etcdserver: corrupt cl
 inline Status diverged() {
   return Status(Code::kUnavailable, "etcdserver: corrupt cluster: this member's data differs from the majority");
 }
+inline Status other_history() {
+  return Status(Code::kUnavailable, "etcdserver: the majority of the members has another history; see this member's log");
+}
 inline Status cluster_id_mismatch() { return Status(Code::kFailedPrecondition, "etcdserver: cluster ID mismatch"); }
 inline Status not_capable() { return Status(Code::kFailedPrecondition, "etcdserver: not capable"); }
 inline Status learner_unsupported() { return Status(Code::kFailedPrecondition, "etcdserver: rpc not supported for learner"); }

@@ -101,8 +101,11 @@ bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
   const Lineage other = datadir::parse_lineage(text);
   if (!datadir::are_in_conflict(lineage_, other)) {
     if (lineage_.is_pending && other.has_begun() && lineage_.origin == other.origin) parts_.on_same_origin();
+    foreign_.erase(from);
     return true;
   }
+  if (membership_.find(from) != nullptr) foreign_.insert(from);
+  if (is_outvoted()) parts_.on_outvoted();
   if (may_log()) {
     base::log::error(
         "another member has the same cluster id but another history; neither changes the other's data",
@@ -115,6 +118,11 @@ bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
           "add them again; if the members that you keep are no quorum, first restart one with --force-new-cluster"}});
   }
   return false;
+}
+
+bool LineageKeeper::is_outvoted() const {
+  const auto is_voter = [this](base::NodeId id) { return membership_.find(id) != nullptr && !membership_.is_learner(id); };
+  return 2 * static_cast<size_t>(std::ranges::count_if(foreign_, is_voter)) > membership_.voter_count();
 }
 
 void LineageKeeper::when_replaceable(std::function<void()> replace) {

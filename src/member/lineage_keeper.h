@@ -2,8 +2,7 @@
 //
 //   a founder, or a restored member     derives it from the log's first publication of a member
 //   a member that joins                 takes that of the others
-//   data of Go etcd or an earlier release   takes that of a member with the same data; if no member has one, one of them draws
-//   it
+//   data without a lineage              takes that of a member with the same data; if none has one, one member draws it
 //
 // Invariant: two members of one history never have conflicting lineages. So a member that cannot be sure has none, and one is
 // drawn only when every member has answered that it has none. Owner: core loop.
@@ -11,6 +10,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -42,6 +42,8 @@ class LineageKeeper {
     std::function<bool(base::NodeId)> has_same_data;
     // Another member was restored from the same state as this one, and has begun.
     std::function<void()> on_same_origin;
+    // A majority of the voters belongs to another history, so this member must stop serving. May be called repeatedly.
+    std::function<void()> on_outvoted;
   };
 
   explicit LineageKeeper(Parts parts);
@@ -76,6 +78,7 @@ class LineageKeeper {
   void adopt_or_draw(const Answers& answers);
   void judge_replacement(const Answers& answers, int64_t own_revision);
   bool may_log();
+  bool is_outvoted() const;
 
   const Parts parts_;
   const Environment& environment_ = parts_.environment;
@@ -88,6 +91,7 @@ class LineageKeeper {
   std::function<void()> replace_;       // null: not asked for
   bool is_round_due_ = false;           // scheduled or running
   bool keeps_store_ = false;
+  std::set<base::NodeId> foreign_;  // members whose last message named a conflicting lineage
   base::Duration pause_{0};
   base::Instant next_log_at_{};
 };

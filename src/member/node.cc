@@ -711,6 +711,11 @@ void Node::on_diverged() {
   health_.fail(errors::diverged());
 }
 
+// A member that is not ready yet serves nobody, and becomes ready if the members of its own history return.
+void Node::on_outvoted() {
+  if (published_ && health_.failure().ok()) health_.fail(errors::other_history());
+}
+
 void Node::on_compacted() {
   quota_->on_space_freed();
   defragmenter_->run_if_worthwhile(!quota_->disk().has_room_for(kDeadBytesMax));

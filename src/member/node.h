@@ -199,6 +199,7 @@ class Node final : public Consensus {
   void on_leader_change(base::NodeId from, base::NodeId to);
   void on_store_corrupt(const base::Status& error);
   void on_diverged();
+  void on_outvoted();
   void on_compacted();
   void on_committed(base::Index index, base::Term term);
   void on_written_ahead();

@@ -229,6 +229,7 @@ void Node::create_maintenance() {
       .revision = [this] { return store_->current_revision(); },
       .has_same_data = [this](base::NodeId id) { return divergence_->has_same_data(id); },
       .on_same_origin = [this] { driver_->accept_low_terms(); },
+      .on_outvoted = [this] { on_outvoted(); },
   });
   releases_ = std::make_unique<ReleaseMonitor>(environment_, membership_, [this] {
     return cluster::ClusterUse{.auth = access_->enabled(), .alarm = !alarms_.all().empty()};

@@ -110,7 +110,7 @@ class Restore(unittest.TestCase):
             saved = str(self.dir / "three.db")
             restored[0].ctl("snapshot", "save", saved)
             cluster.put("after", "1")
-            for member in cluster.members:
+            for member in restored:
                 member.kill()
             for member in restored:
                 shutil.rmtree(member.data_dir)
@@ -118,13 +118,12 @@ class Restore(unittest.TestCase):
                            f"--initial-advertise-peer-urls={member.peer_url}", f"--initial-cluster={cluster.initial()}",
                            cwd=self.dir)
                 self.assertEqual(done.returncode, 0, done.stderr)
-            for member in cluster.members:
+            for member in restored:
                 member.launch()
             for member in restored:
                 self.assertTrue(member.log.wait_for(harness.READY, harness.START_SECONDS_MAX), member.log.text())
             cluster.put("new", "1", at=restored[0])
-            self.assertNotEqual(old.wait(), 0)
-            self.assertIn("the cluster was restored from a snapshot", old.log.text())
+            harness.wait_until("a refusal", lambda: b"another history" in old.get("/health?serializable=true")[2])
             for member in restored:
                 self.assertEqual(member.ctl("get", "", "--prefix", "--keys-only").stdout.split(), ["before", "new"])
 

@@ -454,6 +454,7 @@ void clone_volume(Site& site) {
   if (!settle(site)) return;
   site.has_slow_answers = false;
   (void)site.hosts()[1]->replace_volume(std::move(clone));
+  site.hosts()[1]->config().wal_dir = site.hosts()[0]->config().wal_dir;
   expect_all_data(site);
 }
 
