@@ -35,17 +35,15 @@ void judge_data(SwitchReport& report) {
   const backup::Rehearsal& rehearsal = report.rehearsal;
   if (rehearsal.corrupt_alarm) {
     report.obstacles.emplace_back(
-        "A CORRUPT alarm is active: the members' data may differ, and writes are refused. Find the member with `etcdctl "
-        "doctor`, "
-        "replace it, disarm the alarm and rehearse again.");
+        "A CORRUPT alarm is active: the members' data may differ, and writes are refused. Find the member with "
+        "`etcdctl doctor`, replace it, disarm the alarm and rehearse again.");
   }
   if (!rehearsal.difference) return;
   if (rehearsal.ambiguous_entry > base::Index(0)) {
     report.missing.push_back(fmt::format(
-        "the data from entry {} on: that transaction reads an unavailable revision, so the Go member that was asked refused "
-        "it, "
-        "while other members and this program apply it; check that `etcdctl endpoint hashkv --cluster` shows equal hashes, and "
-        "rehearse again with two new snapshots",
+        "the data from entry {} on: that transaction reads an unavailable revision, so the Go member that was asked "
+        "refused it, while other members and this program apply it; check that `etcdctl endpoint hashkv --cluster` shows "
+        "equal hashes, and rehearse again with two new snapshots",
         rehearsal.ambiguous_entry.value()));
     return;
   }
