@@ -116,7 +116,7 @@ struct MaintenanceParts {
 
 struct SnapshotParts {
   const member::Environment& environment;
-  const member::Consensus& consensus;
+  member::Consensus& consensus;
   member::Admission& admission;
   member::Maintainer& maintainer;
   const member::VersionMonitor& versions;

@@ -69,6 +69,9 @@ class Consensus {
   virtual base::Term term() const = 0;
   virtual base::Index committed_index() const = 0;
   virtual base::Index applied_index() const = 0;
+  // This member leads, and a follower may have acknowledged a write or a lease grant that is not applied here. A request that
+  // the leader answers from its own state needs catch_up() first.
+  virtual bool has_open_promise() const = 0;
   // An entry that takes several turns is partly applied, so the store is not a consistent snapshot.
   virtual bool is_mid_entry() const = 0;
   // A received snapshot is replacing the store.

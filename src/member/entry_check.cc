@@ -76,6 +76,13 @@ bool canonicalize(raft::Entry& entry, wire::UnknownFields unknown) {
   return true;
 }
 
+bool may_precede_leader(const raft::Entry& entry) {
+  using wire::Op;
+  wire::InternalRequest request;
+  if (!wire::parse(entry.payload(), request)) return false;
+  return request.op == Op::kPut || request.op == Op::kDeleteRange || request.op == Op::kTxn || request.op == Op::kLeaseGrant;
+}
+
 bool can_apply(const raft::Entry& entry) {
   using wire::Op;
   const std::string_view data = entry.payload();

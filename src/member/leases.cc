@@ -258,7 +258,8 @@ bool Leases::leadership_in_doubt() const {
 }
 
 // etcd's ensureLeadership and waitAppliedIndex. A follower refuses at once. The barrier may be confirmed by another leader, so
-// leadership is checked again afterwards. An unknown lease may have been granted by another leader.
+// leadership is checked again afterwards. An unknown lease may have been granted by another leader, and a follower may
+// have acknowledged a put that attached a key.
 void Leases::when_primary(LeaseId id, Continuation resume) {
   if (!parts_.consensus.is_leader()) return resume(errors::not_primary());
   const auto when_applied = [this, resume] {
@@ -266,7 +267,7 @@ void Leases::when_primary(LeaseId id, Continuation resume) {
       resume(applied.ok() && !lessor_.is_primary() ? errors::not_primary() : applied);
     });
   };
-  if (!leadership_in_doubt() && lessor_.exists(id)) return when_applied();
+  if (!leadership_in_doubt() && lessor_.exists(id) && !parts_.consensus.has_open_promise()) return when_applied();
   const Instant asked = loop_.clock().now();
   parts_.consensus.linearizable_barrier([this, asked, resume, when_applied](const Status& read) {
     if (!read.ok() || !may_work() || !parts_.leads()) return resume(errors::not_primary());
@@ -292,7 +293,7 @@ std::optional<Result<int64_t>> Leases::renew_now(LeaseId id) {
   return ttl;
 }
 
-// Re-arms the timer: if a promotion gave a lease more than its TTL, a renewal makes it expire earlier.
+// Re-arms the timer, because a renewal may schedule a checkpoint.
 void Leases::renewed() {
   parts_.environment.metrics.lease_renewed.add();
   arm();

@@ -543,6 +543,7 @@ NodeId Node::leader() const { return driver_->leader(); }
 bool Node::is_leaderless() const { return driver_->is_leaderless(); }
 Term Node::term() const { return driver_->term(); }
 Index Node::committed_index() const { return driver_->committed(); }
+bool Node::has_open_promise() const { return driver_->has_open_promise(); }
 Index Node::applied_index() const { return driver_->applied(); }
 
 // --- the engine's commits ---------------------------------------------------------------------------------------------------

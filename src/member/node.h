@@ -153,6 +153,7 @@ class Node final : public Consensus {
   bool is_learner() const override { return membership_.is_learner(id()); }
   base::Term term() const override;
   base::Index committed_index() const override;
+  bool has_open_promise() const override;
   base::Index applied_index() const override;
   bool is_mid_entry() const override;
   bool installing() const override { return installation_.running(); }

@@ -19,7 +19,6 @@
 
 namespace net {
 
-constexpr int64_t kKeepaliveSecondsMax = 2 * 32767;  // the kernel's limit for the silence, and for the probe after it
 
 using base::Code;
 using base::Result;
@@ -139,11 +138,6 @@ class SocketStream final : public Stream {
     socklen_t size = sizeof address;
     if (closed_ || ::getsockname(fd_, reinterpret_cast<sockaddr*>(&address), &size) != 0) return {};
     return address_text(reinterpret_cast<const sockaddr*>(&address), size);
-  }
-  void set_dead_after(base::Duration timeout) override {
-    const int64_t wanted = std::chrono::duration_cast<std::chrono::seconds>(timeout).count();
-    const auto seconds = static_cast<int>(std::clamp<int64_t>(wanted, 1, kKeepaliveSecondsMax));
-    set_keepalive(fd_, std::max(1, seconds / 2), 1, std::max(1, seconds - std::max(1, seconds / 2)));
   }
 
  private:

@@ -65,9 +65,6 @@ class Stream {
   virtual std::string alpn() const { return {}; }
   virtual TlsPeer tls_peer() const { return {}; }
   virtual bool is_tls() const { return false; }
-  // TCP only: a connection whose other end's kernel gives no sign of life is at an end after this, whole seconds, at least 2.
-  // Silence of the program there is none of its business.
-  virtual void set_dead_after(base::Duration) {}
 
   // What comes on it can wait: it is not what a busy loop ends its turn for (readiness_probe.h). At first it is.
   virtual void set_patient(bool) {}

@@ -42,6 +42,8 @@ inline constexpr const char* kIncompatibleVersion = "incompatible version";
 // Ours. The field is in requests and in the responses that open a stream.
 inline constexpr const char* kLineageMismatch = "lineage mismatch";
 inline constexpr const char* kLineageField = "x-etcd-lineage";
+// Ours, in requests for a stream: the sender understands commit promises.
+inline constexpr const char* kPromisesField = "x-etcd-commit-promises";
 
 struct Refusal {
   int status = 400;

@@ -11,7 +11,7 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr size_t kBodySliceBytes = 256u << 10;  // the stall timeout applies to each slice of a request body
+constexpr size_t kBodySliceBytes = 64u << 10;  // the stall timeout applies to each slice of a request body
 
 void add_proxy_authorization(const Proxy& proxy, http1::Fields& fields) {
   if (!proxy.authorization.empty()) fields.emplace_back("Proxy-Authorization", proxy.authorization);
@@ -100,8 +100,11 @@ void HttpClient::stalled() {
 Status HttpClient::why(Status status) { return timed_out_ ? Status(Code::kDeadlineExceeded, "i/o timeout") : status; }
 
 asio::awaitable<Status> HttpClient::write(std::string bytes, base::Duration stall) {
-  arm(stall);
-  Status written = co_await stream_->write_all(bytes);
+  Status written;
+  for (size_t at = 0; written.ok() && at < bytes.size(); at += kBodySliceBytes) {
+    arm(stall);
+    written = co_await stream_->write_all(std::string_view(bytes).substr(at, kBodySliceBytes));
+  }
   timers_.disarm(timer_);
   if (!written.ok()) co_return why(std::move(written));
   bytes_sent_ += bytes.size();

@@ -38,8 +38,6 @@ class HttpClient {
   asio::awaitable<base::Status> open_for(const Question* question, base::Instant connected_by);
   // No read, write or handshake waits beyond `deadline`, whatever its stall timeout.
   void set_deadline(base::Instant deadline) { deadline_ = deadline; }
-  // See net::Stream. REQUIRES: open.
-  void set_dead_after(base::Duration timeout) { stream_->set_dead_after(timeout); }
   bool is_open() const { return stream_ != nullptr && !stream_->closed(); }
   // Between requests: the server has neither closed the connection nor sent anything. Costs a system call.
   bool is_reusable();

@@ -131,6 +131,11 @@ bool HttpTransport::is_dialed_by(NodeId id) const {
   return peer != peers_.end() && peer->second->has_writer();
 }
 
+bool HttpTransport::takes_promises(NodeId id) const {
+  const auto peer = peers_.find(id);
+  return peer != peers_.end() && peer->second->takes_promises();
+}
+
 size_t HttpTransport::active_peers() const {
   return static_cast<size_t>(
       std::count_if(peers_.begin(), peers_.end(), [](const auto& peer) { return peer.second->active_since().has_value(); }));
@@ -216,6 +221,7 @@ std::optional<Refusal> HttpTransport::admit_stream(const Request& request, Chann
                      {"cluster-id", base::hex(shared_->us.cluster_id)}});
     return Refusal{412, "to field mismatch", {}, "to"};
   }
+  if (*channel == Channel::kMessage) peers_.at(*from)->set_takes_promises(request.header(kPromisesField) == "1");
   return std::nullopt;
 }
 

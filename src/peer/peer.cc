@@ -97,7 +97,21 @@ struct Peer::Writer {
   bool writing = false;  // and may wait for long
   bool ended = false;    // what waits is still sent: a member that was removed hears of it so
 
+  std::pair<base::Term, base::Index> first_entry;  // the leader's term and the range of the newest append with entries
+  base::Index last_entry;
+
   bool idle() const { return queue.empty() && out.empty(); }
+
+  // A leader repeats a probe with every heartbeat. On a slow link the copies would queue up behind the first.
+  bool is_still_sending(const raft::Message& append) {
+    if (append.entries.empty()) return false;
+    const std::pair first(append.term, append.entries.front().index);
+    const bool repeats = first == first_entry && append.entries.back().index <= last_entry && (writing || !idle());
+    if (repeats) return true;
+    first_entry = first;
+    last_entry = append.entries.back().index;
+    return false;
+  }
 
   void make_frames() {
     while (!queue.empty() && out.size() < kWriteBytes) {
@@ -279,6 +293,7 @@ void Peer::enqueue(Writer& writer, raft::Message message) {
   const bool full = writer.queue.size() >= kStreamQueueMessagesMax || writer.queue_bytes + bytes > kStreamQueueBytesMax;
   if (full && !writer.queue.empty()) return drop(message);
   if (message.type == raft::MessageType::kApp) {
+    if (writer.is_still_sending(message)) return;
     const base::Instant now = shared_->now();
     if (may_wait(writer, message)) {
       if (!writer.commit) shared_->timers.arm(writer.commit_due, now + kCommitWait);
@@ -323,6 +338,7 @@ void Peer::attach(Channel channel, std::shared_ptr<Outlet> outlet) {
   std::shared_ptr<Writer>& slot = writers_[static_cast<size_t>(channel)];
   if (slot != nullptr) {
     slot->end();
+    report_unreachable();  // What was written to the old stream may be lost.
     base::log::warn("closed TCP streaming connection with remote peer",
                     {{"stream-writer-type", stream_name(channel)},
                      {"local-member-id", base::hex(shared_->us.self.value())},
@@ -367,9 +383,12 @@ asio::awaitable<void> Peer::write_stream(std::shared_ptr<Peer>, std::shared_ptr<
     writer->make_frames();
     std::string out = std::exchange(writer->out, std::string());
     sent_bytes_.add(out.size());
-    timers.arm(deadlines.stall, shared_->now() + shared_->timeouts.write);
     writer->writing = true;
-    written = co_await writer->outlet->write(std::move(out));
+    for (size_t at = 0, size = out.size(); written.ok() && at < size; at += kWriteSliceBytes) {
+      timers.arm(deadlines.stall, shared_->now() + shared_->timeouts.write);
+      std::string slice = size <= kWriteSliceBytes ? std::exchange(out, std::string()) : out.substr(at, kWriteSliceBytes);
+      written = co_await writer->outlet->write(std::move(slice));
+    }
     writer->writing = false;
     timers.disarm(deadlines.stall);
   }
@@ -582,8 +601,8 @@ asio::awaitable<void> Peer::read_streams(std::shared_ptr<Peer>, Channel channel)
 asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, std::string url, bool* was_open) {
   Status status = co_await client.open(url, shared_->timeouts.dial);
   if (!status.ok()) co_return status;
-  client.set_dead_after(shared_->timeouts.read);
   http1::Fields fields = shared_->fields_for(id_, {});
+  fields.emplace_back(kPromisesField, "1");
   std::string path = std::string(kStreamPrefix) + std::string(path_of(channel)) + "/" + base::hex(shared_->us.self.value());
   status = co_await client.request("GET", std::move(path), std::move(fields), 0, shared_->timeouts.write);
   if (!status.ok()) co_return status;
@@ -631,9 +650,7 @@ asio::awaitable<Status> Peer::listen(Channel channel, HttpClient& client) {
   std::vector<raft::Message> messages;
   uint64_t counted = client.bytes_received();
   for (;;) {
-    // As with etcd's members, whose dialer has no such deadline, a connection that carries nothing is kept while it lives: what
-    // swallows bytes in between (etcd's tests do) would else be got around, as the other member then answers by POST.
-    Result<http1::Event> event = co_await client.next(kSilentStream);
+    Result<http1::Event> event = co_await client.next(shared_->timeouts.read);
     if (!event.ok()) co_return event.status();
     if (*event == http1::Event::kEnd) co_return Status(Code::kOutOfRange, "EOF");
     if (*event != http1::Event::kBody) continue;

@@ -34,8 +34,8 @@ inline constexpr int kSnapshotsToMemberMax = 2;                       // databas
 inline constexpr size_t kWriteBytes = 256 * 1024;                     // frames made before the socket is asked again
 inline constexpr size_t kAtOnceBytesMax = 16 * 1024;                  // messages that are sent by who brings them
 inline constexpr auto kRetryStream = std::chrono::milliseconds(100);  // from one attempt to the next
-// Nothing on a stream, not even the beats of every heartbeat(): the connection lives, but somebody swallows what it carries.
-inline constexpr auto kSilentStream = std::chrono::minutes(2);
+// The write timeout applies to each slice, so a large message may take any time on a link that still moves.
+inline constexpr size_t kWriteSliceBytes = 64 * 1024;
 inline constexpr auto kPipelineTimeout = std::chrono::seconds(10);  // a POST's answer: applying may hold it up
 inline constexpr auto kSnapshotStall = std::chrono::seconds(30);    // one write of a database
 inline constexpr auto kSnapshotAnswerTimeout = std::chrono::minutes(30);
@@ -61,7 +61,7 @@ class Outlet {
 // How long things between members may take.
 struct Timeouts {
   base::Duration dial = std::chrono::seconds(2);   // 1 s + election timeout
-  base::Duration read = std::chrono::seconds(5);   // without an answer, or a sign of life of a stream's connection
+  base::Duration read = std::chrono::seconds(5);   // without an answer, or without a byte on a stream
   base::Duration write = std::chrono::seconds(5);  // of one write to a stream
 
   base::Duration heartbeat() const { return read / 3; }  // on a stream that has nothing else
@@ -119,6 +119,9 @@ class Peer : public std::enable_shared_from_this<Peer> {
   // Its message stream has delivered something, at least a heartbeat, within the read timeout, and it has responded to one of
   // our last two requests.
   bool is_linked() const;
+  // As announced for its current message stream. Without that stream, another release may be running at its address.
+  void set_takes_promises(bool takes) { takes_promises_ = takes; }
+  bool takes_promises() const { return takes_promises_ && writers_[static_cast<size_t>(Channel::kMessage)] != nullptr; }
 
   void count_received(size_t bytes) { received_bytes_.add(bytes); }
   void count_received_failure();
@@ -162,6 +165,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   size_t url_at_ = 0;
   const bool full_;
   bool closed_ = false;
+  bool takes_promises_ = false;
   std::array<std::shared_ptr<Writer>, 2> writers_;  // by Channel; null: it has no such stream open
   std::deque<raft::Message> pipeline_;
   size_t pipeline_bytes_ = 0;

@@ -81,6 +81,8 @@ class Transport {
   virtual bool is_linked(base::NodeId id) const { return reaches(id); }
   // Whether it has a stream open to this member, so it can dial our peer URL.
   virtual bool is_dialed_by(base::NodeId id) const { return reaches(id); }
+  // Whether it has announced that it understands commit promises (raft/promises.cc).
+  virtual bool takes_promises(base::NodeId /*id*/) const { return false; }
 
   // Cuts everything; no event comes after this. `done` when nothing of it is under way any more.
   virtual void stop(std::function<void()> done) = 0;

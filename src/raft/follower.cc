@@ -150,7 +150,15 @@ Status Raft::step_follower(Message&& m) {
                  ", entries count: ", m.entries.size());
         break;
       }
+      if (m.commit > Index{}) {
+        take_promise(m.commit);
+        await_commit({kNoNode, m.index, std::move(m.entries)});
+        break;
+      }
       read_states.push_back({m.index, std::string(m.entries.front().payload())});
+      break;
+    case MessageType::kCommitPromise:
+      take_promise(m.commit);
       break;
     default:
       break;

@@ -27,8 +27,13 @@ Status Raft::step_leader(Message&& m) {
     case MessageType::kCheckQuorum:
       check_quorum();
       return {};
-    case MessageType::kProp:
-      return lead_proposal(std::move(m.entries));
+    case MessageType::kProp: {
+      Status proposed = lead_proposal(std::move(m.entries));
+      if (Progress* proposer = group_.find(m.from); proposed.ok() && proposer != nullptr) {
+        proposer->forwarded = log_.last_index();
+      }
+      return proposed;
+    }
     case MessageType::kReadIndex:
       lead_read_index(std::move(m));
       return {};
@@ -295,6 +300,7 @@ void Raft::handle_append_response(const Message& m, Progress& progress) {
   } else if (m.from != id_ && progress.can_bump_commit(log_.committed())) {
     send_append(m.from);
   }
+  send_promises();
   if (m.from == id_) return;
   // 4. There is room in the window: send everything that fits.
   while (maybe_send_append(m.from, false)) {
@@ -439,7 +445,7 @@ bool Raft::is_quorum_with(NodeId asker) const {
 }
 
 void Raft::start_read(ReadRequest request) {
-  request.index = log_.committed();
+  request.index = highest_acknowledgeable();
   if (is_quorum_with(request.from) || read_only_.option() == ReadOnlyOption::kLeaseBased) {
     answer_read(std::move(request));
     return;
@@ -450,6 +456,8 @@ void Raft::start_read(ReadRequest request) {
 }
 
 void Raft::answer_read(ReadRequest request) {
+  const bool is_promised = request.index > log_.committed();
+  if (is_promised && (request.from == kNoNode || !may_promise_to(request.from))) return await_commit(std::move(request));
   if (request.from == kNoNode) {
     read_states.push_back({request.index, std::string(request.entries.front().payload())});
     return;
@@ -458,6 +466,7 @@ void Raft::answer_read(ReadRequest request) {
   m.type = MessageType::kReadIndexResp;
   m.to = request.from;
   m.index = request.index;
+  if (is_promised) m.commit = request.index;  // With the promise, the asker need not wait for our commit.
   m.entries = std::move(request.entries);
   send(std::move(m));
 }

@@ -14,6 +14,7 @@ namespace {
 
 // Term of the first entries, which name the founders. Nobody leads in it.
 constexpr Term kFoundersTerm{1};
+constexpr int kElectionsToAbstain = 6;
 
 // Marks the votes asked for by a member that the leader chose as its successor: no lease stands against them.
 constexpr std::string_view kCampaignTransfer = "CampaignTransfer";
@@ -46,6 +47,7 @@ Status Config::validate() const {
   if (election_ticks <= heartbeat_ticks) return invalid("election tick must be greater than heartbeat tick");
   if (storage == nullptr) return invalid("storage cannot be nil");
   if (logger == nullptr) return invalid("logger cannot be nil");
+  if (takes_promises && !may_promise) return invalid("commit promises need a rule for entries");
   if (inflight_messages_max == 0) return invalid("max inflight messages must be greater than 0");
   if (inflight_bytes_max != 0 && inflight_bytes_max < message_bytes_max) {
     return invalid("max inflight bytes must be >= max message size");
@@ -74,7 +76,9 @@ Raft::Raft(const Config& config)
       step_down_on_removal_(config.step_down_on_removal),
       merge_appends_(config.merge_appends),
       message_bytes_max_(config.message_bytes_max),
-      uncommitted_bytes_max_(or_no_limit(config.uncommitted_bytes_max)) {
+      uncommitted_bytes_max_(or_no_limit(config.uncommitted_bytes_max)),
+      takes_promises_(config.takes_promises),
+      may_promise_(config.may_promise) {
   VERIFY(config.validate().ok());
   const EntryId last = log_.last_entry_id();
   const ConfState stored = config.storage->conf_state();
@@ -174,6 +178,8 @@ void Raft::reset(Term term) {
   pending_conf_index_ = Index{};
   uncommitted_bytes_ = 0;
   read_only_.reset();
+  promised_ = Index{};
+  reads_before_commit_.clear();
 }
 
 void Raft::become_follower(Term term, NodeId leader) {
@@ -222,7 +228,8 @@ void Raft::become_leader() {
 void Raft::tick() {
   ++election_elapsed_;
   if (role_ != Role::kLeader) {
-    if (promotable() && election_elapsed_ >= randomized_timeout_) {
+    abstain_ticks_ = leader_ == kNoNode ? std::max(abstain_ticks_ - 1, 0) : 0;
+    if (abstain_ticks_ == 0 && promotable() && election_elapsed_ >= randomized_timeout_) {
       election_elapsed_ = 0;
       campaign();
     }
@@ -250,6 +257,13 @@ void Raft::check_quorum() {
   for (auto& [id, progress] : group_.progress()) {
     if (id != id_) progress.recent_active = false;
   }
+}
+
+// This member has the longest log, so it would win again. The others may need several rounds if their votes are split.
+void Raft::step_down() {
+  if (role_ != Role::kLeader) return;
+  become_follower(term_, kNoNode);
+  abstain_ticks_ = kElectionsToAbstain * election_timeout_;
 }
 
 // --- elections --------------------------------------------------------------------------------------------------------------
@@ -417,6 +431,12 @@ void Raft::step_older_term(const Message& m) {
 
 Status Raft::step(Message&& m) {
   if (!pass_term_rules(m)) return {};
+  Status stepped = dispatch(std::move(m));
+  release_committed_reads();
+  return stepped;
+}
+
+Status Raft::dispatch(Message&& m) {
   switch (m.type) {
     case MessageType::kHup:
       campaign();
@@ -428,6 +448,7 @@ Status Raft::step(Message&& m) {
     case MessageType::kStorageAppendResp:
       if (m.index != Index{}) log_.stable_to({m.log_term, m.index});
       if (m.snapshot != nullptr) applied_snapshot(m.snapshot->index);
+      commit_promised();
       return {};
     case MessageType::kStorageApplyResp:
       if (!m.entries.empty()) applied_to(m.entries.back().index, encoded_size(m.entries), payload_size(m.entries));

@@ -5,8 +5,12 @@
 //   raft.cc      life cycle, terms, ticks, elections, membership
 //   leader.cc    replication, commit, reads, leader transfer
 //   follower.cc  followers and candidates, snapshots
+//   promises.cc  how a follower commits before the leader knows of it
 #pragma once
 
+#include <algorithm>
+#include <deque>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -41,6 +45,9 @@ struct Config {
   // Consecutive appends to one follower in one Ready become one message. Otherwise each proposal is a message of its own, and a
   // burst fills the window of messages in flight.
   bool merge_appends = false;
+  // Commit promises (promises.cc): which members understand them, and which entries they may cover. Null: none are given.
+  std::function<bool(NodeId)> takes_promises;
+  std::function<bool(const Entry&)> may_promise;
 
   uint64_t message_bytes_max = 1 << 20;  // encoded entries in one append; the first entry always goes
   uint64_t committed_bytes_max = 0;      // handed out and not yet applied; 0: message_bytes_max
@@ -83,6 +90,8 @@ class Raft {
   void campaign() { hup(pre_vote_ ? Campaign::kPreElection : Campaign::kElection); }
   void check_quorum();
   void transfer_leader(NodeId to);
+  // Leader: becomes a follower, and leaves the next election to the others.
+  void step_down();
   void report_unreachable(NodeId id);
   void report_snapshot(NodeId id, bool failed);
   void set_pending_snapshot(NodeId id, Index index);
@@ -115,6 +124,7 @@ class Raft {
   // Leader: a conf change would be refused now, since one that is not applied yet is in the log, or may be.
   bool awaits_conf_change() const { return pending_conf_index_ > log_.applied(); }
   bool promotable() const;
+  Index promised() const { return promised_; }
 
   // --- outputs, taken by RawNode --------------------------------------------------------------------------------------------
   std::vector<Message> messages;             // to others, at once
@@ -136,6 +146,7 @@ class Raft {
   void start_campaign(Campaign kind);
   Tally poll(NodeId id, MessageType type, bool granted);
   bool has_unapplied_conf_changes() const;
+  base::Status dispatch(Message&& m);
   bool pass_term_rules(const Message& m);  // false: done with this message
   void step_older_term(const Message& m);
   void step_vote_request(const Message& m);
@@ -184,6 +195,16 @@ class Raft {
   void handle_snapshot(const Message& m);
   bool restore(const SnapshotPtr& snapshot);
 
+  // promises.cc
+  Index highest_acknowledgeable() const { return std::max(log_.committed(), promised_); }  // at any member, to a client
+  bool may_promise_to(NodeId id) const;
+  void extend_promise(Index synced);
+  void send_promises();
+  void take_promise(Index index);
+  void commit_promised();
+  void await_commit(ReadRequest request);
+  void release_committed_reads();
+
   const NodeId id_;
   Logger& logger_;
   Log log_;
@@ -206,9 +227,13 @@ class Raft {
   uint64_t uncommitted_bytes_ = 0;          // leader: payload proposed and not yet applied
   std::vector<ReadRequest> pending_reads_;  // leader: until an entry of its term is committed
 
+  Index promised_;                               // the highest commit promise of this term: given by a leader, or received
+  std::deque<ReadRequest> reads_before_commit_;  // confirmed, with an index that is only promised
+
   int election_elapsed_ = 0;   // ticks; since the leader was heard, on a leader since the last quorum check
   int heartbeat_elapsed_ = 0;  // ticks; leader only
   int randomized_timeout_ = 0;
+  int abstain_ticks_ = 0;  // after step_down(): until this member campaigns again
   const int election_timeout_;
   const int heartbeat_timeout_;
   const bool check_quorum_;
@@ -219,6 +244,8 @@ class Raft {
   const bool merge_appends_;
   const uint64_t message_bytes_max_;
   const uint64_t uncommitted_bytes_max_;
+  const std::function<bool(NodeId)> takes_promises_;
+  const std::function<bool(const Entry&)> may_promise_;
 };
 
 }  // namespace raft

@@ -89,6 +89,7 @@ class RawNode {
   void set_pending_snapshot(NodeId id, Index index) { raft_.set_pending_snapshot(id, index); }
   // The LogArchive has finished loading for `id`.
   void resume_appends(NodeId id) { raft_.resume_appends(id); }
+  void step_down() { raft_.step_down(); }
   void accept_low_terms() { raft_.accept_low_terms(); }
 
   bool has_ready() const;

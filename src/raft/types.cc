@@ -279,7 +279,9 @@ bool is_response(MessageType type) {
   }
 }
 
-std::string_view name_of(MessageType type) { return name_in(kMessageNames, type); }
+std::string_view name_of(MessageType type) {
+  return type == MessageType::kCommitPromise ? "MsgCommitPromise" : name_in(kMessageNames, type);
+}
 
 std::string_view name_of(Role role) {
   static constexpr std::array<std::string_view, 4> kNames = {"StateFollower", "StateCandidate", "StateLeader",

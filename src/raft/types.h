@@ -146,8 +146,9 @@ enum class MessageType : int {
   kStorageApply = 21,
   kStorageApplyResp = 22,
   kForgetLeader = 23,
+  kCommitPromise = 100,  // ours (promises.cc); the gap leaves room for etcd's
 };
-inline constexpr int kMessageTypes = 24;
+inline constexpr int kMessageTypes = 24;  // of etcd
 // Never crosses the network; one that did is refused.
 bool is_local(MessageType type);
 bool is_response(MessageType type);

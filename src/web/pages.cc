@@ -90,7 +90,7 @@ bool is_under(std::string_view path, std::string_view root) {
 
 struct Check {
   const char* name;
-  enum Kind { kDataCorruption, kSerializableRead, kLinearizableRead, kNonLearner, kDisk } kind;
+  enum Kind { kDataCorruption, kSerializableRead, kLinearizableRead, kNonLearner, kDisk, kCommit } kind;
 };
 constexpr Check kLivezChecks[] = {{"serializable_read", Check::kSerializableRead}};
 constexpr Check kReadyzChecks[] = {{"data_corruption", Check::kDataCorruption},
@@ -107,6 +107,7 @@ Status run_local_check(const Pages::Parts& parts, Check::Kind kind) {
     return Status(base::Code::kUnknown, "not supported for learner");
   if (kind == Check::kSerializableRead) return check_serializable_read(parts.consensus);
   if (kind == Check::kDisk) return parts.disk_liveness.check();
+  if (kind == Check::kCommit) return Status(base::Code::kUnavailable, "this leader's entries do not reach a quorum");
   return {};
 }
 
@@ -438,8 +439,9 @@ void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
     checks.assign(std::begin(kLivezChecks), std::end(kLivezChecks));
   else
     checks.assign(std::begin(kReadyzChecks), std::end(kReadyzChecks));
-  // Listed only when it fails, so that the page of a healthy member equals etcd's.
+  // Listed only when they fail, so that the page of a healthy member equals etcd's.
   if (root == "/livez" && !parts_.disk_liveness.check().ok()) checks.push_back({"disk", Check::kDisk});
+  if (root == "/readyz" && parts_.driver.cannot_commit()) checks.push_back({"commit", Check::kCommit});
   if (target.path != root) {
     const std::string_view name = std::string_view(target.path).substr(root.size() + 1);
     std::erase_if(checks, [&](const Check& check) { return check.name != name; });

@@ -75,7 +75,8 @@ inline follow(member, new_term) {
   :: new_term > term[member] && MISTAKE != PROMISE_OUTLIVES_TERM -> promised[OF(term[member], member)] = 0
   :: else
   fi;
-  leads[member] = false; commit[member] = 0; highest_promise[member] = 0; commits_in_term[member] = false; term[member] = new_term
+  leads[member] = false; commit[member] = 0; highest_promise[member] = 0; commits_in_term[member] = false;
+  term[member] = new_term
 }
 
 #define HAS_LEADER(t) ((leads[0] && term[0] == t) || (leads[1] && term[1] == t) || (leads[2] && term[2] == t))

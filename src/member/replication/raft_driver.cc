@@ -153,6 +153,10 @@ raft::Config RaftDriver::raft_config() const {
   options.async_storage_writes = true;
   options.apply_unsaved = true;
   options.merge_appends = true;
+  if (environment_.peers != nullptr) {
+    options.takes_promises = [this](NodeId id) { return environment_.peers->takes_promises(id); };
+  }
+  options.may_promise = may_precede_leader;
   options.logger = logger_.get();
   options.seed = environment_.seed;
   return options;
@@ -231,6 +235,11 @@ bool RaftDriver::can_skip_read_index() const {
   return raft.role() == raft::Role::kLeader && is_alone && applied_term() == raft.term() && applied() >= commit_at_conf_change_;
 }
 
+bool RaftDriver::has_open_promise() const {
+  const raft::Raft& raft = raft_->raft();
+  return raft.role() == raft::Role::kLeader && raft.promised() > applied();
+}
+
 std::string RaftDriver::status_json() const { return raft::to_json(raft_->status()); }
 
 void RaftDriver::tick() {
@@ -240,6 +249,7 @@ void RaftDriver::tick() {
   wal_->save_commit_soon();
   if (catch_up_.tick(raft_->raft())) wal_->purge();
   check_for_stalled_disk();
+  check_for_stalled_commit();
   wake();
 }
 
@@ -252,6 +262,22 @@ void RaftDriver::check_for_stalled_disk() {
   if (stalled_ticks_ % (kElectionsBetweenTransfers * election) == kElectionsBeforeTransfer * election) {
     transfer_to_successor("WAL writes have stalled; transferring the leadership");
   }
+}
+
+// A transfer would wait for the successor to get the whole log, so the leader steps down instead.
+void RaftDriver::check_for_stalled_commit() {
+  commit_stall_.tick(raft_->raft());
+  const auto responds = [this](NodeId id) { return has_responded_within(id, config_.election_ticks()); };
+  if (!commit_stall_.should_step_down(raft_->raft(), responds)) return;
+  base::log::warn(
+      "the followers answer heartbeats but do not receive entries; stepping down",
+      {{"local-member-id", base::hex(membership_.self().value())}, {"remedy", "check the MTU of this member's network path"}});
+  raft_->step_down();
+}
+
+bool RaftDriver::has_responded_within(NodeId id, uint64_t ticks) const {
+  const auto found = responded_at_.find(id);
+  return found != responded_at_.end() && ticks_ - found->second <= ticks;
 }
 
 void RaftDriver::transfer_to_successor(const char* reason) {
@@ -279,7 +305,7 @@ NodeId RaftDriver::successor() const {
     if (candidacy.unsound) continue;
     // Raft clears recent_active once per election timeout, so it alone would favour the first member to respond after that.
     const uint64_t responded_at = responded_at_.contains(id) ? responded_at_.at(id) : 0;
-    const bool responds = progress.recent_active || (responded_at > 0 && ticks_ - responded_at <= config_.election_ticks() / 2);
+    const bool responds = progress.recent_active || has_responded_within(id, config_.election_ticks() / 2);
     const bool caught_up = progress.match + kSuccessorLagMax >= committed_;
     const Rank rank{responds, caught_up, caught_up ? candidacy.priority : 0, progress.match, responded_at};
     if (best && rank <= *best) continue;
@@ -790,6 +816,7 @@ void RaftDriver::step_early_appends(Index last) {
 }
 
 void RaftDriver::on_unreachable(NodeId id) {
+  commit_stall_.on_unreachable(id);
   raft_->report_unreachable(id);
   wake();
 }

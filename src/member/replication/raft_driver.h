@@ -29,6 +29,7 @@
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/replication/apply_loop.h"
+#include "member/replication/commit_stall.h"
 #include "member/replication/elections.h"
 #include "member/replication/held_proposals.h"
 #include "member/replication/log_snapshots.h"
@@ -167,6 +168,10 @@ class RaftDriver final : public peer::Events {
   base::Term term() const;
   base::Index committed() const { return committed_; }
   base::Index applied() const { return apply_.applied(); }
+  // A follower may have acknowledged a write that this leader has not applied (raft/promises.cc).
+  bool has_open_promise() const;
+  // This member leads, but its entries have not reached a quorum for several election timeouts.
+  bool cannot_commit() const { return commit_stall_.is_stalled(); }
   base::Term applied_term() const { return apply_.term(); }
   // An entry that takes several turns is partly applied.
   bool is_mid_entry() const { return apply_.mid_entry(); }
@@ -211,6 +216,8 @@ class RaftDriver final : public peer::Events {
   base::Status restore_log(datadir::DataDir& data);
   raft::Config raft_config() const;
   void check_for_stalled_disk();
+  void check_for_stalled_commit();
+  bool has_responded_within(base::NodeId id, uint64_t ticks) const;
 
   void turn();
   bool handle_ready();  // whether Raft had any output
@@ -270,6 +277,7 @@ class RaftDriver final : public peer::Events {
   bool turn_posted_ = false;
   bool founding_ = false;  // the cluster has never had a leader
 
+  CommitStall commit_stall_{config_.election_ticks()};
   ProposalBatch batch_{environment_.loop.clock()};
   HeldProposals held_proposals_{memory_.held_proposals}, held_changes_{memory_.held_proposals};  // requests; membership changes
   EarlyAppends early_appends_{memory_.in_flight};

@@ -333,7 +333,6 @@ class TlsStream final : public Stream {
   Status error() const override { return error_.ok() ? below_->error() : error_; }
   const std::string& peer() const override { return below_->peer(); }
   std::string local() const override { return below_->local(); }
-  void set_dead_after(base::Duration timeout) override { below_->set_dead_after(timeout); }
   void set_patient(bool patient) override { below_->set_patient(patient); }
 
   bool is_tls() const override { return !clear_text_; }

@@ -17,6 +17,7 @@ class Link:
     def __init__(self, source, sink, is_request, opens_at):
         self.source, self.sink, self.is_request = source, sink, is_request
         self.opens_at = opens_at  # earlier bytes would have waited for the TCP handshake
+        self.is_stalled = False
         self.in_transit = collections.deque()  # (arrival time, bytes); empty bytes end the connection
 
 
@@ -28,6 +29,7 @@ class Relay:
         self.delay = round_trip_ms / 2000
         self.accepted = 0
         self.on_request_bytes = lambda data: True  # sees what the dialling side sends; False drops it
+        self.stalls_at = lambda data: False  # True: nothing passes in that direction of the connection any more
         self.listeners, self.links = {}, {}  # by file descriptor
         self.busy = set()  # links with bytes in transit
         self.poll = select.epoll()
@@ -90,6 +92,9 @@ class Relay:
         if not data:
             self.poll.unregister(link.source)
         elif link.is_request and not self.on_request_bytes(data):
+            return
+        link.is_stalled = link.is_stalled or self.stalls_at(data)
+        if link.is_stalled:
             return
         link.in_transit.append((max(time.monotonic(), link.opens_at) + self.delay, data))
         self.busy.add(link)

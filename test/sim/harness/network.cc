@@ -136,7 +136,9 @@ void SimTransport::send(std::vector<raft::Message> messages) {
   for (raft::Message& message : messages) {
     network_.sent(self_, message);
     const auto found = peers_.find(message.to);
-    if (found == peers_.end()) {
+    if (network_.loses(message)) {
+      unreachable(message.to);
+    } else if (found == peers_.end()) {
       post(message);  // Somebody who knows us before we know it.
     } else {
       send_one(found->second, std::move(message));

@@ -42,6 +42,10 @@ class Network {
   bool open(base::NodeId from, base::NodeId to) const { return !cuts_.contains({from, to}); }
   const std::set<std::pair<base::NodeId, base::NodeId>>& cuts() const { return cuts_; }
 
+  // Messages that `is_lost` selects never arrive, and their sender finds the receiver unreachable.
+  void set_loss(std::function<bool(const raft::Message&)> is_lost) { is_lost_ = std::move(is_lost); }
+  bool loses(const raft::Message& message) const { return is_lost_ && is_lost_(message); }
+
   // Told of every message as it leaves a member, whatever becomes of it.
   using OnSent = std::function<void(base::NodeId from, const raft::Message&)>;
   void set_on_sent(OnSent callback) { on_sent_ = std::move(callback); }
@@ -73,6 +77,7 @@ class Network {
   std::map<base::NodeId, SimTransport*> plugged_;
   std::set<base::NodeId> refusing_;
   std::set<std::pair<base::NodeId, base::NodeId>> cuts_;
+  std::function<bool(const raft::Message&)> is_lost_;
   OnSent on_sent_;
   SnapshotHooks snapshot_hooks_;
   base::Duration snapshot_delay_max_{0};
@@ -98,6 +103,7 @@ class SimTransport final : public peer::Transport {
   void send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) override;
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
+  bool takes_promises(base::NodeId) const override { return true; }
   void stop(std::function<void()> done) override;
 
   base::NodeId self() const { return self_; }

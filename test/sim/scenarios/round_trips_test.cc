@@ -182,11 +182,11 @@ TEST_CASE("round trips: each kind of call, at the leader and at a follower") {
   };
   ZoneGroup group;
   for (const Row& row :
-       {Row{"put", "KV/Put", put, "1 R + 1 S", "2 R + 1 S", 1}, Row{"get", "KV/Range", get, "1 R + 0 S", "1 R + 0 S", 0},
+       {Row{"put", "KV/Put", put, "1 R + 1 S", "1 R + 1 S", 1}, Row{"get", "KV/Range", get, "1 R + 0 S", "1 R + 0 S", 0},
         Row{"serializable get", "KV/Range", local_get, "0 R + 0 S", "0 R + 0 S", 0},
-        Row{"writing Txn", "KV/Txn", writing_txn, "1 R + 1 S", "2 R + 1 S", 1},
+        Row{"writing Txn", "KV/Txn", writing_txn, "1 R + 1 S", "1 R + 1 S", 1},
         Row{"reading Txn", "KV/Txn", reading_txn, "1 R + 0 S", "1 R + 0 S", 0},
-        Row{"lease grant", "Lease/LeaseGrant", grant, "1 R + 1 S", "2 R + 1 S", 1},
+        Row{"lease grant", "Lease/LeaseGrant", grant, "1 R + 1 S", "1 R + 1 S", 1},
         Row{"time to live", "Lease/LeaseTimeToLive", time_to_live, "0 R + 0 S", "1 R + 0 S", 0},
         Row{"login", "Auth/Authenticate", login, "2 R + 1 S", "3 R + 1 S", 1}}) {
     for (Machine* machine : {group.cluster.leader(), &group.follower()}) {
@@ -221,6 +221,56 @@ TEST_CASE("round trips: a read does not wait for the round of an earlier one") {
   }
 }
 
+TEST_CASE("round trips: reads beside writes at a follower") {
+  ZoneGroup group;
+  etcdserverpb::PutRequest put;
+  put.set_key("k");
+  etcdserverpb::RangeRequest get;
+  get.set_key("k");
+  std::vector<std::pair<base::Instant, ZoneGroup::Responses>> reads;
+  for (int i = 0; i < 30; ++i) {
+    (void)group.start(group.follower(), "/etcdserverpb.KV/Put", put);
+    for (const auto& machine : group.cluster.machines()) {
+      reads.emplace_back(group.cluster.world().now(), group.start(*machine, "/etcdserverpb.KV/Range", get));
+    }
+    group.run_for(11ms);
+  }
+  group.rest();
+  for (const auto& [began, responses] : reads) CHECK(group.cost(began, responses) == "1 R + 0 S");
+}
+
+// The follower answers half a round trip before the leader learns of the commit.
+TEST_CASE("round trips: the leader shows at once what a follower has acknowledged") {
+  ZoneGroup group;
+  const auto ask_leader = [&group](const std::string& method, const google::protobuf::Message& request) {
+    const auto response = std::make_shared<std::string>();
+    group.cluster.leader()->serve("/etcdserverpb." + method, request.SerializeAsString(), sim::as_root(),
+                                  [response](const base::Status&, int64_t, const std::string& body) { *response = body; });
+    return response;
+  };
+  etcdserverpb::PutRequest put;
+  put.set_key("key-of-the-lease");
+  put.set_lease(kFirstLease);
+  (void)group.cost(group.follower(), "/etcdserverpb.KV/Put", put);
+  etcdserverpb::RangeRequest get;
+  get.set_key(put.key());
+  etcdserverpb::LeaseTimeToLiveRequest time_to_live;
+  time_to_live.set_id(kFirstLease);
+  time_to_live.set_keys(true);
+  const auto range = ask_leader("KV/Range", get), keys = ask_leader("Lease/LeaseTimeToLive", time_to_live);
+
+  etcdserverpb::LeaseGrantRequest grant;
+  grant.set_ttl(1000);
+  (void)group.cost(group.follower(), "/etcdserverpb.Lease/LeaseGrant", grant);
+  const auto list = ask_leader("Lease/LeaseLeases", etcdserverpb::LeaseLeasesRequest());
+  group.rest();
+  CHECK(range->find(put.key()) != std::string::npos);
+  CHECK(keys->find(put.key()) != std::string::npos);
+  etcdserverpb::LeaseLeasesResponse leases;
+  REQUIRE(leases.ParseFromString(*list));
+  CHECK(leases.leases_size() == 10);
+}
+
 TEST_CASE("round trips: the keep-alives of nine leases on one stream") {
   ZoneGroup group;
   std::vector<std::string> requests;
@@ -246,7 +296,7 @@ TEST_CASE("round trips: taking a free lock, and handing it over") {
     v3lockpb::LockRequest lock;
     lock.set_name(is_leader ? "k1" : "k2");
     lock.set_lease(kFirstLease);
-    CHECK(group.cost(*machine, "/v3lockpb.Lock/Lock", lock) == (is_leader ? "1 R + 1 S" : "2 R + 1 S"));
+    CHECK(group.cost(*machine, "/v3lockpb.Lock/Lock", lock) == "1 R + 1 S");
     lock.set_lease(kFirstLease + 1);
     const ZoneGroup::Responses waiter = group.start(*machine, "/v3lockpb.Lock/Lock", lock);
     group.rest();
@@ -255,7 +305,7 @@ TEST_CASE("round trips: taking a free lock, and handing it over") {
     unlock.set_key(lock.name() + "/" + std::to_string(kFirstLease));
     const base::Instant began = group.cluster.world().now();
     (void)group.start(*machine, "/v3lockpb.Lock/Unlock", unlock);
-    CHECK(group.cost(began, waiter) == (is_leader ? "2 R + 1 S" : "3 R + 1 S"));
+    CHECK(group.cost(began, waiter) == "2 R + 1 S");
     group.rest();
   }
 }

@@ -36,6 +36,7 @@ struct FakeConsensus : Consensus {
   base::Term term() const override { return base::Term(1); }
   base::Index committed_index() const override { return {}; }
   base::Index applied_index() const override { return {}; }
+  bool has_open_promise() const override { return false; }
   bool is_mid_entry() const override { return mid_entry; }
   bool installing() const override { return false; }
   bool stopping() const override { return false; }

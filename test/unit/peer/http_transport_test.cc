@@ -54,6 +54,7 @@ class FakeOutlet final : public Outlet {
   asio::awaitable<Status> write(std::string bytes) override {
     while (stalled && !was_cut) co_await wake_.wait();
     if (was_cut) co_return Status(base::Code::kCancelled, "context canceled");
+    largest_write = std::max(largest_write, bytes.size());
     written += bytes;
     co_return Status();
   }
@@ -69,6 +70,7 @@ class FakeOutlet final : public Outlet {
   }
   void on_closed(std::function<void()> callback) override { closed = std::move(callback); }
   std::string written;
+  size_t largest_write = 0;
   bool stalled = false, was_ended = false, was_cut = false;
   std::function<void()> closed;
 
@@ -131,14 +133,14 @@ struct World {
     for (int i = 0; i < 20'000 && loop.poll_one() > 0; ++i) {
     }
   }
-  raft::Message message(raft::MessageType type, size_t bytes = 0) const {
+  raft::Message message(raft::MessageType type, size_t bytes = 0) {
     raft::Message m;
     m.type = type;
     m.from = kSelf;
     m.to = kOther;
     m.term = base::Term(3);
     if (bytes > 0) {
-      m.entries.push_back({raft::EntryType::kNormal, base::Term(3), base::Index(1),
+      m.entries.push_back({raft::EntryType::kNormal, base::Term(3), base::Index(++entries),
                            std::make_shared<const std::string>(std::string(bytes, 'x'))});
     }
     return m;
@@ -156,6 +158,7 @@ struct World {
   }
 
   const Timeouts timeouts_;
+  uint64_t entries = 0;
   asio::io_context loop{1};
   TestClock clock;
   base::metrics::Registry registry;
@@ -264,6 +267,19 @@ TEST_CASE("transport: a member that takes nothing costs a bounded queue, and raf
   world.settle();
   CHECK(again->written.size() <= kStreamQueueBytesMax + (2u << 20));
   CHECK(again->written.size() > kStreamQueueBytesMax / 2);
+}
+
+TEST_CASE("transport: a large append is written in slices, and is not repeated while it is on its way") {
+  World world;
+  const auto appends = world.open(Channel::kAppend);
+  const raft::Message probe = world.message(raft::MessageType::kApp, 1'400'000);
+  for (int i = 0; i < 10; ++i) world.send(probe);
+  world.settle();
+  CHECK(read_all(Channel::kAppend, appends->written).size() == 1);
+  CHECK(appends->largest_write <= kWriteSliceBytes);
+  world.send(probe);
+  world.settle();
+  CHECK(read_all(Channel::kAppend, appends->written).size() == 2);
 }
 
 TEST_CASE("transport: a stream that another replaces ends as HTTP does, one whose write is stuck is cut") {
@@ -386,21 +402,20 @@ TEST_CASE("transport: a member is gone when its connections broke and nobody lis
 
 // etcd's tests cut members off with proxies that swallow bytes: who closed such a stream got the other to answer by POST, past
 // the proxy, and nobody fell behind.
-TEST_CASE("transport: a stream that carries nothing is kept while its connection lives") {
+TEST_CASE("transport: a stream that carries nothing is cut after the read timeout") {
   using namespace std::chrono_literals;
   Timeouts timeouts;
   timeouts.read = 20ms;
   World world(timeouts);
   world.dialer.greeting = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
   world.dialer.takes_nothing = true;
-  const int before = world.dialer.dials;
-  world.redial(2);
-  const base::Instant end = world.clock.now() + 30 * timeouts.read;
-  while (world.clock.now() < end) {
+  const int enough = world.dialer.dials + 8;  // Kept connections would be two streams and the probe's.
+  const base::Instant end = world.clock.now() + 10s;
+  while (world.clock.now() < end && world.dialer.dials < enough) {
     world.loop.restart();
     world.loop.run_for(timeouts.read);
   }
-  CHECK(world.dialer.dials <= before + 3);  // two streams and the probe; they are asked for again every 100 ms
+  CHECK(world.dialer.dials >= enough);
 }
 
 TEST_CASE("transport: a write that is stuck for longer than the timeout cuts its stream, and no other") {

@@ -50,6 +50,8 @@ class Chaos {
       config.check_quorum = rng_.one_in(2);
       config.async_storage_writes = async_;
       config.merge_appends = seed % 4 < 2;
+      config.takes_promises = [seed](NodeId follower) { return (seed + follower.value()) % 4 != 0; };
+      config.may_promise = [](const Entry& entry) { return !entry.payload().ends_with('7'); };
       config.message_bytes_max = 64;
       config.inflight_messages_max = 4;
       nodes_.push_back(std::move(node));

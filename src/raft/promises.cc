@@ -1,0 +1,87 @@
+// Commit promises. A leader that has synced an entry of its own term tells a follower so, if the two are a quorum. The follower
+// commits the entry as soon as it has synced it too. A write at a follower then takes one round trip instead of two:
+//
+//   follower   propose ..... append, sync ..... promise: commit, answer the client
+//   leader          append, sync, promise .............. acknowledgement: commit
+//
+// The client may have its answer before the leader knows of the commit. So a read uses the highest promised index, and waits
+// inside Raft until that is committed: a promised entry can still be lost, and its index may then never be reached.
+// test/model checks these rules.
+#include <algorithm>
+#include <utility>
+
+#include "base/verify.h"
+#include "raft/raft.h"
+
+namespace raft {
+namespace {
+
+// Bounds the entries that are read past one that may not be promised.
+constexpr uint64_t kPromiseScanBytes = 16 * 1024;
+
+}  // namespace
+
+// --- the leader ---
+
+// A new leader awaits a conf change until it has applied its whole log, so it promises only entries of its own term.
+bool Raft::may_promise_to(NodeId id) const {
+  return takes_promises_ && id != id_ && !awaits_conf_change() && is_quorum_with(id) && takes_promises_(id);
+}
+
+// Raises promised_ towards `synced`, and stops before the first entry that the owner excludes.
+void Raft::extend_promise(Index synced) {
+  std::vector<Entry> page;
+  for (Index last = highest_acknowledgeable(); last < synced; page.clear()) {
+    VERIFY(log_.slice(last + 1, synced + 1, kPromiseScanBytes, page));
+    for (const Entry& entry : page) {
+      if (entry.type != EntryType::kNormal || !may_promise_(entry)) return;
+      promised_ = last = entry.index;
+    }
+  }
+}
+
+// Only a follower whose clients wait for an entry gets a promise.
+void Raft::send_promises() {
+  const Progress* self = group_.find(id_);
+  if (self == nullptr || self->match <= log_.committed()) return;
+  for (auto& [id, progress] : group_.progress()) {
+    const Index known = std::max(log_.committed(), progress.promised);
+    if (progress.forwarded <= known || !may_promise_to(id)) continue;
+    extend_promise(std::min(self->match, progress.forwarded));
+    if (promised_ <= known) continue;
+    Message m;
+    m.type = MessageType::kCommitPromise;
+    m.to = id;
+    m.commit = progress.promised = promised_;
+    send(std::move(m));
+  }
+}
+
+// --- the follower ---
+
+void Raft::take_promise(Index index) {
+  promised_ = std::max(promised_, index);
+  commit_promised();
+}
+
+// An entry of the current term came from the leader that gave the promise, and so did all entries before it.
+void Raft::commit_promised() {
+  if (role_ != Role::kFollower || promised_ <= log_.committed()) return;
+  const Index synced = log_.unstable().offset() - 1;
+  (void)log_.maybe_commit({term_, std::min(promised_, synced)});
+}
+
+// --- reads of a promised index ---
+
+void Raft::await_commit(ReadRequest request) {
+  if (reads_before_commit_.size() < kReadsWaitingMax) reads_before_commit_.push_back(std::move(request));
+}
+
+void Raft::release_committed_reads() {
+  while (!reads_before_commit_.empty() && reads_before_commit_.front().index <= log_.committed()) {
+    answer_read(std::move(reads_before_commit_.front()));
+    reads_before_commit_.pop_front();
+  }
+}
+
+}  // namespace raft
