@@ -114,7 +114,6 @@ bool Head::has_token(std::string_view name, std::string_view token) const {
 struct Parser::HeadReader {
   explicit HeadReader(Role role) {
     llhttp_settings_init(&settings);
-    settings.on_method = [](llhttp_t* p, const char* at, size_t n) { return self(p)->add(self(p)->out->method, at, n); };
     settings.on_url = [](llhttp_t* p, const char* at, size_t n) { return self(p)->add(self(p)->out->target, at, n); };
     settings.on_status = [](llhttp_t* p, const char* at, size_t n) { return self(p)->add(self(p)->out->reason, at, n); };
     settings.on_header_field = [](llhttp_t* p, const char* at, size_t n) { return self(p)->add_name(at, n); };
@@ -130,15 +129,26 @@ struct Parser::HeadReader {
     };
     llhttp_init(&parser, role == Role::kServer ? HTTP_REQUEST : HTTP_RESPONSE, &settings);
     parser.data = this;
+    // frame_body() judges these fields, whatever their order.
+    llhttp_set_lenient_chunked_length(&parser, 1);
+    llhttp_set_lenient_transfer_encoding(&parser, 1);
   }
 
   void begin(Head* head, size_t fields_max_now) {
     llhttp_reset(&parser);
     out = head;
     fields_max = fields_max_now;
+    has_method = parser.type != HTTP_REQUEST;
     complete = false;
     in_value = true;  // So that the first name opens a field.
     too_many_fields = false;
+  }
+
+  // Go takes any token as a method, and llhttp only those that it knows. So it gets a substitute with the same syntax.
+  void give_method() {
+    const std::string_view known = out->method == "CONNECT" || out->method == "PRI" ? std::string_view(out->method) : "GET";
+    has_method = llhttp_execute(&parser, known.data(), known.size()) == HPE_OK;
+    VERIFY(has_method);
   }
 
   static HeadReader* self(llhttp_t* p) { return static_cast<HeadReader*>(p->data); }
@@ -165,6 +175,7 @@ struct Parser::HeadReader {
   llhttp_t parser;
   Head* out = nullptr;
   size_t fields_max = 0;
+  bool has_method = false;
   bool complete = false;
   bool in_value = true;
   bool too_many_fields = false;
@@ -233,6 +244,16 @@ Event Parser::step(std::string_view* input) {
 
 // Gives llhttp the bytes up to the empty line that ends the head. It is told of CR LF where only LF stands.
 Event Parser::read_head(std::string_view* input) {
+  for (; !reader_->has_method; ++head_bytes_, input->remove_prefix(1)) {
+    if (input->empty()) return Event::kNeedMore;
+    if (head_bytes_ == limits_.head_bytes_max) return fail(kFieldsTooLarge, kHeaderTooLarge);
+    if (input->front() == ' ' && head_bytes_ > 0) {
+      reader_->give_method();
+      break;
+    }
+    if (!is_token_char(input->front())) return fail(kBadRequest, "malformed header: invalid method");
+    head_.method += input->front();
+  }
   // Why a byte cannot be the next one; null: it can. No line continues the one before.
   const auto trouble_with = [this](char c) -> const char* {
     if (head_bytes_ == limits_.head_bytes_max) return kHeaderTooLarge;
@@ -271,9 +292,7 @@ Event Parser::read_head(std::string_view* input) {
 
 Event Parser::fail_head(int llhttp_result) {
   if (role_ == Role::kServer && reader_->parser.method == HTTP_PRI) return fail(kBadRequest, "no HTTP/2 on this port");
-  int status = kBadRequest;
-  if (llhttp_result == HPE_INVALID_METHOD) status = kNotImplemented;
-  if (llhttp_result == HPE_INVALID_VERSION) status = kVersionNotSupported;
+  const int status = llhttp_result == HPE_INVALID_VERSION ? kVersionNotSupported : kBadRequest;
   const char* reason = llhttp_get_error_reason(&reader_->parser);
   return fail(status, std::string("malformed header: ") + (reason != nullptr ? reason : "unexpected end"));
 }
@@ -320,7 +339,7 @@ Event Parser::frame_body() {
       if (head_.content_length && *head_.content_length != *length) return fail(kBadRequest, "different Content-Lengths");
       head_.content_length = length;
     } else if (name == "transfer-encoding") {
-      if (has_coding || !equals_ignoring_case(value, "chunked")) return fail(kNotImplemented, "unsupported transfer encoding");
+      if (has_coding || !equals_ignoring_case(value, "chunked")) return fail(kNotImplemented, "Unsupported transfer encoding");
       has_coding = true;
     }
   }

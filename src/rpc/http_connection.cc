@@ -150,10 +150,6 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
         }
         request.upgrade = head.upgrade && head.has_token("upgrade", "websocket") && head.method == "GET" && !head.chunked &&
                           head.content_length.value_or(0) == 0;
-        if (request.upgrade) {  // What follows is not HTTP, whatever the handler says.
-          parser_.take_over();
-          co_return take_request(request);
-        }
         if (request.streamed) co_return take_request(request);
         loop_->timers().arm(timer_, loop_->clock().now() + kHttpBodyTimeout);
         break;
@@ -196,7 +192,7 @@ bool HttpConnection::take_request(HttpRequest& request) {
 void HttpConnection::refuse(int status, const std::string& text) {
   std::string body = options_->refusal_json ? options_->refusal_json(parser_.head().target, status, text) : std::string();
   const http1::Fields fields(1, {"Content-Type", body.empty() ? "text/plain; charset=utf-8" : "application/json"});
-  if (body.empty()) body = std::to_string(status) + " " + http1::reason_phrase(status) + ": " + text;
+  if (body.empty()) body = status == 501 ? text : std::to_string(status) + " " + http1::reason_phrase(status) + ": " + text;
   http1::append_response_head(status, fields, http1::Framing::kLength, body.size(), /*keep_alive=*/false, output_);
   output_ += body;
 }
@@ -206,7 +202,7 @@ asio::awaitable<bool> HttpConnection::exchange(HttpRequest request) {
   answer_begun_ = answer_done_ = false;
   handler_bytes_ = 0;
   chunked_ = false;
-  keep_alive_ = parser_.head().keep_alive && !draining_ && !request.upgrade;
+  keep_alive_ = parser_.head().keep_alive && !draining_;
   streams_body_ = request.streamed;
   handler_busy_ = false;
   if (!core_->http_handler) co_return false;
@@ -431,6 +427,8 @@ void HttpConnection::answer_joined_chunks(HttpExchange* from, uint64_t bytes) {
 void HttpConnection::answer_upgrade(HttpExchange* from, http1::Fields fields) {
   if (!is_answering(from)) return;
   upgraded_ = true;
+  keep_alive_ = false;
+  parser_.take_over();
   http1::append_response_head(101, fields, http1::Framing::kNone, 0, /*keep_alive=*/true, output_);
   wake_.notify();
 }

@@ -186,6 +186,7 @@ HttpResponse plain_error(int status, std::string text) {
 HttpResponse bad_request(std::string text) {
   HttpResponse response = with_body("text/plain; charset=utf-8", std::move(text));
   response.status = 400;
+  response.closes = true;
   return response;
 }
 
