@@ -88,7 +88,7 @@ bool FieldCheck::add_pseudo(std::string_view name, std::string_view value) {
 bool FieldCheck::is_allowed(std::string_view name, std::string_view value) {
   switch (name.size()) {
     case 2:
-      if (name == "te") return value == "trailers";
+      if (name == "te") return true;  // RFC 9113 allows only "trailers", but grpc-go ignores the value.
       break;
     case 5:
       if (name == "token") return true;

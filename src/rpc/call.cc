@@ -112,6 +112,7 @@ void Call::header(std::string_view name, std::string_view value) {
       is_grpc_ = true;
     } else if (auto subtype = content_subtype(value)) {
       subtype_ = std::move(*subtype);
+      if (answers_like_http_server()) content_type_.assign(value);  // which repeats it verbatim
       is_grpc_ = true;
     } else {
       bad_content_type_.assign(value);
@@ -596,7 +597,7 @@ void Call::send_headers(bool only) {
     for (const auto& [name, value] : connection_->options().tls_call_headers) fields.at(n++) = {name, value, true};
   }
   if (!subtype_.empty()) {
-    content_type_ = content_type(subtype_);
+    if (content_type_.empty()) content_type_ = content_type(subtype_);
     fields[1] = {"content-type", content_type_};
   }
   if (!only && compresses()) fields.at(n++) = kGzipEncoding;

@@ -1,7 +1,5 @@
 #include "rpc/grpc_text.h"
 
-#include <absl/strings/ascii.h>
-
 #include <array>
 #include <cstdint>
 #include <limits>
@@ -96,11 +94,9 @@ std::string encode_message(std::string_view text) {
 std::string decode_message(std::string_view text) { return base::percent_decoded(text); }
 
 std::optional<std::string> content_subtype(std::string_view content_type) {
-  std::string lower(content_type);
-  absl::AsciiStrToLower(&lower);
-  if (!std::string_view(lower).starts_with(kGrpcType)) return std::nullopt;
-  if (lower.size() == kGrpcType.size()) return std::string();
-  const char next = lower[kGrpcType.size()];
+  if (!content_type.starts_with(kGrpcType)) return std::nullopt;
+  if (content_type.size() == kGrpcType.size()) return std::string();
+  const char next = content_type[kGrpcType.size()];
   if (next != '+' && next != ';') return std::nullopt;
   return std::string(content_type.substr(kGrpcType.size() + 1));
 }

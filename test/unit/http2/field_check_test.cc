@@ -86,7 +86,7 @@ TEST_CASE("http2: which fields are well-formed") {
       {"x", "\x7f", false},
       {"x", "eight...\x7f", false},
       {"te", "trailers", true},
-      {"te", "gzip", false},
+      {"te", "Trailers, gzip", true},
       {"connection", "close", false},
       {"keep-alive", "1", false},
       {"upgrade", "h2c", false},

@@ -324,8 +324,7 @@ TEST_CASE("rpc: refusals before a handler runs are grpc-go's, word for word") {
   CHECK(client->finish(path, ok, {{":authority", "(omit)"}, {"host", "a"}}).messages.size() == 1);
   CHECK(client->finish(path, ok, {{"content-type", "application/grpc;charset=utf-8"}}).field("content-type") ==
         "application/grpc+charset=utf-8");
-  CHECK(client->finish(path, ok, {{"content-type", "Application/GRPC+proto"}}).field("content-type") ==
-        "application/grpc+proto");
+  CHECK(client->finish(path, ok, {{"te", "Trailers"}}).messages.size() == 1);
 }
 
 TEST_CASE("rpc: who compresses requests gets compressed answers, and a stream's writer waits for them as for others") {
