@@ -264,6 +264,10 @@ struct Exchange : std::enable_shared_from_this<Exchange> {
   void add_relayed(Metadata& headers) const {
     headers.add("Grpc-Metadata-Content-Type", "application/grpc");
     if (!call->request().secure) return;
+    // The gateway's own call names no origin, so it gets CORS headers only if all origins are allowed.
+    if (cors.find("Access-Control-Allow-Origin") == "*") {
+      for (const auto& [name, value] : cors.fields()) headers.add("Grpc-Metadata-" + name, value);
+    }
     headers.add("Grpc-Metadata-Trailer", "Grpc-Status");
     headers.add("Grpc-Metadata-Trailer", "Grpc-Message");
     headers.add("Grpc-Metadata-Trailer", "Grpc-Status-Details-Bin");
@@ -326,10 +330,13 @@ asio::awaitable<void> send_answers(std::shared_ptr<Exchange> exchange, std::shar
     std::string json = stream_error_json(base::valid_utf8(status.text()) ? status : Status(Code::kInternal, "")) + "\n";
     Metadata headers = exchange->cors;
     headers.add("Content-Type", "application/json");
+    if (exchange->call->request().secure) exchange->add_relayed(headers);
     if (!begun) exchange->call->begin(http_status(status.code()), std::move(headers));
     (void)co_await exchange->call->write(std::move(json));
   } else if (!begun) {
-    exchange->call->begin(200, exchange->cors);
+    Metadata headers = exchange->cors;
+    if (exchange->call->request().secure) exchange->add_relayed(headers);
+    exchange->call->begin(200, std::move(headers));
   }
   exchange->call->end();
 }

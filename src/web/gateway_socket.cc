@@ -216,7 +216,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
     }
     const Status& status = self->stream_->status();
     if (!status.ok() && base::valid_utf8(status.text())) self->send_text(stream_error_json(status));
-    self->close(http1::kWebSocketNormal, "");
+    self->finish();
   }
 
   // No other frame may be written until this one is complete. After an error the connection is broken off.
@@ -245,7 +245,13 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   void fail(const Status& status) {
     std::string json;
     if (append_status_json(status, {}, &json)) send_text(json);
-    close(http1::kWebSocketNormal, "");
+    finish();
+  }
+
+  // As in Go etcd, a stream ends without a close frame. Clients reconnect after that, and may not after a normal closure.
+  void finish() {
+    if (!stream_) return close(http1::kWebSocketNormal, "");
+    if (!std::exchange(closed_, true)) is_in_frame_ ? call_->break_off() : call_->end();
   }
 
   // Also ends read_frames().
@@ -301,7 +307,6 @@ void serve_gateway_socket(asio::any_io_executor executor, rpc::LocalCalls& calls
     std::string json, out;
     (void)append_status_json(why, {}, &json);
     http1::append_websocket_frame(WebSocketOpcode::kText, json, &out);
-    http1::append_websocket_close(http1::kWebSocketNormal, "", &out);
     (void)call->try_write(std::move(out));
     return call->end();
   }
