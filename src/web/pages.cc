@@ -150,6 +150,14 @@ bool Pages::is_trusted(const rpc::HttpRequest& request) const {
          (config_.cors.contains("*") || config_.cors.contains(std::string(origin)));
 }
 
+bool Pages::admit_cors(HttpExchange& exchange) const {
+  const rpc::HttpRequest& request = exchange.call->request();
+  exchange.cors = cors_headers(config_.cors, request.headers.find("origin"));
+  if (request.method != "OPTIONS") return true;
+  exchange.finish(HttpResponse());
+  return false;
+}
+
 bool Pages::admit_origin(HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
   if (!is_trusted(request)) {
@@ -174,7 +182,6 @@ Pages::~Pages() = default;
 
 // The checks before a client request is routed: etcd's access controller, and ServeMux's path cleaning.
 bool Pages::admit_http(const ClientSite& site, HttpExchange& exchange) const {
-  const rpc::HttpRequest& request = exchange.call->request();
   for (const std::string_view old : {"/v3beta/", "/v3alpha/"}) {  // the gateway's prefixes in etcd 3.3 and 3.2
     if (exchange.target.path.starts_with(old)) exchange.target.path.replace(0, old.size(), "/v3/");
   }
@@ -183,11 +190,7 @@ bool Pages::admit_http(const ClientSite& site, HttpExchange& exchange) const {
   if (exchange.target.path.starts_with("/v3/browse/") || exchange.target.path == "/openapi.json") {
     return admit_origin(exchange) && !redirect_to_clean_path(exchange, false);
   }
-  exchange.cors = cors_headers(config_.cors, request.headers.find("origin"));
-  if (request.method == "OPTIONS") {
-    exchange.finish(HttpResponse());
-    return false;
-  }
+  if (!admit_cors(exchange)) return false;
   const std::string& path = exchange.target.path;
   const bool is_folder = (path == "/v3" && site.gateway != nullptr) || (path == "/kv" && site.rest != nullptr) ||
                          (path == "/ui" && site.console != nullptr) || (path == "/debug/pprof" && profiles_enabled(config_));
@@ -242,7 +245,9 @@ void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
     return site.console->serve(std::move(exchange.call), std::move(exchange.target), std::move(exchange.cors));
   }
   if (v2_keys_ != nullptr && V2Keys::owns(path)) {
-    if (!admit_host(exchange) || !admit_origin(exchange)) return;
+    if (!admit_host(exchange)) return;
+    const bool is_etcds_route = path.starts_with("/v2/");
+    if (!(is_etcds_route ? admit_cors(exchange) : admit_origin(exchange))) return;
     if (const Status& failure = parts_.health.failure(); !failure.ok()) {
       return exchange.finish(plain_error(503, std::string(failure.text())));
     }

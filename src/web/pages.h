@@ -92,6 +92,8 @@ class Pages {
   // The admit functions respond to a request that they reject, and return false.
   bool admit_host(const HttpExchange& exchange) const;
   bool admit_http(const ClientSite& site, HttpExchange& exchange) const;
+  // The origin policy of etcd's routes, which only adds headers and answers preflights.
+  bool admit_cors(HttpExchange& exchange) const;
   // The request is same-origin, or --cors names its origin.
   bool is_trusted(const rpc::HttpRequest& request) const;
   // The stricter origin policy of routes that etcd does not have.

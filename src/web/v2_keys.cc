@@ -1,6 +1,7 @@
 #include "web/v2_keys.h"
 
-#include <absl/strings/match.h>
+#include <absl/strings/ascii.h>
+#include <absl/strings/str_join.h>
 
 #include <algorithm>
 #include <charconv>
@@ -11,6 +12,7 @@
 #include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/clean_path.h"
+#include "base/text/trimmed.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
 #include "member/access/access.h"
@@ -39,12 +41,17 @@ constexpr base::Duration kFollowerExpiryDelay = std::chrono::seconds(2);  // for
 constexpr int64_t kSecond = 1'000'000'000;
 constexpr int64_t kExpirationMax = std::numeric_limits<int64_t>::max() - 60 * kSecond;  // leaves room to add delays
 
+// In lower case, without parameters.
+std::string media_type_of(const rpc::HttpRequest& request) {
+  const std::string_view field = request.headers.find("content-type");
+  return absl::AsciiStrToLower(std::string(base::trimmed(field.substr(0, field.find(';')), " \t")));
+}
+
 // The parameters of a request, from the query or a form.
 class Form {
  public:
   Form(const rpc::HttpRequest& request, const Target& target) {
-    const std::string content_type(request.headers.find("content-type"));
-    const bool is_form = absl::StartsWithIgnoreCase(content_type, "application/x-www-form-urlencoded");
+    const bool is_form = media_type_of(request) == "application/x-www-form-urlencoded";
     const bool has_form = is_form && (request.method == "PUT" || request.method == "POST");
     if (has_form) pairs_ = parse_target("/?" + request.body).query;
     // A skipped pair could be the value, or the condition of a compare-and-swap.
@@ -141,12 +148,11 @@ std::vector<std::string> read_peer_urls(const std::string& body) {
   return urls.ok() ? net::texts(*urls) : std::vector<std::string>();
 }
 
-std::string message_json(std::string_view why) { return base::flat_json({{"message", why}}) + "\n"; }
+std::string message_json(std::string_view why) { return base::flat_json({{"message", why}}); }
 
 V2Response unauthorized() { return v2_error(cluster::v2::kUnauthorized, "Insufficient credentials", 0); }
 
 int http_status_of(const base::Status& status) {
-  if (status.code() == base::Code::kNotFound) return 404;
   return status.code() == base::Code::kFailedPrecondition || status.code() == base::Code::kInvalidArgument ? 409 : 500;
 }
 
@@ -163,7 +169,7 @@ class V2Keys::Waiter final : public member::Waiter {
     }
     V2Response answer = V2Response::decode(outcome.fields, static_cast<uint64_t>(outcome.revision));
     keys_.stats_.count_write(call_.request, answer.status < 300);
-    if (call_.no_value && answer.status < 300) {
+    if (call_.no_value && answer.status < 300 && call_.request.method() != "DELETE") {
       answer.body.resize(answer.body.find(",\"node\""));
       answer.body += "}\n";
     }
@@ -201,11 +207,12 @@ V2Keys::V2Keys(asio::io_context& home, const Parts& parts)
 
 V2Keys::~V2Keys() { store_.set_on_change(nullptr); }
 
-void V2Keys::add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* headers) const {
+void V2Keys::add_headers(const V2Call& v2_call, int status, uint64_t index, rpc::Metadata* headers) const {
   *headers = v2_call.cors;
   headers->add("Content-Type", "application/json");
   headers->add("X-Etcd-Cluster-Id", base::hex(parts_.membership.cluster_id()));
   headers->add("X-Etcd-Index", std::to_string(index));
+  if (status >= 300) return;
   headers->add("X-Raft-Index", std::to_string(parts_.consensus.committed_index().value()));
   headers->add("X-Raft-Term", std::to_string(parts_.consensus.term().value()));
 }
@@ -213,7 +220,7 @@ void V2Keys::add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* h
 void V2Keys::answer(const V2Call& v2_call, V2Response answer) const {
   HttpResponse response;
   response.status = answer.status;
-  add_headers(v2_call, answer.index, &response.headers);
+  add_headers(v2_call, answer.status, answer.index, &response.headers);
   response.body = std::move(answer.body);
   if (v2_call.slot != nullptr) v2_call.slot->charge(response.body.size(), 0);
   v2_call.call->finish(std::move(response));
@@ -236,12 +243,13 @@ void V2Keys::route(const std::shared_ptr<HttpCall>& call, const Target& target, 
   const bool is_members_path = path == kMembers || path.starts_with(std::string(kMembers) + "/");
   if (is_members_path) return serve_members(v2_call, std::string_view(path).substr(kMembers.size()));
   if (path != kMachines) return finish_with(*call, cors, not_found());
-  if (method != "GET" && method != "HEAD") return finish_with(*call, cors, method_not_allowed("GET"));
-  std::string urls;
+  if (method != "GET" && method != "HEAD") return finish_with(*call, cors, method_not_allowed("GET,HEAD"));
+  std::vector<std::string> urls;
   for (const auto& [id, member] : parts_.membership.members()) {
-    for (const std::string& url : member.client_urls) urls += (urls.empty() ? "" : ", ") + url;
+    urls.insert(urls.end(), member.client_urls.begin(), member.client_urls.end());
   }
-  finish_with(*call, cors, with_body("text/plain; charset=utf-8", urls));
+  std::ranges::sort(urls);
+  finish_with(*call, cors, with_body("text/plain; charset=utf-8", absl::StrJoin(urls, ", ")));
 }
 
 void V2Keys::serve_new(const V2Call& v2_call, const Target& target) {
@@ -271,6 +279,7 @@ void V2Keys::serve_new(const V2Call& v2_call, const Target& target) {
 void V2Keys::respond_members(const V2Call& v2_call, int status, std::string body) const {
   HttpResponse response = with_body("application/json", std::move(body));
   response.status = status;
+  if (status == 204) response.headers.clear();
   response.headers.add("X-Etcd-Cluster-Id", base::hex(parts_.membership.cluster_id()));
   finish_with(*v2_call.call, v2_call.cors, std::move(response));
 }
@@ -279,17 +288,21 @@ void V2Keys::respond_members(const V2Call& v2_call, int status, std::string body
 void V2Keys::serve_members(const V2Call& v2_call, std::string_view subpath) {
   const rpc::HttpRequest& http = v2_call.call->request();
   const bool adds = http.method == "POST", updates = http.method == "PUT", removes = http.method == "DELETE";
-  if (http.method == "GET" || http.method == "HEAD") return list_members(v2_call, subpath);
+  if (http.method == "GET") return list_members(v2_call, subpath);
   if (!adds && !updates && !removes) {
     return finish_with(*v2_call.call, v2_call.cors, method_not_allowed("GET,POST,DELETE,PUT"));
   }
-  std::optional<uint64_t> id;
-  if (subpath.starts_with('/')) id = base::parse_hex(subpath.substr(1));
-  if (adds ? subpath.size() > 1 : !id)
-    return respond_members(v2_call, 404, message_json("No such member: " + std::string(subpath)));
+  const std::string id_text(subpath.substr(subpath.empty() ? 0 : 1));
+  if (!adds && id_text.empty()) {
+    HttpResponse response = plain_error(405, "Method Not Allowed");
+    response.headers.add("X-Etcd-Cluster-Id", base::hex(parts_.membership.cluster_id()));
+    return finish_with(*v2_call.call, v2_call.cors, std::move(response));
+  }
+  const std::optional<uint64_t> id = base::parse_hex(id_text);
+  if (!adds && !id) return respond_members(v2_call, 404, message_json("No such member: " + id_text));
   // Pages of other origins cannot send this type unless --cors lets them.
-  if (!removes && !http.headers.find("content-type").starts_with("application/json")) {
-    return respond_members(v2_call, 415, message_json("Bad Content-Type, accept application/json"));
+  if (const std::string type = media_type_of(http); !removes && type != "application/json") {
+    return respond_members(v2_call, 415, message_json("Bad Content-Type " + type + ", accept application/json"));
   }
   cluster::Member member;
   if (!removes) member.peer_urls = read_peer_urls(http.body);
@@ -297,13 +310,18 @@ void V2Keys::serve_members(const V2Call& v2_call, std::string_view subpath) {
     return respond_members(v2_call, 400, message_json("the body has no valid peerURLs"));
   }
   const auto is_abandoned = [call = v2_call.call] { return call->closed(); };
-  const auto responder = [this, v2_call](int success_status, const std::string& body) {
-    return [this, v2_call, success_status, body](const base::Status& done) {
-      done.ok() ? respond_members(v2_call, success_status, body)
-                : respond_members(v2_call, http_status_of(done), message_json(done.text()));
+  const base::NodeId target(id.value_or(0));
+  const auto responder = [this, v2_call, target, removes](int success_status, const std::string& body) {
+    return [this, v2_call, target, removes, success_status, body](const base::Status& done) {
+      if (done.ok()) return respond_members(v2_call, success_status, body);
+      if (done.code() != base::Code::kNotFound) {
+        return respond_members(v2_call, http_status_of(done), message_json(done.text()));
+      }
+      const bool is_gone = removes && parts_.membership.is_removed(target);
+      const std::string why = is_gone ? "Member permanently removed: " : "No such member: ";
+      respond_members(v2_call, is_gone ? 410 : 404, message_json(why + base::hex(target.value())));
     };
   };
-  const base::NodeId target(id.value_or(0));
   if (removes) return parts_.reconfiguration.remove(target, responder(204, ""), is_abandoned);
   if (updates) return parts_.reconfiguration.update(target, member.peer_urls, responder(204, ""), is_abandoned);
   member.id = cluster::member_id(member.peer_urls, "", parts_.environment.loop.clock().unix_ns() / kSecond);
@@ -424,7 +442,7 @@ void V2Keys::wait(const V2Call& v2_call) {
   }
   parts_.environment.metrics.v2_watch_requests.add();
   rpc::Metadata headers;
-  add_headers(v2_call, store_.index(), &headers);
+  add_headers(v2_call, 200, store_.index(), &headers);
   v2_call.call->begin(200, std::move(headers));  // sent now, so that the client knows its wait is registered
   if (notify(watch)) return;
   watches_.emplace(++watches_begun_, std::move(watch));

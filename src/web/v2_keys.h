@@ -86,7 +86,7 @@ class V2Keys {
   void wait(const V2Call& v2_call);
   void propose(V2Call v2_call);
   void answer(const V2Call& v2_call, cluster::V2Response answer) const;
-  void add_headers(const V2Call& v2_call, uint64_t index, rpc::Metadata* headers) const;
+  void add_headers(const V2Call& v2_call, int status, uint64_t index, rpc::Metadata* headers) const;
   // Sends the events that are due. False: the wait continues.
   bool notify(PendingWatch& watch) const;
   void notify_all();
