@@ -33,7 +33,7 @@ namespace {
 
 using base::Status;
 
-constexpr base::Duration kClientDrainTimeout = std::chrono::seconds(3);
+constexpr base::Duration kClientDrainTimeout = std::chrono::seconds(7);        // etcd's default
 constexpr base::Duration kShortDrainTimeout = std::chrono::milliseconds(100);  // for streams to close and errors to leave
 constexpr auto kMemoryReleaseInterval = std::chrono::seconds(10);              // how long the allocator keeps freed memory
 constexpr auto kStopTimeout = std::chrono::seconds(5);

@@ -319,6 +319,7 @@ void GrpcConnection::on_ping(std::string_view eight_bytes, bool ack) {
     if (stage_ == Stage::kDraining && eight_bytes == kDrainPing) second_goaway();
     return;
   }
+  if (is_tls() && !options_->tls_call_headers.empty()) return;  // Go's HTTP server has no ping policy.
   const base::Instant before = std::exchange(last_ping_, last_read_);
   if (std::exchange(forgive_pings_, false)) {
     ping_strikes_ = 0;

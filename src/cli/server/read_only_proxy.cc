@@ -24,8 +24,8 @@ using base::Status;
 constexpr auto kDialTimeout = std::chrono::seconds(5);  // includes the TLS handshake
 constexpr auto kDrainTimeout = std::chrono::seconds(1);
 constexpr size_t kReadBytes = 16u << 10;
-constexpr size_t kReservedDescriptors = 24;        // for the event loop, the log and DNS lookups
-constexpr uint32_t kStreamsPerConnectionMax = 16;  // over HTTP/2: each stream needs its own connection to a member
+constexpr size_t kReservedDescriptors = 24;         // for the event loop, the log and DNS lookups
+constexpr uint32_t kStreamsPerConnectionMax = 250;  // as in Go; each stream needs its own connection to a member
 constexpr const char* kEndpointsPage = "/v2/config/local/proxy";
 
 // Hop-by-hop headers are not forwarded. The HTTP writer adds the ones it needs.

@@ -10,7 +10,6 @@ namespace rpc {
 namespace {
 
 constexpr size_t kStateMembersMax = 32, kStateTextMax = 256;  // W3C limits
-constexpr size_t kStateBytesMax = 1024;                       // W3C requires at least 512
 constexpr double kMillion = 1e6;
 
 int hex_digit(char c) {
@@ -50,7 +49,6 @@ bool is_state_value(std::string_view value) {
 
 // Strips the spaces between list members. Returns empty if a member is malformed.
 std::string parse_state(std::string_view text) {
-  if (text.size() > kStateBytesMax) return {};
   std::vector<std::string_view> keys;
   std::string out;
   while (!text.empty()) {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Clients that take more than five minutes, against our server and Go etcd. The cases run at the same time."""
+"""Clients that take seconds or minutes, against our server and Go etcd. The cases run at the same time."""
 
 import contextlib
 import json
@@ -44,10 +44,22 @@ class Ours(unittest.TestCase):
         connection.request("POST", "/v3/kv/put", slowly(), {"Content-Length": str(len(body))})
         self.assertIn("header", json.load(connection.getresponse()))
 
+    def test_a_stop_waits_for_a_request_in_progress(self):
+        member, body = self.enterContext(harness.Member(program=self.PROGRAM)), b'{"key":"YQ=="}'
+
+        def late():
+            time.sleep(1)  # for the member to read the head
+            member.process.terminate()
+            time.sleep(4)
+            yield body
+        connection = self.connect(member)
+        connection.request("POST", "/version", late(), {"Content-Length": str(len(body))})
+        self.assertEqual(connection.getresponse().status, 405)
+
 
 class GoEtcd(Ours):
     PROGRAM, WITH_V2 = str(twins.REFERENCE / "etcd"), str(twins.REFERENCE / twins.LAST_WITH_V2)
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=6)
+    harness.main(at_a_time=8)

@@ -49,7 +49,10 @@ TEST_CASE("trace context: an invalid state is dropped and the trace continues") 
   };
   std::string many;
   for (int i = 0; i < 33; ++i) many += "k" + std::to_string(i) + "=1,";
+  std::string longest = "k=1";
+  for (int i = 1; i < 32; ++i) longest += ",k" + std::to_string(i) + "=" + std::string(256, 'x');
   for (const Row& row : {
+           Row{"as many and as long as allowed", longest, longest},
            Row{"spaces go", " a=1 ,\tb@c=2 x,,", "a=1,b@c=2 x"},
            Row{"a key twice", "a=1,a=2", ""},
            Row{"no value", "a=1,b", ""},
