@@ -44,7 +44,13 @@ QUIET_SECONDS = 1  # an open stream is read until it has been silent this long
 GO_TLS_FRAME_BYTES = 4096  # over TLS, Go cuts longer messages at the size of a buffer
 RANGE = "/etcdserverpb.KV/Range"
 SIZES = (10, 1300, 1500, 3000, 5000, 16_000, 20_000, 140_000, 1_000_000)
-TIMES = re.compile(r'(Date: |"expiration":"|"startTime":"|"uptime":")[^\r"]*')
+V2_INDEX = re.compile(r'(Index: |[iI]ndex":|/queue/)(\d+)')
+# Requests that only one of the servers refuses for their form, or that they refuse in different words: the statuses of Go etcd
+# and of this program. The row is "Malformed HTTP requests" in man/differences.md.
+MALFORMED = {("gRPC with TLS", "get with {'te': 'Trailers'}"): ("400", "200"),
+             ("gRPC with TLS", "get with {'grpc-timeout': '5s'}"): ("400", "400")}
+# Go's Raft index grows with time while a v2 key has a TTL.
+TIMES = re.compile(r'(Date: |X-Raft-Index: |"expiration":"|"startTime":"|"uptime":")[^\r"]*')
 
 
 class Client:
@@ -52,6 +58,7 @@ class Client:
 
     def __init__(self, member, context=None):
         self.member, self.context = member, context
+        self.count_from = lambda text: text
 
     def wrap(self, protocol):
         if self.context is None:
@@ -85,7 +92,7 @@ class Client:
                     if kind == DATA and self.context and seen[-1][0] == DATA and seen[-1][2] >= GO_TLS_FRAME_BYTES:
                         seen[-1] = (kind, flags, seen[-1][2] + len(payload))
                     else:
-                        seen.append((kind, flags, sorted(decoder.decode(payload)) if kind == HEADERS else len(payload)))
+                        seen.append((kind, flags, fields_of(decoder, payload) if kind == HEADERS else len(payload)))
                     if flags & END_STREAM or kind == RST_STREAM:
                         break
                     if kind == DATA and meanwhile:
@@ -113,6 +120,7 @@ class Client:
                 if meanwhile:
                     meanwhile()
                 read_body(stream, "" if method == "HEAD" else "".join(seen), seen)
+            seen = [self.count_from(part) if isinstance(part, str) else ("body", self.count_from(part[1])) for part in seen]
             return without_framing_of_whole_body(seen, method)
 
     # --- WebSocket
@@ -120,7 +128,8 @@ class Client:
     def websocket(self, path, *messages, headers=(), meanwhile=None):
         """The lines of the handshake, and the frames up to the end or to silence."""
         with WebSocket(self.connect(), path, headers, key=b64("k" * 16)) as client:
-            seen = [text_of(line) for line in client.head.split(b"\r\n")]
+            status, *fields = map(text_of, client.head.split(b"\r\n"))
+            seen = [status, *sorted(fields)]
             client.socket.settimeout(QUIET_SECONDS)
             with contextlib.suppress(TimeoutError, AssertionError, OSError):
                 for message in messages:
@@ -136,6 +145,10 @@ class Client:
 def text_of(data):
     text = TIMES.sub(r"\1", steady(data.decode(errors="backslashreplace")))
     return text if len(text) < 300 else f"{text[:100]}...{text[-50:]} ({len(text)})"
+
+
+def fields_of(decoder, block):
+    return sorted((name, "" if name == "date" else value) for name, value in decoder.decode(block))
 
 
 def read_body(stream, head, seen):
@@ -159,6 +172,8 @@ def without_framing_of_whole_body(seen, method):
     body = [part[1] for part in seen if not isinstance(part, str) and part[1] != "\n"]
     if len(body) == 1 or method == "HEAD":
         head = [line for line in head if not line.startswith(("Content-Length:", "Transfer-Encoding:"))]
+    if head and head[0].startswith("HTTP/1.1 400") and "Connection: close\r\n" in head:  # "Malformed HTTP requests"
+        head = [line for line in head if not line.startswith("Date:")]
     # Go runs the checks of /readyz in random order.
     return head[:1] + sorted(head[1:]) + [text_of("\n".join(sorted(part.splitlines())).encode()) for part in body]
 
@@ -179,9 +194,9 @@ def grpc_cases(client):
     yield "long event", client.grpc(WATCH, create(b"w"), is_open=True, meanwhile=lambda: client.put("w", 40_000))
     yield "range stream", client.grpc("/etcdserverpb.KV/RangeStream", field(1, b"k"))
     for fields in ({"content-type": "application/grpc+proto"}, {"content-type": "application/grpc+PROTO"},
-                   {"content-type": "application/grpc;charset=utf-8"},
+                   {"content-type": "application/grpc;charset=utf-8"}, {"content-type": "Application/GRPC"},
                    {"grpc-encoding": "identity"}, {"grpc-encoding": "GZIP"}, {"grpc-accept-encoding": "gzip"},
-                   {"grpc-timeout": "5S"}, {"hasleader": "True"},
+                   {"grpc-timeout": "5S"}, {"grpc-timeout": "5s"}, {"te": "Trailers"}, {"hasleader": "True"},
                    {"origin": "http://example.com"}):
         yield f"get with {fields}", client.grpc(RANGE, field(1, b"k"), fields=fields)
 
@@ -200,9 +215,11 @@ def gateway_cases_on_the_wire(client):
     yield "long transaction", client.http("POST", "/v3/kv/txn", json.dumps({"success": [{"request_range": everything}]}))
     for headers in ({"connection": "CLOSE"}, {"Connection": "Keep-Alive"}, {"te": "TRAILERS"}, {"Accept-Encoding": "GZIP"},
                     {"grpc-metadata-HASLEADER": "true"}, {"Origin": "HTTP://Example.com"}, {"Expect": "100-Continue"},
-                    {"Content-Type": "Application/JSON; Charset=UTF-8"}):
+                    {"Transfer-Encoding": "identity"}, {"Content-Type": "Application/JSON; Charset=UTF-8"}):
         yield f"get with {headers}", client.http("POST", "/v3/kv/range", key("none"), headers)
-    for method, path in (("OPTIONS", "/v3/watch"), ("GET", "/version"), ("GET", "/Version"),
+    for method, path in (("post", "/v3/kv/range"), ("PROPFIND", "/version"), ("OPTIONS", "/v3/watch"), ("GET", "/version"),
+                         ("GET", "/Version"), ("POST", "/v3/kv/range"), ("POST", "/v3/election/observe"),
+                         ("POST", "/v3/lease/keepalive"),
                          ("GET", "/health?serializable=True"), ("GET", "/readyz?verbose"), ("OPTIONS", "*")):
         yield f"{method} {path}", client.http(method, path, headers={"Origin": "http://example.com:80"})
 
@@ -219,6 +236,8 @@ def websocket_cases(client):
     for size in SIZES:
         yield f"event of {size}", client.websocket("/v3/watch", watch, meanwhile=lambda: client.put("w", size))
     yield "keep-alives", client.websocket("/v3/lease/keepalive", '{"ID":7}', '{"ID":8}')
+    yield "stream that fails", client.websocket("/v3/watch", '{"create_request":{"key":"dw==","start_revision":-1}}')
+    yield "stream that ends", client.websocket("/v3/lease/keepalive", '{"ID":7}', "x")
     yield "no route", client.websocket("/v3/nothing", "{}")
     for headers in (["Upgrade: WebSocket"], ["Connection: keep-alive, UPGRADE"], ["Sec-WebSocket-Protocol: Bearer, token"],
                     ["Sec-WebSocket-Protocol: bearer, token"], ["Sec-WebSocket-Protocol: chat"], ["Origin: http://example.com"],
@@ -227,6 +246,9 @@ def websocket_cases(client):
 
 
 def v2_cases(client):
+    """With indexes that count from the start: see "Indexes of the v2 API" in man/differences.md."""
+    first = int(re.search(r"X-Etcd-Index: (\d+)", "".join(client.http("GET", "/v2/keys/")))[1])
+    client.count_from = lambda text: V2_INDEX.sub(lambda found: found[1] + str(max(0, int(found[2]) - first)), text)
     form = {"Content-Type": "application/x-www-form-urlencoded"}
 
     def put(name, body="value=v", headers=None):
@@ -242,10 +264,17 @@ def v2_cases(client):
         yield f"set with {query}", put(f"case/{query.replace('=', '_')}?{query}", "")
     yield "form type in capitals", put("capitals", headers={"Content-Type": "Application/X-WWW-Form-Urlencoded; charset=UTF-8"})
     yield "no form type", put("plain", headers={"Content-Type": "text/plain"})
+    yield "set without the value", put("quiet?noValueOnSuccess=true")
+    yield "delete without the value", client.http("DELETE", "/v2/keys/quiet?noValueOnSuccess=true")
+    yield "failed comparison", put("plain?prevValue=other")
+    for kind in ("text/plain", "Application/JSON; charset=UTF-8"):
+        yield f"member as {kind}", client.http("PUT", "/v2/members/1", '{"peerURLs":["http://a:1"]}', {"Content-Type": kind})
     for method, path in (("GET", "/v2/keys/none"), ("HEAD", "/v2/keys/s"), ("POST", "/v2/keys/queue"), ("DELETE", "/v2/keys/s"),
                          ("PATCH", "/v2/keys/s"), ("OPTIONS", "/v2/keys/s"), ("GET", "/v2/keys/case?recursive=T&sorted=1"),
                          ("GET", "/v2/Keys/s"), ("GET", "/v2/keys/k?quorum=maybe"), ("GET", "/v2/members"),
                          ("GET", "/v2/members/leader"), ("PATCH", "/v2/members"), ("DELETE", "/v2/members/1"),
+                         ("HEAD", "/v2/members"), ("DELETE", "/v2/members"), ("DELETE", "/v2/members/x"),
+                         ("GET", "/v2/members/x"), ("PUT", "/v2/machines"),
                          ("GET", "/v2/machines"), ("POST", "/v2/stats/self"), ("GET", "/v2/")):
         yield f"{method} {path}", client.http(method, path, headers={"Origin": "http://example.com:80"})
 
@@ -265,6 +294,12 @@ def transcripts(cases, reference, flags, context):
 def difference(theirs, ours):
     lines = difflib.unified_diff(list(map(str, theirs)), list(map(str, ours)), n=0, lineterm="")
     return "\n".join(f"  {'etcd' if line[0] == '-' else 'ours'} {line[1:]}" for line in list(lines)[2:] if line[0] != "@")
+
+
+def is_as_expected(case, theirs, ours):
+    if case in MALFORMED:
+        return tuple(dict(frames[0][2])[":status"] for frames in (theirs, ours)) == MALFORMED[case]
+    return ours == theirs
 
 
 def main():
@@ -287,7 +322,7 @@ def main():
                 continue
             theirs, ours = transcripts(*setting)
             for name, expected in theirs.items():
-                if ours[name] == expected:
+                if is_as_expected((title, name), expected, ours[name]):
                     passed += 1
                 else:
                     failed += 1
