@@ -43,7 +43,7 @@ void send_response(const MemberPageParts& parts, rpc::HttpCall& call, int status
   response.status = status;
   response.headers.add("Content-Type", std::string(type));
   if (status >= 400) response.headers.add("X-Content-Type-Options", "nosniff");
-  response.headers.add("X-Etcd-Cluster-ID", base::hex(parts.membership.cluster_id()));
+  response.headers.add("X-Etcd-Cluster-Id", base::hex(parts.membership.cluster_id()));
   response.body = std::move(body);
   call.finish(std::move(response));
 }

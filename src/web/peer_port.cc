@@ -86,7 +86,7 @@ bool PeerPort::serve(const std::shared_ptr<HttpCall>& call) {
 
 rpc::Metadata PeerPort::headers() const {
   rpc::Metadata headers;
-  headers.append("X-Etcd-Cluster-ID", base::hex(transport_.us().cluster_id));
+  headers.append("X-Etcd-Cluster-Id", base::hex(transport_.us().cluster_id));
   return headers;
 }
 

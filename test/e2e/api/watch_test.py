@@ -190,9 +190,9 @@ class Load(WatchStreams):
         watch = self.watch()
         before = self.rss_mb()
         request = create(b"crowd")
-        for _ in range(135):
-            watch.send_many([request] * 2000)
-            self.assertFalse(any([watch.next(60).canceled for _ in range(2000)]))
+        for _ in range(540):  # in batches that fit the server's window
+            watch.send_many([request] * 500)
+            self.assertFalse(any([watch.next(60).canceled for _ in range(500)]))
         if not harness.SANITIZED and harness.differs("Uncommitted entries and queues"):
             self.assertLess(self.rss_mb() - before, 100)
         self.put(b"other")  # served meanwhile

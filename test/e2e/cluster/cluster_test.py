@@ -209,10 +209,12 @@ class PeerPortTest(unittest.TestCase):
                  b"failed to decode raft message (rafthttp: error limit exceeded)\n"),
             ]
             for method, path, given, body, status, text in rows:
+                if status == 421 and not harness.differs("A Raft message addressed to another member"):
+                    continue
                 with self.subTest(method=method, path=path, body=body):
                     got = harness.http_request(member.peer_url, path, method, body, given)
                     self.assertEqual((got[0], got[2]), (status, text))
-                    self.assertEqual(got[1].get("X-Etcd-Cluster-ID"), None if status == 405 else cluster)
+                    self.assertEqual(got[1].get("X-Etcd-Cluster-Id"), None if status == 405 else cluster)
                     self.assertEqual(got[1].get("X-Server-Version"), "3.7.5" if "/stream/" in path else None)
             for path, clean in (("/raft/stream", "/raft/stream/"), ("/members/promote", "/members/promote/"),
                                 ("//members", "/members"), ("/raft/./probing", "/raft/probing")):
@@ -223,6 +225,7 @@ class PeerPortTest(unittest.TestCase):
             self.assertTrue(json.loads(got[2])["OK"])
             member.ctl("put", "still", "here")
 
+    @harness.only_ours("A Raft message posted by a removed member")
     def test_a_removed_member_hears_that_it_is_to_stop(self):
         """For ever: also from members that started anew. What it sends by itself: a vote, and a database."""
         with harness.Cluster("--strict-reconfig-check=false") as cluster:

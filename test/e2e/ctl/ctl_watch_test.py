@@ -47,7 +47,8 @@ class Watch(unittest.TestCase):
                 member.restart()
                 member.ctl("put", "k", "after")
                 watch.expect("after")
-            self.assertNotIn("before", watch.output.text())
+            if harness.differs("etcdctl watch that reconnects"):
+                self.assertNotIn("before", watch.output.text())
 
     def test_lines_typed_while_events_come(self):
         with harness.Member() as member, Running(member, "watch", "-i") as watch:
@@ -77,6 +78,7 @@ class Watch(unittest.TestCase):
             self.assertEqual(done.returncode, 1)
             self.assertIn('command ["sh" "-c" "exit 7"] error (exit status 7)', done.stderr)
 
+    @harness.only_ours("etcdctl watch -i")
     def test_a_failing_program_gives_the_terminal_back(self):
         with harness.Member() as member:
             screen, terminal = pty.openpty()
@@ -122,6 +124,8 @@ class Snapshot(unittest.TestCase):
             self.assertEqual(path.stat().st_mode & 0o777, 0o600)
             member.ctl("snapshot", "save", str(Path(folder, "none", "x.db")), check=False)
             self.assertEqual([entry.name for entry in Path(folder).iterdir()], ["saved.db"])
+            if not harness.differs("etcdctl snapshot save is interrupted"):
+                return
             member.pause()
             with Running(member, "snapshot", "save", str(Path(folder, "half.db"))) as saving:
                 saving.expect("created temporary db file")
@@ -136,6 +140,7 @@ class Snapshot(unittest.TestCase):
 
 
 class Check(unittest.TestCase):
+    @harness.only_ours("etcdctl check gets SIGTERM")
     def test_interrupted_it_leaves_no_keys(self):
         with harness.Member() as member:
             for words, number in (["perf"], signal.SIGTERM), (["datascale", "--load=xl"], signal.SIGINT):
@@ -147,6 +152,7 @@ class Check(unittest.TestCase):
 
 
 class Completion(unittest.TestCase):
+    @harness.only_ours("Shell completion")
     def test_bash_asks_the_program(self):
         script = harness.ctl("completion", "bash", endpoint="127.0.0.1:1").stdout
         words = ["etcdctl lea", "etcdctl lease k", "etcdctl get --sort"]

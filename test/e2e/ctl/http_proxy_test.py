@@ -75,11 +75,13 @@ class BehindAProxy(unittest.TestCase):
             done = ctl(proxied_url, "3s", HTTPS_PROXY=refusing.address)
             self.assertNotEqual(done.returncode, 0)
             self.assertIn("failed to do connect handshake", done.stderr)
-            verbose = Proxy((host, int(port)), b"HTTP/1.1 200 OK\r\nVia: " + b"x" * 20_000 + b"\r\n\r\n")
-            self.assertIn("the header is too long", ctl(proxied_url, "3s", HTTPS_PROXY=verbose.address).stderr)
+            if harness.differs("Sizes of inputs"):
+                verbose = Proxy((host, int(port)), b"HTTP/1.1 200 OK\r\nVia: " + b"x" * 20_000 + b"\r\n\r\n")
+                self.assertIn("the header is too long", ctl(proxied_url, "3s", HTTPS_PROXY=verbose.address).stderr)
             done = ctl(member.client_url, HTTPS_PROXY="http://user:secret@127.0.0.1:99999")
             self.assertEqual(done.stdout, "OK\n")
-            self.assertIn("HTTPS_PROXY is not a valid URL", done.stderr)
+            if harness.differs("A mistyped flag or command"):
+                self.assertIn("HTTPS_PROXY is not a valid URL", done.stderr)
             self.assertNotIn("secret", done.stderr)
 
 

@@ -31,6 +31,7 @@ class Names(unittest.TestCase):
         wait_until("it has published its name", lambda: f"{number}, started, {name}," in self.ctl("member", "list").stdout)
         return number
 
+    @harness.only_ours("Member names")
     def test_each_command_takes_a_name_even_one_that_looks_like_an_id(self):
         self.start("one", "db2")
         for member in (*self.cluster.members, self.first):
@@ -42,6 +43,7 @@ class Names(unittest.TestCase):
         wait_until("the promotion", lambda: number in self.ctl("member", "promote", "0123456789abcdef").stdout)
         self.assertIn(self.cluster.id_of(self.cluster.members[1]), self.ctl("member", "remove", "db2").stdout)
 
+    @harness.only_ours("Member names")
     def test_doubt_changes_nothing(self):
         self.start("twin")
         self.start_learner("twin")
@@ -75,7 +77,8 @@ class Names(unittest.TestCase):
         before = lists()
         self.assertTrue(before)
         self.assertIn("bad leader transferee", self.ctl("move-leader", "abc").stderr)
-        self.assertNotEqual(lists(), before)  # That may have been a name.
+        if harness.differs("Member names"):
+            self.assertNotEqual(lists(), before)  # That may have been a name.
         before = lists()
         self.first.ctl("move-leader", own)
         self.first.ctl("member", "update", learner, f"--peer-urls={self.cluster.members[1].peer_url}")

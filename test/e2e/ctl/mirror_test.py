@@ -31,6 +31,8 @@ class Mirrors(unittest.TestCase):
 
     def stop(self, mirror):
         mirror[0].send_signal(signal.SIGTERM)
+        if not harness.differs("etcdctl make-mirror gets a signal"):
+            return None
         self.assertEqual(mirror[0].wait(20), 0)
         mirror[1].thread.join(20)
         return int(re.search(r"--rev=(\d+)", mirror[1].text())[1])
@@ -134,6 +136,7 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following()
         self.stop(mirror)
 
+    @harness.only_ours("etcdctl make-mirror into its own")
     def test_the_source_is_refused_as_the_destination(self):
         self.source.ctl("put", "a/x", "1")
         before = self.source.status()["header"]["revision"]
@@ -148,6 +151,7 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following("a/later", "b/later")
         self.stop(mirror)
 
+    @harness.only_ours("etcdctl make-mirror with an unreachable")
     def test_reports_an_unreachable_cluster_and_an_oversized_key(self):
         self.destination.stop()
         mirror = self.mirror()
@@ -158,6 +162,7 @@ class Mirrors(unittest.TestCase):
         self.assertIsNotNone(mirror[1].wait_for("key long: etcdserver: request is too large", 20))
         self.assertEqual(mirror[0].wait(20), 1)
 
+    @harness.only_ours("etcdctl make-mirror with an unreachable")
     def test_reports_each_unreachable_member_once(self):
         with socket.create_server(("127.0.0.1", 0)) as other:
             url = f"http://127.0.0.1:{other.getsockname()[1]}"
@@ -302,6 +307,7 @@ class Mirrors(unittest.TestCase):
         harness.wait_until("the changes", lambda: (root.get("a/1"), root.get("a/2")) == (None, "y"))
         self.stop(mirror)
 
+    @harness.only_ours("etcdctl make-mirror with an unreachable")
     def test_batches_shrink_to_the_limits_of_the_destination(self):
         self.destination.flags += ["--max-request-bytes=262144", "--max-txn-ops=10"]
         self.destination.restart()

@@ -33,6 +33,7 @@ def join(member, newcomer, *options):
 
 
 class ForceNewClusterTest(unittest.TestCase):
+    @harness.only_ours("--force-new-cluster")
     def test_one_of_three_goes_on_alone_and_others_join(self):
         newcomer = harness.Member(name="new")
         with Cluster(STEADY_3S) as cluster:
@@ -67,6 +68,7 @@ class ForceNewClusterTest(unittest.TestCase):
             finally:
                 newcomer.remove()
 
+    @harness.only_ours("--force-new-cluster")
     def test_members_that_still_run_are_reported(self):
         with Cluster() as cluster:
             forced, running, down = cluster.members
@@ -78,6 +80,7 @@ class ForceNewClusterTest(unittest.TestCase):
             self.assertEqual([(line["level"], line["address"]) for line in warnings], [("error", running.peer_url)])
             self.assertEqual(members(forced), [(forced.name, False)])
 
+    @harness.only_ours("--force-new-cluster")
     def test_a_learner_and_a_member_with_learners(self):
         learner = harness.Member(name="learner")
         with Cluster(size=1) as cluster:
@@ -100,6 +103,7 @@ class ForceNewClusterTest(unittest.TestCase):
             finally:
                 learner.remove()
 
+    @harness.only_ours("A damaged log or store")
     def test_a_log_that_ends_before_the_store_is_left_as_it_is(self):
         """As after a log was put back from a backup: real etcd refuses it in the same words."""
         with Cluster(STEADY_3S) as cluster:

@@ -185,4 +185,4 @@ class Auto(LineageCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=3)
+    harness.main(at_a_time=3, only_ours="Members with the same IDs")

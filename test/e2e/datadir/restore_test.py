@@ -52,7 +52,8 @@ class Restore(unittest.TestCase):
     def refused(self, done, text, code=1):
         self.assertEqual(done.returncode, code, done.stderr)
         self.assertIn(text, done.stderr)
-        self.assertEqual([name for name in files_below(self.dir) if name != "altered.db"], [])
+        if harness.differs("etcdutl snapshot restore that fails"):
+            self.assertEqual([name for name in files_below(self.dir) if name != "altered.db"], [])
 
     def test_status(self):
         done = utl("snapshot", "status", self.file, "-w", "json", cwd=self.dir)
@@ -102,6 +103,7 @@ class Restore(unittest.TestCase):
             self.assertEqual(done.stderr.count("added member"), 3)
             self.assertTrue((self.dir / f"{name}.etcd/member/wal").is_dir())
 
+    @harness.only_ours("Members with the same IDs")
     def test_a_member_that_was_not_restored_brings_nothing_back(self):
         with harness.Cluster() as cluster:
             *restored, old = cluster.members
@@ -127,6 +129,7 @@ class Restore(unittest.TestCase):
             for member in restored:
                 self.assertEqual(member.ctl("get", "", "--prefix", "--keys-only").stdout.split(), ["before", "new"])
 
+    @harness.only_ours("Members with the same IDs")
     def test_the_members_of_an_earlier_restore_do_not_overwrite_a_later_one(self):
         with harness.Cluster("--strict-reconfig-check=false", size=1) as cluster:
             first = cluster.members[0]
@@ -154,6 +157,7 @@ class Restore(unittest.TestCase):
             self.assertEqual(first.ctl("get", "k1", "--print-value-only").stdout, "new\n")
             self.assertEqual(first.status()["raftTerm"], term)
 
+    @harness.only_ours("etcdutl snapshot restore that fails")
     def test_refuses_a_cut_file(self):
         self.refused(self.restore(file=self.altered(lambda data: data[:4096 * 2 + 32])), "expected sha256 [")
         without = self.altered(lambda data: data[:-32])
@@ -167,6 +171,7 @@ class Restore(unittest.TestCase):
 
         self.refused(self.restore(file=self.altered(flip)), "expected sha256 [")
 
+    @harness.only_ours("Progress of etcdutl")
     def test_on_a_terminal_progress_is_shown_and_wiped_away(self):
         ours, theirs = os.openpty()
         process = subprocess.Popen([UTL, "snapshot", "restore", self.file, "--data-dir", "data"], cwd=self.dir, stdin=theirs,
@@ -191,6 +196,7 @@ class Restore(unittest.TestCase):
         done = self.restore("--skip-hash-check", file=self.altered(lambda data: data[:-32]))
         self.assertEqual(done.returncode, 0, done.stderr)
 
+    @harness.only_ours("etcdutl snapshot restore into a directory")
     def test_takes_a_new_file_system(self):
         (self.dir / "data/lost+found").mkdir(parents=True)
         done = self.restore()

@@ -23,7 +23,7 @@ OWN_PATHS = re.compile(r"/(kv|ui|health/can-stop|health/report|v3alpha|v3/browse
 OWN_FILES = re.compile(r"/member/store(/|$)")
 OWN_VARIABLES = ("LD_PRELOAD", "ETCD_DNS_SERVERS", "ETCDCTL_API")
 OWN_TEST_PROGRAMS = ("alter_store_client", "embed_client", "object_store_client")
-FILE_EVENTS = ("open", "os.listdir", "os.scandir", "shutil.rmtree", "shutil.copytree",
+FILE_EVENTS = ("open", "os.listdir", "os.scandir", "os.remove", "os.rename", "os.truncate", "shutil.rmtree", "shutil.copytree",
                "pathlib.Path.glob", "pathlib.Path.rglob")
 UNKNOWN = re.compile(r"unknown (command|flag|shorthand flag)|flag provided but not defined")
 MARK = re.compile(r"\b(?:differs\(|only_ours[(=])\s*(?:\"((?:[^\"\\]|\\.)*)\")?")
@@ -68,13 +68,13 @@ def output_of(*command):
 
 
 def is_own_server_flag(program, flag):
-    if re.search(rf"--{re.escape(flag)}\s", output_of(program, "--help")):
-        return False
     probe = ("--version", f"--{flag}=")
     return bool(UNKNOWN.search(output_of(program, *probe))) and not UNKNOWN.search(output_of(f"{OURS}/etcd", *probe))
 
 
 def own_server_setting(program, arguments, environment):
+    if "--initial-cluster-state=auto" in arguments or environment.get("ETCD_INITIAL_CLUSTER_STATE") == "auto":
+        return "--initial-cluster-state=auto"
     flags = [match[1] for argument in arguments if (match := re.match(r"--?([a-z][\w-]*)", argument))]
     flags += [name.removeprefix("ETCD_").lower().replace("_", "-") for name in environment if name.startswith("ETCD_")]
     return next((f"--{flag}" for flag in flags if is_own_server_flag(program, flag)), None)

@@ -94,6 +94,7 @@ class Lifecycle(unittest.TestCase):
             cluster.start()
             self.check_data(member, data)
 
+    @harness.only_ours("A data directory that is deleted")
     def test_deleted_data_directories_are_noticed(self):
         with Cluster() as cluster:
             fill(cluster, 2)
@@ -111,6 +112,7 @@ class Lifecycle(unittest.TestCase):
                 self.assertIn("disappeared while the member ran", member.log.lines[-1])
             self.assertNotEqual(kept.ctl("put", "key", "value", "--command-timeout=1s", check=False).returncode, 0)
 
+    @harness.only_ours("A data directory that is deleted")
     def test_a_store_that_is_replaced_is_not_marked(self):
         with Cluster() as cluster:
             member = cluster.members[0]

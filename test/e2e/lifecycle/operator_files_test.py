@@ -62,6 +62,7 @@ def create_files(member):
     member.ctl("defrag", "--command-timeout=2s", "--dial-timeout=1s", check=False)
 
 
+@harness.only_ours("A data directory that is deleted")
 class Running(unittest.TestCase):
     def test_a_wiped_directory_stays_away_and_the_member_is_added_again(self):
         with Cluster() as cluster:
@@ -169,6 +170,7 @@ class Running(unittest.TestCase):
 
 
 class Stopped(unittest.TestCase):
+    @harness.only_ours("Store")
     def test_a_copy_that_is_put_back_opens_as_what_was_copied(self):
         for end in (Member.stop, Member.kill):
             with Member(*SMALL_LOG) as member:
@@ -188,6 +190,7 @@ class Stopped(unittest.TestCase):
                     self.assertEqual(contents(member.restart()), data | added)
                     member.stop()
 
+    @harness.only_ours("Store")
     def test_a_copy_of_a_go_directory_that_is_put_back_replaces_the_store(self):
         with Member() as member:
             data = write(member, b"copied")
@@ -201,6 +204,7 @@ class Stopped(unittest.TestCase):
             self.assertEqual(contents(member.start()), data)
             self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
 
+    @harness.only_ours("Store")
     def test_a_database_that_is_left_over_from_a_later_run_is_not_used(self):
         with Member() as member:
             data = write(member, b"copied")
@@ -228,9 +232,11 @@ class Stopped(unittest.TestCase):
             member.stop()
             shutil.copy(member.root / "saved.db", member.data_dir / "member/snap/db")
             self.assertEqual(contents(member.start()), data)
-            self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
+            if harness.differs("Store"):
+                self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
             self.assertEqual(contents(member.restart()), data)
 
+    @harness.only_ours("A damaged log or store")
     def test_a_snapshot_of_another_cluster_is_refused(self):
         with Member() as other, Member() as member:
             write(member, b"own")
@@ -239,6 +245,7 @@ class Stopped(unittest.TestCase):
             self.assertEqual(member.launch().wait(), 1)
             self.assertIn("etcdutl snapshot restore", json.loads(member.log.lines[-1])["error"])
 
+    @harness.only_ours("A damaged log or store")
     def test_a_snapshot_that_the_log_does_not_reach_is_refused(self):
         with Member(*SMALL_LOG) as member:
             data = write(member, b"first", 1)

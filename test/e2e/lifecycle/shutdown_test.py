@@ -115,6 +115,7 @@ class Shutdown(unittest.TestCase):
             for process, log, _ in proxies:
                 self.assertEqual(process.wait(harness.STOP_SECONDS_MAX), -signal.SIGTERM, log.text())
 
+    @harness.only_ours("Metrics and logs")
     def test_go_goroutines_counts_connections_and_calls(self):
         def goroutines():
             return float(re.search(r"^go_goroutines (\S+)$", member.get("/metrics")[2].decode(), re.M)[1])

@@ -58,6 +58,10 @@ class Man(unittest.TestCase):
             with self.subTest(flag):
                 self.assertNotIn("flag provided but not defined", run(harness.SERVER, flag + "=", "--version"))
 
+    def check_described(self, shown, described):
+        """The pages also describe what Go etcd's programs lack."""
+        self.assertEqual(sorted(shown), sorted(described if harness.differs("Additional commands") else described & shown))
+
     def test_etcdctl(self):
         page = plain("etcdctl.1")
         sections = dict(re.findall(r"^\.S[SH] (.*)\n((?:(?!\.S[SH] ).*\n)*)", page, re.MULTILINE))
@@ -70,9 +74,11 @@ class Man(unittest.TestCase):
             commands[name].add("--cluster")
         overview = run(harness.CTL, "--help")
         for name, described in commands.items():
+            if not harness.differs("Additional commands") and f"\n  {name.split()[0]} " not in overview:
+                continue
             with self.subTest(name):
                 self.assertIn(name.split()[0], overview)
-                self.assertEqual(sorted(listed(run(harness.CTL, *name.split(), "--help")) - {"--help"}), sorted(described))
+                self.check_described(listed(run(harness.CTL, *name.split(), "--help")) - {"--help"}, described)
 
     def test_benchmark(self):
         program = harness.CTL.removesuffix("etcdctl") + "benchmark"
@@ -103,13 +109,13 @@ class Man(unittest.TestCase):
         overall = tags(sections.pop("GLOBAL FLAGS"))
         commands = {re.sub(r"( [A-Z]+)+$", "", title): tags(text) for title, text in sections.items() if title[0].islower()}
         names = re.findall(r"^  ([a-z][a-z-]*) ", run(program, "--help").split("Available Commands")[1], re.MULTILINE)
-        self.assertEqual({name.split()[0] for name in commands}, set(names) - {"help"} | ({"check"} - set(names)))
+        self.check_described(set(names) - {"help"} | {"check"}, {name.split()[0] for name in commands})
         for name, described in commands.items():
-            if name in ("check", "completion", "version") and not harness.differs("Help texts"):
+            if (name in ("completion", "version") or name.split()[0] not in names) and not harness.differs("Help texts"):
                 continue
             with self.subTest(name):
                 shown, handed_down = run(program, *name.split(), "--help").split("Global Flags")
-                self.assertEqual(sorted(listed(shown) - {"--help"}), sorted(described))
+                self.check_described(listed(shown) - {"--help"}, described)
                 self.assertEqual(sorted(listed(handed_down)), sorted(overall))
 
     @harness.only_ours("Help texts")

@@ -66,6 +66,7 @@ def leave_behind(cluster, leader, lagging):
 
 
 class CatchUp(unittest.TestCase):
+    @harness.only_ours("Log kept during a snapshot")
     def test_one_snapshot_although_much_is_written_during_the_transfer(self):
         cluster = Cluster(*FLAGS, "--max-wals=1")
         leader, _, lagging = cluster.members
@@ -105,6 +106,7 @@ class CatchUp(unittest.TestCase):
                 self.assertIn(b"store is corrupt", body)
             cluster.put("still", "writable", at=lagging)
 
+    @harness.only_ours("GET /members")
     def test_a_partitioned_member_refuses_to_list_the_members(self):
         with Cluster() as cluster:
             alone, *others = cluster.members
@@ -132,7 +134,7 @@ class CatchUp(unittest.TestCase):
             headers = harness.http_request(first.peer_url, "/members")[1]
             sender = cluster.id_of(second)
             stale = {"X-Server-From": sender, "X-Server-Version": "3.7.0", "X-Min-Cluster-Version": "3.0.0",
-                     "X-Etcd-Cluster-ID": headers["X-Etcd-Cluster-ID"], "X-Raft-To": "1234"}
+                     "X-Etcd-Cluster-ID": headers["X-Etcd-Cluster-Id"], "X-Raft-To": "1234"}
             self.assertEqual(harness.http_request(first.peer_url, f"/raft/stream/message/{sender}", headers=stale)[0], 412)
             self.assertTrue(first.log.wait_for("ignored streaming request; ID mismatch", harness.START_SECONDS_MAX))
             second.kill()

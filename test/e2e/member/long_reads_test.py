@@ -119,6 +119,7 @@ class LongReads(unittest.TestCase):
         self.assertEqual(pairs(second), [(b"kb", b"3")])
         harness.wait_until("all slots are free", lambda: self.long_reads() == 0)
 
+    @harness.only_ours("Long reads and writes")
     def test_writes_whose_responses_wait_hold_up_only_their_own_flow(self):
         self.start()
         slow, blockers = self.hold_sorted_slots()
@@ -134,6 +135,7 @@ class LongReads(unittest.TestCase):
         open_window(slow, last)
         self.assertTrue(slow.finish(last))
 
+    @harness.only_ours("Long reads and writes")
     def test_stalled_sorted_responses_give_way_and_are_sorted_again(self):
         self.start()
         expected = pairs(self.call(RANGE, sorted_by(BY_MOD)))
@@ -145,6 +147,7 @@ class LongReads(unittest.TestCase):
                 self.call(DELETE, ALL)
                 self.call(COMPACT, field(1, int(self.member.status()["header"]["revision"])) + field(2, 1))
 
+    @harness.only_ours("Long reads and writes")
     def test_the_response_to_a_write_is_completed_after_a_snapshot_has_replaced_the_store(self):
         # While a follower is paused, a stall of the other one must not cost the leader its quorum.
         with harness.Cluster(*FLAGS, "--election-timeout=10000") as cluster:
@@ -171,6 +174,7 @@ class LongReads(unittest.TestCase):
                 for writes in ((), (put(b"x", b""),)):
                     self.assertEqual(pairs(range_responses(self.call(TXN, txn(*writes, field(1, request))))[0]), expected)
 
+    @harness.only_ours("Long reads and writes")
     def test_more_stalled_reads_than_slots_block_no_other(self):
         self.start()
         slow = self.connect(0)
@@ -182,6 +186,7 @@ class LongReads(unittest.TestCase):
         open_window(slow, streams[-1])
         self.assertEqual(len(pairs(slow.finish(streams[-1])[5:])), 600)
 
+    @harness.only_ours("Long reads and writes")
     def test_a_member_stops_while_reads_wait(self):
         self.start()
         slow, blockers = self.hold_sorted_slots()

@@ -34,6 +34,7 @@ def wait_for_writes(member):
 
 
 class Quota(unittest.TestCase):
+    @harness.only_ours("A write over the quota")
     def test_exactly_the_acknowledged_puts_are_stored(self):
         with harness.Member(QUOTA) as member:
             acknowledged = put_at_once(member, [f"key{i:03}" for i in range(300)])
@@ -42,6 +43,7 @@ class Quota(unittest.TestCase):
             self.assertEqual(member.ctl("get", "key", "--prefix", "--keys-only").stdout.split(), sorted(acknowledged))
             self.assertLess(int(member.status()["dbSizeInUse"]), 500000)
 
+    @harness.only_ours("NOSPACE alarm")
     def test_the_alarm_of_a_dead_member_ends(self):
         with harness.Cluster(QUOTA, STEADY_5S) as cluster:
             raiser = cluster.followers()[0]
@@ -54,6 +56,7 @@ class Quota(unittest.TestCase):
             leader.ctl("compact", str(revision))
             wait_for_writes(leader)
 
+    @harness.only_ours("NOSPACE alarm")
     def test_the_alarm_starts_the_configured_compaction(self):
         with harness.Member(QUOTA, "--auto-compaction-mode=revision", "--auto-compaction-retention=5") as member:
             self.assertLess(len(put_at_once(member, ["key"] * 150)), 150)

@@ -32,6 +32,7 @@ class SilentLink(HealthCase):
 
 
 class Readiness(HealthCase):
+    @harness.only_ours("Health model")
     def test_a_restarted_member_is_ready_once_the_others_can_dial_it(self):
         with forwarded_cluster(STEADY_3S) as (cluster, ports):
             for member in cluster.members:

@@ -119,4 +119,4 @@ class SnapshotInstallTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main(at_a_time=2)
+    harness.main(at_a_time=2, only_ours="Snapshots of the log")

@@ -77,6 +77,7 @@ class Names(Processes):
         self.assertTrue(a.log.wait_for(f"lookup {SILENT}", harness.START_SECONDS_MAX), a.log.text())
         a.stop()  # The lookup that still runs does not keep the process.
 
+    @harness.only_ours("Host names that do not")
     def test_a_member_joins_while_another_name_does_not_resolve(self):
         cluster = self.cluster(["c.example.test", "d.example.test", "gone.example.test"], "--strict-reconfig-check=false")
         cluster.start()
@@ -90,6 +91,7 @@ class Names(Processes):
         self.assertNotIn("failed to resolve URL Host", joiner.log.text())
         harness.wait_until("the key", lambda: joiner.ctl("get", "k", "--consistency=s").stdout == "k\nv\n")
 
+    @harness.only_ours("Host names that do not")
     def test_a_peer_certificate_matches_by_one_name_while_others_hang(self):
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
@@ -111,6 +113,7 @@ class Names(Processes):
         alone = harness.ctl("get", "k", "--dial-timeout=1s", "--command-timeout=1s", endpoint=f"{SILENT}:1", check=False)
         self.assertIn("deadline exceeded", alone.stderr)
 
+    @harness.only_ours("Host names that do not")
     def test_localhost_needs_no_hosts_file_and_no_dns(self):
         member = self.managed(harness.Member())
         member.client_url, member.peer_url = with_host(member.client_url, "localhost"), with_host(member.peer_url, "localhost")
@@ -121,6 +124,7 @@ class Names(Processes):
 
 
 class Wildcards(Processes):
+    @harness.only_ours("Listening on both")
     def test_a_member_listens_on_both_wildcard_addresses(self):
         with socket.socket(socket.AF_INET6) as probe:
             try:

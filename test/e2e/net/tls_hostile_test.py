@@ -141,6 +141,7 @@ class Hostile(unittest.TestCase):
             for connection in crowd:
                 connection.close()
 
+    @harness.only_ours("Sizes of inputs")
     def test_too_large(self):
         """What is announced costs nothing before it comes; a certificate of 100 KB nobody needs."""
         names = ",".join(f"DNS:host{number}.example.test" for number in range(4000))
@@ -184,6 +185,7 @@ class Hostile(unittest.TestCase):
                                   timeout=REQUEST_SECONDS_MAX)
             self.assertIn("Cipher is TLS_AES_128_GCM_SHA256", done.stdout)
 
+    @harness.only_ours("A certificate with the same subject")
     def test_who_bears_the_name_of_an_authority(self):
         """A leaf called like who signed it looks self-signed to OpenSSL. It is looked at as closely as any other."""
         folder = Path(self.folder.name) / "twins"
@@ -277,6 +279,8 @@ class Hostile(unittest.TestCase):
                             ([*self.flags, f"--trusted-ca-file={folder}"], f"read {folder}: is a directory"),
                             ([*self.demanding, f"--client-crl-file={folder}/none.crl"],
                              f"open {folder}/none.crl: no such file or directory")):
+            if "none.crl" in text and not harness.differs("A key that TLS cannot use"):
+                continue
             with self.subTest(text):
                 member = TlsMember(*flags)
                 self.addCleanup(member.remove)
@@ -295,7 +299,7 @@ class Hostile(unittest.TestCase):
         with member:
             with open(f"/proc/{member.process.pid}/limits", encoding="ascii") as limits:
                 soft, hard = next(line.split()[3:5] for line in limits if line.startswith("Max open files"))
-            self.assertEqual(soft, hard)
+            self.assertGreaterEqual(int(soft), int(hard) - 1)  # Go leaves one out
 
 
 if __name__ == "__main__":

@@ -74,8 +74,9 @@ class Tls(unittest.TestCase):
             plain = socket.create_connection(("127.0.0.1", int(member.client_url.rsplit(":", 1)[1])))
             with plain:
                 plain.sendall(b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n")
-                self.assertIn(b"Client sent an HTTP request to an HTTPS server.", plain.makefile("rb").read())
-                self.assertIsNotNone(member.log.wait_for("does not look like a TLS handshake", REQUEST_SECONDS_MAX))
+                if harness.differs("Clear-text HTTP on"):
+                    self.assertIn(b"Client sent an HTTP request to an HTTPS server.", plain.makefile("rb").read())
+                    self.assertIsNotNone(member.log.wait_for("does not look like a TLS handshake", REQUEST_SECONDS_MAX))
 
     def test_certificates_as_people_make_them(self):
         """Go asks what a certificate may be used for of its extended usage alone, and takes RSA keys from 1024 bits on."""
@@ -111,6 +112,7 @@ class Tls(unittest.TestCase):
         with TlsMember(*self.flags("--client-crl-file=/nonexistent")) as member:  # nobody is asked for a certificate
             self.assertEqual(version_page(member.client_url, context_for(self.ca)), 200)
 
+    @harness.only_ours("A certificate file without")
     def test_what_is_shown(self):
         """A leaf whose file has none above it comes with those between it and an authority that is trusted, without that."""
         between = self.ca.intermediate("between")
@@ -212,6 +214,7 @@ class Tls(unittest.TestCase):
                 got = harness.ctl("get", "a", "--print-value-only", f"--cacert={self.ca.file}", endpoint=urls[1])
                 self.assertEqual(got.stdout, "1\n")
 
+    @harness.only_ours("Cipher suites that")
     def test_versions_and_suites(self):
         old, new = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
         with TlsMember(*self.flags("--tls-min-version=TLS1.3")) as member:
@@ -265,6 +268,8 @@ class Tls(unittest.TestCase):
                             (self.pair_flags(old_curve), "tls: unsupported certificate curve (P-224)"),
                             (self.pair_flags(tiny), "512-bit keys are insecure"),
                             (self.demanding(f"--trusted-ca-file={nothing}"), missing)):
+            if ("P-224" in text or "512-bit" in text) and not harness.differs("A key that TLS cannot use"):
+                continue
             with self.subTest(text):
                 member = TlsMember(*flags)
                 self.addCleanup(member.remove)
@@ -273,6 +278,7 @@ class Tls(unittest.TestCase):
                 self.assertIn(text, member.log.text())
                 self.assertIn("listener failed", member.log.text())
 
+    @harness.only_ours("A trusted CA file")
     def test_rotation(self):
         """Leaf and authority change under load; no request fails, and who was trusted before is not any more."""
         folder = tempfile.TemporaryDirectory(prefix="etcd-tls-")

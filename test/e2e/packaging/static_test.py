@@ -79,4 +79,4 @@ class Static(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Program files")

@@ -146,6 +146,7 @@ def closed_by_other(connection):
 
 
 class Bytes(unittest.TestCase):
+    @harness.only_ours("etcd gateway when one side")
     def test_half_close(self):
         """The backend sees the end of the request and answers; the client still reads."""
         def serve(connection):
@@ -155,9 +156,11 @@ class Bytes(unittest.TestCase):
             with client.makefile("rb") as answer:
                 self.assertEqual(json.loads(answer.read()), list(sent))
 
+    @harness.only_ours("etcd gateway when one side")
     def test_without_splice(self):
         self.test_both_ways_at_once(seccomp.refusing(errno.ENOSYS, "splice"))
 
+    @harness.only_ours("etcd gateway when one side")
     def test_both_ways_at_once(self, limits=None):
         results = queue.Queue()
 
@@ -430,6 +433,7 @@ class StartAndEnd(unittest.TestCase):
         self.assertEqual(done.returncode, 1)
         self.assertTrue(done.stderr.endswith(f"listen tcp 127.0.0.1:{port}: bind: address already in use\n"))
 
+    @harness.only_ours("etcd gateway when one side")
     def test_end(self):
         """After SIGTERM who is silent is closed, nobody new is taken; it dies of the signal."""
         with Backend(echo) as backend, Gateway(f"--endpoints={backend.address}") as gateway:

@@ -58,7 +58,7 @@ def read(target, key):
     return target.ctl("get", key, "--print-value-only").stdout.strip()
 
 
-@harness.only_ours("grpc-proxy leasing")
+@harness.only_ours("grpc-proxy leasing under")
 class Leasing(unittest.TestCase):
     FLAG = "--experimental-leasing-prefix=own/"
 

@@ -20,12 +20,14 @@ class Setups(unittest.TestCase):
             listed = first.ctl("--user=root:root", "member", "list").stdout
             self.assertTrue(all(address in listed for address in both), listed)
 
+    @harness.only_ours("grpc-proxy request size")
     def test_a_put_larger_than_4_mib(self):
         with harness.Member("--max-request-bytes=10485760") as member:
             with Proxy(member, "--max-send-bytes=10485760", "--max-recv-bytes=10485760") as proxy:
                 proxy.ctl("--max-request-bytes=10485760", "--command-timeout=60s", "put", "big", stdin="x" * 5_000_000)
                 self.assertEqual(len(proxy.ctl("--command-timeout=60s", "get", "big", "--print-value-only").stdout), 5_000_001)
 
+    @harness.only_ours("grpc-proxy with a learner")
     def test_a_learner_among_the_endpoints(self):
         with harness.Cluster(size=1) as cluster:
             voter = cluster.members[0]

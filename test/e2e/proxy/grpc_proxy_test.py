@@ -96,6 +96,7 @@ class GrpcProxyTest(unittest.TestCase):
             proxy.process.send_signal(signal.SIGTERM)
             self.assertEqual(proxy.process.wait(SECONDS_MAX), -signal.SIGTERM)
 
+    @harness.only_ours("Coalesced watches")
     def test_watches_share_one(self):
         before = watchers_of(self.member)
         with Proxy(self.member) as proxy:
@@ -129,6 +130,7 @@ class GrpcProxyTest(unittest.TestCase):
             for watch in watches:
                 self.assertEqual([watch.value(), watch.value()], [b"1", b"2"])
 
+    @harness.only_ours("Coalesced watches")
     def test_watches_of_one_key_that_begin_elsewhere(self):
         """A watch for a future revision is not coalesced with others, and an idle watch gets the member's progress."""
         with Proxy(self.member) as proxy:
@@ -173,6 +175,7 @@ class GrpcProxyTest(unittest.TestCase):
             entry = json.loads(self.member.ctl("get", "proxies/" + min(both), "--print-value-only").stdout)
             self.assertEqual((entry["Op"], entry["Addr"], list(json.loads(entry["Metadata"]))), (0, min(both), ["name"]))
 
+    @harness.only_ours("grpc-proxy locks")
     def test_locks_and_elections(self):
         with Proxy(self.member, "--namespace=room/") as proxy, Proxy(proxy) as second:
             done = second.ctl("lock", "l", "--", "sh", "-c", "echo $ETCD_LOCK_KEY; exit 3", check=False)
@@ -191,6 +194,7 @@ class GrpcProxyTest(unittest.TestCase):
                 connection.call("/v3electionpb.Election/Resign", field(1, won))
             self.assertEqual(self.member.ctl("get", "--prefix", "room/", "--keys-only").stdout, "")
 
+    @harness.only_ours("grpc-proxy cache after")
     def test_answers_are_kept_until_something_changes(self):
         with harness.Member() as member, Proxy(member) as proxy:
             def read(*more):
@@ -221,6 +225,7 @@ class GrpcProxyTest(unittest.TestCase):
             with Watch(proxy.url, b"k", token=token), Watch(proxy.url, b"k", token="old.1") as watch:
                 self.assertEqual(watch.created[6], b"rpc error: code = Unauthenticated desc = etcdserver: invalid auth token")
 
+    @harness.only_ours("Open watches when")
     def test_who_lost_a_right_hears_no_more(self):
         with harness.Member() as member, Proxy(member) as proxy:
             root = enable(member)
@@ -236,6 +241,7 @@ class GrpcProxyTest(unittest.TestCase):
                 self.assertEqual(kept.value(), b"2")
                 self.assertNotIn(11, lost.next())
 
+    @harness.only_ours("grpc-proxy leasing with a deleted")
     def test_leasing(self):
         flags = ("--experimental-leasing-prefix=own/",)
 
@@ -273,6 +279,7 @@ class GrpcProxyTest(unittest.TestCase):
             member.ctl("lease", "revoke", lease)
             self.assertEqual(read(first), "")
 
+    @harness.only_ours("grpc-proxy at a stop")
     def test_a_proxy_that_stops_gives_up_its_keys_and_its_registration(self):
         flags = ("--experimental-leasing-prefix=own/", "--resolver-prefix=own-address", "--resolver-ttl=600")
         with harness.Member() as member, Proxy(member, *flags) as proxy:
@@ -283,6 +290,7 @@ class GrpcProxyTest(unittest.TestCase):
             self.assertEqual(proxy.process.wait(SECONDS_MAX), -signal.SIGTERM)
             self.assertEqual(keys(), [])
 
+    @harness.only_ours("grpc-proxy leasing while")
     def test_leasing_covers_writes_of_a_proxy_that_has_not_heard_from_a_member(self):
         flags = ("--experimental-leasing-prefix=own/",)
         with harness.Member() as member, Proxy(member, *flags) as owner:
@@ -306,6 +314,7 @@ class GrpcProxyTest(unittest.TestCase):
                 self.assertTrue(connection.finish(put(connection, b"3", (b"token", b"left.1"))))
                 self.assertEqual(owner.ctl("get", "k", "--print-value-only").stdout, "3\n")
 
+    @harness.only_ours("grpc-proxy leasing while")
     def test_leasing_covers_writes_right_after_authentication_is_disabled(self):
         flags = ("--experimental-leasing-prefix=own/",)
         with harness.Member("--bcrypt-cost=4") as member:
@@ -323,6 +332,7 @@ class GrpcProxyTest(unittest.TestCase):
                 self.assertTrue(connection.finish(stream))
                 self.assertEqual(owner.ctl("get", "k", "--print-value-only").stdout, "2\n")
 
+    @harness.only_ours("grpc-proxy leasing while")
     def test_leasing_leaves_writes_to_the_members_when_authentication_is_enabled(self):
         with harness.Member("--bcrypt-cost=4") as member:
             for command in ("user add root:secret", "user grant-role root root", "user add app:secret", "role add app",
@@ -341,6 +351,7 @@ class GrpcProxyTest(unittest.TestCase):
                 self.assertEqual(member.ctl("--user=app:secret", "get", "k", "--print-value-only").stdout, "2\n")
                 self.assertIn("permission denied", proxy.ctl("--user=app:secret", "put", "other", "1", check=False).stderr)
 
+    @harness.only_ours("Uncommitted entries and queues")
     def test_leasing_more_keys_than_fit(self):
         with harness.Member() as member, Proxy(member, "--experimental-leasing-prefix=own/") as proxy:
             wait_until("the proxy owns what it reads", lambda: proxy.ctl("get", "x").returncode == 0 and
@@ -406,6 +417,7 @@ class GrpcProxyTest(unittest.TestCase):
             status, body = proxy.get("/health")
             self.assertEqual((status, json.loads(body)["health"]), (503, "false"))
 
+    @harness.only_ours("grpc-proxy TLS settings")
     def test_renewed_certificates(self):
         """The proxy reloads its client certificate when it changes, since it outlives its certificates. None may name a
         user."""
@@ -431,6 +443,7 @@ class GrpcProxyTest(unittest.TestCase):
                     wait_until("the one before it", lambda: proxy.ctl("put", "a", "3", check=False).returncode == 0)
                     self.assertIsNotNone(proxy.log.wait_for("cert has non empty Common Name (root)", SECONDS_MAX))
 
+    @harness.only_ours("grpc-proxy TLS settings")
     def test_flags_that_do_not_fit(self):
         for flags, text in ((("--resolver-prefix=a",), "invalid resolver-ttl 0"),
                             (("--resolver-ttl=5",), 'invalid resolver-prefix ""'),

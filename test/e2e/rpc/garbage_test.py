@@ -329,6 +329,7 @@ class PeerGarbage(unittest.TestCase):
         data = head.encode() + b"\r\n" + body
         return data if noise.random.randrange(4) else noise.mutated(data)
 
+    @harness.only_ours("Malformed Raft messages")
     def test_streams_and_posts(self):
         other = OtherMember(self.answer)
         self.addCleanup(other.close)
@@ -340,7 +341,7 @@ class PeerGarbage(unittest.TestCase):
         noise = Noise(f"{SEED}-posts")
         status, headers, body = harness.http_request(member.peer_url, "/members")
         self.assertEqual(status, 503)  # There is no leader to confirm the list.
-        cluster = headers["X-Etcd-Cluster-ID"]
+        cluster = headers["X-Etcd-Cluster-Id"]
         members = {item["name"]: item for item in json.loads(body)["lastKnownMembers"]}
         us, them = members["default"]["id"], next(item["id"] for item in members.values() if item["peerURLs"] == [other.url])
         for _ in range(ROUNDS):

@@ -83,6 +83,7 @@ class Hostile(unittest.TestCase):
             self.assertIn(value, reader.call(RANGE, field(1, b"tiny")))
         self.assert_grew_at_most(100)
 
+    @harness.only_ours("Uncommitted entries and queues")
     def test_streams_beyond_the_limit_that_was_told(self):
         """What SETTINGS promise is served."""
         connection = self.connection()

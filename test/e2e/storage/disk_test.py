@@ -271,7 +271,7 @@ class Full(unittest.TestCase):
         self.compact(member)
         harness.wait_until("the end of the alarm", lambda: member.ctl("put", "again", "x", check=False).returncode == 0)
 
-    @harness.only_ours("etcdutl snapshot restore into")
+    @harness.only_ours("etcdutl snapshot restore into an empty")
     def test_restore_into_a_mounted_wal_directory(self):
         with harness.Member() as source:
             source.ctl("put", "k", "v")

@@ -84,12 +84,14 @@ class Locks(Host):
         self.environment = {"LD_PRELOAD": str(library)}
         self.check_everything()
 
+    @harness.only_ours("Hosts that lack")
     def test_without_any_lock_no_member_starts(self):
         self.limits = seccomp.refusing(errno.ENOLCK, "flock", *OFD_LOCKS)
         member = self.member().launch()
         self.assertEqual(member.wait(), 1)
         self.assertIn("no locks available", member.log.text())
 
+    @harness.only_ours("Store")
     def test_a_member_excludes_both_locks_of_go_etcd(self):
         member = self.member().start()
         (segment,) = (member.data_dir / "member/wal").glob("*.wal")
@@ -116,6 +118,7 @@ class Calls(Host):
         self.limits = seccomp.refusing(errno.EPERM, "flock", *OPTIONAL_CALLS)
         self.check_everything()
 
+    @harness.only_ours("Hosts that lack")
     def test_the_cause_is_named_if_no_thread_can_start(self):
         self.limits = seccomp.refusing(errno.EPERM, "clone3", "prctl")
         member = self.member().launch()
@@ -135,6 +138,7 @@ def memory_kb(member, name):
 
 @unittest.skipUnless(may_lock_memory() and not harness.SANITIZED, "needs CAP_IPC_LOCK, and a build without sanitizers")
 class LockedMemory(Host):
+    @harness.only_ours("--memory-mlock")
     def test_only_memory_in_use_is_locked(self):
         plain, locked = self.member().start(), self.member("--memory-mlock").start()
         self.assertGreaterEqual(memory_kb(locked, "VmLck"), memory_kb(locked, "VmRSS"))

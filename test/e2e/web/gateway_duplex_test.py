@@ -274,4 +274,4 @@ class Resources(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    harness.main()
+    harness.main(only_ours="Requests of a gateway stream")

@@ -96,6 +96,7 @@ class Gateway(unittest.TestCase):
             client.send(struct.pack(">H", 1000), opcode=8)
             self.assertEqual(client.receive(), (8, struct.pack(">H", 1000)))
 
+    @harness.only_ours("Requests of a gateway stream")
     def test_web_socket_unary_and_errors(self):
         with WebSocket(connect(self.url), "/v3/kv/put") as client:
             client.send(json.dumps({"key": b64("ws3"), "value": b64("v" * 100_000)}))
@@ -114,6 +115,7 @@ class Gateway(unittest.TestCase):
                 client.send(*arguments, **options)
                 self.assertEqual(client.receive(), (8, struct.pack(">H", 1002) + reason))
 
+    @harness.only_ours("Sizes of inputs")
     def test_web_socket_frames_are_bounded(self):
         with WebSocket(connect(self.url), "/v3/watch") as client:
             client.socket.sendall(b"\x81\xff" + struct.pack(">Q", 1 << 62) + b"abcd")
@@ -134,6 +136,7 @@ class Gateway(unittest.TestCase):
         self.assertGreaterEqual(post(self.url, "/v3/kv/txn", deep)[0], 400)
         self.assertEqual(self.member.get("/health")[0], 200)
 
+    @harness.only_ours("Sizes of inputs")
     def test_bodies_over_the_bound_are_refused(self):
         status, _, _ = self.too_large(64 << 20)
         self.assertEqual(status, 413)
@@ -169,6 +172,7 @@ class Gateway(unittest.TestCase):
                 break
             self.assertLess(time.monotonic(), deadline, watchers)
 
+    @harness.only_ours("Profiles under")
     def test_debug_pages(self):
         self.assertEqual(self.member.get("/debug/vars", "DELETE")[0], 405)
         variables = json.loads(self.member.get("/debug/vars")[2])

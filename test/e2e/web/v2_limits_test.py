@@ -39,11 +39,13 @@ class V2Limits(unittest.TestCase):
         for key, size in sizes.items():
             self.assertTrue(self.value(key) == key * size, key)
 
+    @harness.only_ours("An HTTP/1.1 request line")
     def test_long_and_deep_paths(self):
         for path in ("k" * 30_000, "/".join("d" * 200)):
             self.put(path, "1")
             self.assertEqual(self.value(path), "1")
 
+    @harness.only_ours("An HTTP/1.1 request line")
     def test_a_swap_compares_a_long_value_behind_many_parameters(self):
         self.put("key", "a" * 200_000)
         query = "key?" + "x=1&" * 300 + "prevValue="
