@@ -56,6 +56,7 @@ def ask(url, method, path, headers, body):
         connection.endheaders(body or None)
         response = connection.getresponse()
         given = {name.lower(): value for name, value in response.getheaders() if name.lower() not in ("date", "content-length")}
+        given.pop("x-etcd-lineage", None)  # "Members with the same IDs" in man/differences.md
         streams = response.status == 200 and path.startswith("/raft/stream/")
         return response.status, given, "" if streams else response.read().decode(errors="replace")
     finally:
