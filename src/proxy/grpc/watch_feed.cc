@@ -5,7 +5,6 @@
 
 #include "base/log.h"
 #include "net/spawn.h"
-#include "rpc/shared_response.h"
 
 namespace proxy::grpc {
 
@@ -46,6 +45,7 @@ WatchFeed::WatchFeed(asio::io_context& loop, Members& members, const KeySpace& k
     : loop_(loop),
       members_(members),
       keys_(keys),
+      first_wants_progress_(request.progress_notify()),
       request_(std::move(request)),
       options_(Members::options_for(context)),
       shared_answers_(shared_answers) {
@@ -159,6 +159,7 @@ asio::awaitable<Status> WatchFeed::serve(std::shared_ptr<rpc::ClientStream> stre
     Result<std::optional<std::string>> message = co_await stream->read();
     if (!message.ok()) co_return message.status();
     if (!message->has_value()) co_return Status(Code::kUnavailable, "EOF");
+    if (over_) break;
     status = take(std::move(**message));
     if (!status.ok() || over_ || !all_clients_are_behind()) continue;
     is_current_ = false;
@@ -171,8 +172,7 @@ asio::awaitable<Status> WatchFeed::serve(std::shared_ptr<rpc::ClientStream> stre
 }
 
 bool WatchFeed::all_clients_are_behind() const {
-  return !listeners_.empty() &&
-         std::ranges::all_of(listeners_, [](const Listener& one) { return one.client->queued_bytes() > kUnreadBytesPause; });
+  return !listeners_.empty() && std::ranges::all_of(listeners_, [](const Listener& one) { return one.writer->is_behind(); });
 }
 
 Status WatchFeed::take(std::string bytes) {
@@ -182,7 +182,7 @@ Status WatchFeed::take(std::string bytes) {
   }
   if (response.fragment()) {
     fragment_bytes_ += bytes.size();
-    fragments_.push_back(std::move(response));
+    fragments_.emplace_back(std::move(response));
     if (fragment_bytes_ <= kFragmentedBytesMax) return {};
     return Status(Code::kResourceExhausted, "the fragments of a watch response exceed 2 GiB");
   }
@@ -193,13 +193,10 @@ Status WatchFeed::take(std::string bytes) {
   wake_all();
   if (response.canceled()) return on_cancelled(response);
   if (!std::exchange(created_, true)) {
-    on_created(response);
+    on_created(response.header());
     return {};
   }
   if (fragments_.empty()) correct_header_of_cut_response(response);
-  for (const pb::WatchResponse& fragment : std::exchange(fragments_, {})) tell(fragment);
-  fragment_bytes_ = 0;
-  if (response.watch_id() != kNoWatch) tell(response);
   if (!response.events().empty()) {
     last_event_ = std::max(last_event_, response.events().rbegin()->kv().mod_revision());
     seen_ = std::max(seen_, last_event_);
@@ -207,22 +204,21 @@ Status WatchFeed::take(std::string bytes) {
     is_current_ = response.header().revision() + 1 >= resume_revision();
     seen_ = std::max(seen_, response.header().revision());
   }
+  if (response.watch_id() == kNoWatch) return {};
+  fragments_.emplace_back(std::move(response));
+  fragment_bytes_ = 0;
+  offer(std::exchange(fragments_, {}));
   return {};
 }
 
 // The member sends this on each connection; clients get it only once.
-void WatchFeed::on_created(pb::WatchResponse& response) {
-  const int64_t now = response.header().revision();
+void WatchFeed::on_created(const pb::ResponseHeader& header) {
+  const int64_t now = header.revision();
   if (state_ == State::kOpening) {
     origin_ = request_.start_revision() > 0 ? request_.start_revision() : now + 1;
     last_event_ = origin_ - 1;
     seen_ = std::min(last_event_, now);  // the watch may start at a future revision
-    for (Listener& listener : listeners_) {
-      if (!listener.founded) continue;
-      listener.next_revision = origin_;
-      response.set_watch_id(listener.watch_id);
-      (void)listener.client->try_write(response.SerializeAsString(), nullptr);
-    }
+    for (const Listener& first : listeners_) first.writer->open(first.watch_id, origin_, first_wants_progress_, header);
     decide(State::kOpen);
   }
   resumed_at_ = resume_revision();
@@ -245,13 +241,12 @@ Status WatchFeed::on_cancelled(const pb::WatchResponse& response) {
   std::optional<int64_t> earliest;
   for (auto next = listeners_.begin(); next != listeners_.end();) {
     const Listener& listener = *next++;
-    if (compacted > 0 && listener.next_revision >= unaffected_from) {
-      earliest = std::min(earliest.value_or(INT64_MAX), listener.next_revision);
+    const int64_t position = listener.writer->position(listener.watch_id);
+    if (compacted > 0 && position >= unaffected_from) {
+      earliest = std::min(earliest.value_or(INT64_MAX), position);
       continue;
     }
-    pb::WatchResponse own = response;
-    own.set_watch_id(listener.watch_id);
-    (void)listener.client->try_write(own.SerializeAsString(), nullptr);
+    listener.writer->cancel(listener.watch_id, response);
     const std::function<void()> cancelled = listener.cancelled;
     cancelled();
   }
@@ -264,53 +259,23 @@ Status WatchFeed::on_cancelled(const pb::WatchResponse& response) {
   return Status(Code::kUnavailable, "the feed was compacted");
 }
 
-// Listeners that need the whole response share its bytes. Protobuf fields may be in any order, so each watch ID is prepended.
-void WatchFeed::tell(const pb::WatchResponse& response) {
-  pb::WatchResponse common = response;
-  common.clear_watch_id();
-  const auto all = std::make_shared<const std::string>(common.SerializeAsString());
-  const int64_t first = response.events().empty() ? 0 : response.events().begin()->kv().mod_revision();
-  std::vector<std::shared_ptr<rpc::ServerStream>> too_slow;
-  if (!listeners_.empty()) shared_answers_.add(listeners_.size() - 1);
+void WatchFeed::offer(std::vector<WatchMessage> fragments) {
+  std::vector<std::shared_ptr<WatchWriter>> too_slow;
+  if (!listeners_.empty()) shared_answers_.add((listeners_.size() - 1) * fragments.size());
   if (!all_clients_are_behind()) {
     for (const Listener& listener : listeners_) {
-      if (listener.client->queued_bytes() > kUnreadBytesMax) too_slow.push_back(listener.client);
+      if (listener.writer->unread_bytes() > kUnreadBytesMax) too_slow.push_back(listener.writer);
     }
   }
-  std::unique_ptr<rpc::SharedResponse> blocks;  // of `all`, if it is long: feeds that catch up get the same responses
-  for (Listener& listener : listeners_) {
-    // Progress below a listener's start would make its client resume too early.
-    if (is_progress(response) && (!listener.wants_progress || response.header().revision() + 1 < listener.next_revision)) {
-      continue;
-    }
-    std::shared_ptr<const std::string> body = all;
-    if (!response.events().empty() && first < listener.next_revision) {
-      pb::WatchResponse part = common;
-      auto& events = *part.mutable_events();
-      const auto later = std::ranges::find_if(
-          events, [&](const mvccpb::Event& event) { return event.kv().mod_revision() >= listener.next_revision; });
-      events.erase(events.begin(), later);
-      if (events.empty()) continue;
-      body = std::make_shared<const std::string>(part.SerializeAsString());
-    }
-    pb::WatchResponse own;
-    own.set_watch_id(listener.watch_id);
-    const rpc::MemoryAccount* account = listener.client->context().connection;
-    if (body != all || all->size() <= rpc::kStreamWholeBytesMax || account == nullptr) {
-      (void)listener.client->try_write(own.SerializeAsString(), std::move(body));
-      continue;
-    }
-    if (blocks == nullptr) blocks = std::make_unique<rpc::SharedResponse>(*account, *all);
-    (void)listener.client->try_write_long(own.SerializeAsString(), blocks->copy_for(*account));
-  }
-  for (const auto& client : too_slow) client->end(Status(Code::kUnavailable, "the client is not reading its watch events"));
+  for (const Listener& listener : listeners_) listener.writer->write(listener.watch_id, fragments);
+  for (const auto& writer : too_slow) writer->end(Status(Code::kUnavailable, "the client is not reading its watch events"));
 }
 
 // Ends the clients' streams with the member's status, so that they react as they would to a member.
 void WatchFeed::end_clients(const Status& why) {
-  std::vector<std::shared_ptr<rpc::ServerStream>> clients;
-  for (const Listener& listener : listeners_) clients.push_back(listener.client);
-  for (const auto& client : clients) client->end(why);
+  std::vector<std::shared_ptr<WatchWriter>> writers;
+  for (const Listener& listener : listeners_) writers.push_back(listener.writer);
+  for (const auto& writer : writers) writer->end(why);
 }
 
 }  // namespace proxy::grpc

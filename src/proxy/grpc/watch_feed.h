@@ -4,12 +4,10 @@
 //   revisions   origin_ .... resumed_at_ .... last_event_ .... seen_ ->
 //
 // Invariants
-// - A response is passed on whole, with all its fragments in one turn of the loop. Clients join fragments without looking at
-// their
-//   watch ID, so nothing else may come between them on a stream.
+// - A response goes to the listeners' writers only when all its fragments have arrived.
 // - A new watcher joins only while the feed is current, and only after what the feed saw on earlier connections, which may have
 //   been another history.
-// - Each listener has its own position. A compaction cancels only those that still need a compacted revision.
+// - A compaction cancels only the listeners whose position is a compacted revision.
 #pragma once
 
 #include <algorithm>
@@ -24,30 +22,25 @@
 #include "net/wake.h"
 #include "proxy/grpc/key_space.h"
 #include "proxy/grpc/members.h"
+#include "proxy/grpc/watch_writer.h"
 #include "rpc.pb.h"
 
 namespace proxy::grpc {
 
 // One watch of one client, attached to a feed.
 struct Listener {
-  std::shared_ptr<rpc::ServerStream> client;
+  std::shared_ptr<WatchWriter> writer;
   int64_t watch_id = 0;
-  int64_t next_revision = 0;  // earlier events are skipped
-  bool wants_progress = false;
-  bool founded = false;             // gets the `created` response from the feed
   std::function<void()> cancelled;  // removes the listener after its client got the cancellation
 };
-
-inline constexpr int64_t kNoWatch = -1;  // the watch ID of responses about no watch, or about all watches of a stream
-// A feed stops reading while each of its clients has more than this unread.
-inline constexpr size_t kUnreadBytesPause = 1 << 20;
 
 class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
  public:
   enum class State { kOpening, kOpen, kOver };
 
-  // `request` uses the members' keys. `context` is that of the first client. `shared_answers` grows by the number of additional
-  // listeners for each response.
+  // `request` uses the members' keys. It and `context` are those of the first listener, whose watch the feed opens at its
+  // writer; the caller opens those of later ones. `shared_answers` grows by the number of additional listeners for each
+  // response.
   WatchFeed(asio::io_context& loop, Members& members, const KeySpace& keys, etcdserverpb::WatchCreateRequest request,
             const rpc::CallContext& context, base::metrics::Counter& shared_answers);
 
@@ -68,8 +61,6 @@ class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
   bool may_join(int64_t revision) const { return is_current_ && revision >= resumed_at_ && revision > last_event_; }
   // All events up to this revision have been received.
   int64_t seen() const { return seen_; }
-  // The revision of the last event that was passed on.
-  int64_t last_event() const { return last_event_; }
   // The header of the member's last response that had a revision.
   const etcdserverpb::ResponseHeader& header() const { return header_; }
 
@@ -86,13 +77,13 @@ class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
  private:
   asio::awaitable<base::Status> serve(std::shared_ptr<rpc::ClientStream> stream);
   base::Status take(std::string bytes);
-  void on_created(etcdserverpb::WatchResponse& response);
+  void on_created(const etcdserverpb::ResponseHeader& header);
   base::Status on_cancelled(const etcdserverpb::WatchResponse& response);
   int64_t resume_revision() const { return std::max(seen_ + 1, origin_); }
   static asio::awaitable<void> write_progress_request(std::shared_ptr<WatchFeed> self);
   static asio::awaitable<void> repeat_progress_request(std::shared_ptr<WatchFeed> self);
   bool all_clients_are_behind() const;
-  void tell(const etcdserverpb::WatchResponse& response);
+  void offer(std::vector<WatchMessage> fragments);
   void end_clients(const base::Status& why);
   void decide(State state);
   asio::awaitable<void> change();
@@ -101,6 +92,7 @@ class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
   asio::io_context& loop_;
   Members& members_;
   const KeySpace& keys_;
+  const bool first_wants_progress_;
   etcdserverpb::WatchCreateRequest request_;
   rpc::CallOptions options_;
   base::metrics::Counter& shared_answers_;
@@ -110,7 +102,7 @@ class WatchFeed : public std::enable_shared_from_this<WatchFeed> {
   std::list<Listener> listeners_;
   std::shared_ptr<rpc::ClientStream> stream_;
   etcdserverpb::ResponseHeader header_;
-  std::vector<etcdserverpb::WatchResponse> fragments_;  // of the response that is arriving
+  std::vector<WatchMessage> fragments_;  // of the response that is arriving
   size_t fragment_bytes_ = 0;
   uint64_t answers_ = 0;   // whole responses received
   uint64_t question_ = 0;  // answers_ at the last ask_progress()

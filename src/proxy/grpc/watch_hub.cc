@@ -69,6 +69,7 @@ void WatchHub::leave(Session::Watch watch) {
 asio::awaitable<Status> WatchHub::serve(std::shared_ptr<rpc::ServerStream> client) {
   Session session;
   session.client = client;
+  session.writer = std::make_shared<WatchWriter>(client);
   session.end = std::make_shared<Session::End>(loop_);
   session.end->session = &session;
   client->on_closed([end = session.end] {
@@ -142,30 +143,14 @@ asio::awaitable<void> WatchHub::answer_progress(std::shared_ptr<Session::End> en
 }
 
 void WatchHub::send_progress(const Session& session, const FeedsByWatch& asked) {
-  const FeedsByWatch unasked = feeds_except(session, asked);
-  // Clients resume a watch after the revision of a progress notification. So it must be neither above what the feed has seen,
-  // nor below the watch's start or last event.
-  const auto lowest = [](const Session::Watch& watch) {
-    return std::max(watch.feed->last_event(), watch.place->next_revision - 1);
-  };
-  const auto send = [&session](int64_t watch_id, const WatchFeed& feed) {
-    pb::WatchResponse response;
-    *response.mutable_header() = feed.header();
-    response.mutable_header()->set_revision(feed.seen());
-    response.set_watch_id(watch_id);
-    (void)session.client->try_write(response.SerializeAsString(), nullptr);
-  };
-  const WatchFeed* last = nullptr;
-  int64_t lowest_for_all = 0;
-  for (const auto& [id, watch] : session.watches) {
-    if (last == nullptr || watch.feed->seen() < last->seen()) last = watch.feed.get();
-    lowest_for_all = std::max(lowest_for_all, lowest(watch));
+  std::map<int64_t, pb::ResponseHeader> reached;
+  for (const auto& [id, feed] : asked) {
+    const auto watch = session.watches.find(id);
+    if (watch == session.watches.end() || watch->second.feed != feed || !feed->has_opened()) continue;
+    reached[id] = feed->header();
+    reached[id].set_revision(feed->seen());
   }
-  if (last == nullptr) return;
-  if (unasked.empty() && last->seen() >= lowest_for_all) return send(kNoWatch, *last);
-  for (const auto& [id, watch] : session.watches) {
-    if (!unasked.contains(id) && watch.feed->seen() >= lowest(watch)) send(id, *watch.feed);
-  }
+  session.writer->write_progress(reached);
 }
 
 void WatchHub::cancel(Session& session, int64_t id) {
@@ -175,10 +160,8 @@ void WatchHub::cancel(Session& session, int64_t id) {
   session.watches.erase(found);
   pb::WatchResponse response;
   *response.mutable_header() = watch.feed->header();
-  response.set_watch_id(id);
-  response.set_canceled(true);
   leave(watch);
-  (void)session.client->try_write(response.SerializeAsString(), nullptr);
+  session.writer->cancel(id, std::move(response));
 }
 
 std::function<void()> WatchHub::forget_when_cancelled(const Session& session, int64_t id) {
@@ -191,12 +174,10 @@ std::function<void()> WatchHub::forget_when_cancelled(const Session& session, in
 asio::awaitable<Status> WatchHub::refuse(Session& session, const WatchFeed& feed, std::string reason) {
   pb::WatchResponse response;
   *response.mutable_header() = feed.header();
-  response.set_watch_id(kNoWatch);
   response.set_created(true);
   response.set_canceled(true);
   response.set_cancel_reason(std::move(reason));
-  std::string bytes = response.SerializeAsString();
-  co_return co_await session.client->write(std::move(bytes));
+  return session.writer->refuse(std::move(response));
 }
 
 // Has a member check that the client may read the range. The header gives the member's revision.
@@ -225,7 +206,7 @@ asio::awaitable<Result<pb::ResponseHeader>> WatchHub::ask_permission(const Sessi
 // Also returns ok if the client's stream has ended meanwhile; the next read reports why.
 asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateRequest request) {
   // A watch that starts in the past brings events at once, and they would pile up here while the client is behind.
-  while (request.start_revision() > 0 && session.client->queued_bytes() > kUnreadBytesPause) {
+  while (request.start_revision() > 0 && session.writer->is_behind()) {
     const bool running = co_await members_.pause(kCatchUpPollInterval);
     if (!running || session.client->closed()) co_return Status();
   }
@@ -263,18 +244,14 @@ asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateReques
       if (const auto shared = feeds_.find(subject); shared != feeds_.end() && shared->second == feed) feeds_.erase(shared);
       continue;
     }
-    Listener listener{
-        session.client, id, next, request.progress_notify(), /*founded=*/false, forget_when_cancelled(session, id)};
+    Listener listener{session.writer, id, forget_when_cancelled(session, id)};
     session.watches[id] = Session::Watch{feed, feed->add(std::move(listener)), subject};
     session.consume_id(id);
     ++watches_;
     count();
-    pb::WatchResponse response;
-    *response.mutable_header() = *allowed;
-    response.mutable_header()->set_revision(now);
-    response.set_watch_id(id);
-    response.set_created(true);
-    (void)session.client->try_write(response.SerializeAsString(), nullptr);
+    pb::ResponseHeader header = *allowed;
+    header.set_revision(now);
+    session.writer->open(id, next, request.progress_notify(), header);
     co_return Status();
   }
 }
@@ -284,7 +261,7 @@ asio::awaitable<Status> WatchHub::found(Session& session, int64_t id, pb::WatchC
   const auto feed = std::make_shared<WatchFeed>(loop_, members_, keys_, request, session.client->context(), shared_answers_);
   if (!subject.empty()) feeds_[subject] = feed;
   const std::function<void()> cancelled = forget_when_cancelled(session, id);
-  Listener founder{session.client, id, 0, request.progress_notify(), /*founded=*/true, cancelled};
+  Listener founder{session.writer, id, cancelled};
   session.watches[id] = Session::Watch{feed, feed->add(std::move(founder)), subject};
   ++watches_;
   session.end->opening = feed;
@@ -301,9 +278,7 @@ asio::awaitable<Status> WatchHub::found(Session& session, int64_t id, pb::WatchC
   if (!response.canceled()) co_return Status();
   const Status expired = end_for_expired_token(!session.watches.empty(), response.cancel_reason());
   if (!expired.ok()) co_return expired;
-  response.set_watch_id(kNoWatch);
-  std::string bytes = response.SerializeAsString();
-  co_return co_await session.client->write(std::move(bytes));
+  co_return co_await session.writer->refuse(std::move(response));
 }
 
 }  // namespace proxy::grpc

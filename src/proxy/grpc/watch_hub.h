@@ -36,7 +36,8 @@ class WatchHub {
     void consume_id(int64_t id) {
       if (id == next_id) ++next_id;
     }
-    std::shared_ptr<rpc::ServerStream> client;
+    std::shared_ptr<const rpc::ServerStream> client;
+    std::shared_ptr<WatchWriter> writer;
     std::shared_ptr<End> end;
     std::map<int64_t, Watch> watches;  // each from before its client hears of it
     int64_t next_id = 0;

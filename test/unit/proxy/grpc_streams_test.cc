@@ -456,6 +456,24 @@ TEST_CASE("proxy: progress for all watches comes after the old events of a watch
   CHECK(client->next() == "progress -1");
 }
 
+TEST_CASE("proxy: progress never falls below what a watch was told before") {
+  ManualWatches member;
+  const auto client = member.found_feed(0, 10);
+  client->request_progress();
+  member.wait_for_requests(0, 2);
+  member.send(0, progress_at(30));
+  CHECK(client->next() == "progress -1");
+  client->watch("b");
+  member.send(1, created(20));  // a member that lags
+  CHECK(client->next() == "created 1");
+  client->request_progress();
+  member.wait_for_requests(1, 2);
+  member.send(0, progress_at(30));
+  member.send(1, progress_at(20));
+  CHECK(client->next() == "progress 0");
+  CHECK(client->next() == "progress 1");
+}
+
 TEST_CASE("proxy: a feed is shared only while it is current") {
   ManualWatches member;
   const auto old = member.found_feed(0, 10, /*start=*/5);
