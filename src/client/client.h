@@ -14,14 +14,11 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "client/client_tls.h"
+#include "rpc/client/channel.h"
 
 namespace google::protobuf {
 class MessageLite;
 }
-namespace rpc {
-class Channel;
-struct CallOptions;
-}  // namespace rpc
 
 namespace client {
 
@@ -40,6 +37,7 @@ struct ClientConfig {
   bool quiet = false;  // no log lines about failed attempts
   // Told the outcome of each attempt to connect. May be null.
   std::function<void(const std::string& endpoint, const base::Status& outcome)> on_dialed;
+  rpc::Dialer dialer = nullptr;  // null: sockets
 };
 
 // Which failures are safe to repeat: a read whenever the server was not available, a write only if it was never sent.

@@ -15,11 +15,15 @@ using base::Code;
 using base::Result;
 using base::Status;
 
+void Interrupts::interrupt(int signal) {
+  ++count_;
+  if (callback_) callback_(signal);
+}
+
 void Interrupts::wait() {
-  signals_.async_wait(lifetime_.guard([this](const std::error_code& error, int number) {
+  signals_->async_wait(lifetime_.guard([this](const std::error_code& error, int number) {
     if (error) return;
-    ++count_;
-    if (callback_) callback_(number);
+    interrupt(number);
     wait();
   }));
 }

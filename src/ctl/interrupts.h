@@ -4,6 +4,7 @@
 
 #include <asio.hpp>
 #include <functional>
+#include <optional>
 #include <string_view>
 
 #include "ctl/session.h"
@@ -13,7 +14,11 @@ namespace ctl {
 
 class Interrupts {
  public:
-  explicit Interrupts(asio::io_context& loop) : signals_(loop, SIGINT, SIGTERM) { wait(); }
+  explicit Interrupts(asio::io_context& loop) : signals_(std::in_place, loop, SIGINT, SIGTERM) { wait(); }
+  // Leaves the signals of the process alone, so that only interrupt() interrupts.
+  Interrupts() = default;
+
+  void interrupt(int signal);
   bool interrupted() const { return count_ > 0; }
   uint64_t count() const { return count_; }
   // `callback` runs for each signal.
@@ -21,7 +26,7 @@ class Interrupts {
 
  private:
   void wait();
-  asio::signal_set signals_;
+  std::optional<asio::signal_set> signals_;
   net::Lifetime lifetime_;
   std::function<void(int)> callback_;
   uint64_t count_ = 0;

@@ -3,6 +3,11 @@
 #include "net/timeout.h"
 
 namespace net {
+namespace {
+thread_local void (*g_idle_hook)() = nullptr;
+}  // namespace
+
+void set_idle_hook_for_test(void (*idle)()) { g_idle_hook = idle; }
 
 bool run_until(asio::io_context& loop, const std::function<bool()>& is_done, base::Instant deadline) {
   if (is_done()) return true;
@@ -12,7 +17,11 @@ bool run_until(asio::io_context& loop, const std::function<bool()>& is_done, bas
   if (deadline != base::Instant::max()) timeout.emplace(loop, deadline, [&expired] { expired = true; });
   while (!expired) {
     if (loop.stopped()) loop.restart();
-    loop.run_one();
+    if (g_idle_hook == nullptr) {
+      loop.run_one();
+    } else if (loop.poll_one() == 0) {
+      g_idle_hook();
+    }
     if (is_done()) return true;
   }
   return false;

@@ -16,6 +16,8 @@ namespace net {
 // REQUIRES: the loop is not running.
 bool run_until(asio::io_context& loop, const std::function<bool()>& is_done, base::Instant deadline = base::Instant::max());
 bool run_until(asio::io_context& loop, const std::function<bool()>& is_done, base::Duration timeout);
+// Until it is reset to null, run_until() on this thread calls `idle` where it would block.
+void set_idle_hook_for_test(void (*idle)());
 
 namespace detail {
 template <typename Value>

@@ -25,11 +25,11 @@ class Contender {
   static constexpr int64_t kTtlSecondsDefault = 60;
 
   // `kind` is "mutex" or "election", for error messages.
-  Contender(Setup& setup, Connection& connection, std::string kind)
+  Contender(Setup& setup, Connection& connection, Interrupts& interrupts, std::string kind)
       : setup_(setup),
         connection_(connection),
         kind_(std::move(kind)),
-        interrupts_(connection.loop),
+        interrupts_(interrupts),
         watcher_(*connection.client, connection.loop, client::WatchClient::OnNoLeader::kResume) {}
 
   // Creates the lease and the key, and waits until the key is the oldest. On failure it revokes the lease.
@@ -72,7 +72,7 @@ class Contender {
   Setup& setup_;
   Connection& connection_;
   const std::string kind_;
-  Interrupts interrupts_;
+  Interrupts& interrupts_;
   client::WatchClient watcher_;
   std::unique_ptr<client::LeaseKeeper> keeper_;
   std::string prefix_, key_;

@@ -30,7 +30,8 @@ struct ElectOptions {
 // --- elect NAME PROPOSAL ----------------------------------------------------------------------------------------------------
 
 Exit campaign(Setup& setup, Connection& connection, const std::string& name, const std::string& proposal, Terminal& terminal) {
-  Contender candidate(setup, connection, "election");
+  Interrupts interrupts(connection.loop);
+  Contender candidate(setup, connection, interrupts, "election");
   const Status acquired = candidate.acquire(name, proposal, Contender::kTtlSecondsDefault);
   if (!acquired.ok()) return failed(acquired);
   Exit exit = setup.printer->range(candidate.pair());

@@ -116,7 +116,8 @@ Exit run_lock(const Invocation& invocation, const LockOptions& options) {
   Connection connection;
   Exit exit = open_session(invocation, setup, connection);
   if (exit.code != kExitOk) return exit;
-  Contender lock(setup, connection, "mutex");
+  Interrupts interrupts(connection.loop);
+  Contender lock(setup, connection, interrupts, "mutex");
   const Status acquired = lock.acquire(invocation.arguments[0], "", options.ttl);
   if (!acquired.ok()) {
     exit = failed(acquired);

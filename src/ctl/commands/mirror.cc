@@ -165,13 +165,13 @@ Status with_key_in_error(const Status& error, const std::string& key) {
 // --- Mirror -----------------------------------------------------------------------------------------------------------------
 
 Mirror::Mirror(asio::io_context& loop, client::Client& source, client::Client& destination, MirrorOptions options,
-               Terminal& terminal)
+               const Interrupts& interrupts, Terminal& terminal)
     : loop_(loop),
       source_(source),
       destination_(destination),
       options_(std::move(options)),
       terminal_(terminal),
-      interrupts_(loop),
+      interrupts_(interrupts),
       watcher_(source, loop, client::WatchClient::OnNoLeader::kResume),
       batch_(std::max<uint64_t>(1, options_.txn_ops_max)),
       report_timer_(loop),

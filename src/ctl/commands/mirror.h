@@ -100,7 +100,7 @@ class Mirror {
  public:
   // `loop` runs both clients. The arguments outlive the mirror, and the mirror outlives the loop's work.
   Mirror(asio::io_context& loop, client::Client& source, client::Client& destination, MirrorOptions options,
-         Terminal& terminal);
+         const Interrupts& interrupts, Terminal& terminal);
 
   // Runs until an interrupt (ok) or a permanent error.
   base::Status run();
@@ -161,7 +161,7 @@ class Mirror {
   client::Client& destination_;
   const MirrorOptions options_;
   Terminal& terminal_;
-  Interrupts interrupts_;
+  const Interrupts& interrupts_;
   client::WatchClient watcher_;
   MirrorBatch batch_;
   asio::steady_timer report_timer_;

@@ -67,7 +67,8 @@ Exit run_mirror(const Invocation& invocation, const MirrorCommandOptions& option
   if (!opened.ok()) return fail(kExitBadConnection, "destination: " + std::string(opened.status().text()));
   exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit;
-  Mirror mirror(connection.loop, *connection.client, **opened, options.mirror, invocation.terminal);
+  Interrupts interrupts(connection.loop);
+  Mirror mirror(connection.loop, *connection.client, **opened, options.mirror, interrupts, invocation.terminal);
   const Status status = mirror.run();
   leave(invocation, status.ok() ? Exit() : failed(status));
 }

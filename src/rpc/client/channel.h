@@ -15,6 +15,7 @@
 #include "rpc/metadata.h"
 
 namespace net {
+class Stream;
 class TlsPolicy;
 }
 
@@ -22,6 +23,9 @@ namespace rpc {
 
 class ChunkSource;
 class MemoryBudget;
+
+// Connects to a host by other means than a socket.
+using Dialer = std::function<base::Result<std::unique_ptr<net::Stream>>(const std::string& host)>;
 
 struct ChannelOptions {
   // "127.0.0.1:2379", "http://host:port", "https://host:port", "unix:///path", "unixs:///path".
@@ -44,6 +48,7 @@ struct ChannelOptions {
   // Told the outcome of each attempt to connect, and of a slow one also its state so far, with
   // the endpoint as it was given. May be null.
   std::function<void(const std::string& endpoint, const base::Status& outcome)> on_dialed;
+  Dialer dialer = nullptr;  // null: sockets
 };
 
 // The connection a call ran on, for those who report about it. Empty texts: the call never had one.

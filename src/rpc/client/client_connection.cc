@@ -74,6 +74,10 @@ asio::awaitable<void> ClientConnection::run() {
 }
 
 asio::awaitable<Result<std::unique_ptr<net::Stream>>> ClientConnection::dial() {
+  if (shared_->options.dialer != nullptr) {
+    co_await asio::post(shared_->loop, asio::use_awaitable);  // The channel is not prepared for a failure inside start().
+    co_return shared_->options.dialer(endpoint_.host);
+  }
   if (endpoint_.unix_socket) co_return co_await net::connect_unix(shared_->loop, endpoint_.path, dial_deadline_);
   static const std::shared_ptr<const ProxyRules> proxies = ProxyRules::from_environment();
   const HttpProxy* const proxy = proxies == nullptr ? nullptr : proxies->proxy_for(endpoint_.host, endpoint_.port);
