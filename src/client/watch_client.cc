@@ -55,7 +55,8 @@ struct WatchClient::Watch {
 
 WatchClient::WatchClient(Client& client, asio::io_context& loop, OnNoLeader on_no_leader)
     : client_(client), loop_(loop), on_no_leader_(on_no_leader), progress_wake_(loop), pause_(kPauseMin) {}
-WatchClient::~WatchClient() = default;
+// A waiting writer owns itself. Once it is woken, the loop owns it and frees it.
+WatchClient::~WatchClient() { wake_writer(); }
 
 // True if there is no sense in opening the stream again.
 bool WatchClient::halts(const Status& status) const {
@@ -122,16 +123,19 @@ asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> st
   writer_wake_ = std::make_shared<net::Wake>(loop_);
   net::spawn(loop_.get_executor(), "watch requests", write(stream, writer_wake_));
   Status status;
+  WatchResponse response;  // with the fragments so far, which are dropped if the stream breaks
   for (;;) {
     Result<std::optional<std::string>> message = co_await stream->read();
     status = message.status();
     if (!status.ok() || !message->has_value()) break;
-    WatchResponse response;
-    if (!response.ParseFromString(**message)) {
+    response.set_fragment(false);
+    if (!response.MergeFromString(**message)) {
       status = Status(Code::kInternal, "grpc: failed to unmarshal the received message");
       break;
     }
+    if (response.fragment()) continue;
     status = co_await take(std::move(response));
+    response.Clear();
     if (!status.ok()) break;
     pause_ = kPauseMin;
   }

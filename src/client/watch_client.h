@@ -41,8 +41,9 @@ int64_t resume_revision(const etcdserverpb::WatchResponse& response, int64_t nex
 
 class WatchClient {
  public:
-  // Called in order for each response but the one that says the watch was created; nullopt is the last call. Nothing more is
-  // read from the stream before it returns: the server's events wait in the connection's window, not in memory.
+  // Called in order for each response but the one that says the watch was created; nullopt is the last call. Fragments are
+  // joined first. Nothing more is read from the stream before it returns: the server's events wait in the connection's window,
+  // not in memory.
   using Handler = std::function<asio::awaitable<void>(std::optional<WatchUpdate>)>;
 
   // When the member has no leader, the watches end with that error, or resume on another stream until one has.
