@@ -70,15 +70,6 @@ std::string mirrored_key(const MirrorOptions& options, std::string_view key) {
   return (options.dest_prefix.empty() ? options.prefix : options.dest_prefix) + std::string(key);
 }
 
-void require_mod_revision(const std::string& key, etcdserverpb::Compare::CompareResult relation, int64_t revision,
-                          etcdserverpb::TxnRequest& request) {
-  etcdserverpb::Compare& compare = *request.add_compare();
-  compare.set_key(key);
-  compare.set_target(etcdserverpb::Compare::MOD);
-  compare.set_result(relation);
-  compare.set_mod_revision(revision);
-}
-
 // --- MirrorBatch ------------------------------------------------------------------------------------------------------------
 
 bool MirrorBatch::can_add(std::string_view key, size_t value_bytes) const {
@@ -630,19 +621,21 @@ Status Mirror::add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revisio
 Status Mirror::send() {
   for (int conflicts = 0; !batch_.empty();) {
     const bool is_guarded = destination_readable_ && conflicts < kWriteConflictsMax;
-    const etcdserverpb::TxnRequest request = is_guarded ? batch_.request(destination_revision_) : batch_.request();
+    etcdserverpb::TxnRequest request = is_guarded ? batch_.request(destination_revision_) : batch_.request();
+    if (is_guarded) {
+      if (Status status = find_fence(); !status.ok()) return status;
+      fence_.guard(request);
+    }
     etcdserverpb::TxnResponse response;
     const Status status = call_interruptible(loop_, destination_, interrupts_, kTxnMethod, request, Retry::kWrite, response);
     if (is_outage(status) && !interrupts_.interrupted()) {
-      for (const etcdserverpb::RequestOp& operation : request.success()) {
-        if (operation.has_request_put()) late_puts_[operation.request_put().key()] = {base::RealClock().now()};
-      }
       pause();
+      if (Status invalidated = invalidate(request); !invalidated.ok()) return invalidated;
       continue;
     }
     const bool too_many = wire::etcd_errors::kTooManyOperations.matches(status);
     if ((too_many || is_too_large(status)) && batch_.shrink(too_many)) continue;
-    if (is_guarded && is_too_large(status)) {  // The write may fit without its condition.
+    if (is_guarded && (too_many || is_too_large(status))) {  // The write may fit without its conditions.
       conflicts = kWriteConflictsMax;
       continue;
     }
@@ -652,6 +645,37 @@ Status Mirror::send() {
     if (response.succeeded()) total_ += batch_.pop();
   }
   return Status();
+}
+
+// Looks for a copied key among the first ones at the destination, if the fence has no key.
+Status Mirror::find_fence() {
+  if (fence_.is_set() || copied_.empty()) return Status();
+  const std::string prefix = mirrored_key(options_, options_.prefix);
+  etcdserverpb::RangeRequest request;
+  set_prefix(prefix, request);
+  request.set_keys_only(true);
+  request.set_limit(kPageKeysMin);
+  etcdserverpb::RangeResponse page;
+  if (Status status = call(destination_, kRangeMethod, request, page); !status.ok()) return status;
+  const auto copy = std::ranges::find_if(page.kvs(), [&](const mvccpb::KeyValue& pair) {
+    return copied_.contains(hash(options_.prefix + pair.key().substr(prefix.size())));
+  });
+  if (copy != page.kvs().end()) fence_ = WriteFence(*copy);
+  return Status();
+}
+
+// Makes sure that a write whose outcome is unknown has no lasting effect if it arrives from now on.
+Status Mirror::invalidate(const etcdserverpb::TxnRequest& unanswered) {
+  if (unanswered.failure().empty()) {  // It had no fence.
+    for (const etcdserverpb::RequestOp& operation : unanswered.success()) {
+      if (operation.has_request_put()) late_puts_[operation.request_put().key()] = {base::RealClock().now()};
+    }
+    return Status();
+  }
+  const etcdserverpb::TxnRequest request = fence_.breaking_request();
+  etcdserverpb::TxnResponse response;
+  if (Status status = call(destination_, kTxnMethod, request, response); !status.ok()) return status;
+  return record_write(request, response);
 }
 
 Status Mirror::record_write(const etcdserverpb::TxnRequest& request, const etcdserverpb::TxnResponse& response) {
@@ -666,6 +690,7 @@ Status Mirror::record_write(const etcdserverpb::TxnRequest& request, const etcds
     }
   }
   destination_revision_ = revision;
+  fence_.observe(request, response);
   if (!response.succeeded()) return Status();
   for (const etcdserverpb::RequestOp& operation : request.success()) {
     if (operation.request_delete_range().key() == last_put_.key) last_put_ = {};

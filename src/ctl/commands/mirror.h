@@ -4,14 +4,14 @@
 // Invariants
 // - The writes of one revision share a transaction if the destination accepts one that large. Revisions keep their order.
 // - A write with an unknown outcome is sent again, and the first attempt may still arrive after later writes. So each write
-//   requires that its keys have not changed since the destination's last known revision. A deleted key has no revision, so one
-//   that a late write could bring back is deleted again periodically. A user who may only write gets only the second
-//   protection.
+//   requires that its keys have not changed since the destination's last known revision, and has a fence (write_fence.h) that
+//   is broken before the retry.
+// - There is no fence while the destination has no copied key, or if the user may only write. A key that a late write could
+//   then bring back is deleted again periodically.
 // - If the source's history no longer contains what was copied, the mirror stops. Copying again would overwrite the
 //   destination with older data, and it may be the only copy of the newer data.
 // - A compaction of changes that were not copied looks the same as a restore with --mark-compacted, so the mirror stops then
-// too.
-//   With `resync` it compares all keys instead, and deletes those that this run has copied and the source no longer has.
+//   too. With `resync` it compares all keys instead, and deletes those that this run has copied and the source no longer has.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -26,6 +26,7 @@
 #include <vector>
 
 #include "client/watch_client.h"
+#include "ctl/commands/write_fence.h"
 #include "ctl/interrupts.h"
 #include "net/lifetime.h"
 
@@ -42,12 +43,6 @@ struct MirrorOptions {
 
 // The name of `key` at the destination.
 std::string mirrored_key(const MirrorOptions& options, std::string_view key);
-
-// Makes `request` depend on the modification revision of `key`, which is 0 if the key does not exist.
-void require_mod_revision(const std::string& key, etcdserverpb::Compare::CompareResult relation, int64_t revision,
-                          etcdserverpb::TxnRequest& request);
-// After so many failures of such a condition in a row, another client keeps writing the keys, and the write goes without it.
-inline constexpr int kWriteConflictsMax = 8;
 
 // Writes for the destination. They are sent as one transaction, or in parts once the destination has refused one as too large.
 class MirrorBatch {
@@ -120,7 +115,7 @@ class Mirror {
     std::string key;  // empty: there is none, or it was deleted
     int64_t revision = 0;
   };
-  // A put whose outcome is unknown.
+  // A put whose outcome is unknown, and that had no fence.
   struct LatePut {
     base::Instant sent_at;
     bool is_deleted = false;  // the key, by a later write
@@ -149,6 +144,8 @@ class Mirror {
   base::Status handle_update(const client::WatchUpdate& update);
   base::Status add(const mvccpb::KeyValue& pair, bool is_delete, int64_t revision = 0);
   base::Status send();
+  base::Status find_fence();
+  base::Status invalidate(const etcdserverpb::TxnRequest& unanswered);
   base::Status record_write(const etcdserverpb::TxnRequest& request, const etcdserverpb::TxnResponse& response);
   base::Status undo_late_puts();
   void watch();
@@ -171,6 +168,7 @@ class Mirror {
   absl::flat_hash_set<uint64_t> copied_;          // hashes of the source keys that we have copied
   absl::flat_hash_set<std::string> copied_keys_;  // the keys themselves, only if the destination cannot be listed
   LastPut last_put_;
+  WriteFence fence_;
   base::Instant next_destination_check_{};
   std::map<std::string, LatePut> late_puts_;  // by destination key
   Witness witness_;                           // as of copied_revision_

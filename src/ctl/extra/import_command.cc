@@ -8,12 +8,14 @@
 #include "base/text/quote.h"
 #include "cli/progress_line.h"
 #include "ctl/commands/mirror.h"
+#include "ctl/commands/write_fence.h"
 #include "ctl/extra/changes.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
 #include "ctl/extra/records.h"
 #include "ctl/extra/snapshot_pairs.h"
 #include "net/run_until.h"
+#include "rpc/client/client_response.h"
 #include "wire/etcd_errors.h"
 
 namespace ctl {
@@ -36,7 +38,8 @@ Keys that had a lease are left out, because they would never expire; --leased pu
 etcd's own JSON has keys and values in base64:
   etcdctl get --prefix app/ -w json | jq -c '.kvs[]' | etcdctl import --encoding=base64)";
 
-constexpr size_t kInFlightMax = 8;  // transactions
+constexpr size_t kInFlightMax = 8;      // transactions
+constexpr int kImportRetriesMax = 100;  // of a transaction whose outcome is unknown
 constexpr size_t kImportBatchBytesMax = 1 << 20;
 constexpr uint64_t kKeysPerProgressUpdate = 1000;  // between updates of the progress line
 
@@ -50,10 +53,13 @@ struct ImportOptions {
 using ImportBatch = std::vector<mvccpb::KeyValue>;
 
 // A transaction is retried when its outcome is unknown, and the first attempt may still arrive after later writes. So it
-// requires that each key is as it was read, which is the pair's mod_revision. That needs the permission to read.
+// requires that each key is as it was read, which is the pair's mod_revision, and it has a fence as soon as one of the imported
+// keys exists. Both need the permission to read.
 struct ImportWrite {
   ImportBatch pairs;
-  int conflicts = 0;  // how often that condition has failed; at kWriteConflictsMax the write has none
+  int conflicts = 0;  // how often those conditions have failed; at kWriteConflictsMax the write has none
+  int retries = 0;
+  WriteFence fence = WriteFence();  // as it was sent
 };
 
 // Shared with the response callbacks, which may outlive the import.
@@ -61,7 +67,11 @@ struct ImportWrites {
   size_t in_flight = 0;
   std::vector<ImportWrite> too_large;   // refused for their size; to be split and sent again
   std::vector<ImportWrite> conflicted;  // to be compared and sent again
-  Status failure;                       // the first other error
+  std::vector<ImportWrite> unanswered;  // the same, once their fence is broken
+  WriteFence fence;
+  Status failure;  // the first other error
+
+  bool has_writes_to_repeat() const { return !too_large.empty() || !conflicted.empty() || !unanswered.empty(); }
 };
 
 size_t pair_bytes(const mvccpb::KeyValue& pair) { return pair.key().size() + pair.value().size(); }
@@ -69,6 +79,10 @@ size_t pair_bytes(const mvccpb::KeyValue& pair) { return pair.key().size() + pai
 bool exceeds_request_limits(const Status& status) {
   using namespace wire::etcd_errors;
   return kRequestTooLarge.matches(status) || kMessageTooLarge.matches(status) || kTooManyOperations.matches(status);
+}
+
+bool is_worth_retrying(const Status& status) {
+  return status.code() == base::Code::kUnavailable || rpc::is_stream_reset(status);
 }
 
 class Import {
@@ -160,7 +174,8 @@ class Import {
     ImportBatch batch = std::exchange(batch_, {});
     batch_keys_.clear();
     batch_bytes_ = 0;
-    if (Status status = wait_for_writes(may_overlap ? 0 : kInFlightMax - 1); !status.ok()) return status;
+    const bool awaits_fence = may_read_ && !writes_->fence.is_set();
+    if (Status status = wait_for_writes(may_overlap || awaits_fence ? 0 : kInFlightMax - 1); !status.ok()) return status;
     ImportBatch changed;
     if (Status status = select_changed(batch, changed); !status.ok()) return status;
     unchanged_ += batch.size() - changed.size();
@@ -178,20 +193,27 @@ class Import {
       put.set_key(pair.key());
       put.set_value(pair.value());
     }
-    auto done = [writes = writes_, write = std::move(write), is_guarded](const Result<std::string>& result) {
+    write.fence = is_guarded ? writes_->fence : WriteFence();
+    write.fence.guard(request);
+    const client::Retry retry = write.fence.is_set() ? client::Retry::kWrite : client::Retry::kRead;
+    std::string bytes = request.SerializeAsString();
+    auto done = [writes = writes_, write = std::move(write), request = std::move(request),
+                 is_guarded](const Result<std::string>& result) {
       --writes->in_flight;
       etcdserverpb::TxnResponse response;
+      if (result.ok() && response.ParseFromString(*result)) writes->fence.observe(request, response);
       if ((write.pairs.size() > 1 || is_guarded) && exceeds_request_limits(result.status())) {
         writes->too_large.push_back(write);
-      } else if (result.ok() && !(response.ParseFromString(*result) && response.succeeded()) && is_guarded) {
+      } else if (result.ok() && !response.succeeded() && is_guarded) {
         writes->conflicted.push_back(write);
+      } else if (write.fence.is_set() && is_worth_retrying(result.status()) && write.retries < kImportRetriesMax) {
+        writes->unanswered.push_back(write);
       } else if (writes->failure.ok()) {
         writes->failure = with_key_in_error(result.status(), write.pairs.size() == 1 ? write.pairs[0].key() : std::string());
       }
     };
     ++writes_->in_flight;
-    connection_.client->unary("/etcdserverpb.KV/Txn", request.SerializeAsString(), client::Retry::kRead, std::nullopt,
-                              std::move(done));
+    connection_.client->unary("/etcdserverpb.KV/Txn", std::move(bytes), retry, std::nullopt, std::move(done));
     if (connection_.loop.stopped()) connection_.loop.restart();
     connection_.loop.poll();
   }
@@ -209,15 +231,34 @@ class Import {
     send({std::move(second), write.conflicts});
   }
 
+  Status compare_and_send(ImportWrite write) {
+    ImportBatch pairs = std::exchange(write.pairs, {});
+    const Status status = select_changed(pairs, write.pairs);
+    if (status.ok() && !write.pairs.empty()) send(std::move(write));
+    return status;
+  }
+
+  Status break_fence(const WriteFence& fence) {
+    const etcdserverpb::TxnRequest request = fence.breaking_request();
+    etcdserverpb::TxnResponse response;
+    const Status status =
+        connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, connection_.deadline(setup_), response);
+    if (status.ok()) writes_->fence.observe(request, response);
+    return status;
+  }
+
   // Waits until at most `count` transactions are in flight, one has failed, or none completes within --command-timeout.
   Status wait_for_writes(size_t count) {
-    while (writes_->failure.ok() &&
-           (writes_->in_flight > count || !writes_->too_large.empty() || !writes_->conflicted.empty())) {
+    while (writes_->failure.ok() && (writes_->in_flight > count || writes_->has_writes_to_repeat())) {
       for (ImportWrite& write : std::exchange(writes_->too_large, {})) split_and_send(std::move(write));
+      for (ImportWrite& write : std::exchange(writes_->unanswered, {})) {
+        if (Status status = break_fence(write.fence); !status.ok()) return status;
+        ++write.retries;
+        if (Status status = compare_and_send(std::move(write)); !status.ok()) return status;
+      }
       for (ImportWrite& write : std::exchange(writes_->conflicted, {})) {
-        ImportBatch changed;
-        if (Status status = select_changed(write.pairs, changed); !status.ok()) return status;
-        if (!changed.empty()) send({std::move(changed), write.conflicts + 1});
+        ++write.conflicts;
+        if (Status status = compare_and_send(std::move(write)); !status.ok()) return status;
       }
       if (writes_->in_flight <= count) continue;
       const auto one_completed = [this, before = writes_->in_flight] { return writes_->in_flight < before; };
@@ -246,7 +287,10 @@ class Import {
     for (size_t i = 0; i < pairs.size(); ++i) {
       const auto& found = response.responses(static_cast<int>(i)).response_range().kvs();
       // The put also detaches a lease, which would otherwise delete the key.
-      if (!found.empty() && found[0].value() == pairs[i].value() && found[0].lease() == 0) continue;
+      if (!found.empty() && found[0].value() == pairs[i].value() && found[0].lease() == 0) {
+        if (!writes_->fence.is_set()) writes_->fence = WriteFence(found[0]);
+        continue;
+      }
       if (options_.dry_run) show(pairs[i], found.empty() ? nullptr : &found[0].value());
       pairs[i].set_mod_revision(found.empty() ? 0 : found[0].mod_revision());
       changed.push_back(std::move(pairs[i]));

@@ -52,6 +52,18 @@ class Import(unittest.TestCase):
             deliver()
             self.assertEqual(contents(member), {"k": "later"})
 
+    def test_a_late_write_does_not_bring_back_a_deleted_key(self):
+        with harness.Member() as member, FaultyRelay(member) as relay:
+            for name in "after a written key", "after an unchanged key":
+                with self.subTest(name):
+                    deliver = relay.delay_request(b"imported")
+                    harness.ctl("import", "--command-timeout=30s", "--max-txn-ops=1", endpoint=relay.client_url,
+                                stdin=records([("a", "first"), ("k", "imported")]))
+                    self.assertEqual(contents(member), {"a": "first", "k": "imported"})
+                    member.ctl("del", "k")
+                    deliver()
+                    self.assertEqual(contents(member), {"a": "first"})
+
     def test_a_key_that_changes_between_the_read_and_the_write(self):
         with harness.Member() as member, FaultyRelay(member) as relay:
             values = ["second", "first"]

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """etcdctl make-mirror: the initial copy, later changes, a different prefix, restarts and compaction."""
 
+import json
 import re
 import shutil
 import signal
@@ -11,7 +12,7 @@ import unittest
 import harness
 from harness.auth_client import User, enable
 from harness.etcdutl import utl
-from harness.faulty_relay import FaultyRelay
+from harness.faulty_relay import CANCEL, INTERNAL_ERROR, FaultyRelay
 
 FAST = ["--heartbeat-interval=20", "--election-timeout=200"]
 
@@ -22,8 +23,8 @@ class Mirrors(unittest.TestCase):
         for member in (self.source, self.destination):
             self.addCleanup(member.remove)
 
-    def mirror(self, *flags, to=None):
-        process = subprocess.Popen([harness.CTL, f"--endpoints={self.source.client_url}", "make-mirror", *flags,
+    def mirror(self, *flags, of=None, to=None):
+        process = subprocess.Popen([harness.CTL, f"--endpoints={(of or self.source).client_url}", "make-mirror", *flags,
                                     (to or self.destination).client_url], stdin=subprocess.DEVNULL,
                                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=harness.clean_environment())
         self.addCleanup(lambda: process.poll() is None and process.kill())
@@ -40,6 +41,9 @@ class Mirrors(unittest.TestCase):
     def pairs(self, prefix=""):
         tokens = self.destination.ctl("get", "--prefix", prefix).stdout.split()
         return dict(zip(tokens[::2], tokens[1::2]))
+
+    def revision(self):
+        return json.loads(self.destination.ctl("get", "any", "-w", "json").stdout)["header"]["revision"]
 
     def wait_for(self, expected):
         harness.wait_until(f"{expected} at the destination", lambda: self.pairs() == expected)
@@ -251,9 +255,38 @@ class Mirrors(unittest.TestCase):
                 harness.wait_until("the retry", lambda: key in self.pairs())
                 self.source.ctl(*change)
                 self.wait_for({"later": "x", "changed": "new"})
+                revision = self.revision()
                 deliver()
-                self.assertEqual(self.pairs()["changed"], "new")
-                self.wait_for({"later": "x", "changed": "new"})
+                self.assertEqual(self.revision(), revision)
+                self.assertEqual(self.pairs(), {"later": "x", "changed": "new"})
+
+    @harness.only_ours("etcdctl make-mirror with a write")
+    def test_a_late_write_to_an_empty_destination_is_undone(self):
+        with FaultyRelay(self.destination) as relay:
+            deliver = relay.delay_request(b"stale")
+            self.source.ctl("put", "deleted", "stale")
+            self.mirror(to=relay)
+            self.wait_for({"deleted": "stale"})
+            self.source.ctl("del", "deleted")
+            self.wait_for({})
+            deliver()
+            self.wait_for({})
+
+    @harness.only_ours("etcdctl make-mirror with a write")
+    def test_streams_that_are_reset(self):
+        with FaultyRelay(self.source) as source, FaultyRelay(self.destination) as destination:
+            mirror = self.mirror(of=source, to=destination)
+            self.wait_until_following()
+            expected, codes = {"later": "x"}, []
+            destination.on_request_data = lambda link, stream, payload: codes and link.reset_streams(codes.pop())
+            for number, code in enumerate((INTERNAL_ERROR, CANCEL) * 2):
+                source.reset_streams(code)  # the idle watch
+                codes.append(code)  # the next write
+                expected[f"key{number}"] = "x"
+                self.source.ctl("put", f"key{number}", "x")
+                self.wait_for(expected)
+                self.assertEqual(codes, [])
+            self.stop(mirror)
 
     def test_overwrites_what_another_client_wrote_at_the_destination(self):
         self.mirror()
