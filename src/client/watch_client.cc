@@ -115,6 +115,7 @@ asio::awaitable<void> WatchClient::run() {
 // Watches that were running go behind those that wait, to be created again.
 void WatchClient::resume_all() {
   asked_ = false;
+  to_cancel_.clear();
   for (auto& [id, watch] : active_) waiting_.push_back(std::move(watch));
   active_.clear();
 }
@@ -148,7 +149,10 @@ asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> st
 asio::awaitable<void> WatchClient::write(std::shared_ptr<rpc::ClientStream> stream, std::shared_ptr<net::Wake> wake) {
   while (writer_wake_ == wake) {
     etcdserverpb::WatchRequest request;
-    if (!asked_ && !waiting_.empty()) {
+    if (!to_cancel_.empty()) {
+      request.mutable_cancel_request()->set_watch_id(to_cancel_.front());
+      to_cancel_.pop_front();
+    } else if (!asked_ && !waiting_.empty()) {
       asked_ = true;
       *request.mutable_create_request() = waiting_.front()->request;
     } else if (progress_asked_ > 0 && waiting_.empty()) {  // Who is created later would not hear the answer.
@@ -196,7 +200,12 @@ asio::awaitable<Status> WatchClient::take(WatchResponse response) {
   }
   watch->request.set_start_revision(resume_revision(response, watch->request.start_revision(), false));
   const bool over = response.canceled() || response.compact_revision() != 0;
-  if (over) active_.erase(found);
+  if (over) {
+    // A member answers no progress request on this stream until the client has cancelled the compacted watch.
+    active_.erase(found);
+    to_cancel_.push_back(response.watch_id());
+    wake_writer();
+  }
   WatchUpdate update;
   update.error = over ? cancel_text(response) : std::string();
   update.response = std::move(response);

@@ -83,6 +83,7 @@ class WatchClient {
   std::deque<std::shared_ptr<Watch>> waiting_;        // to be created; the first one's request is under way
   std::map<int64_t, std::shared_ptr<Watch>> active_;  // by the server's id
   bool asked_ = false;                                // the request of the first in waiting_ is on its way
+  std::deque<int64_t> to_cancel_;                     // compacted watches, whose cancel requests are not written yet
   size_t progress_asked_ = 0;                         // progress requests not written yet
   std::shared_ptr<net::Wake> writer_wake_;            // each stream's writer has its own; null between streams
   net::Wake progress_wake_;
