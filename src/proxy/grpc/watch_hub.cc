@@ -5,6 +5,7 @@
 
 #include "client/client.h"
 #include "net/spawn.h"
+#include "rpc/client/client_response.h"
 #include "wire/etcd_errors.h"
 
 namespace proxy::grpc {
@@ -195,7 +196,8 @@ asio::awaitable<Result<pb::ResponseHeader>> WatchHub::ask_permission(const Sessi
     std::string bytes = question;
     rpc::CallOptions options = Members::options_for(session.client->context());
     answer = co_await members_.channel().unary(kRangeMethod, std::move(bytes), std::move(options));
-    if (answer.ok() || answer.status().code() != Code::kUnavailable || session.client->closed()) break;
+    const bool is_transient = answer.status().code() == Code::kUnavailable || rpc::is_stream_reset(answer.status());
+    if (!is_transient || session.client->closed()) break;
   } while (co_await members_.pause(kPermissionRetryPause));
   if (!answer.ok()) co_return answer.status();
   pb::RangeResponse response;

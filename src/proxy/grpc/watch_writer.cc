@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/verify.h"
-
 namespace proxy::grpc {
 
 namespace pb = etcdserverpb;
@@ -39,8 +37,7 @@ void WatchWriter::send(int64_t id, pb::WatchResponse response) {
 }
 
 void WatchWriter::open(int64_t id, int64_t first_revision, bool wants_progress, const pb::ResponseHeader& header) {
-  const bool is_new = watches_.emplace(id, Watch{first_revision, wants_progress}).second;
-  VERIFY(is_new);
+  watches_[id] = Watch{first_revision, wants_progress};
   pb::WatchResponse response;
   *response.mutable_header() = header;
   response.set_created(true);
