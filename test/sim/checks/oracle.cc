@@ -118,6 +118,7 @@ std::string Oracle::record(int64_t revision, std::vector<Change> changes, base::
   if (std::string wrong = model_.apply(revision, changes); !wrong.empty()) return wrong;
   for (const Change& change : changes) {
     if (change.is_delete || change.pair.value.empty()) continue;
+    if (repeating_prefix_ && change.pair.key.starts_with(*repeating_prefix_)) continue;
     const auto [twice, fresh] = by_value_.emplace(change.pair.value, revision);
     if (!fresh && twice->second != revision) {
       return "the write of " + change.pair.value + " happened twice, at " + std::to_string(twice->second) + " and " +

@@ -88,10 +88,13 @@ class Oracle {
   // The revision whose transaction put this value; 0: none. Values are unique.
   int64_t revision_of(std::string_view value) const;
   uint64_t again() const { return again_; }
+  // Exempts the keys with this prefix from that, because a program and not the test chooses their values.
+  void allow_repeated_values(std::string key_prefix) { repeating_prefix_ = std::move(key_prefix); }
 
  private:
   std::map<int64_t, Transaction> log_;
   std::map<std::string, int64_t, std::less<>> by_value_;
+  std::optional<std::string> repeating_prefix_;
   Model model_;
   uint64_t again_ = 0;
 };

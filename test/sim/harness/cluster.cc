@@ -293,8 +293,8 @@ bool Machine::start(std::string* why) {
   node_ = std::move(*node);
   tap_ = std::make_unique<Tap>(*this);
   node_->components().store.set_observers({tap_.get(), &node_->components().checksums, &node_->components().watchers});
-  pages_ = lifecycle::make_pages(io_, *node_);
-  server_ = std::make_unique<rpc::Server>(io_, std::vector<asio::io_context*>(), *loop_, rpc::ServerOptions());
+  pages_ = lifecycle::make_pages(io(), *node_);
+  server_ = std::make_unique<rpc::Server>(io(), std::vector<asio::io_context*>(), *loop_, rpc::ServerOptions());
   lifecycle::add_services(*server_, *node_);
   node_->set_on_removed([this] {
     gone = true;
@@ -321,12 +321,15 @@ void Machine::check_state_once_installed(base::Index snapshot) {
 }
 
 void Machine::stop_process() {
+  const std::function<void()> before_stop = std::exchange(before_stop_, nullptr);
+  if (before_stop) before_stop();
   let_engines_rest();
   cluster_.world().drop(loop_.get());
   ready_ = false;
   pages_.reset();
   node_.reset();  // whose calls end now
   server_.reset();
+  if (before_stop) io_.emplace(1);
   tap_.reset();
   members_.reset();
   transport_.reset();

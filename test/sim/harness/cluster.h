@@ -109,7 +109,9 @@ class Machine {
   // For streaming calls, whose coroutines run only when a test polls io().
   rpc::LocalCalls& calls() { return server_->local(); }
   rpc::Server& server() { return *server_; }
-  asio::io_context& io() { return io_; }
+  asio::io_context& io() { return *io_; }
+  // For a test that keeps connections to server(). `callback` runs before the process ends, and the next one gets a new io().
+  void set_before_stop(std::function<void()> callback) { before_stop_ = std::move(callback); }
   // A question on its peer port.
   void ask(const rpc::HttpRequest& request, std::function<void(rpc::HttpResponse)> done);
 
@@ -133,7 +135,8 @@ class Machine {
   bool ready_ = false;
   bool fail_sync_ = false, fail_change_ = false, disk_full_ = false;
   uint64_t received_ = 0;
-  asio::io_context io_{1};
+  std::optional<asio::io_context> io_{std::in_place, 1};
+  std::function<void()> before_stop_;
   std::unique_ptr<MachineLoop> loop_;
   std::unique_ptr<MachineWorker> disk_worker_, helper_worker_, commit_worker_;
   std::vector<std::unique_ptr<MachineWorker>> read_workers_;
