@@ -15,11 +15,11 @@ constexpr size_t kChunkBytes = 1u << 20;  // size of one write
 
 Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const DatabaseFile& file, uint64_t bytes,
                       const Progress& progress) {
-  for (uint64_t scanned = 0;; scanned += kChunkBytes) {
+  for (;;) {
     Result<bool> measured = writer.measure(kChunkBytes);
     if (!measured.ok()) return measured.status();
     if (*measured) break;
-    if (progress) progress(std::min(scanned, bytes), 2 * bytes);
+    if (progress) progress(std::min(writer.size(), bytes), 2 * bytes);
   }
   Result<std::unique_ptr<io::File>> out = disk.open(file.unfinished, io::OpenMode::kTruncate);
   if (!out.ok()) return out.status();

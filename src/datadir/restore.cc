@@ -291,7 +291,7 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
 
 Status write_database_of(storage::Engine& engine, io::Disk& disk, const std::string& snap_dir) {
   const storage::View view({}, engine, engine.snapshot());
-  storage::bolt::Writer writer(storage::bolt::bucket_names(), [&view] { return storage::bolt::rows_of(view); });
+  storage::bolt::Writer writer(view);
   const std::string path = io::join(snap_dir, kDatabaseName);
   return write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), nullptr);
 }

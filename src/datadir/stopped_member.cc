@@ -235,7 +235,7 @@ Status StoppedMember::save(const DatabaseFile& file, const Progress& progress) {
                   "started again");
   }
   const storage::View view({}, *engine_, engine_->snapshot());
-  storage::bolt::Writer writer(storage::bolt::bucket_names(), [&] { return storage::bolt::rows_of(view); });
+  storage::bolt::Writer writer(view);
   return write_database(disk_, writer, file, store_bytes(), progress);
 }
 

@@ -499,8 +499,7 @@ asio::awaitable<void> Peer::post_snapshot(std::shared_ptr<Peer>, raft::Message m
   const base::Instant began = shared_->now();
   metrics.snapshot_send_inflights.with({name()}).add(1);
   base::log::info("sending database snapshot", {{"snapshot-index", index}, {"remote-peer-id", name()}});
-  Status sent = co_await client.open(used, shared_->timeouts.dial);
-  if (sent.ok()) sent = co_await send_database(client, message, *body);
+  const Status sent = co_await send_database(client, used, message, *body);
   body.reset();
   metrics.snapshot_send_inflights.with({name()}).add(-1);
   --snapshots_;
@@ -520,7 +519,8 @@ asio::awaitable<void> Peer::post_snapshot(std::shared_ptr<Peer>, raft::Message m
   if (shared_->events != nullptr) shared_->events->on_snapshot_sent(id_, sent.ok());
 }
 
-asio::awaitable<Status> Peer::send_database(HttpClient& client, const raft::Message& message, SnapshotBody& body) {
+asio::awaitable<Status> Peer::send_database(HttpClient& client, std::string url, const raft::Message& message,
+                                            SnapshotBody& body) {
   struct Arrival {
     explicit Arrival(asio::io_context& loop) : wake(loop) {}
     net::Wake wake;
@@ -535,6 +535,10 @@ asio::awaitable<Status> Peer::send_database(HttpClient& client, const raft::Mess
   });
   while (!arrival->size) co_await arrival->wake.wait();
   if (!arrival->size->ok()) co_return arrival->size->status();
+  if (closed_) co_return Status(Code::kCancelled, "context canceled");
+  // Only now: Go etcd closes a connection that is silent for five seconds, and measuring a large store takes longer.
+  const Status opened = co_await client.open(std::move(url), shared_->timeouts.dial);
+  if (!opened.ok()) co_return opened;
   std::string head;
   base::append_be64(head, serialized_size(message));
   append_message(message, head);

@@ -147,7 +147,8 @@ class Peer : public std::enable_shared_from_this<Peer> {
   asio::awaitable<void> work_pipeline(std::shared_ptr<Peer> self);
   asio::awaitable<base::Status> post_message(HttpClient& client, const raft::Message& message);
   asio::awaitable<void> post_snapshot(std::shared_ptr<Peer> self, raft::Message message, std::unique_ptr<SnapshotBody> body);
-  asio::awaitable<base::Status> send_database(HttpClient& client, const raft::Message& message, SnapshotBody& body);
+  asio::awaitable<base::Status> send_database(HttpClient& client, std::string url, const raft::Message& message,
+                                              SnapshotBody& body);
   asio::awaitable<void> probe(std::shared_ptr<Peer> self);
   asio::awaitable<base::Status> probe_once(HttpClient& client, base::Duration* round_trip, base::Duration* drift);
   asio::awaitable<void> pause_for(base::Duration delay);

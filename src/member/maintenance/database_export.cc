@@ -3,7 +3,6 @@
 #include <openssl/evp.h>
 
 #include "base/verify.h"
-#include "storage/bolt/buckets.h"
 
 namespace member {
 
@@ -18,10 +17,7 @@ struct DatabaseExport::Sha {
 };
 
 DatabaseExport::DatabaseExport(std::shared_ptr<const storage::View> view)
-    : view_(std::move(view)),
-      writer_(std::make_unique<storage::bolt::Writer>(storage::bolt::bucket_names(),
-                                                      [view = view_.get()] { return storage::bolt::rows_of(*view); })),
-      sha_(std::make_unique<Sha>()) {}
+    : view_(std::move(view)), writer_(std::make_unique<storage::bolt::Writer>(*view_)), sha_(std::make_unique<Sha>()) {}
 
 DatabaseExport::~DatabaseExport() = default;
 

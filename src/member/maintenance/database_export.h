@@ -30,7 +30,7 @@ class DatabaseExport {
   // --- between steps ---
   const base::Status& status() const { return status_; }
   bool measured() const { return measured_; }
-  uint64_t size() const;                     // REQUIRES: measured
+  uint64_t size() const;                     // until measured(): of the part that is
   bool more() const { return more_; }        // false: buffer() has the end of it
   std::string& buffer() { return buffer_; }  // what the caller has not taken yet
   // SHA-256 of all bytes. REQUIRES: not more().

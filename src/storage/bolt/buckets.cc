@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
@@ -17,7 +18,7 @@ namespace {
 
 class ViewRows final : public Rows {
  public:
-  explicit ViewRows(const View& view) : rows_(view.iterate()) {}
+  explicit ViewRows(std::unique_ptr<EngineIterator> rows) : rows_(std::move(rows)) {}
 
   bool next() override {
     if (!status_.ok()) return false;
@@ -43,6 +44,7 @@ class ViewRows final : public Rows {
   std::string_view bucket() const override { return name_; }
   std::string_view key() const override { return rows_->key().substr(1); }
   std::string_view value() const override { return rows_->value(); }
+  size_t value_bytes() const override { return rows_->value_bytes(); }
   const Status& status() const override { return status_; }
 
  private:
@@ -67,7 +69,9 @@ std::vector<std::string> bucket_names() {
   return names;
 }
 
-std::unique_ptr<Rows> rows_of(const View& view) { return std::make_unique<ViewRows>(view); }
+std::unique_ptr<Rows> rows_of(const View& view) { return std::make_unique<ViewRows>(view.iterate()); }
+
+std::unique_ptr<Rows> outlines_of(const View& view) { return std::make_unique<ViewRows>(view.iterate_outlines()); }
 
 void DatabaseHash::enter(std::string_view bucket) {
   while (entered_ < buckets_.size() && buckets_[entered_] <= bucket) {

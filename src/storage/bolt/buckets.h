@@ -20,6 +20,8 @@ std::vector<std::string> bucket_names();
 
 // All rows of a view; kDataLoss for a row that is in no bucket. The view lives at least as long.
 std::unique_ptr<Rows> rows_of(const View& view);
+// The same rows for their keys and sizes: long values are not read (View::iterate_outlines).
+std::unique_ptr<Rows> outlines_of(const View& view);
 
 // The checksum that Maintenance.Hash and `etcdutl snapshot status` show: CRC-32C over each bucket's name and its keys and
 // values.

@@ -2,6 +2,7 @@
 // time, all rows of a bucket together, buckets and keys in byte order: the order of bbolt itself.
 #pragma once
 
+#include <cstddef>
 #include <string_view>
 #include <utility>
 
@@ -18,6 +19,8 @@ class Rows {
   virtual std::string_view bucket() const = 0;
   virtual std::string_view key() const = 0;
   virtual std::string_view value() const = 0;
+  // The size of the whole value, also in a walk whose value() leaves out the long part.
+  virtual size_t value_bytes() const { return value().size(); }
   virtual const base::Status& status() const = 0;
 };
 

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/verify.h"
+#include "storage/bolt/buckets.h"
 #include "storage/bolt/format.h"
 
 namespace storage::bolt {
@@ -75,11 +76,12 @@ class Tree {
  public:
   explicit Tree(Pages& pages) : pages_(pages) {}
 
-  void add(uint32_t flags, std::string_view key, std::string_view value) {
-    const size_t bytes = kElementBytes + key.size() + value.size();
+  // While only counting, `value` is ignored.
+  void add(uint32_t flags, std::string_view key, std::string_view value, size_t value_bytes) {
+    const size_t bytes = kElementBytes + key.size() + value_bytes;
     if (elements_.size() >= kLeafRowsMin && leaf_bytes_ + bytes > kWritePageBytes) close_leaf();
     if (elements_.empty()) first_key_.assign(key);
-    elements_.push_back({flags, static_cast<uint32_t>(key.size()), static_cast<uint32_t>(value.size())});
+    elements_.push_back({flags, static_cast<uint32_t>(key.size()), static_cast<uint32_t>(value_bytes)});
     leaf_bytes_ += bytes;
     if (!pages_.keep) return;
     data_.append(key);
@@ -203,19 +205,19 @@ class Writer::Layout {
  public:
   Layout(const std::vector<std::string>& buckets, bool keep) : buckets_(buckets), root_(pages_) { pages_.keep = keep; }
 
-  Status add(std::string_view bucket, std::string_view key, std::string_view value) {
+  Status add(std::string_view bucket, std::string_view key, std::string_view value, size_t value_bytes) {
     while (at_ < buckets_.size() && buckets_[at_] < bucket) close_bucket();
     if (at_ == buckets_.size() || buckets_[at_] != bucket) {
       return impossible("a row of bucket " + std::string(bucket) + ": the bucket is unknown or already written");
     }
-    if (key.empty() || key.size() > kKeyBytesMax || value.size() > kValueBytesMax) {
+    if (key.empty() || key.size() > kKeyBytesMax || value_bytes > kValueBytesMax) {
       return impossible("a row of bucket " + std::string(bucket) + " with a key of " + std::to_string(key.size()) +
-                        " bytes and a value of " + std::to_string(value.size()));
+                        " bytes and a value of " + std::to_string(value_bytes));
     }
     if (tree_ && key <= last_key_) return impossible("rows out of order: key " + base::hex_bytes(key));
     if (!tree_) tree_.emplace(pages_);
     last_key_.assign(key);
-    tree_->add(0, key, value);
+    tree_->add(0, key, value, value_bytes);
     return {};
   }
 
@@ -230,7 +232,8 @@ class Writer::Layout {
  private:
   void close_bucket() {
     if (!tree_) tree_.emplace(pages_);
-    root_.add(kBucketElement, buckets_[at_], tree_->finish_bucket());
+    const std::string bucket = tree_->finish_bucket();
+    root_.add(kBucketElement, buckets_[at_], bucket, bucket.size());
     tree_.reset();
     ++at_;
   }
@@ -243,16 +246,23 @@ class Writer::Layout {
   std::string last_key_;
 };
 
-Writer::Writer(std::vector<std::string> buckets, OpenRows open) : buckets_(std::move(buckets)), open_(std::move(open)) {}
+Writer::Writer(std::vector<std::string> buckets, OpenRows open)
+    : buckets_(std::move(buckets)), open_(std::move(open)), open_for_sizes_(open_) {}
+
+Writer::Writer(const View& view)
+    : buckets_(bucket_names()),
+      open_([&view] { return rows_of(view); }),
+      open_for_sizes_([&view] { return outlines_of(view); }) {}
+
 Writer::~Writer() = default;
 
-Status Writer::add_row() { return layout_->add(rows_->bucket(), rows_->key(), rows_->value()); }
+Status Writer::add_row() { return layout_->add(rows_->bucket(), rows_->key(), rows_->value(), rows_->value_bytes()); }
 
 Result<bool> Writer::measure(size_t bytes_max) {
   VERIFY(!measured_);
   if (layout_ == nullptr) {
     layout_ = std::make_unique<Layout>(buckets_, false);
-    rows_ = open_();
+    rows_ = open_for_sizes_();
   }
   for (size_t seen = 0; seen < bytes_max;) {
     if (!rows_->next()) {
@@ -267,6 +277,7 @@ Result<bool> Writer::measure(size_t bytes_max) {
     if (Status added = add_row(); !added.ok()) return added;
     seen += kElementBytes + rows_->key().size() + rows_->value().size();
   }
+  size_ = layout_->end() * kWritePageBytes;
   return false;
 }
 

@@ -3,9 +3,9 @@
 //
 // The file begins with the metas, which name the root and the size, and the first message of a snapshot tells its size: both
 // are known only when every row was placed. So the rows are walked twice over one pinned view: measure() places them without
-// writing, then read() places them again and gives the bytes. The other ways were a temporary file (as big as the database, on
-// a disk that may be full: the moment in which people want a backup) and bounds from sizes kept in memory (rows of half a page
-// fill a page badly: off by up to 2x). Memory is flat: a leaf, a branch for each level, and the bytes not fetched yet.
+// writing, then read() places them again and gives the bytes. The first pass needs only sizes, so a store's long values are
+// read once. There is no temporary file, because the disk may be full just when a backup is wanted. Memory is flat: a leaf, a
+// branch for each level, and the bytes not fetched yet.
 //
 // A branch page comes right behind the pages it points to, the root last. No freelist is stored, as etcd stores none.
 // No clock, no thread; may move between threads. Source: bbolt; wire-and-disk 7.8.
@@ -20,6 +20,10 @@
 #include "base/status.h"
 #include "storage/bolt/rows.h"
 
+namespace storage {
+class View;
+}
+
 namespace storage::bolt {
 
 inline constexpr size_t kWritePageBytes = 4096;
@@ -31,14 +35,16 @@ class Writer {
 
   // `buckets`: all there are, ascending; the file has each of them, with rows or without.
   Writer(std::vector<std::string> buckets, OpenRows open);
+  // The database of a store. `view` outlives this.
+  explicit Writer(const View& view);
   ~Writer();
   Writer(const Writer&) = delete;
   Writer& operator=(const Writer&) = delete;
 
-  // The first pass, in steps: looks at rows until about `bytes_max` bytes of them were seen. True: size() is known.
+  // The first pass, in steps: looks at rows until about `bytes_max` bytes of them were read. True: size() is known.
   // Errors: the rows' own; kInternal: rows out of order, of an unknown bucket, or of sizes that bbolt cannot hold.
   base::Result<bool> measure(size_t bytes_max);
-  // Bytes of the file. REQUIRES: measured.
+  // Bytes of the file; during the first pass, of the part that is measured.
   uint64_t size() const { return size_; }
 
   // The second pass: appends the file's next bytes to *out, whole pages, `bytes_max` of them or up to two rows more. False:
@@ -52,6 +58,7 @@ class Writer {
 
   const std::vector<std::string> buckets_;
   const OpenRows open_;
+  const OpenRows open_for_sizes_;
   std::unique_ptr<Rows> rows_;
   std::unique_ptr<Layout> layout_;
   bool measured_ = false;

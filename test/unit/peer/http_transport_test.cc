@@ -476,6 +476,26 @@ TEST_CASE("transport: appends and heartbeats pass a database that is stuck") {
   CHECK(world.heard.snapshots_sent + world.heard.snapshots_failed == 0);  // It is still on its way.
 }
 
+TEST_CASE("transport: the connection for a database is opened only once its size is known") {
+  struct SlowBody final : SnapshotBody {
+    explicit SlowBody(std::function<void(base::Result<uint64_t>)>& to) : measured(to) {}
+    void open(std::function<void(base::Result<uint64_t>)> done) override { measured = std::move(done); }
+    void next(Done done) override { done(std::string()); }
+    std::function<void(base::Result<uint64_t>)>& measured;
+  };
+  World world;  // It refuses every connection.
+  std::function<void(base::Result<uint64_t>)> measured;
+  raft::Message snapshot = world.message(raft::MessageType::kSnap);
+  snapshot.snapshot = std::make_shared<raft::Snapshot>();
+  world.transport.send_snapshot(std::move(snapshot), std::make_unique<SlowBody>(measured));
+  world.settle();
+  CHECK(world.heard.snapshots_failed == 0);
+  REQUIRE(measured != nullptr);
+  measured(uint64_t{4096});
+  world.settle();
+  CHECK(world.heard.snapshots_failed == 1);
+}
+
 TEST_CASE("transport: without a stream messages go by POST, and a refused one is told") {
   World world;
   world.settle();
