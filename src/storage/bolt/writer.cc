@@ -1,5 +1,6 @@
 #include "storage/bolt/writer.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -20,6 +21,8 @@ constexpr size_t kInlineBytesMax = kWritePageBytes / 4;  // of the leaf page of 
 constexpr size_t kLeafRowsMin = 2;                       // as bbolt: two rows of 5 KB take three pages, not two of two
 constexpr size_t kPageChildrenMin = 2;                   // bbolt cannot rebalance a branch of one child
 constexpr uint64_t kTxid = 2;                            // even: the newer meta is page 0
+// A leaf may leave this many bytes of its pages unused, or this fraction of them if that is more.
+constexpr size_t kLeafSlackBytes = 512, kLeafSlackDivisor = 16;
 
 void append_le16(std::string& out, uint16_t v) { out.append(reinterpret_cast<const char*>(&v), sizeof v); }
 void append_le32(std::string& out, uint32_t v) { out.append(reinterpret_cast<const char*>(&v), sizeof v); }
@@ -71,7 +74,8 @@ struct Pages {
   }
 };
 
-// One B+ tree from its rows in order. Leaves are filled as far as a page goes, and further for a second row.
+// One B+ tree from its rows in order. A leaf takes further pages until little of its last one is unused, which is so at
+// 64 KB at the latest. Leaves of two rows would make the file twice as large as its rows of 2 KB.
 class Tree {
  public:
   explicit Tree(Pages& pages) : pages_(pages) {}
@@ -79,7 +83,7 @@ class Tree {
   // While only counting, `value` is ignored.
   void add(uint32_t flags, std::string_view key, std::string_view value, size_t value_bytes) {
     const size_t bytes = kElementBytes + key.size() + value_bytes;
-    if (elements_.size() >= kLeafRowsMin && leaf_bytes_ + bytes > kWritePageBytes) close_leaf();
+    if (is_leaf_full(bytes)) close_leaf();
     if (elements_.empty()) first_key_.assign(key);
     elements_.push_back({flags, static_cast<uint32_t>(key.size()), static_cast<uint32_t>(value_bytes)});
     leaf_bytes_ += bytes;
@@ -130,6 +134,12 @@ class Tree {
     size_t bytes = kPageHeaderBytes;
     size_t fit = 0;  // so many of the first fit one page; kPageChildrenMin at least, whatever their size
   };
+
+  bool is_leaf_full(size_t next_row_bytes) const {
+    const size_t room = (kWritePageBytes - leaf_bytes_ % kWritePageBytes) % kWritePageBytes;
+    return elements_.size() >= kLeafRowsMin && next_row_bytes > room &&
+           room <= std::max(kLeafSlackBytes, (leaf_bytes_ + room) / kLeafSlackDivisor);
+  }
 
   void append_leaf(std::string& out) const {
     size_t position = elements_.size() * kElementBytes;

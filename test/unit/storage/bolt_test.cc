@@ -167,6 +167,22 @@ TEST_CASE("bolt: what is written is read back, at every size at which the tree's
   }
 }
 
+TEST_CASE("bolt: the file is little larger than its rows, whatever their size") {
+  for (const size_t value_bytes : {100u, 1400u, 2100u, 4200u, 10'240u, 70'000u}) {
+    CAPTURE(value_bytes);
+    Database database;
+    uint64_t row_bytes = 0;
+    for (uint64_t main = 1; row_bytes < (1u << 20); ++main) {
+      database["key"][revision(main)] = std::string(value_bytes, 'v');
+      row_bytes += storage::bolt::kElementBytes + revision(main).size() + value_bytes;
+    }
+    const Result<Written> written = write(database);
+    REQUIRE(written.ok());
+    CHECK(written->bytes.size() < row_bytes + row_bytes / 10);
+    CHECK(read_bolt(written->bytes).value() == database);
+  }
+}
+
 TEST_CASE("bolt: any number of leaves gives branches of two children at least") {
   // About 240 children fit a branch: the numbers around its multiples are where the last branch would be left with one.
   for (size_t leaves = 1; leaves <= 520; ++leaves) {
