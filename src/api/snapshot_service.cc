@@ -23,6 +23,8 @@ using base::Status;
 
 constexpr size_t kChunkBytes = 32u << 10;                      // etcd's
 constexpr auto kRetryInterval = std::chrono::milliseconds(5);  // while an entry is applied or all exports are in use
+// While the store is measured, a message without bytes is sent this often, so that proxies do not close the stream as idle.
+constexpr auto kMeasuringSilenceMax = std::chrono::seconds(5);
 // An export holds its rows as a leaf, as pages and in its buffer.
 constexpr size_t kCopiesPerExport = 3;
 
@@ -111,7 +113,16 @@ asio::awaitable<Status> send_snapshot(const SnapshotParts& parts, std::shared_pt
   // Runs on the helper thread while the coroutine waits. It keeps the export alive even if the stream ends.
   const std::function<void()> step = [database] { database->step(); };
 
-  while (!database->measured()) {
+  for (base::Instant silent_since = began; !database->measured();) {
+    if (clock.now() - silent_since >= kMeasuringSilenceMax && database->size() > 0) {
+      std::string message = encode(database->size(), std::string_view(""), version);  // At least this much remains.
+      still->begin_wait();
+      const Status written = co_await stream->write(std::move(message));
+      still->end_wait();
+      if (!written.ok()) co_return written;
+      if (!database->status().ok()) co_return database->status();
+      silent_since = clock.now();
+    }
     co_await member::await_worker(parts.environment.helper, step);
     if (!database->status().ok()) co_return database->status();
     if (stream->closed()) co_return Status(base::Code::kCancelled, "context canceled");

@@ -10,6 +10,7 @@
 #include "base/verify.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
+#include "net/timeout.h"
 #include "net/url.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
@@ -396,6 +397,8 @@ struct Download {
   std::string method, request;
   Client::Deadline deadline;
   std::function<Status(std::string)> on_message;
+  std::optional<base::Duration> stall_max;
+  asio::io_context& loop;
   bool began = false, finished = false;
   Status result;
 };
@@ -408,6 +411,10 @@ asio::awaitable<Status> read_all(Client& client, Download& download) {
   Status status = co_await (*stream)->write(download.request);
   (*stream)->half_close();
   while (status.ok()) {
+    std::optional<net::Timeout> stall;
+    if (download.stall_max) {
+      stall.emplace(download.loop, base::RealClock().now() + *download.stall_max, [&stream] { (*stream)->cancel(); });
+    }
     Result<std::optional<std::string>> message = co_await (*stream)->read();
     status = message.status();
     if (!status.ok() || !message->has_value()) break;
@@ -429,8 +436,10 @@ asio::awaitable<void> run_download(Client& client, Download& download) {
 }  // namespace
 
 Status Client::read_stream(std::string_view method, const google::protobuf::MessageLite& request, Deadline deadline,
-                           std::function<Status(std::string)> on_message) {
-  Download download{std::string(method), request.SerializeAsString(), deadline, std::move(on_message), false, false, {}};
+                           std::function<Status(std::string)> on_message, std::optional<base::Duration> stall_max) {
+  Download download{
+      std::string(method), request.SerializeAsString(), deadline, std::move(on_message), stall_max, impl_->loop(), false, false,
+      {}};
   net::spawn(impl_->loop().get_executor(), "ctl stream", run_download(*this, download));
   net::run_until(impl_->loop(), [&] { return download.finished; });
   return in_words(download.result, deadline.has_value());

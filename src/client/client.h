@@ -61,9 +61,11 @@ class Client {
   // With messages. An answer that does not parse is kInternal.
   base::Status call(std::string_view method, const google::protobuf::MessageLite& request, Retry retry, Deadline deadline,
                     google::protobuf::MessageLite& response);
-  // All messages of a stream that answers one request. Not logged, and retried only with a new token.
+  // All messages of a stream that answers one request. Not logged, and retried only with a new token. It is cancelled
+  // if a message takes longer than `stall_max`.
   base::Status read_stream(std::string_view method, const google::protobuf::MessageLite& request, Deadline deadline,
-                           std::function<base::Status(std::string)> on_message);
+                           std::function<base::Status(std::string)> on_message,
+                           std::optional<base::Duration> stall_max = std::nullopt);
 
   // What a stream opened on channel() needs: version and token, and with `need_leader` that it ends when the member loses
   // its leader. Waits for a connection.

@@ -25,9 +25,9 @@ using base::Term;
 using Outcome = RepairResult::Outcome;
 
 constexpr base::Duration kPeerResponseTimeout = std::chrono::seconds(3);
-// The sender reads its whole store once before the first byte.
 constexpr base::Duration kTransferStallMax = std::chrono::seconds(60);
-constexpr base::Duration kClientTransferMax = std::chrono::hours(1);
+// Earlier releases, which are asked on the client port, read their whole store before the first byte.
+constexpr base::Duration kClientStallMax = std::chrono::hours(1);
 constexpr base::Duration kClientKeepalive = std::chrono::seconds(15);
 constexpr size_t kDownloadWriteBytes = 1u << 20;
 constexpr size_t kErrorBodyBytesMax = 512;
@@ -82,11 +82,12 @@ asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::
   fields.emplace_back("X-Etcd-Cluster-ID", base::hex(request->plan.cluster_id));
   fields.emplace_back("X-Server-From", base::hex(request->plan.self.value()));
   if (request->plan.lineage.has_begun()) fields.emplace_back(peer::kLineageField, to_text(request->plan.lineage));
+  fields.emplace_back(kRepairFillerHeader, "1");
   std::string target = std::string(kRepairSnapshotPage) + base::hex(request->applied_min.value());
   done = co_await client->request("GET", std::move(target), std::move(fields), 0, kPeerResponseTimeout);
   if (!done.ok()) co_return done;
   peer::Answer answer;
-  for (;;) {
+  for (bool has_begun = false;;) {
     const base::Duration stall = answer.status == 200 ? kTransferStallMax : kPeerResponseTimeout;
     const Result<http1::Event> event = co_await client->next(stall);
     if (!event.ok()) co_return Status(Code::kUnavailable, std::string(event.status().text()));
@@ -96,7 +97,10 @@ asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::
       answer.fields = client->head().fields;
       if (answer.status == 200) base::log::info("fetching a snapshot for the repair", {{"address", url}});
     } else if (answer.status == 200) {
-      done = download->add(client->body());
+      std::string_view bytes = client->body();
+      if (!has_begun) bytes.remove_prefix(std::min(bytes.find_first_not_of(kRepairFiller), bytes.size()));
+      has_begun = has_begun || !bytes.empty();
+      done = download->add(bytes);
       if (!done.ok()) co_return done;
     } else if (answer.body.size() < kErrorBodyBytesMax) {
       answer.body += client->body().substr(0, kErrorBodyBytesMax);
@@ -174,8 +178,8 @@ Result<Term> fetch_from_client_port(io::Disk& disk, const std::string& url, clie
     etcdserverpb::SnapshotResponse response;
     return response.ParseFromString(message) ? download.add(response.blob()) : Status(Code::kInternal, "malformed response");
   };
-  Status done = (*client)->read_stream("/etcdserverpb.Maintenance/Snapshot", etcdserverpb::SnapshotRequest(),
-                                       clock.now() + kClientTransferMax, on_message);
+  Status done = (*client)->read_stream("/etcdserverpb.Maintenance/Snapshot", etcdserverpb::SnapshotRequest(), std::nullopt,
+                                       on_message, kClientStallMax);
   if (done.ok()) done = download.finish();
   if (!done.ok()) return done;
   return term_of_healthy_member(**client, clock, request.plan.cluster_id);

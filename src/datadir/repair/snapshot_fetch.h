@@ -17,6 +17,10 @@ namespace datadir {
 // and a snapshot file as its body: a bbolt database and its SHA-256 digest. 410: the requester was removed.
 inline constexpr std::string_view kRepairSnapshotPage = "/members/snapshot/v1/";
 inline constexpr std::string_view kRepairTermHeader = "x-raft-term";
+// If the request has this header, the body begins with one kRepairFiller for each step in which the sender measures its store,
+// so that a slow sender is not silent. A database begins with a zero byte.
+inline constexpr std::string_view kRepairFillerHeader = "x-accept-filler";
+inline constexpr char kRepairFiller = '.';
 
 // Members have no credentials for each other's client ports. These are the certificates that such a port may accept.
 std::vector<client::TlsFiles> client_identities(const cluster::Config& config, const std::string& url);
