@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/read_time.h"
 
 namespace peer {
 namespace {
@@ -561,7 +562,8 @@ asio::awaitable<Status> Peer::send_database(HttpClient& client, std::string url,
   }
   if (!sent.ok()) co_return sent;
   if (closed_) co_return Status(Code::kCancelled, "context canceled");
-  Result<Answer> answer = co_await client.answer(kSnapshotAnswerTimeout);
+  // The receiver reads the whole database before it responds.
+  Result<Answer> answer = co_await client.answer(kSnapshotAnswerTimeout + base::read_time_max(length));
   if (!answer.ok()) co_return answer.status();
   if (answer->status == 204) co_return Status();
   if (answer->status == 403 && shared_->events != nullptr) shared_->events->on_self_removed();

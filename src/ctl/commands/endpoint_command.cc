@@ -1,6 +1,8 @@
+#include <optional>
 #include <ostream>
 
 #include "base/log.h"
+#include "cli/progress_line.h"
 #include "ctl/commands/commands.h"
 #include "ctl/session.h"
 #include "net/run_until.h"
@@ -135,7 +137,10 @@ Exit ask_each(const Invocation& invocation, Setup& setup, const char* what, std:
     exit = connect(config_for(setup, endpoint), connection);
     if (exit.code != kExitOk) return exit;
     Answer answer;
+    std::optional<cli::ProgressLine> line(std::in_place, invocation.terminal.err, "waiting for " + endpoint);
+    line->count_seconds(connection.loop);
     const Status status = connection.client->call(method, request, client::Retry::kRead, connection.deadline(setup), answer);
+    line.reset();
     if (status.ok()) {
       answers.emplace_back(endpoint, std::move(answer));
     } else {

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/key_file.h"
+#include "base/read_time.h"
 #include "cli/page_reader.h"
 #include "ctl/endpoint_connection.h"
 #include "ctl/extra/metrics_facts.h"
@@ -68,6 +69,7 @@ class MemberProbe {
   const MemberState& state() const { return state_; }
   const etcdserverpb::StatusResponse& status() const { return state_.status(); }
   uint64_t id() const { return status().header().member_id(); }
+  base::Duration hash_timeout() const { return kHashTimeout + base::read_time_max(static_cast<uint64_t>(status().dbsize())); }
 
   Status call(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response,
               base::Duration extra_time = {}) {
@@ -102,7 +104,7 @@ class MemberProbe {
     browsepb::MembersResponse report;
     if (is_anonymous()) read_public_report(report);
     if (report.members_size() > 0 ||
-        call("/browsepb.Browse/Members", request, report, compare_data ? kHashTimeout : kPeerQueryTimeout).ok()) {
+        call("/browsepb.Browse/Members", request, report, compare_data ? hash_timeout() : kPeerQueryTimeout).ok()) {
       // The report compares clocks with this member's.
       for (MemberState& entry : *report.mutable_members())
         entry.set_clock_ahead_ms(entry.clock_ahead_ms() + state_.clock_ahead_ms());
@@ -359,7 +361,7 @@ class ClusterSurvey {
       } else if (probe == nullptr) {
         if (known != nullptr) state.set_hash_error(known->hash_error());
       } else if (const Status status =
-                     probe->call("/etcdserverpb.Maintenance/HashKV", request, *state.mutable_hash(), kHashTimeout);
+                     probe->call("/etcdserverpb.Maintenance/HashKV", request, *state.mutable_hash(), probe->hash_timeout());
                  status.ok()) {
         state.mutable_hash()->set_hash_revision(request.revision());  // etcd before 3.6 omits it
       } else {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/read_time.h"
 #include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
@@ -66,7 +67,8 @@ class MemberOperation {
   MemberOperation(const Setup& setup, cli::Terminal& terminal, ClusterAccess& access, std::string old_text, MemberGoal goal)
       : setup_(setup), terminal_(terminal), access_(access), old_text_(std::move(old_text)), goal_(std::move(goal)) {}
 
-  Exit run(base::Duration wait_timeout) {
+  // `follows_store`: the wait may also take the time to copy the store.
+  Exit run(base::Duration wait_timeout, bool follows_store) {
     const base::RealClock clock;
     const base::Instant began = clock.now();
     base::Instant last_success = began;
@@ -81,12 +83,20 @@ class MemberOperation {
       const bool has_persisted =
           clock.now() - last_success >= kFailureTimeout || clock.now() - refused_since.value_or(clock.now()) >= kRefusalTimeout;
       if (!status.ok() && (is_permanent(status) || has_persisted)) return give_up(status.text());
+      if (status.ok() && !waiting_for_.empty() && std::exchange(follows_store, false)) wait_timeout += copy_time();
       if (!waiting_for_.empty() && clock.now() - began >= wait_timeout) return give_up("timed out: " + waiting_for_);
       if (!status.ok() || !waiting_for_.empty()) pause_between_steps();
     }
   }
 
  private:
+  // REQUIRES: the last survey succeeded.
+  base::Duration copy_time() {
+    etcdserverpb::StatusResponse status;
+    (void)access_.change("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(), status);
+    return base::read_time_max(static_cast<uint64_t>(status.dbsize()));
+  }
+
   Exit give_up(std::string_view reason) const {
     const bool is_half_done = has_removed_ || new_id_ != 0;
     return fail(kExitError, escape_line(reason) + (is_half_done ? "; run the command again to resume" : ""));
@@ -244,7 +254,7 @@ Exit run_operations(const Invocation& invocation, const std::vector<std::string>
   ClusterAccess access(setup);
   for (const std::string& old : old_members) {
     MemberOperation operation(setup, invocation.terminal, access, std::string(base::trimmed(old)), goal);
-    if (Exit exit = operation.run(wait_timeout); exit.code != kExitOk) return exit;
+    if (Exit exit = operation.run(wait_timeout, wait_timeout == kNewMemberWaitDefault); exit.code != kExitOk) return exit;
   }
   return {};
 }

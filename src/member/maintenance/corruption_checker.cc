@@ -7,6 +7,7 @@
 #include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/log.h"
+#include "base/read_time.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
 #include "mvcc/request.h"
@@ -268,7 +269,8 @@ void CorruptionChecker::ask_endpoint(std::shared_ptr<Question> question, size_t 
     }
     if (--question->missing == 0) question->done(std::move(question->peers));
   };
-  environment_.members->ask(member, hash_question(membership_.cluster_id(), question->revision), consensus_.request_timeout(),
+  const base::Duration timeout = consensus_.request_timeout() + base::read_time_max(store_.row_bytes());
+  environment_.members->ask(member, hash_question(membership_.cluster_id(), question->revision), timeout,
                             std::move(on_answer));
 }
 

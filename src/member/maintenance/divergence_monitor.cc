@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/read_time.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "cluster/config.h"
@@ -353,7 +354,8 @@ void DivergenceMonitor::ask_for_hash(const std::shared_ptr<HashRound>& round, No
     if (hash.ok()) round->others.emplace(id, HashRound::Other{standing, *hash});
     if (--round->pending == 0) finish_hashes(*round);
   };
-  environment_.members->ask(*membership_.find(id), hash_question(membership_.cluster_id(), revision), kHashTimeout, on_answer);
+  const base::Duration timeout = kHashTimeout + base::read_time_max(store_.row_bytes());
+  environment_.members->ask(*membership_.find(id), hash_question(membership_.cluster_id(), revision), timeout, on_answer);
 }
 
 void DivergenceMonitor::finish_hashes(const HashRound& round) {

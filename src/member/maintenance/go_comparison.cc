@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/read_time.h"
 #include "cluster/member_client.h"
 #include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/divergence_monitor.h"
@@ -159,7 +160,8 @@ void GoComparison::request_hash(const RoundPtr& round, const cluster::Member& me
     if (theirs->revision == 0) theirs->revision = revision != 0 ? revision : theirs->current_revision;
     compare(round, *theirs);
   };
-  environment_.members->ask(member, hash_question(membership_.cluster_id(), revision), kHashTimeout, on_answer);
+  const base::Duration timeout = kHashTimeout + base::read_time_max(store_.row_bytes());
+  environment_.members->ask(member, hash_question(membership_.cluster_id(), revision), timeout, on_answer);
 }
 
 void GoComparison::request_revision(const RoundPtr& round, const cluster::Member& member) {

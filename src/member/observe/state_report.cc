@@ -10,6 +10,7 @@
 #include "base/debug/process_metrics.h"
 #include "base/json/document.h"
 #include "base/log.h"
+#include "base/read_time.h"
 #include "cluster/config.h"
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
@@ -363,7 +364,8 @@ class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCo
     };
     if (members_[slot].id == parts_.consensus.id()) return parts_.maintainer.hash_kv(revision, on_hash);
     peer::Question question = hash_question(parts_.membership.cluster_id(), revision);
-    send_request(slot, std::move(question), kHashRequestTimeout, [on_hash](const base::Result<peer::Answer>& answer) {
+    const base::Duration timeout = kHashRequestTimeout + base::read_time_max(parts_.store.row_bytes());
+    send_request(slot, std::move(question), timeout, [on_hash](const base::Result<peer::Answer>& answer) {
       on_hash(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
     });
   }
