@@ -138,7 +138,7 @@ Event Runner::open() {
 }
 
 Event Runner::serve() {
-  Event result = service_->serve([this] { observer_.on_ready(ports_.urls()); });
+  Event result = service_->serve([this] { observer_.on_ready(ports_.urls()); }, observer_.on_catching_up);
   const bool is_stopped = std::holds_alternative<event::Stopped>(result);
   const bool may_be_downgraded = is_stopped && service_->may_be_downgraded();
   if (close()) {

@@ -62,6 +62,7 @@ void Server::Running::run(const Settings& settings) {
     on_ready(bound);
     settings.observer.on_ready(bound);
   };
+  observer.on_catching_up = settings.observer.on_catching_up;
   lifecycle::run(settings.config, observer, stop.get_token());
 }
 

@@ -36,6 +36,7 @@ using base::Status;
 constexpr base::Duration kClientDrainTimeout = std::chrono::seconds(7);        // etcd's default
 constexpr base::Duration kShortDrainTimeout = std::chrono::milliseconds(100);  // for streams to close and errors to leave
 constexpr auto kMemoryReleaseInterval = std::chrono::seconds(10);              // how long the allocator keeps freed memory
+constexpr auto kCatchUpReportInterval = std::chrono::seconds(1);
 constexpr auto kStopTimeout = std::chrono::seconds(5);
 // How long a backup job may take to notice that it was aborted. Giving up before a next step costs the process.
 constexpr auto kStuckAfterStop = std::chrono::seconds(2), kStuckBeforeNextStep = std::chrono::seconds(60);
@@ -250,8 +251,9 @@ Event Service::check_initially() {
 
 // --- serving ---
 
-Event Service::serve(std::function<void()> on_ready) {
+Event Service::serve(std::function<void()> on_ready, std::function<void()> on_catching_up) {
   on_ready_ = std::move(on_ready);
+  on_catching_up_ = std::move(on_catching_up);
   base::mark_latency_sensitive();
   net::measure_turns(runtime_.home(), &turn_durations_, &turn_cpu_times_);
   start();
@@ -281,13 +283,23 @@ void Service::start() {
   recorder_->start();
   node_->set_on_removed([this] { on_removed(); });
   node_->start([this] { become_ready(); });
+  report_catching_up();
   if (backup_ != nullptr) backup_->start();
   file_watch_->start([this](const Status& loss) {
     if (!result_) on_files_lost(loss);
   });
 }
 
+void Service::report_catching_up() {
+  runtime_.loop().after(kCatchUpReportInterval, [this] {
+    if (result_ || on_catching_up_ == nullptr) return;
+    if (node_->leader() != base::kNoNode || node_->installing()) on_catching_up_();
+    report_catching_up();
+  });
+}
+
 void Service::become_ready() {
+  on_catching_up_ = nullptr;
   if (result_) return;
   base::log::info("ready to serve client requests");
   recorder_->on_ready();

@@ -37,7 +37,7 @@ class Service {
 
   Event open();
   // Returns when the member has stopped. REQUIRES: open() returned Done.
-  Event serve(std::function<void()> on_ready);
+  Event serve(std::function<void()> on_ready, std::function<void()> on_catching_up);
   // After serve(): the data is sound, and the cluster has older members or is being downgraded.
   bool may_be_downgraded() const;
   // After serve(): finishes what the stop has set off. False: a thread is stuck, so this must never be destroyed.
@@ -64,6 +64,7 @@ class Service {
 
   // --- serving ---
   void start();
+  void report_catching_up();
   void become_ready();
   void serve_ports(Frontend& frontend);
   void add_http_handler(Frontend& frontend);
@@ -125,7 +126,8 @@ class Service {
 
   bool had_log_ = false;  // before it was opened
   std::function<void()> on_ready_;
-  std::optional<Event> result_;  // set once the member is to close
+  std::function<void()> on_catching_up_;  // null once the member is ready
+  std::optional<Event> result_;           // set once the member is to close
   bool is_halted_ = false, is_closing_ = false, has_stopped_transport_ = false;
 };
 

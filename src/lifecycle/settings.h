@@ -22,6 +22,8 @@ struct Observer {
   std::function<void(State, const Failure&)> on_state = [](State, const Failure&) {};
   // The member serves clients. This happens again after each repair.
   std::function<void(const BoundUrls&)> on_ready = [](const BoundUrls&) {};
+  // Once a second while the member has a leader but is not ready yet, as when it receives a snapshot.
+  std::function<void()> on_catching_up = [] {};
 };
 
 }  // namespace lifecycle

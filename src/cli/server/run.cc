@@ -21,7 +21,7 @@ using lifecycle::State;
 
 constexpr const char* kReadyFileFailed = "cannot write --ready-file";
 constexpr auto kExtensionInterval = std::chrono::seconds(1);
-// What is left after the last one is for the member to catch up and find its quorum.
+// What is left after the last one is for the member to find its quorum.
 constexpr std::string_view kExtension = "EXTEND_TIMEOUT_USEC=90000000";
 
 // The main thread waits here, while the member runs on threads of its own.
@@ -110,6 +110,11 @@ void Process::run() {
   etcd::Server::Settings settings{config_, {}, {}};
   settings.observer.on_state = std::bind_front(&Process::on_state, this);
   settings.observer.on_ready = std::bind_front(&Process::on_ready, this);
+  settings.observer.on_catching_up = [this] {
+    asio::post(loop_, [this] {  // The notification may block.
+      if (!was_ready_) (void)notify_service_manager(kExtension);
+    });
+  };
   etcd::Server server(settings);
   extend_start_timeout();
   loop_.run();
