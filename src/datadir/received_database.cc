@@ -1,14 +1,17 @@
 #include "datadir/received_database.h"
 
+#include <optional>
 #include <vector>
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "cluster/config.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "storage/backend.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/bolt/reader.h"
 
 namespace datadir {
 namespace {
@@ -22,6 +25,16 @@ constexpr std::string_view kDatabaseSuffix = ".snap.db";
 
 std::string received_database_path(const std::string& snap_dir, base::Index index) {
   return io::join(snap_dir, base::padded_hex(index.value()) + std::string(kDatabaseSuffix));
+}
+
+Status check_room_for_database(io::Disk& disk, const std::string& dir, std::string_view head) {
+  const std::optional<uint64_t> size = storage::bolt::database_bytes(head);
+  const Result<uint64_t> available = disk.free_bytes(dir);
+  if (!size || !available.ok()) return {};
+  const uint64_t needed = *size + *size / 8;
+  if (needed <= *available) return {};
+  return Status(base::Code::kResourceExhausted, "no space left for the snapshot: it needs " + cluster::size_text(needed) +
+                                                    ", and " + dir + " has " + cluster::size_text(*available) + " free");
 }
 
 Status check_received_database(io::Disk& disk, const std::string& path) {

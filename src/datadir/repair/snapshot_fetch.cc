@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "client/client.h"
 #include "datadir/bootstrap.h"
+#include "datadir/received_database.h"
 #include "datadir/restore.h"
 #include "datadir/sha256.h"
 #include "net/run_until.h"
@@ -51,6 +52,7 @@ class Download {
  private:
   Status write() {
     if (file_ == nullptr) {
+      if (Status room = check_room_for_database(disk_, io::parent(path_), buffer_); !room.ok()) return room;
       Result<std::unique_ptr<io::File>> file = disk_.open(path_, io::OpenMode::kTruncate);
       if (!file.ok()) return file.status();
       file_ = std::move(*file);

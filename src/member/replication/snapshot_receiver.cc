@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "cluster/config.h"
 #include "datadir/received_database.h"
+#include "io/big_files.h"
 #include "member/metrics.h"
 #include "peer/raft_codec.h"
 #include "storage/bolt/buckets.h"
@@ -24,7 +25,7 @@ Status cut_short() { return Status(Code::kDataLoss, "unexpected EOF"); }
 Status name_durably(io::Disk& disk, const std::string& path, const std::string& final_path, Status saved) {
   if (saved.ok()) saved = disk.rename(path, final_path);
   if (!saved.ok()) {
-    (void)disk.unlink(path);
+    (void)io::remove_in_slices(disk, path);
     return saved;
   }
   FAILPOINT(snapDBRenameBeforeDirSync);
@@ -111,7 +112,7 @@ asio::awaitable<void> SnapshotReceiver::run(std::shared_ptr<rpc::HttpCall> call,
       status = wanted.status();
       if (!wanted.ok() || !*wanted) {  // Raft already has this state or a newer one.
         io::Disk& disk = environment_.files;
-        environment_.helper.submit([&disk, path = reception.final_path] { (void)disk.unlink(path); }, [] {});
+        environment_.helper.submit([&disk, path = reception.final_path] { (void)io::remove_in_slices(disk, path); }, [] {});
       }
       if (!status.ok()) status = Status(status.code(), "failed to process raft message (" + std::string(status.text()) + ")");
       reception.refused_with = 500;
@@ -199,7 +200,13 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
     if (!more && !reception.call->body_complete()) done = cut_short();
     if (!done.ok() || reception.held.empty()) continue;
     const std::string bytes = std::exchange(reception.held, std::string());
-    work = [&] { done = reception.file->write_at(reception.bytes, bytes); };
+    work = [&] {
+      if (reception.bytes == 0) done = datadir::check_room_for_database(disk, snap_dir_, bytes);
+      if (done.ok()) done = reception.file->write_at(reception.bytes, bytes);
+      // The WAL shares the disk, and its syncs would wait behind one large sync at the end.
+      const bool ends_slice = (reception.bytes + bytes.size()) / kReceiveSyncBytes > reception.bytes / kReceiveSyncBytes;
+      if (done.ok() && ends_slice) done = reception.file->sync();
+    };
     co_await on_helper(std::move(work));
     reception.bytes += bytes.size();
   }

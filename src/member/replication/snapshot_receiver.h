@@ -19,6 +19,7 @@ namespace member {
 
 inline constexpr uint64_t kSnapshotMessageBytesMax = 64u << 20;  // the message before the database; etcd's bound
 inline constexpr size_t kReceiveWriteBytes = 1u << 20;           // of one write to the file
+inline constexpr size_t kReceiveSyncBytes = 8u << 20;            // between two syncs of the file
 inline constexpr size_t kReceiveCheckBytes = 2u << 20;           // of one validation step
 inline constexpr int kReceivesMax = 2;                           // concurrent transfers
 

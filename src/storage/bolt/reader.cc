@@ -52,6 +52,12 @@ bool parse_meta(std::string_view page, Meta* meta) {
 
 }  // namespace
 
+std::optional<uint64_t> database_bytes(std::string_view head) {
+  Meta meta{};
+  if (!parse_meta(head, &meta) || meta.end > INT64_MAX / meta.page_bytes) return std::nullopt;
+  return meta.end * meta.page_bytes;
+}
+
 // A leaf or branch with all that belongs to it. The elements' places are checked when they are asked for.
 struct Reader::Page {
   uint64_t id = 0;

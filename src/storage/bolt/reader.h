@@ -22,6 +22,9 @@ inline constexpr size_t kDepthMax = 32;                 // of a tree
 inline constexpr size_t kBucketsMax = 1024;             // etcd has ten
 inline constexpr size_t kPageRunBytesMax = 512u << 20;  // a page with what belongs to it
 
+// The size of the database that begins with `head`; nullopt if that is no meta page.
+std::optional<uint64_t> database_bytes(std::string_view head);
+
 class Reader final : public Rows {
  public:
   // Chooses the newer good meta and lists the buckets. What is behind the last page (a snapshot's digest) is ignored.

@@ -148,6 +148,17 @@ TEST_CASE("snapshot receiver: a truncated, corrupt or outdated database is refus
   follower.check_has_database();
 }
 
+TEST_CASE("snapshot receiver: too little space is found from the first page") {
+  Follower follower;
+  const uint64_t used = io::MemDisk::kDefaultCapacityBytes - *follower.machine.disk.free_bytes("/");
+  follower.machine.disk.set_capacity(used + follower.database.size());
+  const rpc::HttpResponse refusal = follower.receive(follower.database.substr(0, 4096));
+  CHECK_MESSAGE(refusal.body.find("no space left for the snapshot: it needs") != std::string::npos, refusal.body);
+  CHECK(follower.files().empty());
+  follower.machine.disk.set_capacity(used + 2 * follower.database.size());
+  CHECK(follower.receive(follower.database).status == 204);
+}
+
 TEST_CASE("snapshot receiver: after a disk error at any step Raft gets nothing, and the retry succeeds") {
   for (uint64_t change = 0;; ++change) {
     CAPTURE(change);
