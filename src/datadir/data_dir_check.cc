@@ -285,7 +285,9 @@ class Check {
     fact("store " + store_path() + ": consistent index " + number(*index) + ", term " + number(*term));
     const Result<uint64_t> installing = meta_number(backend, std::string(kInstallingRow).c_str());
     const std::string received = received_database_path(snap_dir(), Index(installing.ok() ? *installing : 0));
-    if (const Result<bool> there = io::exists(disk_, received); installing.ok() && *installing > 0 && there.ok() && !*there) {
+    Result<bool> there = io::exists(disk_, received);
+    if (there.ok() && !*there) there = io::exists(disk_, received + std::string(kConsumedSuffix));
+    if (installing.ok() && *installing > 0 && there.ok() && !*there) {
       problem(store_path() + ": a snapshot installation is unfinished and " + received + " is missing");
     }
     if (*index < snapshot_.index.value()) {

@@ -62,7 +62,9 @@ void remove_received_databases(io::Disk& disk, const std::string& snap_dir) {
   if (!names.ok()) return;
   for (const std::string& name : *names) {
     if (name == kDowngradeGuardName) continue;
-    if (!name.ends_with(kDatabaseSuffix) && !name.starts_with(kUnfinishedDatabase)) continue;
+    if (!name.ends_with(kDatabaseSuffix) && !name.ends_with(kConsumedSuffix) && !name.starts_with(kUnfinishedDatabase)) {
+      continue;
+    }
     const Status removed = disk.unlink(io::join(snap_dir, name));
     base::log::info("removed a received database that is not needed", {{"path", io::join(snap_dir, name)}, {"error", removed}});
   }

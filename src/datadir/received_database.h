@@ -14,6 +14,10 @@ inline constexpr std::string_view kUnfinishedDatabase = "db.tmp";
 
 // A row of the `meta` bucket that exists during an installation. It holds the snapshot's index.
 inline constexpr std::string_view kInstallingRow = "installingSnapshot";
+// Another such row: the store's key up to which a consumed database is installed.
+inline constexpr std::string_view kInstalledUpToRow = "installingSnapshotFrom";
+// Appended to the name of a database whose installed parts are released. It is then of use only to that store.
+inline constexpr std::string_view kConsumedSuffix = ".installing";
 
 // "<dir>/00000000000004d2.snap.db": the name etcd gives the database of an index.
 std::string received_database_path(const std::string& snap_dir, base::Index index);

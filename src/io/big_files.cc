@@ -36,4 +36,12 @@ Status clear_in_slices(File& file) {
   return {};
 }
 
+Status release_in_slices(File& file, uint64_t offset, uint64_t n) {
+  if (count_names(file) > 1) return Status(Code::kFailedPrecondition, "the file is hard-linked");
+  for (uint64_t at = 0; at < n; at += kSliceBytes) {
+    if (Status done = punch_hole(file, offset + at, std::min(kSliceBytes, n - at)); !done.ok()) return done;
+  }
+  return {};
+}
+
 }  // namespace io

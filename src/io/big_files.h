@@ -15,5 +15,7 @@ base::Status remove_in_slices(Disk& disk, const std::string& path);
 // Zeroes the whole file and keeps its space. Durable after the next sync. kFailedPrecondition: the file is hard-linked.
 // kUnimplemented: the file system would have to write the zeros.
 base::Status clear_in_slices(File& file);
+// Frees the space of `n` bytes at `offset`, which then read as zeros. Errors as above.
+base::Status release_in_slices(File& file, uint64_t offset, uint64_t n);
 
 }  // namespace io

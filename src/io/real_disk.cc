@@ -169,8 +169,9 @@ class RealFile final : public File {
     return ::fstat(fd_, &info) != 0 ? 1 : info.st_nlink;
   }
 
-  Status make_zeros(uint64_t offset, uint64_t n) {
-    const auto call = [&] { return ::fallocate(fd_, FALLOC_FL_ZERO_RANGE, static_cast<off_t>(offset), static_cast<off_t>(n)); };
+  // `mode`: that of fallocate.
+  Status make_zeros(int mode, uint64_t offset, uint64_t n) {
+    const auto call = [&] { return ::fallocate(fd_, mode, static_cast<off_t>(offset), static_cast<off_t>(n)); };
     if (retry(call) == 0) return {};
     if (is_unsupported(errno)) return Status(Code::kUnimplemented, "fallocate " + path_ + ": cannot zero a range");
     return trouble("fallocate", path_, errno);
@@ -369,8 +370,14 @@ size_t count_names(const File& file) {
 }
 
 Status make_zeros(File& file, uint64_t offset, uint64_t n) {
-  if (auto* real = dynamic_cast<RealFile*>(&file)) return real->make_zeros(offset, n);
+  if (auto* real = dynamic_cast<RealFile*>(&file)) return real->make_zeros(FALLOC_FL_ZERO_RANGE, offset, n);
   return file.write_at(offset, std::string(n, '\0'));
+}
+
+Status punch_hole(File& file, uint64_t offset, uint64_t n) {
+  auto* real = dynamic_cast<RealFile*>(&file);
+  return real != nullptr ? real->make_zeros(FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, n)
+                         : make_zeros(file, offset, n);
 }
 
 }  // namespace io

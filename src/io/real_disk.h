@@ -35,5 +35,7 @@ size_t count_names(const File& file);
 // Makes `n` bytes at `offset` read as zeros without writing them or giving their space back. kUnimplemented where the file
 // system cannot. Files of other disks get the zeros written.
 base::Status make_zeros(File& file, uint64_t offset, uint64_t n);
+// The same, but gives their space back.
+base::Status punch_hole(File& file, uint64_t offset, uint64_t n);
 
 }  // namespace io

@@ -108,8 +108,8 @@ void SnapshotInstallation::finish() {
                    base::log::Field::duration("pause", (parts_.environment.loop.clock().now() - before).count()),
                    {"current-rev", position->revision}});
   parts_.environment.helper.submit(
-      [&files = parts_.environment.files, job] {
-        (void)files.unlink(job->path);
+      [job] {
+        job->installer->remove_database();
         job->images = {};  // The old key index is slow to destroy.
       },
       [] {});

@@ -69,7 +69,7 @@ struct Reader::Page {
 // Depth first through one tree. Each key must be above the one before and inside the bounds that the branches above give.
 class Reader::Walk {
  public:
-  explicit Walk(Reader& reader) : reader_(reader) {}
+  explicit Walk(Reader& reader, std::string first_key = {}) : reader_(reader), first_key_(std::move(first_key)) {}
 
   Status begin(const Bucket& bucket) {
     if (bucket.root != 0) return push(bucket.root, {}, false);
@@ -94,7 +94,7 @@ class Reader::Walk {
         path_.clear();
         return false;
       }
-      if (path_.back().page.is_leaf && taken_) return true;
+      if (path_.back().page.is_leaf && taken_ && key_ >= first_key_) return true;
     }
     return false;
   }
@@ -123,7 +123,7 @@ class Reader::Walk {
   Status enter(bool is_inline) const {
     const Page& page = path_.back().page;
     if (Status fit = check_elements(page); !fit.ok() || !reader_.visit_page_) return fit;
-    PageUse use{page.is_leaf, is_inline, path_.size(), page.count, 0, kPageHeaderBytes};
+    PageUse use{page.is_leaf, is_inline, path_.size(), page.count, 0, kPageHeaderBytes, page.id};
     if (!is_inline) use.overflow_pages = page.bytes.size() / reader_.page_bytes_ - 1;
     if (page.count > 0) {  // Data stand in the order of their elements.
       const size_t last = kPageHeaderBytes + (page.count - 1) * kElementBytes;
@@ -163,6 +163,9 @@ class Reader::Walk {
     taken_ = false;
     const Page& page = step.page;
     std::string_view first, next;
+    while (!first_key_.empty() && step.at + 1 < page.count && branch_key(page, step.at + 1, &next) && next <= first_key_) {
+      ++step.at;
+    }
     if (!branch_key(page, step.at, &first)) return reader_.damaged(page.id, "a branch key outside the page");
     if ((any_ && first <= key_) || first < lowest_) return reader_.damaged(page.id, "branch keys out of order");
     std::string below = step.below;
@@ -206,6 +209,7 @@ class Reader::Walk {
   }
 
   Reader& reader_;
+  const std::string first_key_;  // rows below it are skipped
   std::vector<Step> path_;
   std::string key_;         // of the last row
   std::string lowest_;      // the branch's key for the leaf that is read
@@ -327,7 +331,7 @@ Status Reader::list_buckets() {
 bool Reader::next() {
   while (status_.ok() && at_ < buckets_.size()) {
     if (walk_ == nullptr) {
-      walk_ = std::make_unique<Walk>(*this);
+      walk_ = std::make_unique<Walk>(*this, std::exchange(first_key_, {}));
       status_ = walk_->begin(buckets_[at_]);
       if (!status_.ok()) return false;
     }
@@ -343,8 +347,9 @@ bool Reader::next() {
   return false;
 }
 
-void Reader::skip_to(std::string_view bucket) {
+void Reader::skip_to(std::string_view bucket, std::string_view key) {
   for (; at_ < names_.size() && names_[at_] < bucket; ++at_) walk_.reset();
+  if (at_ < names_.size() && names_[at_] == bucket && walk_ == nullptr) first_key_ = key;
 }
 
 std::string_view Reader::key() const { return walk_->key(); }

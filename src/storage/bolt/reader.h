@@ -46,13 +46,15 @@ class Reader final : public Rows {
     bool is_inline = false;  // inside of the page that lists the buckets
     size_t depth = 1;        // of a bucket's root
     size_t elements = 0, overflow_pages = 0, used_bytes = 0;
+    uint64_t id = 0;  // unless it is inline
   };
   using VisitPage = std::function<void(std::string_view bucket, const PageUse& use)>;
   void visit_pages(VisitPage visit) { visit_page_ = std::move(visit); }
 
   bool next() override;
-  // The next row is the first behind all buckets below `bucket`; their pages are not read.
-  void skip_to(std::string_view bucket);
+  // The next row is the first behind all buckets below `bucket`; their pages are not read. The same goes for its rows below
+  // `key`, except for the leaf in which that key belongs. REQUIRES with a key: no row of `bucket` was read.
+  void skip_to(std::string_view bucket, std::string_view key = {});
   std::string_view bucket() const override { return names_[at_]; }
   std::string_view key() const override;
   std::string_view value() const override;
@@ -81,6 +83,7 @@ class Reader final : public Rows {
   std::vector<std::string> names_;
   std::vector<Bucket> buckets_;
   size_t at_ = 0;
+  std::string first_key_;  // of the next walk
   VisitPage visit_page_;
   std::unique_ptr<Walk> walk_;  // over the bucket at_; null: not begun
   base::Status status_;

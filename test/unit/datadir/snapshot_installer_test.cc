@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <map>
 
 #include "base/bytes.h"
@@ -15,6 +16,7 @@
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/memory_engine.h"
+#include "unit/quiet_log.h"
 
 namespace {
 
@@ -82,8 +84,9 @@ std::unique_ptr<LevelDbEngine> open_engine(io::MemDisk& disk) {
 }
 
 // The whole installation; an error where the power failed.
-Status install(storage::Engine& engine, io::MemDisk& disk) {
-  datadir::SnapshotInstaller installer(engine, disk, datadir::received_database_path(kSnaps, kSnapshotIndex), kSnapshotIndex);
+Status install(storage::Engine& engine, io::MemDisk& disk, const datadir::InstallOptions& options = {}) {
+  datadir::SnapshotInstaller installer(engine, disk, datadir::received_database_path(kSnaps, kSnapshotIndex), kSnapshotIndex,
+                                       options);
   for (;;) {
     const base::Result<bool> done = installer.step();
     if (!done.ok()) return done.status();
@@ -150,6 +153,43 @@ TEST_CASE("snapshot installer: the power fails at each change of the disk, also 
     REQUIRE(read_all(*engine) == scene.after);
   }
   CHECK(cuts > 3);
+}
+
+TEST_CASE("snapshot installer: a large database is released as it is installed, and survives power cuts") {
+  const datadir::InstallOptions options{.write_bytes = 16u << 10, .consumed_bytes_min = 1};
+  const std::string path = datadir::received_database_path(kSnaps, kSnapshotIndex);
+  const QuietLog quiet;
+  uint64_t checkpoints_found = 0;
+  for (uint64_t n = 0;; n += n < 12 ? 1 : 13) {
+    CAPTURE(n);
+    Scene scene;
+    set_up(scene, n, /*rows=*/1000);
+    base::Rng rng(n + 77);
+    {
+      const auto engine = open_engine(scene.disk);
+      scene.disk.lose_power_after(n);
+      if (install(*engine, scene.disk, options).ok() && !scene.disk.lost_power()) {
+        REQUIRE(read_all(*engine) == scene.after);
+        // A disk in memory writes zeros where a real one frees the space.
+        const std::string left = io::read_file(scene.disk, path + std::string(datadir::kConsumedSuffix), SIZE_MAX).value();
+        CHECK(static_cast<size_t>(std::ranges::count(left, '\0')) > left.size() / 10 * 9);
+        break;
+      }
+    }
+    scene.disk.power_cut(rng);
+    const auto engine = open_engine(scene.disk);
+    if (read_all(*engine).contains(storage::row_key(Bucket::kMeta, datadir::kInstalledUpToRow))) {
+      ++checkpoints_found;
+      // Another database of this index has arrived. The store must not become a mixture of the two.
+      REQUIRE(io::write_file_durably(scene.disk, path, database_of(scene.before)).ok());
+    }
+    const Status finished = datadir::finish_installation(*engine, scene.disk, kSnaps, kSnapshotIndex, options);
+    REQUIRE_MESSAGE(finished.ok(), finished.to_string());
+    REQUIRE(read_all(*engine) == scene.after);
+    datadir::remove_received_databases(scene.disk, kSnaps);
+    CHECK(scene.disk.list(kSnaps).value().empty());
+  }
+  CHECK(checkpoints_found > 10);
 }
 
 TEST_CASE("snapshot installer: without its database a store in the middle of it is refused") {
