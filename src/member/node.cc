@@ -594,7 +594,7 @@ void Node::install_snapshot(const raft::Snapshot& snapshot, std::string path, st
 base::Result<StorePosition> Node::swap_images(Images& images) {
   const int64_t revision_before = store_->current_revision();
   maintainer_->give_up();
-  index_->discard();
+  if (images.store != nullptr) index_->discard();
   turns_.cancel_long();
   store_->pin_readers(revision_before);
   backend_.thaw();
@@ -612,6 +612,15 @@ base::Result<StorePosition> Node::swap_images(Images& images) {
   if (!access.ok()) return access.status();
   images.access = std::move(*access);
   images.leases = leases_->restart(std::move(images.leases));
+  if (images.store == nullptr) {
+    store_->restart(std::make_unique<mvcc::StoreImage>()).reset();  // The new index takes the memory of the old one.
+    images.store = index_->finish_replacement();
+  }
+  if (images.store == nullptr) {
+    base::Result<std::unique_ptr<mvcc::StoreImage>> scanned = mvcc::StoreImage::read(*backend_.view());
+    if (!scanned.ok()) return scanned.status();
+    images.store = std::move(*scanned);
+  }
   images.store = store_->restart(std::move(images.store));
   if (Status reloaded = prefix_quotas_->reload(); !reloaded.ok()) return reloaded;
   if (!membership_.cluster_version().empty()) {

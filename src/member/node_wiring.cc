@@ -106,6 +106,7 @@ SnapshotInstallation::Parts Node::installation_parts() {
           .environment = environment_,
           .pause_tasks = [this](std::function<void()> on_paused) { maintainer_->hold(std::move(on_paused)); },
           .lease_ttl_min_s = [this] { return leases_->lessor().ttl_seconds_min(); },
+          .begin_index_files = [this] { return index_->begin_replacement(); },
           .swap_images = std::bind_front(&Node::swap_images, this),
           .on_installed = [this] { on_installed(); }};
 }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/os/huge_pages.h"
 #include "base/verify.h"
 #include "storage/damage.h"
 #include "storage/leveldb/seal.h"
@@ -13,6 +14,14 @@ namespace member {
 using base::Result;
 using base::Status;
 using datadir::IndexFile;
+
+namespace {
+
+// Merging and loading hold two blocks of each file. rewrite() does both beside an index that may fill the memory.
+constexpr size_t kRewrittenBlockBytes = 64u << 10;
+constexpr uint64_t kIndexSyncBytes = 256u << 10;
+
+}  // namespace
 
 // A file that is being written. The destructor deletes it unless keep() was called.
 class IndexFiles::Output {
@@ -31,13 +40,14 @@ class IndexFiles::Output {
   Status finish() {
     Status status = writer_.finish();
     if (status.ok() && file_ == nullptr) status = write({});  // a merge may leave no keys; the file must exist anyway
+    if (status.ok()) status = file_->sync();
     if (status.ok()) status = disk_.sync_dir(io::parent(path_));
     return status;
   }
   void keep() { kept_ = true; }
 
  private:
-  // Syncs each block, so that a commit never waits behind one large sync.
+  // Syncs as it goes, so that a commit never waits behind one large sync.
   Status write(std::string_view bytes) {
     if (file_ == nullptr) {
       Result<std::unique_ptr<io::File>> opened = disk_.open(path_, io::OpenMode::kTruncate);
@@ -48,21 +58,23 @@ class IndexFiles::Output {
       if (Status status = file_->write_at(end_, bytes); !status.ok()) return status;
     }
     end_ += bytes.size();
+    if (end_ - synced_ < kIndexSyncBytes) return {};
+    synced_ = end_;
     return file_->sync();
   }
 
   io::Disk& disk_;
   const std::string path_;
   std::unique_ptr<io::File> file_;
-  uint64_t end_ = 0;
+  uint64_t end_ = 0, synced_ = 0;
   bool kept_ = false;
   mvcc::IndexWriter writer_;
 };
 
 // The rows of one new file.
 struct IndexFiles::Rows {
-  Rows(std::shared_ptr<const storage::View> source, bool mid_transaction)
-      : view(std::move(source)), is_mid_transaction(mid_transaction) {}
+  Rows(std::shared_ptr<const storage::View> source, bool mid_transaction, size_t block_size)
+      : view(std::move(source)), is_mid_transaction(mid_transaction), block_bytes(block_size) {}
 
   // IndexFile::compact_max of a chain that ends where the reader is.
   int64_t compact_max() const {
@@ -74,6 +86,7 @@ struct IndexFiles::Rows {
 
   const std::shared_ptr<const storage::View> view;
   const bool is_mid_transaction;
+  const size_t block_bytes;
   mvcc::StoreImage image;  // the rows read so far, and the compaction revisions of `view`
   std::unique_ptr<mvcc::RowReader> reader;
   bool more = true;                       // `view` may have more rows
@@ -171,6 +184,42 @@ void IndexFiles::discard() {
   renew_seal();
 }
 
+void IndexFiles::rewrite(const std::shared_ptr<const storage::View>& view) {
+  discard();
+  rewritten_versions_ = 0;
+  const size_t block_bytes = std::min(options_.load.block_bytes, kRewrittenBlockBytes);
+  rows_ = std::make_unique<Rows>(view, /*mid_transaction=*/false, block_bytes);
+  while (rows_ != nullptr) {
+    const size_t files_before = files_.size();
+    (void)step();
+    if (files_.size() <= files_before) continue;
+    rewritten_versions_ += files_.back().versions;
+    std::unique_ptr<Rows> rest = std::move(rows_);
+    while (begin_merge()) {
+      merge_->output = std::make_unique<Output>(disk_, path_of(next_number_), block_bytes);
+      while (step()) {
+      }
+    }
+    if (!files_.empty()) rows_ = std::move(rest);
+  }
+  base::release_free_memory();
+}
+
+std::unique_ptr<mvcc::StoreImage> IndexFiles::load_rewritten() {
+  const storage::View view({}, backend_.engine(), backend_.engine().snapshot());
+  base::release_free_memory();
+  // Another thread, or huge pages, would take new memory instead of what this thread has just freed.
+  const datadir::IndexLoadOptions options{options_.load.block_bytes, SIZE_MAX, UINT64_MAX};
+  datadir::SavedIndex saved = datadir::load_saved_index(view, disk_, dir_, files_, options);
+  // Loading drops the rows that a finished compaction has left behind. Only a scan has them erased.
+  if (saved.image == nullptr || saved.files.size() != files_.size() || saved.image->index.versions() != rewritten_versions_) {
+    discard();
+    return nullptr;
+  }
+  renew_seal();
+  return std::move(saved.image);
+}
+
 void IndexFiles::discard_damaged(uint32_t number, const Status& damage) {
   if (std::ranges::count(files_, number, &IndexFile::number) == 0) return;
   base::log::warn("the saved index is damaged; rebuilding it from the store", {{"error", damage}});
@@ -185,7 +234,7 @@ void IndexFiles::discard_after_error(const Status& error) {
 
 void IndexFiles::begin_rows(std::shared_ptr<const storage::View> view, bool is_mid_transaction) {
   merge_.reset();
-  rows_ = std::make_unique<Rows>(std::move(view), is_mid_transaction);
+  rows_ = std::make_unique<Rows>(std::move(view), is_mid_transaction, options_.load.block_bytes);
 }
 
 bool IndexFiles::begin_merge() {
@@ -257,7 +306,7 @@ Result<bool> IndexFiles::read_rows() {
   }
   rows.reader->finish();
   rows.keys.emplace(rows.image);
-  rows.output = std::make_unique<Output>(disk_, path_of(next_number_), options_.load.block_bytes);
+  rows.output = std::make_unique<Output>(disk_, path_of(next_number_), rows.block_bytes);
   return true;
 }
 
@@ -276,7 +325,7 @@ Result<bool> IndexFiles::step_rows() {
   rows.output->keep();
   renew_seal();
   if (!rows.more) return false;
-  rows_ = std::make_unique<Rows>(rows.view, rows.is_mid_transaction);
+  rows_ = std::make_unique<Rows>(rows.view, rows.is_mid_transaction, rows.block_bytes);
   return true;
 }
 

@@ -47,6 +47,10 @@ class IndexFiles {
 
   // Loads the index of a store that is being opened and deletes unusable files. Null: the caller must scan the rows.
   std::unique_ptr<mvcc::StoreImage> load();
+  // Writes a new chain for all rows of `view` at once, in the memory of one file. An error is logged and leaves no chain.
+  void rewrite(const std::shared_ptr<const storage::View>& view);
+  // Loads the chain that rewrite() wrote of the store as it is now. Null: the caller must scan the rows.
+  std::unique_ptr<mvcc::StoreImage> load_rewritten();
   // Discards the chain, for example because a snapshot replaced the store. remove_unused() deletes its files.
   void discard();
   // The same if the chain includes the file `number`, which is damaged.
@@ -95,6 +99,7 @@ class IndexFiles {
   std::vector<uint32_t> unused_;
   uint32_t next_number_ = 1;
   size_t rows_behind_ = 0;
+  uint64_t rewritten_versions_ = 0;  // all that rewrite() found
   base::Status damage_;
   std::unique_ptr<Rows> rows_;
   std::unique_ptr<Merge> merge_;

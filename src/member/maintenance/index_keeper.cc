@@ -145,6 +145,22 @@ void IndexKeeper::discard() {
   rows_ = store_.statistics().rows;
 }
 
+std::function<void(const std::shared_ptr<const storage::View>&)> IndexKeeper::begin_replacement() {
+  if (store_.versions() < options_.run_rows) return nullptr;
+  ++tasks_;
+  return [this](const std::shared_ptr<const storage::View>& view) { files_.rewrite(view); };
+}
+
+std::unique_ptr<mvcc::StoreImage> IndexKeeper::finish_replacement() {
+  --tasks_;
+  std::unique_ptr<mvcc::StoreImage> image = files_.load_rewritten();
+  (void)files_.take_damage();
+  rebuild_cause_ = {};
+  has_saved_ = image != nullptr;
+  rows_ = store_.statistics().rows;
+  return image;
+}
+
 void IndexKeeper::finish() {
   const uint64_t rows = unsaved_rows();
   const bool is_worth_saving = store_.versions() >= options_.rows_min && rows >= options_.rows_min;

@@ -51,6 +51,11 @@ class IndexKeeper {
   std::unique_ptr<mvcc::Task> prepare_compaction();
   // A snapshot has replaced the store. REQUIRES: no task is running.
   void discard();
+  // Instead of discard(), so that two large indexes are never in memory at once. The result writes the index of the new rows to
+  // files, on any thread; it is null if the present index is small. REQUIRES: no task runs until finish_replacement().
+  std::function<void(const std::shared_ptr<const storage::View>&)> begin_replacement();
+  // Loads those files. Null: the caller must scan the rows.
+  std::unique_ptr<mvcc::StoreImage> finish_replacement();
   // Saves the newest rows at shutdown. Runs on the thread that commits. REQUIRES: the last commit is done and no task runs.
   void finish();
 
@@ -75,7 +80,7 @@ class IndexKeeper {
   uint64_t rows_ = 0;                           // the store's count of written rows at that time
   base::TimerId timer_ = base::kNoTimer;        // ends a postponement
   int postponements_ = 0;                       // postponements in a row
-  int tasks_ = 0;                               // queued or running; they may be using files_ on the helper thread
+  int tasks_ = 0;                               // and a replacement; they may be using files_ on the helper thread
 };
 
 // Applies to members that are opened from now on.

@@ -23,6 +23,7 @@ struct SnapshotInstallation::Job {
   std::unique_ptr<datadir::SnapshotInstaller> installer;
   Result<bool> stepped = false;
   Status read_status;
+  SaveIndex save_index;  // null: the index is built in memory
   Images images;
 
   void read_images(const storage::Engine& engine, int64_t lease_ttl_min_s);
@@ -30,10 +31,15 @@ struct SnapshotInstallation::Job {
 
 // Helper thread. For many keys this takes seconds.
 void SnapshotInstallation::Job::read_images(const storage::Engine& engine, int64_t lease_ttl_min_s) {
-  const storage::View view({}, engine, engine.snapshot());
-  Result<std::unique_ptr<mvcc::StoreImage>> store = mvcc::StoreImage::read(view);
-  Result<std::unique_ptr<lease::LessorImage>> leases = lease::LessorImage::read(view, lease_ttl_min_s);
-  Result<std::unique_ptr<auth::Image>> access = auth::Image::read(view);
+  const std::shared_ptr<const storage::View> view(new storage::View({}, engine, engine.snapshot()));
+  Result<std::unique_ptr<mvcc::StoreImage>> store = std::unique_ptr<mvcc::StoreImage>();
+  if (save_index != nullptr) {
+    save_index(view);
+  } else {
+    store = mvcc::StoreImage::read(*view);
+  }
+  Result<std::unique_ptr<lease::LessorImage>> leases = lease::LessorImage::read(*view, lease_ttl_min_s);
+  Result<std::unique_ptr<auth::Image>> access = auth::Image::read(*view);
   for (const Status& status : {store.status(), leases.status(), access.status()}) {
     if (!status.ok()) {
       read_status = status;
@@ -41,6 +47,7 @@ void SnapshotInstallation::Job::read_images(const storage::Engine& engine, int64
     }
   }
   images = {std::move(*store), std::move(*leases), std::move(*access)};
+  if (images.store == nullptr) return;
   for (const auto& [key, lease] : images.store->leased) images.leases->attach(base::LeaseId(lease), key);
   images.store->leased = {};
 }
@@ -84,6 +91,7 @@ void SnapshotInstallation::write_rows() {
 }
 
 void SnapshotInstallation::read_images() {
+  job_->save_index = parts_.begin_index_files();
   parts_.environment.helper.submit(
       [job = job_, engine = &parts_.engine, ttl_min = parts_.lease_ttl_min_s()] { job->read_images(*engine, ttl_min); },
       [this] {

@@ -7,6 +7,9 @@
 //   4. build the in-memory state: key index, leases, auth        helper thread
 //   5. swap that state in and thaw                               the only pause of the core loop
 //
+// A large key index would take its memory twice in step 4. It is written to files instead, and step 5 frees the old one before
+// it loads them.
+//
 // Invariant: from step 2 to step 5 the engine mixes old and new rows, so nothing else writes to it and readers see only the
 // frozen view. Afterwards the store is at the snapshot's index or later. The database file is removed last, so that a restart
 // can repeat the install. Any error is fatal, because the WAL already starts from this snapshot. Owner: core loop.
@@ -26,13 +29,14 @@
 namespace storage {
 class Backend;
 class Engine;
+class View;
 }  // namespace storage
 
 namespace member {
 
 // The in-memory state that is derived from the store's rows.
 struct Images {
-  std::unique_ptr<mvcc::StoreImage> store;
+  std::unique_ptr<mvcc::StoreImage> store;  // null: it is in files
   std::unique_ptr<lease::LessorImage> leases;
   std::unique_ptr<auth::Image> access;
 };
@@ -45,6 +49,8 @@ struct StorePosition {
 
 class SnapshotInstallation {
  public:
+  using SaveIndex = std::function<void(const std::shared_ptr<const storage::View>&)>;
+
   struct Parts {
     storage::Backend& backend;
     storage::Engine& engine;
@@ -52,6 +58,8 @@ class SnapshotInstallation {
     // Runs `on_paused` once no background task uses the store. No new task starts until on_installed().
     std::function<void(std::function<void()> on_paused)> pause_tasks;
     std::function<int64_t()> lease_ttl_min_s;
+    // See IndexKeeper::begin_replacement().
+    std::function<SaveIndex()> begin_index_files;
     // Step 5: swaps the new images in and leaves the old ones in `images`. Fails if rows cannot be read.
     std::function<base::Result<StorePosition>(Images& images)> swap_images;
     // Background tasks may run again.

@@ -109,6 +109,38 @@ TEST_CASE("index files: after any crash they load to the same index as the rows"
   CHECK(merged > 20);
 }
 
+TEST_CASE("index files: a rewritten chain is short, and loads to the same index as the rows") {
+  for (uint64_t seed = 0; seed < 20; ++seed) {
+    CAPTURE(seed);
+    base::Rng rng(seed);
+    io::MemDisk disk;
+    REQUIRE(io::make_dirs(disk, "/m").ok());
+    Fixture fixture;
+    member::IndexFiles files(*fixture.backend, disk, "/m", kOptions);
+    for (int i = 0; i < 300; ++i) {
+      fixture.put("own" + std::to_string(i), "value");
+      write_random_txn(fixture, rng);
+      if (i == 20) run(files, fixture);
+      if (i == 100 && seed % 2 == 0) fixture.compact(fixture.store->current_revision());
+    }
+    REQUIRE(fixture.backend->commit_now().ok());
+    files.rewrite(fixture.backend->view());
+    const std::unique_ptr<mvcc::StoreImage> image = files.load_rewritten();
+    REQUIRE(image != nullptr);
+    CHECK(mvcc_test::text(*image) == mvcc_test::text(**mvcc::StoreImage::read(*fixture.backend->view())));
+    fixture.put("later", "value");
+    REQUIRE(fixture.backend->commit_now().ok());
+    files.remove_unused();
+    CHECK(disk.list("/m")->size() <= kOptions.files_max);
+    CHECK(loads(fixture.engine, disk));
+
+    disk.set_capacity(1);
+    const QuietLog quiet;
+    files.rewrite(fixture.backend->view());
+    CHECK(files.load_rewritten() == nullptr);
+  }
+}
+
 TEST_CASE("index files: rows replace a damaged file and its successors; a foreign seal lists no files") {
   for (uint64_t seed = 0; seed < 60; ++seed) {
     CAPTURE(seed);
