@@ -282,6 +282,7 @@ void Node::create_replication() {
       .save_conf_state = std::bind_front(&Applier::save_conf_state, applier_.get()),
       .store_is_full = [this] { return backend_.must_wait(); },
       .must_pause_entry = must_pause_entry,
+      .store_bytes = [this] { return store_->row_bytes(); },
       .open_snapshot = open_snapshot,
       .install_snapshot = std::bind_front(&Node::install_snapshot, this),
       .on_leader_change = std::bind_front(&Node::on_leader_change, this),

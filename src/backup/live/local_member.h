@@ -44,7 +44,7 @@ class LocalMember {
   virtual void attach(member::BackupService* service) = 0;
 
   virtual const raft::MemoryLog& log() const = 0;
-  // Keeps the entries after `index` in the WAL, up to storage::kWalSegmentsHeldMax.
+  // Keeps the entries after `index` in the WAL, up to storage::wal_segments_held_max().
   virtual void keep_wal_after(base::Index index) = 0;
   // Calls `done` once this member has applied everything that the cluster committed before the call. Fails without a quorum.
   virtual void catch_up(std::function<void(const base::Status&)> done) = 0;

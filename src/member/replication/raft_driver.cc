@@ -172,7 +172,8 @@ Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_ter
                              .environment = environment_,
                              .on_batch_saved = std::bind_front(&RaftDriver::on_batch_saved, this),
                              .on_snapshot_saved = std::bind_front(&RaftDriver::on_snapshot_saved, this),
-                             .wal_needed_from = [this] { return wal_needed_from(); }};
+                             .wal_needed_from = [this] { return wal_needed_from(); },
+                             .store_bytes = parts_.store_bytes};
   wal_ = std::make_unique<WalWriter>(std::move(wal_parts), std::move(data.wal), stored, log_.last_index());
 
   // 2. Term, vote and commit index. The commit index is not always synced, but whatever the store has applied was committed.

@@ -69,6 +69,7 @@ class RaftDriver final : public peer::Events {
     // Backpressure: the store must commit before the next entry starts, or before a partly applied one continues.
     std::function<bool()> store_is_full;
     std::function<bool()> must_pause_entry;
+    std::function<uint64_t()> store_bytes;
 
     // --- snapshots
     // The store as of the last applied entry.
@@ -188,7 +189,7 @@ class RaftDriver final : public peer::Events {
   // --- log retention ---
   // The entries in memory.
   const raft::MemoryLog& log() const { return log_; }
-  // Keeps the entries after `index` in the WAL for the backup, up to storage::kWalSegmentsHeldMax.
+  // Keeps the entries after `index` in the WAL for the backup, up to storage::wal_segments_held_max().
   void retain_wal_after(base::Index index) { catch_up_.retain_after(index); }
   // The engine durably holds everything up to `index`, so a snapshot may be due.
   void on_durable(base::Index index, base::Term term);

@@ -8,7 +8,7 @@
 //
 // A follower is tracked from then on until it has caught up, has been silent for kCatchUpSilenceMax, a read
 // fails, or the leader's term ends. It costs one chunk of memory (LogLimits::catch_up_read_bytes) and keeps at most
-// storage::kWalSegmentsHeldMax segments on disk. Beyond that the read fails and Raft sends a new snapshot.
+// storage::wal_segments_held_max() segments on disk. Beyond that the read fails and Raft sends a new snapshot.
 #pragma once
 
 #include <chrono>

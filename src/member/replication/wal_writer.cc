@@ -194,14 +194,14 @@ void WalWriter::release_segments(const Job& job) {
 // On the helper thread, because removing a segment takes as long as many syncs.
 void WalWriter::purge() {
   if (parts_.config.max_wals == 0) return;
-  const auto remove = [this, first_locked = first_locked_, needed = parts_.wal_needed_from()] {
+  const size_t held_max = storage::wal_segments_held_max(parts_.store_bytes());
+  const auto remove = [this, first_locked = first_locked_, needed = parts_.wal_needed_from(), held_max] {
     const std::string dir = parts_.config.effective_wal_dir();
     const base::Result<uint64_t> room = parts_.environment.files.free_bytes(dir);
     const bool is_short =
         room.ok() && *room < storage::kWalShortDiskSegments * datadir::wal_options(parts_.config).segment_bytes;
-    Status purged =
-        storage::Wal::purge(parts_.environment.files, dir, is_short ? 1 : parts_.config.max_wals, first_locked, needed)
-            .status();
+    const size_t keep_count = is_short ? 1 : parts_.config.max_wals;
+    Status purged = storage::Wal::purge(parts_.environment.files, dir, keep_count, first_locked, needed, held_max).status();
     if (purged.ok() && is_short) purged = storage::Wal::drop_surplus_spare(parts_.environment.files, dir);
     if (!purged.ok()) base::log::warn("failed to purge WAL files", {{"error", purged}});
   };

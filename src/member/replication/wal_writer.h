@@ -29,8 +29,9 @@ class WalWriter {
     std::function<void(std::vector<raft::Message> responses)> on_batch_saved;
     // The record of a received snapshot is durable. Nothing more is written until resume().
     std::function<void(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses)> on_snapshot_saved;
-    // Segments with entries from this index on are not purged, up to storage::kWalSegmentsHeldMax.
+    // Segments with entries from this index on are not purged, up to storage::wal_segments_held_max().
     std::function<base::Index()> wal_needed_from;
+    std::function<uint64_t()> store_bytes;
   };
 
   // `state`, `last`: the hard state and the last entry in `wal`.

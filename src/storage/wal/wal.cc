@@ -695,12 +695,13 @@ Status Wal::release_to(Index index) {
   return {};
 }
 
-Result<size_t> Wal::purge(io::Disk& disk, const std::string& dir, size_t keep_count, uint64_t first_locked, Index unread) {
+Result<size_t> Wal::purge(io::Disk& disk, const std::string& dir, size_t keep_count, uint64_t first_locked, Index unread,
+                          size_t held_max) {
   Result<std::vector<SegmentName>> names = list_segments(disk, dir);
   if (!names.ok()) return names.status();
   const auto may_hold = [&](size_t count) {
     const Result<uint64_t> room = disk.free_bytes(dir);
-    return count <= kWalSegmentsHeldMax && room.ok() && count * kWalSegmentBytes <= *room;
+    return count <= held_max && room.ok() && count * kWalSegmentBytes <= *room;
   };
   size_t removed = 0;
   for (const SegmentName& name : *names) {

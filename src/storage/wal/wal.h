@@ -37,8 +37,13 @@ inline constexpr uint64_t kWalBigBatchBytes = 64u << 10;
 inline constexpr uint64_t kWalProofBytes = 4u << 20;
 // Most bytes of one record; a frame that claims more is damage. (etcd has no other bound than the file.)
 inline constexpr uint64_t kWalRecordBytesMax = 1u << 30;
-// Most segments that are kept for the backup or a lagging follower. They also never take more than the disk has free.
+// Most segments that are kept for the backup or a lagging follower, beside a small store. They also never take more than the
+// disk has free.
 inline constexpr size_t kWalSegmentsHeldMax = 64;
+// The same for any store. What is written while it is copied grows with its size.
+constexpr size_t wal_segments_held_max(uint64_t store_bytes) {
+  return std::max(kWalSegmentsHeldMax, static_cast<size_t>(2 * store_bytes / kWalSegmentBytes));
+}
 
 // A disk with less free space than this many segments is short: the WAL then takes no more space than it must.
 inline constexpr uint64_t kWalShortDiskSegments = 4;
@@ -161,12 +166,12 @@ class Wal {
 
   // --- any thread, one at a time ---
   // Removes the oldest segments of those before `first_locked`, until `keep_count` segments are left; how many. Those with
-  // entries from `unread` on stay, within kWalSegmentsHeldMax. The space of one becomes, as zeros, the writer's next segment:
+  // entries from `unread` on stay, within `held_max`. The space of one becomes, as zeros, the writer's next segment:
   // to free and to reserve it holds up every sync on the disk.
   //
   //   ...03-....wal  ->  old.tmp  -(zeros, synced)->  spare.tmp  -(prepare)->  0.tmp  ->  ...09-....wal
   static base::Result<size_t> purge(io::Disk& disk, const std::string& dir, size_t keep_count, uint64_t first_locked,
-                                    base::Index unread = base::Index(UINT64_MAX));
+                                    base::Index unread = base::Index(UINT64_MAX), size_t held_max = kWalSegmentsHeldMax);
   // Removes the recycled segment if the writer has prepared its next one already.
   static base::Status drop_surplus_spare(io::Disk& disk, const std::string& dir);
   // Whether the folder holds the space for the next segment: prepared, recycled or, if `purges`, as an old segment.

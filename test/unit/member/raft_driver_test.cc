@@ -91,6 +91,7 @@ struct Replica {
                              .save_conf_state = [](const raft::ConfState&) {},
                              .store_is_full = [this] { return store_is_full; },
                              .must_pause_entry = [] { return false; },
+                             .store_bytes = [] { return uint64_t{0}; },
                              .open_snapshot = std::bind_front(&Replica::open_snapshot, this),
                              .install_snapshot = std::bind_front(&Replica::install_snapshot, this),
                              .on_leader_change = [](NodeId, NodeId) {},

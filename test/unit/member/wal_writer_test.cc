@@ -31,13 +31,15 @@ struct Writer {
        .environment = machine.environment,
        .on_batch_saved = std::bind_front(&Writer::on_batch_saved, this),
        .on_snapshot_saved = [this](raft::SnapshotPtr snapshot, std::vector<raft::Message>) { received = std::move(snapshot); },
-       .wal_needed_from = [this] { return needed_from; }},
+       .wal_needed_from = [this] { return needed_from; },
+       .store_bytes = [this] { return store_bytes; }},
       machine.create_wal(),
       {},
       base::Index(0)};
   std::vector<std::vector<uint64_t>> batches;
   raft::SnapshotPtr received;
   base::Index needed_from{UINT64_MAX};
+  uint64_t store_bytes = 0;
 };
 
 TEST_CASE("wal writer: requests that arrive during a write share the next one, and are durable when answered") {
@@ -120,6 +122,9 @@ TEST_CASE("wal writer: segments are kept while the owner needs them, up to the b
   CHECK(w.machine.wal_segments() == 11);
   write_segments(storage::kWalSegmentsHeldMax);
   CHECK(w.machine.wal_segments() == storage::kWalSegmentsHeldMax);
+  w.store_bytes = 35 * storage::kWalSegmentBytes;
+  write_segments(10);
+  CHECK(w.machine.wal_segments() == 70);
   w.needed_from = base::Index(UINT64_MAX);
   w.writer.purge();
   w.settle();
