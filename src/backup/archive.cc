@@ -111,8 +111,9 @@ const Timeline* Cluster::find(const TimelineId& timeline) const {
   return found == timelines.end() ? nullptr : &*found;
 }
 
-Result<std::unique_ptr<Archive>> Archive::open(const std::string& url, const std::string& key_file, const std::string& writer) {
-  Result<std::unique_ptr<ObjectStore>> store = open_object_store(url, writer);
+Result<std::unique_ptr<Archive>> Archive::open(const std::string& url, const std::string& key_file, const std::string& writer,
+                                               const BucketBuffers& buffers) {
+  Result<std::unique_ptr<ObjectStore>> store = open_object_store(url, writer, buffers);
   if (!store.ok()) return store.status();
   Result<Keys> keys = Keys::read(key_file);
   if (!keys.ok()) return keys.status();

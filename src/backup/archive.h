@@ -68,7 +68,7 @@ class Archive {
       : store_(std::move(store)), keys_(std::move(keys)), key_file_(std::move(key_file)) {}
   // Errors name what is wrong with the URL or the key file.
   static base::Result<std::unique_ptr<Archive>> open(const std::string& url, const std::string& key_file,
-                                                     const std::string& writer = "");
+                                                     const std::string& writer = "", const BucketBuffers& buffers = {});
 
   ObjectStore& store() { return *store_; }
   const Keys& keys() const { return keys_; }

@@ -189,10 +189,11 @@ class DirectoryStore final : public ObjectStore {
 
 }  // namespace
 
-Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, const std::string& writer) {
+Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, const std::string& writer,
+                                                       const BucketBuffers& buffers) {
   if (url.starts_with(kBucketScheme)) {
     const Result<S3Settings> settings = read_s3_settings(url, variable_of_process);
-    return settings.ok() ? open_bucket(*settings, variable_of_process) : settings.status();
+    return settings.ok() ? open_bucket(*settings, variable_of_process, buffers) : settings.status();
   }
   if (!url.starts_with(kFileScheme)) {
     const std::string quoted_url = url.find('@') == std::string::npos ? ", not \"" + url + "\"" : "";

@@ -52,8 +52,15 @@ class ObjectStore {
   virtual void abort() {}
 };
 
+// The memory of one transfer to or from a bucket.
+struct BucketBuffers {
+  size_t part_bytes = 8u << 20;  // S3 wants at least 5 MiB
+  size_t read_bytes = 4u << 20;
+};
+
 // `url`: file:///path or s3://bucket/prefix (s3_settings.h). `writer` distinguishes concurrent writers and is empty for a
 // reader. kInvalidArgument says what is wrong with the URL.
-base::Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, const std::string& writer = "");
+base::Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, const std::string& writer = "",
+                                                             const BucketBuffers& buffers = {});
 
 }  // namespace backup

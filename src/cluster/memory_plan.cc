@@ -17,6 +17,7 @@ struct MemoryShare {
   uint64_t min_mib, max_mib;
   // How often it counts against the limit. 0: it is part of another row, or grows with use as the key index does.
   uint64_t count;
+  bool needs_bucket = false;  // it counts only with a backup in a bucket
 };
 
 // clang-format off
@@ -34,6 +35,7 @@ constexpr auto kMemoryShares = std::to_array<MemoryShare>({
     {&MemoryPlan::write_buffer,       64,   1,    8, 2},
     {&MemoryPlan::pending_batch,      16,   4,   32, 1},
     {&MemoryPlan::index_file_keys,    64,   1,   32, 1},
+    {&MemoryPlan::install_batch,     256,   1,    2, 0},  // in place of the pending batch, since nothing is applied
     {&MemoryPlan::log,                 8,   8,  512, 1},
     {&MemoryPlan::log_kept,           32,   2,   64, 0},
     {&MemoryPlan::snapshot_after,     32,   2,   32, 0},
@@ -42,6 +44,8 @@ constexpr auto kMemoryShares = std::to_array<MemoryShare>({
     {&MemoryPlan::held_proposals,      8,   8,   64, 0},
     {&MemoryPlan::wal_read,          128,   1,    4, 1},
     {&MemoryPlan::backup_chunk,       64,   1,   32, 1},
+    {&MemoryPlan::bucket_part,        64,   5,    8, 2, true},  // and its request; S3 takes no smaller parts
+    {&MemoryPlan::bucket_read,       128,   1,    4, 2, true},  // and its response
 });
 // clang-format on
 
@@ -51,9 +55,13 @@ constexpr uint64_t kNoMemoryLimit = uint64_t{1} << 60;
 constexpr uint64_t kExplicitBudgetBytesMin = 64 * kMebibyte;
 constexpr uint64_t kBudgetPerValueCache = 4;
 
+MemoryPlan plan_with_limit(const Config& config, uint64_t limit_bytes) {
+  return plan_memory(limit_bytes, config.memory_budget_bytes, config.backup_url.starts_with("s3://"));
+}
+
 }  // namespace
 
-MemoryPlan plan_memory(uint64_t limit_bytes, uint64_t budget_bytes) {
+MemoryPlan plan_memory(uint64_t limit_bytes, uint64_t budget_bytes, bool has_bucket) {
   if (limit_bytes == 0) limit_bytes = kNoMemoryLimit;
   MemoryPlan plan;
   for (const MemoryShare& share : kMemoryShares) {
@@ -64,16 +72,18 @@ MemoryPlan plan_memory(uint64_t limit_bytes, uint64_t budget_bytes) {
     plan.value_cache = plan.client_budget / kBudgetPerValueCache;
   }
   plan.key_index = limit_bytes - std::min(limit_bytes, kProcessBytes);
-  for (const MemoryShare& share : kMemoryShares) plan.key_index -= std::min(plan.key_index, share.count * plan.*share.size);
+  for (const MemoryShare& share : kMemoryShares) {
+    if (has_bucket || !share.needs_bucket) plan.key_index -= std::min(plan.key_index, share.count * plan.*share.size);
+  }
   return plan;
 }
 
-MemoryPlan plan_memory(const Config& config) { return plan_memory(config.memory_limit_bytes, config.memory_budget_bytes); }
+MemoryPlan plan_memory(const Config& config) { return plan_with_limit(config, config.memory_limit_bytes); }
 
 uint64_t memory_limit_needed(const Config& config, uint64_t key_index_bytes) {
   constexpr uint64_t kStep = 32 * kMebibyte;
   uint64_t limit = config.memory_limit_bytes;
-  while (limit != 0 && limit < kNoMemoryLimit && plan_memory(limit, config.memory_budget_bytes).key_index <= key_index_bytes) {
+  while (limit != 0 && limit < kNoMemoryLimit && plan_with_limit(config, limit).key_index <= key_index_bytes) {
     limit = (limit + limit / 16) / kStep * kStep + kStep;
   }
   return limit;

@@ -25,6 +25,7 @@ struct MemoryPlan {
   uint64_t write_buffer = 0;     // LevelDB fills one while it writes another
   uint64_t pending_batch = 0;    // applied and not yet committed to the engine
   uint64_t index_file_keys = 0;  // of a file of the saved index, while it is written
+  uint64_t install_batch = 0;    // one write of a received snapshot's rows
   // --- the Raft log
   uint64_t log = 0;             // new entries wait while the log in memory has this size
   uint64_t log_kept = 0;        // the part of it that stays after a snapshot
@@ -34,12 +35,15 @@ struct MemoryPlan {
   uint64_t held_proposals = 0;  // that no leader can take yet
   uint64_t wal_read = 0;        // of one read for a follower that catches up
   uint64_t backup_chunk = 0;    // entries that the backup takes from memory; it streams a longer chunk from the WAL
+  // --- a backup in a bucket
+  uint64_t bucket_part = 0;  // of an upload; a file that would have too many parts gets larger ones
+  uint64_t bucket_read = 0;  // one range of a download
 
   uint64_t key_index = 0;  // what is left of the limit
 };
 
-// `limit_bytes` 0: no limit. `budget_bytes`: --memory-budget-bytes, or 0.
-MemoryPlan plan_memory(uint64_t limit_bytes, uint64_t budget_bytes = 0);
+// `limit_bytes` 0: no limit. `budget_bytes`: --memory-budget-bytes, or 0. `has_bucket`: the backup goes to one.
+MemoryPlan plan_memory(uint64_t limit_bytes, uint64_t budget_bytes = 0, bool has_bucket = false);
 MemoryPlan plan_memory(const Config& config);
 
 // A limit whose plan has room for a key index of this size: the configured one if that is enough, else a round number above it.

@@ -333,7 +333,8 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   for (const char* suffix : {kImportingSuffix, kOutdatedSuffix}) (void)io::remove_tree(disk, store_dir + suffix);
   const bool lacks_snapshot = store->head.is_installing || store->head.index < out->snapshot.index;
   if (Status marked = lacks_snapshot ? mark_store_as_copy(disk, store_dir) : Status(); !marked.ok()) return marked;
-  Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index);
+  const InstallOptions install{.write_bytes = cluster::plan_memory(config).install_batch};
+  Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index, install);
   if (!installed.ok()) return installed;
   Status completed = legacy.complete(*out->engine);  // earlier releases did this after the import, and may have been killed
   if (completed.ok()) completed = fill_snapshot_members(&*out);

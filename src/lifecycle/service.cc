@@ -194,11 +194,13 @@ base::Worker* Service::add_read_worker() {
 Status Service::open_backup() {
   if (config_.backup_url.empty()) return {};
   backup::BackupScheduler::Workers workers;
+  const cluster::MemoryPlan memory = cluster::plan_memory(config_);
+  const backup::BucketBuffers buffers{memory.bucket_part, memory.bucket_read};
   // The suffix keeps the unfinished files of each thread apart.
   for (const auto& [io_worker, suffix] :
        {std::pair(&workers.chunks, ""), std::pair(&workers.bulk, "-rest"), std::pair(&workers.audit, "-audit")}) {
     const std::string writer = base::hex(node_->id().value()) + suffix;
-    auto archive = backup::Archive::open(config_.backup_url, config_.backup_key_file, writer);
+    auto archive = backup::Archive::open(config_.backup_url, config_.backup_key_file, writer, buffers);
     if (!archive.ok()) return archive.status();
     base::Worker& worker = runtime_.add_worker("etcd-backup");
     worker.submit(lower_priority, [] {});

@@ -104,6 +104,7 @@ SnapshotInstallation::Parts Node::installation_parts() {
   return {.backend = backend_,
           .engine = *engine_,
           .environment = environment_,
+          .write_bytes = cluster::plan_memory(config_).install_batch,
           .pause_tasks = [this](std::function<void()> on_paused) { maintainer_->hold(std::move(on_paused)); },
           .lease_ttl_min_s = [this] { return leases_->lessor().ttl_seconds_min(); },
           .begin_index_files = [this] { return index_->begin_replacement(); },

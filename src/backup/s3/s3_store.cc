@@ -19,8 +19,6 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kFirstReadBytes = 256u << 10;  // covers most log chunks, and is cheap when only a header is needed
-// S3 wants parts of at least 5 MiB, and Cloudflare R2 wants all but the last to have the same size.
-constexpr size_t kPartBytes = 8u << 20;
 constexpr size_t kPartsMax = 10000;
 constexpr int kListPagesMax = 100'000;
 constexpr int64_t kAbandonedUploadAgeS = 24 * 3600;
@@ -47,9 +45,12 @@ pugi::xml_node parse_result(pugi::xml_document& xml, const std::string& body, co
 // What the store, its sources and its sinks share.
 class S3Bucket {
  public:
-  S3Bucket(const S3Settings& settings, const Variable& variable) : client_(settings, variable) {}
+  S3Bucket(const S3Settings& settings, const Variable& variable, const BucketBuffers& buffers)
+      : client_(settings, variable), buffers_(buffers) {}
 
   S3Client& client() { return client_; }
+  size_t part_bytes() const { return buffers_.part_bytes; }
+  size_t read_bytes() const { return std::min(buffers_.read_bytes, kS3BodyBytesMax); }
   const std::string& prefix() const { return client_.settings().prefix; }
   bool enforces_conditions() const { return conditions_ == Conditions::kEnforced; }
 
@@ -142,6 +143,7 @@ class S3Bucket {
   }
 
   S3Client client_;
+  const BucketBuffers buffers_;
   Conditions conditions_ = Conditions::kUnknown;
 };
 
@@ -153,7 +155,7 @@ class ObjectSource final : public Source {
 
   // Appends the next range of the object to the buffer.
   Status fill() {
-    const size_t size = offset_ == 0 ? kFirstReadBytes : kS3BodyBytesMax;
+    const size_t size = offset_ == 0 ? kFirstReadBytes : bucket_->read_bytes();
     S3Call call{"GET", key_};
     call.headers = {{"range", "bytes=" + std::to_string(offset_) + "-" + std::to_string(offset_ + size - 1)}};
     const Result<S3Response> response = bucket_->client().send(call);
@@ -207,10 +209,10 @@ class ObjectSink final : public Sink {
 
   Status append(std::string_view bytes) override {
     while (failure_.ok() && !bytes.empty()) {
-      const std::string_view taken = bytes.substr(0, kPartBytes - buffer_.size());
+      const std::string_view taken = bytes.substr(0, part_bytes_ - buffer_.size());
       buffer_ += taken;
       bytes.remove_prefix(taken.size());
-      if (buffer_.size() == kPartBytes) failure_ = upload_part();
+      if (buffer_.size() == part_bytes_) failure_ = upload_part();
     }
     return failure_;
   }
@@ -292,7 +294,7 @@ class ObjectSink final : public Sink {
     ObjectSource object(bucket_, key_);
     datadir::Sha256 stored;
     for (;;) {
-      const Result<std::string> bytes = object.read(kS3BodyBytesMax);
+      const Result<std::string> bytes = object.read(bucket_->read_bytes());
       if (bytes.status().code() == Code::kNotFound)
         return Status(Code::kAborted, std::string(s3_error(call, rejection).text()));
       if (!bytes.ok()) return bytes.status();
@@ -304,7 +306,8 @@ class ObjectSink final : public Sink {
 
   const std::shared_ptr<S3Bucket> bucket_;
   const std::string key_;
-  std::string buffer_;  // at most one part
+  size_t part_bytes_ = bucket_->part_bytes();  // Cloudflare R2 wants all parts but the last to have the same size
+  std::string buffer_;                         // at most one part
   std::string upload_id_;
   std::vector<std::string> etags_;  // of the uploaded parts
   datadir::Sha256 uploaded_;
@@ -377,8 +380,9 @@ class S3Store final : public ObjectStore {
 
 }  // namespace
 
-Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, const Variable& variable) {
-  auto bucket = std::make_shared<S3Bucket>(settings, variable);
+Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, const Variable& variable,
+                                                 const BucketBuffers& buffers) {
+  auto bucket = std::make_shared<S3Bucket>(settings, variable, buffers);
   if (Status usable = bucket->client().check(); !usable.ok()) return usable;
   return std::unique_ptr<ObjectStore>(std::make_unique<S3Store>(std::move(bucket)));
 }

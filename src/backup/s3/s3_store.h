@@ -14,6 +14,7 @@
 namespace backup {
 
 // Checks the configuration but makes no request, so a member starts while the service is down.
-base::Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, const Variable& variable);
+base::Result<std::unique_ptr<ObjectStore>> open_bucket(const S3Settings& settings, const Variable& variable,
+                                                       const BucketBuffers& buffers);
 
 }  // namespace backup

@@ -55,6 +55,7 @@ class SnapshotInstallation {
     storage::Backend& backend;
     storage::Engine& engine;
     const Environment& environment;
+    size_t write_bytes;  // see datadir::InstallOptions
     // Runs `on_paused` once no background task uses the store. No new task starts until on_installed().
     std::function<void(std::function<void()> on_paused)> pause_tasks;
     std::function<int64_t()> lease_ttl_min_s;

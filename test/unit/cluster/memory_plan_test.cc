@@ -36,6 +36,16 @@ TEST_CASE("memory plan: with any limit, a snapshot is due before the log is full
   }
 }
 
+TEST_CASE("memory plan: the buffers for a bucket count only if the backup goes to one") {
+  Config config;
+  config.memory_limit_bytes = mebibytes(128);
+  config.backup_url = "file:///backups";
+  CHECK(plan_memory(config).key_index == mebibytes(24));
+  config.backup_url = "s3://backups";
+  CHECK(plan_memory(config).key_index == mebibytes(12));
+  CHECK(memory_limit_needed(config, mebibytes(20)) > config.memory_limit_bytes);
+}
+
 TEST_CASE("memory plan: the limit that is needed has room for the keys") {
   Config config;
   CHECK(memory_limit_needed(config, mebibytes(10'000)) == 0);
