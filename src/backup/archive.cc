@@ -199,10 +199,11 @@ Result<Cluster> Archive::list_cluster(uint64_t id, const Names& excluded) {
 
 // --- files ---
 
-Result<std::unique_ptr<Writer>> Archive::create(const Header& header, bool new_folder) {
+Result<std::unique_ptr<Writer>> Archive::create(const Header& header, bool new_folder, uint64_t content_bytes) {
   VERIFY(key_file_.empty() || keys_.current().id != 0);  // a member with a key file never writes clear text
   Result<std::unique_ptr<Sink>> sink = store_->create(file_name(header), new_folder);
   if (!sink.ok()) return sink.status();
+  if (content_bytes > 0) (*sink)->expect(content_bytes + content_bytes / 64);  // The headers of the blocks take far less.
   return std::make_unique<Writer>(std::move(*sink), header, keys_.current());
 }
 

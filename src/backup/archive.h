@@ -85,7 +85,8 @@ class Archive {
   base::Result<Cluster> list_cluster(uint64_t id, const Names& excluded = {});
 
   // --- files ---
-  base::Result<std::unique_ptr<Writer>> create(const Header& header, bool new_folder);
+  // `content_bytes`: what will be appended, if that is known.
+  base::Result<std::unique_ptr<Writer>> create(const Header& header, bool new_folder, uint64_t content_bytes = 0);
   // Finishes the file of `header` and checks that the store returns the same bytes. The result is its digest.
   base::Result<std::string> finish_and_read_back(Writer& writer, const Header& header);
   // kDataLoss also if the file's header does not match its name.

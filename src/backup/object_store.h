@@ -29,6 +29,8 @@ class Source {
 class Sink {
  public:
   virtual ~Sink() = default;
+  // Announces a large file, which then has at most `bytes`. REQUIRES: nothing was appended.
+  virtual void expect(uint64_t /*bytes*/) {}
   virtual base::Status append(std::string_view bytes) = 0;
   // On success the file is durable and visible. kAlreadyExists: another writer has created this name. kAborted: the service
   // discarded the upload, and the file must be written again.

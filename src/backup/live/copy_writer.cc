@@ -27,6 +27,7 @@ Status check_order(Archive& archive, const Header& header, uint32_t key_id) {
 // The part of a job that belongs to the worker's thread.
 struct CopyFile {
   std::unique_ptr<Writer> writer;
+  uint64_t database_bytes = 0;
   Status status;
 
   // Empty `bytes` finish the file.
@@ -35,7 +36,7 @@ struct CopyFile {
       Status allowed = ordered_key_id ? check_order(archive, header, *ordered_key_id) : Status();
       if (allowed.ok()) allowed = archive.store().remove_unfinished();
       if (!allowed.ok()) return allowed;
-      Result<std::unique_ptr<Writer>> created = archive.create(header, !ordered_key_id);
+      Result<std::unique_ptr<Writer>> created = archive.create(header, !ordered_key_id, database_bytes);
       if (!created.ok()) return created.status();
       writer = std::move(*created);
     }
@@ -89,7 +90,9 @@ void CopyWriter::open_snapshot(const std::shared_ptr<Job>& job) {
   job->body->open([this, job](const Result<uint64_t>& size) {
     if (job != job_) return;
     job->begun = member_.now();
-    size.ok() ? next(job) : finish(job, size.status());
+    if (!size.ok()) return finish(job, size.status());
+    job->file->database_bytes = *size;
+    next(job);
   });
 }
 

@@ -207,6 +207,13 @@ class ObjectSink final : public Sink {
   ObjectSink(const ObjectSink&) = delete;
   ObjectSink& operator=(const ObjectSink&) = delete;
 
+  void expect(uint64_t bytes) override {
+    constexpr uint64_t kMebibyte = 1u << 20;
+    const uint64_t part_mebibytes = bytes / kPartsMax / kMebibyte + 1;
+    part_bytes_ = std::max(part_bytes_, static_cast<size_t>(part_mebibytes * kMebibyte));
+    buffer_.reserve(part_bytes_);
+  }
+
   Status append(std::string_view bytes) override {
     while (failure_.ok() && !bytes.empty()) {
       const std::string_view taken = bytes.substr(0, part_bytes_ - buffer_.size());

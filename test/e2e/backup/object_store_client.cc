@@ -1,6 +1,6 @@
 // Runs operations on the backup's ObjectStore, one for each line of standard input, and prints one line for each result.
 //
-//   object_store_client URL     lines: put NAME FILE | replace NAME FILE | get NAME FILE | list | clean
+//   object_store_client URL     lines: put NAME FILE [EXPECTED_BYTES] | replace NAME FILE | get NAME FILE | list | clean
 #include <fstream>
 #include <iostream>
 #include <sstream>
@@ -22,9 +22,10 @@ std::string contents(const std::string& path) {
   return text.str();
 }
 
-Status put(backup::ObjectStore& store, const std::string& name, const std::string& bytes) {
+Status put(backup::ObjectStore& store, const std::string& name, const std::string& bytes, uint64_t expected_bytes) {
   const Result<std::unique_ptr<backup::Sink>> sink = store.create(name, true);
   if (!sink.ok()) return sink.status();
+  if (expected_bytes > 0) (*sink)->expect(expected_bytes);
   for (size_t at = 0; at < bytes.size(); at += kSliceBytes) {
     if (Status added = (*sink)->append(std::string_view(bytes).substr(at, kSliceBytes)); !added.ok()) return added;
   }
@@ -44,9 +45,10 @@ Status get(backup::ObjectStore& store, const std::string& name, const std::strin
 
 std::string run(backup::ObjectStore& store, const std::string& line) {
   std::string operation, name, path, text = "OK";
-  std::istringstream(line) >> operation >> name >> path;
+  uint64_t expected_bytes = 0;
+  std::istringstream(line) >> operation >> name >> path >> expected_bytes;
   Status status;
-  if (operation == "put") status = put(store, name, contents(path));
+  if (operation == "put") status = put(store, name, contents(path), expected_bytes);
   if (operation == "replace") status = store.replace(name, contents(path));
   if (operation == "get") status = get(store, name, path);
   if (operation == "clean") status = store.remove_unfinished();

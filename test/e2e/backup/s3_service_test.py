@@ -101,6 +101,15 @@ class Objects(BucketCase):
         self.assertEqual([each for each in self.bucket.operations if each != "get"],
                          ["start"] * 2 + ["part 1"] * 2 + ["part 2"] * 3 + ["part 3"] + ["complete"] * 3)
 
+    def test_the_parts_of_a_huge_file_are_large_enough_for_all_of_it(self):
+        data = bytes(20 << 20)
+        with self.store() as store:
+            for name, expected_bytes, parts in (("usual", 70 << 30, 3), ("huge", 100 << 30, 2)):  # 8 MiB; 11 MiB
+                self.bucket.parts = 0
+                self.assertEqual(store.put(name, data, expected_bytes), "OK")
+                self.assertEqual(self.bucket.parts, parts)
+                self.assertTrue(store.get(name) == data)
+
     def test_a_stalled_part_is_retried(self):
         self.bucket.faults = {"part 2": ["stall"]}
         with self.store(f"?timeout={3 * harness.PATIENCE}s") as store:

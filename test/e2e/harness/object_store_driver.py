@@ -32,9 +32,9 @@ class Store:
         self.process.stdin.flush()
         return self.process.stdout.readline().decode().rstrip("\n")
 
-    def put(self, name, data):
+    def put(self, name, data, expected_bytes=0):
         self.file.write_bytes(data)
-        return self.run("put", name, self.file)
+        return self.run("put", name, self.file, expected_bytes)
 
     def replace(self, name, data):
         self.file.write_bytes(data)
