@@ -7,10 +7,11 @@ namespace {
 
 constexpr base::Duration kDiskProbeInterval = std::chrono::seconds(2);
 
-// Errors are ignored: a disk that reports one has not stalled.
+// The sync of an unchanged file writes nothing, but has the device flush its cache. Errors are ignored: a disk that reports one
+// has not stalled.
 void probe_disk(io::Disk& disk, const std::string& path) {
   const base::Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kCreate);
-  if (file.ok() && (*file)->write_at(0, "\n").ok()) (void)(*file)->sync();
+  if (file.ok()) (void)(*file)->sync();
 }
 
 }  // namespace

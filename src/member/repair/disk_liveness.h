@@ -1,5 +1,5 @@
 // Detects whether the member's disk has stalled, for /livez. It watches the writes that the member makes anyway. An idle member
-// makes none, so a check also starts a small synced write of its own. Owner: core loop.
+// makes none, so a check also starts a sync of its own. Owner: core loop.
 #pragma once
 
 #include <optional>
