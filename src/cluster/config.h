@@ -138,7 +138,7 @@ struct Config {
 
   // --- store ---
   int64_t quota_backend_bytes = 0;                  // 0: kQuotaBytesDefault; negative: none
-  Duration backend_batch_interval{0};               // 0: 100 ms
+  Duration backend_batch_interval{0};               // 0: 100 ms, and more for small commits
   int64_t backend_batch_limit = 0;                  // 0: 10000
   std::string backend_freelist_type = "map";        // accepted for compatibility; LevelDB has no free list
   int64_t compaction_batch_limit = 0;               // 0: see mvcc::Options

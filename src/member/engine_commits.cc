@@ -58,13 +58,18 @@ void EngineCommits::schedule() {
     (void)begin();
     return;
   }
-  if (timer_ != base::kNoTimer) return;
-  const std::optional<base::Instant> deadline = parts_.backend.commit_deadline(now);
-  const base::Instant when = deadline.value_or(now + storage::BackendOptions().commit_interval);
+  const base::Instant when = parts_.backend.commit_deadline(now).value_or(now + parts_.backend.commit_interval());
+  if (timer_ != base::kNoTimer && timer_at_ <= when) return;
+  cancel_timer();
+  timer_at_ = when;
   timer_ = parts_.environment.loop.at(when, [this] {
     timer_ = base::kNoTimer;
     if (!parts_.backend.commit_running() && has_uncommitted() && parts_.may_commit()) (void)begin();
   });
+}
+
+void EngineCommits::cancel_timer() {
+  if (timer_ != base::kNoTimer) parts_.environment.loop.cancel(std::exchange(timer_, base::kNoTimer));
 }
 
 void EngineCommits::write_ahead() {
@@ -95,6 +100,7 @@ void EngineCommits::put_index() {
 
 void EngineCommits::request_commit() {
   index_dirty_ = true;
+  parts_.backend.hurry();
   schedule();
 }
 
@@ -110,6 +116,7 @@ bool EngineCommits::begin() {
   FAILPOINT(commitAfterPreCommitHook);
   std::shared_ptr<storage::Commit> commit = parts_.backend.begin_commit(index_.value());
   if (commit == nullptr) return false;
+  cancel_timer();
   held_ = std::move(commit);
   held_term_ = term_;
   on_saved();
@@ -145,6 +152,6 @@ void EngineCommits::run(std::shared_ptr<storage::Commit> commit, base::Term term
       });
 }
 
-void EngineCommits::stop() { parts_.environment.loop.cancel(timer_); }
+void EngineCommits::stop() { cancel_timer(); }
 
 }  // namespace member

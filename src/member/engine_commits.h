@@ -2,7 +2,7 @@
 // write on the commit thread, one commit at a time. Owner: core loop.
 //
 //   applied entries   1 2 3 4 5 | 6 7 8 | 9
-//                      commit 1   running  the pending batch: the next commit, 100 ms after its first change or when it is big
+//                      commit 1   running  the pending batch: the next commit, when storage::Backend says that it is due
 //
 // Invariant: the engine never holds the effects of an entry that is not in the WAL. The exception is rows of a large entry that
 // are written ahead of their commit; a start that finds them without the commit rolls them back.
@@ -65,6 +65,7 @@ class EngineCommits {
 
  private:
   bool has_uncommitted() const { return index_dirty_ || parts_.backend.pending_changes() > 0; }
+  void cancel_timer();
   void write_ahead();
   void put_index();
   void run(std::shared_ptr<storage::Commit> commit, base::Term term);
@@ -77,6 +78,7 @@ class EngineCommits {
   base::Term held_term_;
   bool waits_for_wal_ = true;
   base::TimerId timer_ = base::kNoTimer;
+  base::Instant timer_at_{};
 };
 
 }  // namespace member

@@ -36,12 +36,18 @@ namespace member {
 namespace {
 
 constexpr size_t kCommitsPerPendingBatch = 4;  // so that applying goes on while a commit is written
+// A commit costs the disk several times as much as a small write to the WAL, so a lightly used member makes few.
+constexpr auto kSmallCommitInterval = std::chrono::seconds(5);
 
 storage::BackendOptions backend_options(const cluster::Config& config) {
   storage::BackendOptions options;
   options.pending_bytes_max = cluster::plan_memory(config).pending_batch;
   options.commit_bytes_max = options.pending_bytes_max / kCommitsPerPendingBatch;
-  if (config.backend_batch_interval > base::Duration(0)) options.commit_interval = config.backend_batch_interval;
+  if (config.backend_batch_interval > base::Duration(0)) {
+    options.commit_interval = config.backend_batch_interval;
+  } else {
+    options.small_commit_interval = kSmallCommitInterval;
+  }
   if (config.backend_batch_limit > 0) options.commit_changes_max = static_cast<uint64_t>(config.backend_batch_limit);
   return options;
 }
@@ -206,6 +212,7 @@ void Node::create_maintenance() {
       .disk = {.config = config_,
                .environment = environment_,
                .store_used_bytes = in_use_bytes,
+               .uncommitted_bytes = [this] { return backend_.pending_row_bytes(); },
                .segment_left_bytes = [this] { return driver_->wal_segment_bytes_left(); },
                .shrink_wal = [this] { driver_->shrink_wal(); }},
       .leads = [this] { return driver_->leads(); },

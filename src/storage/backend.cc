@@ -1,5 +1,6 @@
 #include "storage/backend.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/failpoint/failpoint.h"
@@ -165,6 +166,10 @@ class SealedRows final : public Changes {
   const std::string_view seal_;
 };
 
+bool is_revision_or_lease(std::string_view key) {
+  return key.starts_with(static_cast<char>(Bucket::kKey)) || key.starts_with(static_cast<char>(Bucket::kLease));
+}
+
 bool take(const Row& row, std::string* value) {
   if (row.erased()) return false;
   value->assign(row.value());
@@ -207,12 +212,14 @@ Backend::~Backend() = default;
 void Backend::put(std::string_view key, std::string_view value) {
   FAILPOINT(beforeBucketPut);
   batch_->put(key, value, false);
+  may_wait_ = may_wait_ && is_revision_or_lease(key);
   ++changes_;
   row_bytes_ += kRowOverheadBytes + key.size() + value.size();
 }
 
 void Backend::erase(std::string_view key) {
   batch_->put(key, {}, true);
+  may_wait_ = may_wait_ && key.starts_with(static_cast<char>(Bucket::kLease));  // A compaction's erasures free space.
   ++changes_;
   ++erased_;
   row_bytes_ += kRowOverheadBytes + key.size();
@@ -250,17 +257,22 @@ std::shared_ptr<const View> Backend::view() const {
   return std::make_shared<const View>(std::move(newest_first), engine_, frozen_);
 }
 
+base::Duration Backend::commit_interval() const {
+  const bool is_small = may_wait_ && row_bytes_ < options_.small_commit_bytes;
+  return is_small ? std::max(options_.small_commit_interval, options_.commit_interval) : options_.commit_interval;
+}
+
 bool Backend::commit_due(base::Instant now) {
   if (running_ != nullptr || changes_ == 0 || failed_) return false;
   if (!waiting_since_.has_value()) waiting_since_ = now;
-  return now - *waiting_since_ >= options_.commit_interval || changes_ - erased_ / 4 * 3 >= options_.commit_changes_max ||
+  return now - *waiting_since_ >= commit_interval() || changes_ - erased_ / 4 * 3 >= options_.commit_changes_max ||
          pending_bytes() >= options_.commit_bytes_max;
 }
 
 std::optional<base::Instant> Backend::commit_deadline(base::Instant now) {
   if (running_ != nullptr || changes_ == 0 || failed_) return std::nullopt;
   if (commit_due(now)) return now;
-  return *waiting_since_ + options_.commit_interval;
+  return *waiting_since_ + commit_interval();
 }
 
 // All that is pending, as one piece; null: nothing is.
@@ -287,6 +299,7 @@ std::shared_ptr<Commit> Backend::begin_commit(uint64_t tag) {
   changes_ = erased_ = 0;
   running_row_bytes_ = std::exchange(row_bytes_, 0);
   waiting_since_.reset();
+  may_wait_ = true;
   stays_whole_ = false;
   FAILPOINT(afterStartDBTxn);
   return running_;

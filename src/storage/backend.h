@@ -1,5 +1,5 @@
 // The pending batch over an Engine, as etcd's batched backend transaction: writes collect in memory, readers see them at once,
-// and every 100 ms or 10,000 changes they go to the engine as one synced write. Owner: the core loop; only a View
+// and when a commit is due (BackendOptions) they go to the engine as one synced write. Owner: the core loop; only a View
 // and run(Commit&) leave it. No threads, no clock inside: the commit is driven from outside:
 //
 //   if (backend.commit_due(now)) commit = backend.begin_commit(applied_index);      // core loop
@@ -34,6 +34,10 @@ struct BackendOptions {
   uint64_t commit_changes_max = 10'000;                             // --backend-batch-limit; an erased row counts a quarter
   size_t commit_bytes_max = 8u << 20;                               // a commit is due when it has this many bytes
   size_t pending_bytes_max = 32u << 20;                             // must_wait() from here on
+  // Fewer bytes than this are not worth a sync, since the WAL has them. If they are only revisions and leases, they may wait
+  // for `small_commit_interval` instead. Other rows are rare, and tools read them from a store without replaying its log.
+  size_t small_commit_bytes = 256u << 10;
+  base::Duration small_commit_interval{0};
 };
 
 namespace pending {
@@ -102,6 +106,10 @@ class Backend {
   bool commit_due(base::Instant now);
   // When commit_due() turns true if nothing else is put; nullopt: nothing pending or one under way. For a timer.
   std::optional<base::Instant> commit_deadline(base::Instant now);
+  // How long what is pending may wait in all.
+  base::Duration commit_interval() const;
+  // The next commit does not wait for more rows, however small it is.
+  void hurry() { may_wait_ = false; }
   // Takes all that is pending; null if there is nothing. REQUIRES: none under way.
   std::shared_ptr<Commit> begin_commit(uint64_t tag = 0);
   // Takes the new revisions out of what is pending, to be run and finished as a commit; null: there are not enough of them yet.
@@ -155,6 +163,7 @@ class Backend {
   uint64_t row_bytes_ = 0;          // of changes_
   uint64_t running_row_bytes_ = 0;  // of running_
   std::optional<base::Instant> waiting_since_;
+  bool may_wait_ = true;  // see BackendOptions::small_commit_bytes
   bool failed_ = false;
   bool stays_whole_ = false;  // nothing may go ahead of the next commit
   mutable std::mutex seal_mutex_;  // guards the next two

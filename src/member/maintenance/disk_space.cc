@@ -50,8 +50,8 @@ void DiskSpace::tick(base::Instant now) {
   facts->segment_bytes = datadir::wal_options(config_).segment_bytes;
   facts->segment_left_bytes = parts_.segment_left_bytes();
   environment_.engine_writer().submit([this, facts] { measure_disk(environment_.files, config_, *facts); },
-                                      [this, facts, written = written_since_] {
-                                        written_before_ = written;
+                                      [this, facts, written = written_since_, uncommitted = parts_.uncommitted_bytes()] {
+                                        written_before_ = std::max(written, uncommitted);
                                         written_since_ -= written;
                                         on_measured(*facts);
                                       });

@@ -31,6 +31,7 @@ class DiskSpace {
     const cluster::Config& config;
     const Environment& environment;
     std::function<uint64_t()> store_used_bytes;
+    std::function<uint64_t()> uncommitted_bytes;  // of the store
     std::function<uint64_t()> segment_left_bytes;
     std::function<void()> shrink_wal;  // called once a second while the WAL's disk is short
   };
@@ -49,7 +50,7 @@ class DiskSpace {
   const cluster::Config& config_ = parts_.config;
   const Environment& environment_ = parts_.environment;
   uint64_t writable_ = UINT64_MAX;
-  // The last measurement may have missed what was applied in the interval before it, since commits lag.
+  // The last measurement may have missed what was applied in the interval before it or was not committed yet.
   uint64_t written_before_ = 0, written_since_ = 0;
   bool measuring_ = false;
   base::Instant measure_at_{}, shrink_at_{};

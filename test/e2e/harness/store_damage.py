@@ -12,6 +12,7 @@ from harness import wait_until
 REPAIRED = '"repaired the store"'
 WAITING = "waiting for a healthy member"
 SMALL_LOG = ("--snapshot-count=10", "--snapshot-catchup-entries=5")
+SMALL_COMMIT_SECONDS = 5  # a few writes wait this long for the store's commit
 
 
 def store_of(member):
@@ -25,13 +26,14 @@ def stop(member):
 
 
 def wait_until_idle(member):
-    """Until it has written nothing for a second: its store is committed, and it is not about to create a file."""
-    def last_write_age():
+    """Until it has written nothing for a second, and its store is committed: it is not about to create a file."""
+    def last_write_age(pattern):
         try:
-            return time.time() - max(path.stat().st_mtime for path in member.data_dir.glob("member/*/*"))
+            return time.time() - max((path.stat().st_mtime for path in member.data_dir.glob(pattern)), default=0)
         except FileNotFoundError:
             return 0
-    wait_until("an idle member", lambda: last_write_age() > 1)
+    wait_until("an idle member",
+               lambda: last_write_age("member/*/*") > 1 and last_write_age("member/wal/*") > SMALL_COMMIT_SECONDS + 1)
 
 
 def set_aside(member):

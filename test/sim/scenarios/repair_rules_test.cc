@@ -139,6 +139,7 @@ TEST_CASE("repair: the verdict on a diverged member outlasts a restart, until th
            [&grant](member::Node& node) { REQUIRE(node.components().leases.grant(grant.SerializeAsString()).status.ok()); });
   group.put_keys(1);
   REQUIRE(group.cluster.world().run_while_not(10s, [&] { return altered.node().components().divergence.has_diverged(); }));
+  group.cluster.world().run_for(6s);  // The altered rows are committed.
   altered.cut_power();
   group.cluster.start(altered);
   CHECK_FALSE(altered.node().components().health.serving());

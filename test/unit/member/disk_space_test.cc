@@ -37,8 +37,9 @@ TEST_CASE("disk space: writes count until a measurement can have seen them") {
   REQUIRE(io::make_dirs(machine.disk, machine.config.effective_wal_dir()).ok());
   machine.disk.set_capacity(kStoreReserveBytesMin + 1000);
   int shrinks = 0;
-  DiskSpace space({machine.config, machine.environment, [] { return uint64_t{0}; }, [] { return storage::kWalSegmentBytes; },
-                   [&shrinks] { ++shrinks; }});
+  uint64_t uncommitted = 0;
+  DiskSpace space({machine.config, machine.environment, [] { return uint64_t{0}; }, [&uncommitted] { return uncommitted; },
+                   [] { return storage::kWalSegmentBytes; }, [&shrinks] { ++shrinks; }});
   const auto measure = [&] {
     space.tick(time.clock.now());
     time.run_for(std::chrono::milliseconds(100));
@@ -52,6 +53,10 @@ TEST_CASE("disk space: writes count until a measurement can have seen them") {
   measure();
   CHECK(space.has_room_for(900));
   CHECK(shrinks == 1);
+  uncommitted = 500;  // A small commit waits longer than any measurement.
+  measure();
+  measure();
+  CHECK(!space.has_room_for(900));
 }
 
 }  // namespace

@@ -36,12 +36,13 @@ TEST_CASE("quota: an alarm that commits after its proposal timed out is cleared,
   const cluster::Membership membership(backend, base::NodeId(1), 7, 1);
   TimingOutConsensus consensus;
   uint64_t used_bytes = 1000;
+  const auto no_bytes = [] { return uint64_t{0}; };
   Quota quota({.config = machine.config,
                .environment = machine.environment,
                .membership = membership,
                .alarms = alarms,
                .consensus = consensus,
-               .disk = {machine.config, machine.environment, [&] { return used_bytes; }, [] { return uint64_t{0}; }, [] {}}});
+               .disk = {machine.config, machine.environment, [&] { return used_bytes; }, no_bytes, no_bytes, [] {}}});
   const auto wait_clear_delay = [&] {
     quota.tick(time.clock.now());
     time.run_for(Quota::kClearDelay);

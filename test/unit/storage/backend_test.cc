@@ -141,6 +141,32 @@ TEST_CASE("backend: when a commit is due") {
   }
 }
 
+TEST_CASE("backend: a few revisions and leases wait for more") {
+  MemoryEngine engine;
+  storage::BackendOptions options;
+  options.small_commit_interval = std::chrono::seconds(5);
+  Backend backend(engine, options);
+  const Instant start{};
+  const auto check_small = [&] {
+    storage::put_row(backend, storage::Bucket::kKey, "revision", "1");
+    storage::put_row(backend, storage::Bucket::kLease, "granted", "1");
+    storage::erase_row(backend, storage::Bucket::kLease, "revoked");
+    CHECK(backend.commit_deadline(start) == start + options.small_commit_interval);
+    CHECK_FALSE(backend.commit_due(start + options.commit_interval));
+    CHECK(backend.commit_due(start + options.small_commit_interval));
+  };
+  check_small();
+  SUBCASE("not once they are worth a sync") {
+    storage::put_row(backend, storage::Bucket::kKey, "large", std::string(options.small_commit_bytes, 'v'));
+  }
+  SUBCASE("not beside other rows") { storage::put_row(backend, storage::Bucket::kMembers, "member", "{}"); }
+  SUBCASE("not beside a compaction") { storage::erase_row(backend, storage::Bucket::kKey, "old"); }
+  SUBCASE("not if the commit is needed") { backend.hurry(); }
+  CHECK(backend.commit_deadline(start) == start + options.commit_interval);
+  REQUIRE(backend.commit_now().ok());
+  check_small();
+}
+
 TEST_CASE("backend: after a failed commit its rows stay visible and no other begins") {
   MemoryEngine engine;
   Backend backend(engine);
