@@ -1,7 +1,7 @@
 /* A disk that fails when it is told to, for a process that was not built for it: LD_PRELOAD this. The file named by TORTURE_FAULTS
  * is mapped; while its first byte is 1 every sync fails with EIO, while its second is 1 every write finds the disk full, while its
  * third is n every sync takes n * 10 ms longer, while it is 255 none ends. Only regular files, and not standard output and error:
- * what a process says of it shall be read. The fourth byte says how value files are read. */
+ * what a process says of it shall be read. The fourth byte says how the store is read. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -18,8 +18,9 @@
 
 enum { kSyncFails, kDiskFull, kSlow, kReads, kBytes };
 enum { kStandsStill = 255 }; /* of kSlow */
-/* Of kReads. With the last two, a read takes 2 ms and RWF_NOWAIT cannot tell. */
-enum { kAsTheyAre, kCached, kBlocked, kSlowUnsupported, kSlowAlwaysRefused };
+/* Of kReads. With the two after kBlocked, a read takes 2 ms and RWF_NOWAIT cannot tell. With the last, a read of one of LevelDB's
+ * tables takes 100 ms instead. */
+enum { kAsTheyAre, kCached, kBlocked, kSlowUnsupported, kSlowAlwaysRefused, kSlowTables };
 
 static volatile unsigned char* control;
 
@@ -56,16 +57,20 @@ static int sync_fails(void) {
   return 1;
 }
 
-static int is_value_file(int file) {
+static int is_named(int file, const char* suffix) {
   char link[32], path[4096] = {0};
   snprintf(link, sizeof link, "/proc/self/fd/%d", file);
-  return readlink(link, path, sizeof path - 1) > 0 && strstr(path, ".values") != NULL;
+  return readlink(link, path, sizeof path - 1) > 0 && strstr(path, suffix) != NULL;
 }
+
+static int is_value_file(int file) { return is_named(file, ".values"); }
 
 #define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
 ssize_t pread64(int file, void* to, size_t size, off64_t at) {
-  if (told(kReads) >= kBlocked && is_value_file(file)) {
+  if (told(kReads) == kSlowTables) {
+    if (is_named(file, ".ldb")) usleep(100000);
+  } else if (told(kReads) >= kBlocked && is_value_file(file)) {
     do usleep(2000);
     while (told(kReads) == kBlocked);
   }

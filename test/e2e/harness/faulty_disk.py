@@ -10,7 +10,7 @@ import harness
 
 SOURCE = Path(__file__).resolve().parents[2] / "torture/faults.c"
 CONTROL_BYTES, FULL, SLOW, READS = 4, 1, 2, 3
-CACHED, BLOCKED, SLOW_UNSUPPORTED, SLOW_ALWAYS_REFUSED = 1, 2, 3, 4
+CACHED, BLOCKED, SLOW_UNSUPPORTED, SLOW_ALWAYS_REFUSED, SLOW_TABLES = 1, 2, 3, 4, 5
 SLOW_UNIT_MS = 10
 STALLED = 255
 
@@ -40,7 +40,7 @@ class FaultyDisk:
         self.set_control(FULL, is_full)
 
     def set_reads(self, mode):
-        """How value files are read. With the SLOW modes, RWF_NOWAIT fails for every file."""
+        """How value files are read, or with SLOW_TABLES the tables. With the SLOW modes, RWF_NOWAIT fails for every file."""
         self.set_control(READS, mode)
 
     def set_delay(self, units):

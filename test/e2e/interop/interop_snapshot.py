@@ -9,7 +9,9 @@ import unittest
 from pathlib import Path
 
 import harness
+from harness.faulty_disk import SLOW_TABLES, FaultyDisk
 from harness.go_snapshots import REFERENCE, Real, call, hash_kv, write_history
+from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, shorten_log
 from harness.maintenance_client import MAINTENANCE
 
 
@@ -86,6 +88,21 @@ class Snapshot(unittest.TestCase):
                 ours.ctl("put", f"size/{size}", stdin="v" * size)
                 ours.ctl("snapshot", "save", str(scratch / f"{size}.db"))
                 etcdutl("snapshot", "status", scratch / f"{size}.db")  # bbolt's whole check is in it
+
+    def test_real_etcd_joins_a_leader_that_measures_its_store_slowly(self):
+        disk = FaultyDisk(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        cluster = harness.Cluster(*SHORT_LOG, size=1)
+        leader = cluster.members[0]
+        leader.environment = disk.environment
+        leader.flags.append(SMALL_CACHES)
+        with cluster:
+            fill(leader, 7000, 900)
+            fill(leader, 300, 2100)
+            shorten_log(leader, 7300)
+            real = cluster.add(learner=True, program=REFERENCE / "etcd", ask=leader)
+            disk.set_reads(SLOW_TABLES)  # Each of the two passes takes about ten seconds.
+            self.assertTrue(real.launch().log.wait_for(harness.READY, 120), leader.log.text())
+            self.assertNotIn("failed to send database snapshot", leader.log.text())
 
     def test_hash_of_everything_is_that_of_real_etcd(self):
         hashes = []

@@ -1,0 +1,110 @@
+#!/usr/bin/env python3
+"""Copies of a large store, for which a small one with slow reads stands in: nothing is silent for long or takes twice the
+memory."""
+
+import hashlib
+import socket
+import tempfile
+import unittest
+
+import harness
+from harness import Cluster, wait_until
+from harness.faulty_disk import BLOCKED, SLOW_TABLES, FaultyDisk
+from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, memory_bytes, shorten_log
+from harness.maintenance_client import MAINTENANCE, messages
+from harness.raw_grpc import DATA, Connection, fields
+from harness.store_damage import wait_for_line
+
+REMAINING_BYTES, BLOB = 2, 3  # of a SnapshotResponse
+DIGEST_BYTES = 32
+
+
+@unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library, and has its own allocator")
+class LargeStore(unittest.TestCase):
+    def start_alone(self, *flags):
+        """A cluster of one member, and that member's disk."""
+        disk = FaultyDisk(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        cluster = Cluster(*SHORT_LOG, *flags, size=1)
+        cluster.members[0].environment = disk.environment
+        return self.enterContext(cluster), disk
+
+    def check_digest(self, snapshot):
+        self.assertEqual(hashlib.sha256(snapshot[:-DIGEST_BYTES]).digest(), snapshot[-DIGEST_BYTES:])
+
+    def test_a_transfer_begins_before_any_value_is_read_and_systemd_waits_for_it(self):
+        cluster, disk = self.start_alone()
+        leader = cluster.members[0]
+        fill(leader, 300, 10_000)
+        shorten_log(leader, 300)
+        joiner = cluster.add(learner=True, ask=leader)
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+            joiner.environment = {"NOTIFY_SOCKET": str(joiner.root / "notify")}
+            systemd.bind(joiner.environment["NOTIFY_SOCKET"])
+            disk.set_reads(BLOCKED)
+            try:
+                wait_for_line(joiner.launch(), "receiving database snapshot")
+                systemd.setblocking(False)
+                with self.assertRaises(BlockingIOError):  # Those of its opening come first.
+                    while systemd.recv(64):
+                        pass
+                systemd.settimeout(harness.START_SECONDS_MAX)
+                for _ in range(2):
+                    self.assertRegex(systemd.recv(64), b"^EXTEND_TIMEOUT_USEC=")
+            finally:
+                disk.set_reads(0)
+        wait_for_line(joiner, harness.READY)
+        self.assertIn("applied snapshot", joiner.log.text())
+
+    def test_downloads_are_not_silent_while_the_store_is_measured(self):
+        cluster, disk = self.start_alone(SMALL_CACHES)
+        member = cluster.members[0]
+        fill(member, 8000, 900)
+        absent = cluster.add(learner=True, ask=member)
+        headers = {"X-Etcd-Cluster-ID": f"{int(member.status()['header']['cluster_id']):x}",
+                   "X-Server-From": cluster.id_of(absent)}
+        plain = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers=headers)[2]
+        self.check_digest(plain)
+        filled = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers={**headers, "X-Accept-Filler": "1"})[2]
+        self.assertTrue(filled.startswith(b"..."))
+        self.check_digest(filled.lstrip(b"."))
+
+        with Connection(member.client_url, window=1 << 30, seconds=harness.COMMAND_SECONDS_MAX) as connection:
+            disk.set_reads(SLOW_TABLES)
+            try:
+                stream = connection.start(MAINTENANCE + "Snapshot", b"")
+                while (first := connection.read_frame())[0] != DATA:
+                    pass
+            finally:
+                disk.set_reads(0)
+            responses = [dict(fields(message)) for message in messages(first[3] + connection.finish(stream))]
+        self.assertNotIn(BLOB, responses[0])
+        self.assertGreater(responses[0][REMAINING_BYTES], 0)
+        self.check_digest(b"".join(response.get(BLOB, b"") for response in responses))
+
+    def test_a_follower_never_holds_two_large_indexes(self):
+        keys, key_bytes = 66_000, 1000
+        with Cluster(*SHORT_LOG, SMALL_CACHES, size=1) as cluster:
+            leader = cluster.members[0]
+            fill(leader, keys, 1, key_bytes)
+            follower = cluster.add(learner=True, ask=leader)
+            wait_for_line(follower.launch(), harness.READY)
+            lease = leader.ctl("lease", "grant", "1000").stdout.split()[1]
+            leader.ctl("put", "leased", "value", "--lease", lease)
+            for _ in range(2):  # The second start loads the same kind of index files as the one that it is compared with.
+                follower.stop()
+                shorten_log(leader, int(leader.status()["raftIndex"]))
+                wait_for_line(follower.launch(), harness.READY)
+                self.assertIn("applied snapshot", follower.log.text())
+            peak = memory_bytes(follower, "VmHWM")
+            leader.ctl("lease", "revoke", lease)
+            count = ("get", "", "--prefix", "--count-only", "--consistency=s", "-w", "fields")
+            expected = leader.ctl(*count).stdout.splitlines()[-1]
+            wait_until("the same keys", lambda: follower.ctl(*count).stdout.splitlines()[-1] == expected)
+            follower.stop()
+            wait_for_line(follower.launch(), harness.READY)
+            self.assertIn("read the index of keys", follower.log.text())
+            self.assertLess(peak - memory_bytes(follower, "VmHWM"), keys * key_bytes // 2)
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=3, only_ours="Copies of a large store")
