@@ -27,9 +27,11 @@ void Lineage::extend_chain(uint64_t id) {
   chain.push_back(id);
 }
 
-// Pending members may have different origins. They then apply one log, and find that their data differs.
+// Members that were restored from different states apply one log, and find that their data differs. An empty founder does not
+// begin a log with a restored member, because the empty ones may be the majority, and their writes would alter the only copy.
 bool are_in_conflict(const Lineage& a, const Lineage& b) {
-  if (!a.is_known() || !b.is_known() || (a.is_pending && b.is_pending)) return false;
+  if (!a.is_known() || !b.is_known()) return false;
+  if (a.is_pending && b.is_pending) return (a.origin == 0) != (b.origin == 0);
   if (a.is_pending || b.is_pending) return (a.is_pending ? a : b).origin != 0 && a.origin != b.origin;
   return a.founding != b.founding || a.origin != b.origin;
 }

@@ -96,7 +96,8 @@ class PlainFlags(LineageCase):
                 start_together(*empty)
                 if not is_first:
                     restored.launch()
-                wait_until("a verdict", lambda: OTHER_HISTORY in restored.log.text() or KEPT in restored.log.text(), 60)
+                wait_for_line(restored, OTHER_HISTORY)
+                empty[0].ctl("del", "", "--prefix")
                 self.check_data_is_in_place(restored, data)
 
     def test_a_member_that_is_restored_later_joins(self):

@@ -29,6 +29,7 @@ TEST_CASE("lineage: which members exchange messages, and whose store may be repl
            Row{"restored later from the same state", pending(7), begun(1, 7), false, false},
            Row{"restored beside the old cluster", pending(7), begun(1, 0), true, false},
            Row{"none has begun", pending(7), pending(8), false, false},
+           Row{"restored beside an empty founder", pending(7), pending(0), true, false},
            Row{"a member without one", Lineage(), begun(1, 7), false, false},
            Row{"neither has one", Lineage(), Lineage(), false, false},
        }) {
