@@ -97,7 +97,7 @@ class Link : public std::enable_shared_from_this<Link> {
     auto [ours, theirs] = net::make_memory_pair(sockets.loop_, kPipeBytes);
     side.sockets = &sockets;
     side.pipe = std::move(ours);
-    sockets.open_.push_back(shared_from_this());
+    sockets.open_.push_back(weak_from_this().lock());
     return std::move(theirs);
   }
 
@@ -109,7 +109,7 @@ class Link : public std::enable_shared_from_this<Link> {
 
   void arrive_at(Side& to, std::function<void()> arrival) {
     to.last_arrival = std::max(to.last_arrival, world_.now() + kLinkLatencyMin + world_.random(2 * kLinkLatencyMin));
-    (void)world_.at(to.last_arrival, nullptr, [self = shared_from_this(), arrival = std::move(arrival)] { arrival(); });
+    (void)world_.at(to.last_arrival, nullptr, [self = weak_from_this().lock(), arrival = std::move(arrival)] { arrival(); });
   }
 
   void send(Side& to, std::string bytes) {
@@ -177,7 +177,7 @@ class Link : public std::enable_shared_from_this<Link> {
   void hold(uint32_t stream) {
     count("late response");
     held_.try_emplace(stream);
-    (void)world_.after(world_.random(links_.faults_.delay_max), [self = shared_from_this(), stream] {
+    (void)world_.after(world_.random(links_.faults_.delay_max), [self = weak_from_this().lock(), stream] {
       if (auto held = self->held_.extract(stream)) self->send(self->client_, std::move(held.mapped()));
     });
   }
@@ -203,7 +203,7 @@ class Link : public std::enable_shared_from_this<Link> {
     count("GOAWAY");
     send(client_, make_frame(kGoawayFrame, 0, be32(last_stream_) + be32(0)));
     if (world_.rng().one_in(2)) return;
-    (void)world_.after(world_.random(links_.faults_.delay_max), [self = shared_from_this()] { self->cut(); });
+    (void)world_.after(world_.random(links_.faults_.delay_max), [self = weak_from_this().lock()] { self->cut(); });
   }
 
   Links& links_;

@@ -460,13 +460,13 @@ void clone_volume(Site& site) {
 
 // Made before the site of a run, because a site owns process-wide hooks.
 const Backup& foreign_backup() {
-  static const Backup backup = [] {
+  static const Backup kForeignBackup = [] {
     Site other(0, 1, false);
     REQUIRE((settle(other) && write_more(other)));
     other.stop_writing();
     return other.save_backup(*other.hosts()[0]);
   }();
-  return backup;
+  return kForeignBackup;
 }
 
 // A dead member's address goes to an unrelated restored cluster with the same token. The others carry on.

@@ -139,7 +139,7 @@ class Holder final : public sim::SimMember {
       CHECK(*ttl_s == lease->second.ttl_s);
       ++renewed_;
       lease->second.not_before = std::max(lease->second.not_before, asked + std::chrono::seconds(*ttl_s));
-      lease->second.not_after = now() + std::chrono::seconds(*ttl_s) + kLateMax;
+      lease->second.not_after = std::max(lease->second.not_after, now() + std::chrono::seconds(*ttl_s) + kLateMax);
     });
   }
 
