@@ -136,6 +136,11 @@ bool HttpTransport::takes_promises(NodeId id) const {
   return peer != peers_.end() && peer->second->takes_promises();
 }
 
+base::Duration HttpTransport::round_trip(NodeId id) const {
+  const auto peer = peers_.find(id);
+  return peer == peers_.end() ? base::Duration(0) : peer->second->round_trip();
+}
+
 size_t HttpTransport::active_peers() const {
   return static_cast<size_t>(
       std::count_if(peers_.begin(), peers_.end(), [](const auto& peer) { return peer.second->active_since().has_value(); }));

@@ -610,6 +610,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   http1::Fields fields = shared_->fields_for(id_, {});
   fields.emplace_back(kPromisesField, "1");
   std::string path = std::string(kStreamPrefix) + std::string(path_of(channel)) + "/" + base::hex(shared_->us.self.value());
+  const base::Instant asked = shared_->now();
   status = co_await client.request("GET", std::move(path), std::move(fields), 0, shared_->timeouts.write);
   if (!status.ok()) co_return status;
   Result<http1::Event> event = co_await client.next(shared_->timeouts.read);
@@ -633,6 +634,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   }
   if (!shared_->admits_lineage(id_, client.head().find(kLineageField))) co_return Status(Code::kUnavailable, kLineageMismatch);
   *was_open = true;
+  round_trip_ = shared_->now() - asked;
   set_active();
   base::log::info("established TCP streaming connection with remote peer",
                   {{"stream-reader-type", stream_name(channel)},
@@ -727,7 +729,7 @@ asio::awaitable<Status> Peer::probe_once(HttpClient& client, base::Duration* rou
   Result<Answer> answer = co_await client.answer(kProbeTimeout);
   if (!answer.ok()) co_return answer.status();
   responded_at_ = shared_->now();
-  *round_trip = responded_at_ - began;
+  *round_trip = round_trip_ = responded_at_ - began;
   if (answer->status != 200) co_return Status(Code::kUnavailable, "unexpected http status " + std::to_string(answer->status));
   const size_t at = answer->body.find("\"Now\":\"");
   const std::optional<int64_t> theirs = at == std::string::npos ? std::nullopt : parse_time(answer->body.substr(at + 7));

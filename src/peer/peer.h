@@ -119,6 +119,8 @@ class Peer : public std::enable_shared_from_this<Peer> {
   // Its message stream has delivered something, at least a heartbeat, within the read timeout, and it has responded to one of
   // our last two requests.
   bool is_linked() const;
+  // Of the last probe or request for a stream.
+  base::Duration round_trip() const { return round_trip_; }
   // As announced for its current message stream. Without that stream, another release may be running at its address.
   void set_takes_promises(bool takes) { takes_promises_ = takes; }
   bool takes_promises() const { return takes_promises_ && writers_[static_cast<size_t>(Channel::kMessage)] != nullptr; }
@@ -178,6 +180,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   std::optional<base::Instant> heard_at_;  // the last bytes on its message stream; nullopt: that stream is not open
   base::Instant responded_at_{};           // the last response to a probe or to a request for that stream
   base::Instant asked_{};                  // when it last passed on what a client of its own wants
+  base::Duration round_trip_{0};
   bool unreachable_posted_ = false;
   bool gone_told_ = true;               // since it was active last
   std::set<std::string> refused_urls_;  // those of its URLs where nobody listens, as of the last attempts

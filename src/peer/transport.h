@@ -83,6 +83,8 @@ class Transport {
   virtual bool is_dialed_by(base::NodeId id) const { return reaches(id); }
   // Whether it has announced that it understands commit promises (raft/promises.cc).
   virtual bool takes_promises(base::NodeId /*id*/) const { return false; }
+  // As last measured; 0: unknown.
+  virtual base::Duration round_trip(base::NodeId /*id*/) const { return base::Duration(0); }
 
   // Cuts everything; no event comes after this. `done` when nothing of it is under way any more.
   virtual void stop(std::function<void()> done) = 0;

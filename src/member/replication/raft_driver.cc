@@ -154,7 +154,10 @@ raft::Config RaftDriver::raft_config() const {
   options.apply_unsaved = true;
   options.merge_appends = true;
   if (environment_.peers != nullptr) {
-    options.takes_promises = [this](NodeId id) { return environment_.peers->takes_promises(id); };
+    // A promise saves a write one round trip, but reads may then wait for a follower's sync. So slow disks get none.
+    options.takes_promises = [this](NodeId id) {
+      return environment_.peers->takes_promises(id) && wal_->batch_time() <= 2 * environment_.peers->round_trip(id);
+    };
   }
   options.may_promise = may_precede_leader;
   options.logger = logger_.get();

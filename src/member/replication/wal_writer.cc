@@ -81,6 +81,7 @@ void WalWriter::start_batch() {
   wal_->encode(job.entries, state_unsaved_ ? state_ : storage::HardState(), &job.batch, job.record ? &*job.record : nullptr);
   state_unsaved_ = save_commit_ = false;
   busy_ = true;
+  batch_began_ = parts_.environment.loop.clock().now();
   parts_.environment.disk.submit([this] { write(*job_); }, [this] { finish_batch(); });
 }
 
@@ -133,6 +134,7 @@ void WalWriter::write(Job& job) {
 
 void WalWriter::finish_batch() {
   Job& job = *job_;
+  batch_time_ = std::max(parts_.environment.loop.clock().now() - batch_began_, batch_time_ - batch_time_ / 8);
   if (!job.result.ok()) {
     base::fatal("raft log: the state of the disk is unknown after a failed write: " + job.result.to_string());
   }

@@ -60,6 +60,8 @@ class WalWriter {
 
   // The WAL on disk matches Raft's log up to this index.
   base::Index saved() const { return saved_; }
+  // How long recent batches took. It follows a slower batch at once, and faster ones gradually.
+  base::Duration batch_time() const { return batch_time_; }
   bool idle() const { return !busy_ && queue_.empty() && !state_unsaved_; }
   // A failpoint is delaying the completion of a batch.
   bool paused_by_failpoint() const { return after_save_.closed(); }
@@ -87,6 +89,8 @@ class WalWriter {
   bool state_unsaved_ = false;
   bool save_commit_ = false;
   base::Index saved_;
+  base::Instant batch_began_{};
+  base::Duration batch_time_{0};
   uint64_t first_locked_ = 0;  // segments with a lower sequence number are released
   [[no_unique_address]] base::failpoint::Gate after_save_;
 };

@@ -104,6 +104,7 @@ class SimTransport final : public peer::Transport {
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
   bool takes_promises(base::NodeId) const override { return true; }
+  base::Duration round_trip(base::NodeId) const override { return 2 * network_.delay(); }
   void stop(std::function<void()> done) override;
 
   base::NodeId self() const { return self_; }
