@@ -42,7 +42,7 @@ class Host(unittest.TestCase):
 
     def check_locked(self, member):
         done = self.utl("migrate", f"--data-dir={member.data_dir}", "--target-version=3.7", "--timeout=100ms")
-        self.assertEqual((done.returncode, done.stderr), (1, "Error: timeout\n"))
+        self.assertEqual((done.returncode, done.stderr.split(": another process")[0]), (1, "Error: timeout"))
 
     def check_restore(self, *source):
         restored = self.member()
