@@ -69,6 +69,8 @@ class Network {
   // From now on every message takes exactly this long, and keeps to its stream.
   void set_fixed_delay(base::Duration delay) { fixed_delay_ = delay; }
   base::Duration delay();
+  // What the transports report. It is long enough for commit promises on all but slow disks, so that seeds exercise them.
+  base::Duration nominal_round_trip() const { return fixed_delay_ ? 2 * *fixed_delay_ : std::chrono::milliseconds(20); }
   // One message in so many takes a way of its own, past the streams.
   bool goes_by_post() { return !fixed_delay_ && world_.rng().one_in(posts_in_); }
 
@@ -104,7 +106,7 @@ class SimTransport final : public peer::Transport {
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
   bool takes_promises(base::NodeId) const override { return true; }
-  base::Duration round_trip(base::NodeId) const override { return 2 * network_.delay(); }
+  base::Duration round_trip(base::NodeId) const override { return network_.nominal_round_trip(); }
   void stop(std::function<void()> done) override;
 
   base::NodeId self() const { return self_; }
