@@ -81,7 +81,7 @@ TEST_CASE("slow disk: a linearizable read waits for no write, alone, at the lead
       sim::Cluster cluster(seed, members);
       cluster.start_all();
       wait_until_served(cluster);
-      cluster.network().set_posts_in(UINT64_MAX);  // Messages sent by POST are delayed.
+      cluster.network().set_fixed_delay(500us);  // The transports then report the true round trip.
       for (const auto& machine : cluster.machines()) machine->set_slowness(kSlowness, kSlowness / 10);
       Load load(cluster);
       for (const auto& machine : cluster.machines()) {
