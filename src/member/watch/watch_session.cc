@@ -236,6 +236,8 @@ bool WatchSession::may_deliver(int64_t watch_id) {
 
 bool WatchSession::has_missed(int64_t watch_id) const { return std::ranges::find(denied_, watch_id) != denied_.end(); }
 
+bool WatchSession::has_stalled() { return std::exchange(queued_before_, queued_bytes()) == queued_bytes() && queued_bytes() > 0; }
+
 bool WatchSession::accepts(const mvcc::WatchBody& body) {
   if (body->size() <= rpc::kStreamWholeBytesMax) return true;
   const rpc::MemoryAccount* account = stream_->context().connection;

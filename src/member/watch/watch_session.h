@@ -49,13 +49,13 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   bool full() const override { return awaits_room_ || queued_bytes() > parts_.watchers.queue_limit(); }
   // A long body that fits neither the watch queues nor the shared responses is declined, and room for it is requested.
   bool accepts(const mvcc::WatchBody& body) override;
-  bool awaits_memory() const override { return awaits_room_; }
+  bool has_stalled() override;
   void events(const mvcc::WatchEvents& events) override;
   void long_events(const mvcc::LongWatchEvents& events) override;
   void progress(int64_t watch_id, int64_t revision) override;
   void compacted(int64_t watch_id, int64_t compact_revision) override;
 
-  size_t queued_bytes() const override { return stream_->queued_bytes(); }
+  size_t queued_bytes() const { return stream_->queued_bytes(); }
   // The part of queued_bytes() that is in memory.
   size_t held_bytes() const { return stream_->queued_bytes() - stream_->unmade_bytes(); }
   // About how much of held_bytes() is not in bodies of events, which streams share.
@@ -92,6 +92,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   uint64_t number_ = 0;              // among the sessions
   bool ticking_ = false;
   bool awaits_room_ = false;
+  size_t queued_before_ = 0;                     // at the last has_stalled()
   std::shared_ptr<const void> room_;             // an rpc::ResponseQueue::Reservation for the next long body
   uint64_t queue_events_ = 0, queue_bytes_ = 0;  // put into the queue since it was last seen empty
   uint64_t queue_body_bytes_ = 0;                // of queue_bytes_

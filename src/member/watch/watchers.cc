@@ -186,12 +186,15 @@ void Watchers::arm_long_revision_timer() {
 }
 
 void Watchers::arm_late_stream_timer() {
-  if (late_timer_ != base::kNoTimer || !hub_.has_late_streams()) return;
+  if (late_timer_ != base::kNoTimer || !hub_.delays_compaction()) return;
   late_timer_ = environment_.loop.after(kLateStreamInterval, [this] {
     late_timer_ = base::kNoTimer;
     hub_.charge_late_streams();
     arm_late_stream_timer();
   });
+  for (const auto& [number, session] : sessions_) {
+    if (!session->full()) session->drained();
+  }
 }
 
 // --- time and figures ---

@@ -37,8 +37,8 @@ inline constexpr size_t kWatchQueuedBytesShort = 16u << 10;
 inline constexpr auto kWatchReliefInterval = std::chrono::milliseconds(100);
 // A long revision (mvcc/watch/watch_pages.h) releases its view of the store when no page was read for this long.
 inline constexpr auto kLongRevisionRest = std::chrono::seconds(10);
-// The interval of mvcc::WatchHub::charge_late_streams(). A client that does not read delays a compaction by about 2 s.
-inline constexpr auto kLateStreamInterval = std::chrono::milliseconds(250);
+// The interval of mvcc::WatchHub::charge_late_streams(). A client that does not read delays a compaction by about 30 s.
+inline constexpr auto kLateStreamInterval = std::chrono::seconds(1);
 
 class Watchers final : public mvcc::Observer {
  public:
@@ -73,7 +73,9 @@ class Watchers final : public mvcc::Observer {
   bool is_busy() const { return catch_up_ != nullptr || hub_.sends_long_revisions(); }
   // --watch-progress-notify-interval and up to a tenth more.
   base::Duration next_progress_interval();
-  size_t queue_limit() const { return throttled_ ? kWatchQueuedBytesShort : kWatchQueuedBytesMax; }
+  size_t queue_limit() const {
+    return throttled_ ? kWatchQueuedBytesShort : hub_.delays_compaction() ? queued_bytes_max_ : kWatchQueuedBytesMax;
+  }
   // A stream has queued `bytes`, which include `body` unless that is null.
   void queued(size_t bytes, const mvcc::WatchBody& body);
   // While the queues are over their share, watchers that catch up one after the other must not each hold a copy of a long body.

@@ -296,28 +296,53 @@ void WatchCatchUp::lookup_prevs() {
   if (prev_at_ == chunk_.size()) phase_ = Phase::kPrevRows;
 }
 
-WatchBody WatchCatchUp::encode(const Interest& interest) const {
+WatchBody WatchCatchUp::encode(std::span<const uint32_t> events, bool with_prevs) const {
   auto body = std::make_shared<std::string>();
-  for (const uint32_t at : interest.events) {
+  for (const uint32_t at : events) {
     const ChunkEvent& event = chunk_[at];
-    const bool with_prev = (interest.variant & Watcher::kPrevKv) != 0 && event.prev_pair != nullptr;
+    const bool with_prev = with_prevs && event.prev_pair != nullptr;
     const std::string_view prev = with_prev ? std::string_view(*event.prev_pair) : std::string_view();
     wire::append_watch_event(event.is_delete, *event.pair, with_prev ? &prev : nullptr, *body);
   }
   return body;
 }
 
-// Hands out the chunk, which is complete below `next_revision`. A watcher that cannot be served now goes on later from its
-// first event in the chunk.
+// How far the chunk's events from `begin` on fit into one response. The first revision always does.
+size_t WatchCatchUp::end_of_response(size_t begin) const {
+  size_t bytes = 0, revision_begin = begin;
+  for (size_t at = begin; at < chunk_.size(); ++at) {
+    const ChunkEvent& event = chunk_[at];
+    if (event.main != chunk_[revision_begin].main) revision_begin = at;
+    const size_t prev_bytes = event.wants_prev && event.prev_pair != nullptr ? event.prev_pair->size() : 0;
+    bytes += wire::watch_event_size(event.is_delete, event.pair->size(), prev_bytes);
+    if (bytes > limits_.response_bytes && revision_begin > begin) return revision_begin;
+  }
+  return chunk_.size();
+}
+
+// Hands out the chunk, which is complete below `next_revision`.
 void WatchCatchUp::deliver(int64_t next_revision) {
+  encoded_bytes_ = 0;
+  size_t end = 0;
+  do {
+    const size_t begin = std::exchange(end, end_of_response(end));
+    deliver_part(begin, end, end < chunk_.size() ? chunk_[end].main : next_revision);
+  } while (end < chunk_.size());
+  clear_chunk();
+}
+
+// A watcher that cannot be served now goes on later from its first event in this part of the chunk.
+void WatchCatchUp::deliver_part(size_t begin, size_t end, int64_t next_revision) {
   const int64_t revision = next_revision - 1;
   absl::flat_hash_map<std::pair<bool, absl::Span<const uint32_t>>, WatchBody> bodies;  // by prev_kv and events
   absl::flat_hash_set<std::pair<const WatchStream*, const std::string*>> queued;
-  size_t encoded_bytes = 0;
   for (Interest& interest : interests_) {
-    if (!interest.events.empty()) {
-      WatchBody& body = bodies[{(interest.variant & Watcher::kPrevKv) != 0, interest.events}];
-      const int64_t first = chunk_[interest.events.front()].main;
+    const std::span<const uint32_t> events(std::lower_bound(interest.events.begin(), interest.events.end(), begin),
+                                           std::lower_bound(interest.events.begin(), interest.events.end(), end));
+    if (!events.empty()) {
+      const bool with_prevs = (interest.variant & Watcher::kPrevKv) != 0;
+      WatchBody& body = bodies[{with_prevs, absl::MakeConstSpan(events.data(), events.size())}];
+      const int64_t first = chunk_[events.front()].main;
       for (WatchLink* at = interest.watchers.next; at != &interest.watchers;) {
         auto& watcher = static_cast<Watcher&>(*at);
         at = at->next;
@@ -326,20 +351,20 @@ void WatchCatchUp::deliver(int64_t next_revision) {
         if (stream.sink->full()) {
           hub_.make_blocked(watcher, first);
           if (!queued.contains({&stream, body.get()}) || (stream.held.watchers > 0 && stream.held.body != body)) continue;
-          stream.held = {body, interest.events.size(), revision, stream.held.watchers + 1};
+          stream.held = {body, events.size(), revision, stream.held.watchers + 1};
           watcher.flags |= Watcher::kHeld;
-        } else if (body == nullptr && encoded_bytes >= limits_.delivery_bytes) {
+        } else if (body == nullptr && encoded_bytes_ >= limits_.delivery_bytes) {
           hub_.make_ready(watcher, first);
         } else {
           if (body == nullptr) {
-            body = encode(interest);
-            encoded_bytes += body->size();
+            body = encode(events, with_prevs);
+            encoded_bytes_ += body->size();
           }
           if (!stream.sink->accepts(body)) {
             hub_.make_blocked(watcher, first);
             continue;
           }
-          hub_.send(watcher, revision, body, interest.events.size());
+          hub_.send(watcher, revision, body, events.size());
           queued.insert({&stream, body.get()});
         }
       }
@@ -347,7 +372,6 @@ void WatchCatchUp::deliver(int64_t next_revision) {
     interest.next_revision = std::max(interest.next_revision, next_revision);
     interest.idle = interest.watchers.alone();
   }
-  clear_chunk();
 }
 
 void WatchCatchUp::after_chunk() {

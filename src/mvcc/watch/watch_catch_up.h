@@ -90,8 +90,10 @@ class WatchCatchUp final : public Task {
   ChunkEvent& collect(ChunkEvent event);
   void clear_chunk();
   void lookup_prevs();
-  std::shared_ptr<const std::string> encode(const Interest& interest) const;
+  std::shared_ptr<const std::string> encode(std::span<const uint32_t> events, bool with_prevs) const;
+  size_t end_of_response(size_t begin) const;
   void deliver(int64_t next_revision);
+  void deliver_part(size_t begin, size_t end, int64_t next_revision);
   void after_chunk();
   void go_on();
   void begin_long();
@@ -128,6 +130,7 @@ class WatchCatchUp final : public Task {
   bool chunk_has_prevs_ = false;  // a watcher wants a previous pair
   bool chunk_has_room_ = false;   // the last read() ended only because it had looked at enough rows
   size_t chunks_ = 0;
+  size_t encoded_bytes_ = 0;       // of the chunk's responses
   std::vector<uint32_t> matches_;  // the interests that the last match() found
   size_t prev_at_ = 0;
   size_t prev_bytes_ = 0, prev_bytes_of_main_ = 0;  // of previous pairs found so far; of the last revision among them

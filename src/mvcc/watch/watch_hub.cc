@@ -155,7 +155,8 @@ void WatchHub::restart_watchers(int64_t revision_before, bool is_owed) {
       at = at->next;
       const int64_t next = std::max(watcher.next_revision, revision_before + 1);
       if (next > current) continue;  // It waits for the future.
-      is_owed ? postpone(watcher, next) : make_ready(watcher, next);
+      make_ready(watcher, next);
+      if (!is_owed) set_owed(watcher, false);
     }
   });
 }
@@ -172,24 +173,20 @@ void WatchHub::deliver(WatchedRange& range, Commit& commit, std::span<const uint
     if (!body.made) {
       Commit::Body made;
       if (!commit.make(selected, variant, &made)) {
-        postpone(watcher, commit.main);
+        make_ready(watcher, commit.main);
         continue;
       }
       body = std::move(made);
     }
     if (body.bytes == nullptr) continue;
     if (commit.sends_left == 0) {
-      postpone(watcher, commit.main);
+      make_ready(watcher, commit.main);
       continue;
     }
     --commit.sends_left;
     WatchSink& sink = *watcher.stream->sink;
-    if (sink.full() && !sink.awaits_memory()) {
+    if (sink.full() || !sink.accepts(body.bytes)) {
       make_blocked(watcher, commit.main);
-    } else if (sink.awaits_memory() || !sink.accepts(body.bytes)) {
-      late_streams_.try_emplace(watcher.stream);
-      make_blocked(watcher, commit.main);
-      wake();  // so that the late stream is charged
     } else {
       send(watcher, commit.main, body.bytes, body.count);
     }
@@ -260,43 +257,33 @@ void WatchHub::make_synced(Watcher& watcher) {
   ++synced_;
 }
 
-void WatchHub::make_ready(Watcher& watcher, int64_t next_revision) {
-  const bool is_owed = watcher.is_owed && late_streams_.contains(watcher.stream);
+void WatchHub::fall_behind(Watcher& watcher, Watcher::State state, int64_t next_revision) {
+  const bool is_owed = (watcher.is_owed || watcher.state == Watcher::State::kSynced) && watcher.stream->sink != nullptr;
   leave(watcher);
-  watcher.state = Watcher::State::kReady;
+  watcher.state = state;
   watcher.flags &= static_cast<uint8_t>(~Watcher::kFuture);
   watcher.next_revision = next_revision;
   set_owed(watcher, is_owed);
-  ready_[next_revision].push_back(watcher);
+  if (is_owed) late_streams_.try_emplace(watcher.stream);
   ++watcher.stream->unsynced;
   ++statistics_.slow_watchers;
+}
+
+void WatchHub::make_ready(Watcher& watcher, int64_t next_revision) {
+  fall_behind(watcher, Watcher::State::kReady, next_revision);
+  ready_[next_revision].push_back(watcher);
   wake();
 }
 
 void WatchHub::make_blocked(Watcher& watcher, int64_t next_revision) {
-  // A late stream is probably full of what was owed to it, so a watcher that has just become synced again counts too.
-  const bool is_owed = (watcher.is_owed || watcher.state == Watcher::State::kSynced) && late_streams_.contains(watcher.stream);
-  leave(watcher);
-  watcher.state = Watcher::State::kBlocked;
-  watcher.flags &= static_cast<uint8_t>(~Watcher::kFuture);
-  watcher.next_revision = next_revision;
-  set_owed(watcher, is_owed);
+  fall_behind(watcher, Watcher::State::kBlocked, next_revision);
   watcher.stream->blocked.push_back(watcher);
-  ++watcher.stream->unsynced;
-  ++statistics_.slow_watchers;
 }
 
 void WatchHub::make_compacted(Watcher& watcher) {
   leave(watcher);
   watcher.state = Watcher::State::kCompacted;
   ++watcher.stream->compacted;
-}
-
-void WatchHub::postpone(Watcher& watcher, int64_t next_revision) {
-  make_ready(watcher, next_revision);
-  if (watcher.stream->sink == nullptr) return;
-  set_owed(watcher, true);
-  late_streams_.try_emplace(watcher.stream);
 }
 
 // REQUIRES: the next_revision of an owed watcher does not change.
@@ -310,21 +297,28 @@ void WatchHub::set_owed(Watcher& watcher, bool is_owed) {
   if (!owed_.empty()) hold_.emplace(store_, owed_.begin()->first - 1);
 }
 
+void WatchHub::on_compact(int64_t) {
+  for (const std::weak_ptr<LongRevision>& one : long_revisions_) {
+    if (const std::shared_ptr<LongRevision> alive = one.lock()) alive->keep_rows();
+  }
+  if (delays_compaction()) wake();
+}
+
 void WatchHub::charge_late_streams() {
+  const auto is_awaited = [this](const Watcher* one) { return one->is_owed && one->next_revision <= store_.compact_revision(); };
   for (auto at = late_streams_.begin(); at != late_streams_.end();) {
     const auto entry = at++;
     WatchStream& stream = *entry->first;
     LateStream& late = entry->second;
-    const bool is_full = !stream.sink->awaits_memory() && (stream.sink->full() || !stream.blocked.alone());
-    const size_t queued_before = std::exchange(late.queued_bytes, stream.sink->queued_bytes());
-    if (is_full) ++(late.queued_bytes != queued_before ? late.reading_charges : late.stalled_charges);
-    const bool has_time = ++late.charges < limits_.charges_max && late.reading_charges < limits_.reading_charges_max &&
-                          late.stalled_charges < limits_.stalled_charges_max;
-    if (has_time && (is_full || stream.unsynced > 0)) continue;
-    for (WatchLink* link = stream.blocked.next; link != &stream.blocked; link = link->next) {
-      set_owed(static_cast<Watcher&>(*link), false);
+    if (stream.unsynced == 0 || std::ranges::none_of(stream.watchers, is_awaited)) {
+      late = {};
+    } else {
+      late.stalled_charges = stream.sink->has_stalled() ? late.stalled_charges + 1 : 0;
+      if (++late.charges < limits_.charges_max && late.stalled_charges < limits_.stalled_charges_max) continue;
+      for (Watcher* watcher : stream.watchers) set_owed(*watcher, false);
+      late = {};
     }
-    late_streams_.erase(entry);  // Its other watchers follow when they block or their catch-up ends.
+    if (stream.unsynced == 0) late_streams_.erase(entry);
   }
 }
 
@@ -426,6 +420,7 @@ Result<int64_t> WatchHub::watch(WatchStream* stream, const WatchRequest& request
     stream->future.insert(request.start_revision);
   } else if (request.start_revision > 0) {
     make_ready(*watcher, request.start_revision);
+    if (request.start_revision <= store_.compact_revision()) set_owed(*watcher, false);
   }
   return id;
 }

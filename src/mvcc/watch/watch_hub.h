@@ -10,10 +10,10 @@
 // response, none is left out; or it is told that a compaction took them. The revision of a response is one up to which the
 // watcher now has all its events, so a client may resume from the next one.
 //
-// A synced watcher can also fall behind because of the member: a previous pair needs the disk, a revision has too many
-// events or watchers, or memory is short. etcd would have sent those events, so they are owed: the physical part of a
-// compaction waits until the watcher has them. That ends after a limited time, and sooner if the stream is full
-// (charge_late_streams()).
+// That a watcher falls behind is the member's choice: its stream is full, a previous pair needs the disk, a revision has too
+// many events or watchers. etcd would have queued those events, so they are owed: the physical part of a compaction waits until
+// the watcher has them. So it does for a watcher that began in the past. Only a client that has stalled, or that delays a
+// compaction for minutes, loses that claim (charge_late_streams()).
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -60,12 +60,10 @@ class WatchSink {
   virtual ~WatchSink() = default;
   // No more now. Who says so tells the hub by drained() when that has changed.
   virtual bool full() const = 0;
-  // What the client has not taken yet. While the sink is full, a change shows that the client reads.
-  virtual size_t queued_bytes() const { return 0; }
+  // Whether responses have waited for the client since the previous call, and it has read none of their bytes.
+  virtual bool has_stalled() { return full(); }
   // Asked before events(). False: the watcher falls behind, and waits for drained() as if the sink were full.
   virtual bool accepts(const WatchBody& /*body*/) { return true; }
-  // Whether it is full only because the member has no memory for a body that it declined.
-  virtual bool awaits_memory() const { return false; }
   virtual void events(const WatchEvents& events) = 0;
   // By default all are made at once and go to events().
   virtual void long_events(const LongWatchEvents& events);
@@ -94,15 +92,15 @@ struct WatchLimits {
   size_t live_prev_loads_max = 64;   // previous pairs read from the engine
   size_t live_matches_max = 65'536;  // events times ranges that hold them
   size_t live_sends_max = 16'384;    // watchers
-  // --- calls of charge_late_streams() after which the watchers of a stream are owed nothing
-  size_t charges_max = 240;         // in all: the member cannot keep up
-  size_t reading_charges_max = 40;  // that find it full, while its client reads
-  size_t stalled_charges_max = 8;   // the same, while it does not
+  // --- calls of charge_late_streams() during one compaction, after which the watchers of a stream are owed nothing
+  size_t charges_max = 300;         // in all
+  size_t stalled_charges_max = 30;  // in a row that find its client stalled
   // --- of one catch-up
   size_t watchers_max = 8192;
   int64_t near_revisions = 16384;        // watchers so near to each other are caught up together
   size_t chunk_rows = 8192;              // rows looked at in one read(), and events collected in a chunk
   size_t chunk_bytes = 1u << 20;         // of events collected in a chunk; the revision under way is finished
+  size_t response_bytes = 2u << 20;      // revisions are joined up to this size; gRPC clients accept 4 MiB by default
   size_t delivery_bytes = 16u << 20;     // of different responses made of one chunk; other watchers wait for the next catch-up
   size_t chunks_max = 64;                // calls of read(); then the others get their turn
   size_t prev_step = 1024;               // previous versions looked up in one step()
@@ -126,12 +124,12 @@ class WatchHub final : public Observer {
   WatchHub(const WatchHub&) = delete;
   WatchHub& operator=(const WatchHub&) = delete;
 
-  // `wake` is called when has_work() turns true; it may only make a note of it.
+  // `wake` is called when has_work() or delays_compaction() turns true; it may only make a note of it.
   void set_wake(std::function<void()> wake) { wake_ = std::move(wake); }
 
   // --- from the store ---
   void on_commit(int64_t main, std::span<const Event> events) override;
-  void on_compact(int64_t) override {}  // looked at when a watcher that is behind gets its turn
+  void on_compact(int64_t revision) override;
 
   // A snapshot has replaced the store. Watchers catch up with what it has after `revision_before`.
   void on_restart(int64_t revision_before) { restart_watchers(revision_before, /*is_owed=*/false); }
@@ -157,9 +155,10 @@ class WatchHub final : public Observer {
   // The sink takes more. May send to it.
   void drained(WatchStream* stream);
 
-  // Call a few times a second while there are late streams: those that recently had a watcher with owed events.
+  // Whether the latest compaction waits for events that are owed.
+  bool delays_compaction() const { return !owed_.empty() && owed_.begin()->first <= store_.compact_revision(); }
+  // Call once a second while it does, and once afterwards.
   void charge_late_streams();
-  bool has_late_streams() const { return !late_streams_.empty(); }
 
   // A while has passed, as some ten seconds: long revisions of which nobody took a page in it give back what they hold. False:
   // there are none.
@@ -199,8 +198,7 @@ class WatchHub final : public Observer {
   void make_ready(Watcher& watcher, int64_t next_revision);
   void make_blocked(Watcher& watcher, int64_t next_revision);
   void make_compacted(Watcher& watcher);
-  // As make_ready(), for a synced watcher that the member cannot serve now.
-  void postpone(Watcher& watcher, int64_t next_revision);
+  void fall_behind(Watcher& watcher, Watcher::State state, int64_t next_revision);
   void set_owed(Watcher& watcher, bool is_owed);
   void restart_watchers(int64_t revision_before, bool is_owed);
   // A watcher that is behind this revision has lost events.
@@ -232,10 +230,9 @@ class WatchHub final : public Observer {
   const std::shared_ptr<PageBudget> page_budget_;
 
   struct LateStream {
-    size_t charges = 0, reading_charges = 0, stalled_charges = 0;
-    size_t queued_bytes = SIZE_MAX;  // at the last charge
+    size_t charges = 0, stalled_charges = 0;
   };
-  absl::flat_hash_map<WatchStream*, LateStream> late_streams_;
+  absl::flat_hash_map<WatchStream*, LateStream> late_streams_;  // those that have had a watcher with owed events
   std::map<int64_t, size_t> owed_;   // the number of owed watchers, by next_revision
   std::optional<Store::Hold> hold_;  // of the revision before the first in owed_, for the previous pairs
 

@@ -122,7 +122,11 @@ void LongRevision::release_if_idle() {
   budget_->spare = {};
   rows_.reset();
   prevs_.reset();
-  view_.reset();
+  if (store_.compact_revision() < main_) view_.reset();
+}
+
+void LongRevision::keep_rows() {
+  if (view_ == nullptr && store_.trimmed_revision() < main_ && store_.compact_revision() >= main_) view_ = store_.backend().view();
 }
 
 storage::EngineIterator& LongRevision::rows_at(int64_t sub) {

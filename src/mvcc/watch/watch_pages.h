@@ -1,7 +1,7 @@
 // Streams the events of a revision that is too large to hold in memory, such as a transaction that deletes a million keys. One
 // scan of its rows computes the sizes. The events are then encoded on demand, in windows of many pages, which all watchers of
 // the same range share. This costs a few bytes per row and a bounded number of pages, however many or slow the watchers are. No
-// view of the store is held while no stream reads. Owner: core loop.
+// view of the store is held while no stream reads, unless the revision has been compacted. Owner: core loop.
 //
 // The rows are read on other threads, one job per revision at a time. That job alone uses the revision's view and iterators,
 // and the encoding state of one window; meanwhile no window is begun or released.
@@ -79,6 +79,8 @@ class LongRevision {
   base::Status read_ahead(size_t rows_max);
   // Call periodically. If no page was read since the last call, releases what can be recreated.
   void release_if_idle();
+  // Call when a compaction is scheduled. If it reaches the revision, a view of the rows is kept from then on.
+  void keep_rows();
 
  private:
   friend class PageReader;

@@ -72,7 +72,7 @@ struct Watcher : WatchLink {
   int64_t next_revision = 0;  // events below it are not for it, or were sent; kCatchUp: the catch-up knows better
   State state = State::kSynced;
   uint8_t flags = 0;
-  bool is_owed = false;  // it is behind because of the member, so compactions wait for it (watch_hub.h)
+  bool is_owed = false;  // it is behind, and compactions wait for it (watch_hub.h)
 };
 
 struct WatcherById {

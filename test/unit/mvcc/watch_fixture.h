@@ -41,8 +41,7 @@ class Sink final : public mvcc::WatchSink {
     has_declined = lacks_memory;
     return !has_declined;
   }
-  bool awaits_memory() const override { return has_declined; }
-  size_t queued_bytes() const override { return is_trickling ? --trickled_ : 0; }
+  bool has_stalled() override { return queue.size() >= room_ && !is_trickling; }
   void events(const mvcc::WatchEvents& in) override {
     CHECK_FALSE(full());
     etcdserverpb::WatchResponse parsed;
@@ -76,7 +75,6 @@ class Sink final : public mvcc::WatchSink {
 
  private:
   const size_t room_;
-  mutable size_t trickled_ = SIZE_MAX;
 };
 
 // The hub needs the store, and the store its observer.

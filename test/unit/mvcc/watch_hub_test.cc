@@ -206,7 +206,7 @@ mvcc::WatchRequest watch_with_prev(int64_t start_revision = 0) {
 
 }  // namespace
 
-TEST_CASE("watch: a compaction waits for a watcher that fell behind because of the member, and for no other") {
+TEST_CASE("watch: a compaction waits for a watcher that fell behind, and not for one that begins after it") {
   mvcc::WatchLimits limits;
   SUBCASE("a previous pair is not at hand") { limits.live_prev_loads_max = 0; }
   SUBCASE("too many watchers") { limits.live_sends_max = 0; }
@@ -234,9 +234,8 @@ TEST_CASE("watch: a compaction waits for a watcher that fell behind because of t
   world.hub.close(late_stream);
 }
 
-TEST_CASE("watch: a compaction waits only briefly for a stream that is full of owed events") {
-  mvcc::WatchLimits limits;
-  limits.live_prev_loads_max = 0;
+TEST_CASE("watch: a compaction waits for a full stream, but not once its client has stalled") {
+  const mvcc::WatchLimits limits;
   WatchFixture world(limits, {0, 0});
   Sink sink(1);
   mvcc::WatchStream* stream = world.hub.open(sink);
@@ -245,6 +244,7 @@ TEST_CASE("watch: a compaction waits only briefly for a stream that is full of o
   world.db.put("a", "2");
   world.run();
   world.db.put("b", "1");
+  for (size_t i = 0; i < limits.charges_max; ++i) world.hub.charge_late_streams();  // No compaction waits yet.
   REQUIRE(world.db.store->compact(world.db.put("b", "2")).ok());
   const auto charge_until_released = [&world] {
     size_t charges = 0;
@@ -257,18 +257,17 @@ TEST_CASE("watch: a compaction waits only briefly for a stream that is full of o
     CHECK_FALSE(try_compaction(world));
     rest = {"0@5 PUT b=1/4 PUT b=2/5(1)"};
   }
-  SUBCASE("it reads nothing") { CHECK(charge_until_released() == limits.stalled_charges_max + 1); }
+  SUBCASE("it reads nothing") { CHECK(charge_until_released() == limits.stalled_charges_max); }
   SUBCASE("it reads too slowly") {
     sink.is_trickling = true;
-    CHECK(charge_until_released() == limits.reading_charges_max);
+    CHECK(charge_until_released() == limits.charges_max);
   }
   CHECK(sink.take() == Texts{"0@3 PUT a=2/3(1)"});
   world.hub.drained(stream);
   world.run();
   CHECK(sink.take() == rest);
   CHECK(try_compaction(world));
-  world.hub.charge_late_streams();
-  CHECK_FALSE(world.hub.has_late_streams());
+  CHECK_FALSE(world.hub.delays_compaction());
   world.hub.close(stream);
 }
 
@@ -282,7 +281,7 @@ TEST_CASE("watch: a compaction does not cancel a watcher whose events wait for t
   SUBCASE("behind another watcher of the stream") { sink.has_declined = true; }
   world.db.put("k", "1");
   REQUIRE(world.db.store->compact(world.db.put("k", "2")).ok());
-  for (size_t i = 0; i < 2 * mvcc::WatchLimits().reading_charges_max; ++i) world.hub.charge_late_streams();
+  for (size_t i = 0; i < 2 * mvcc::WatchLimits().stalled_charges_max; ++i) world.hub.charge_late_streams();
   CHECK_FALSE(try_compaction(world));
   sink.lacks_memory = sink.has_declined = false;
   world.hub.drained(stream);
@@ -304,8 +303,26 @@ TEST_CASE("watch: a compaction does not wait forever for a watcher that the memb
   REQUIRE(world.db.store->compact(9).ok());
   world.hub.charge_late_streams();
   world.run();
-  CHECK(sink.take() == Texts{"0@2 PUT k=2/2", "0@0 compacted 9"});
+  CHECK(sink.take() == Texts{"0@0 compacted 9"});
   CHECK(try_compaction(world));
+  world.hub.close(stream);
+}
+
+TEST_CASE("watch: a catch-up joins revisions only up to the size of a response, previous pairs included") {
+  mvcc::WatchLimits limits;
+  limits.response_bytes = 2500;
+  WatchFixture world(limits);
+  for (const char* key : {"a", "b", "c", "d", "e", "f"}) world.db.put(key, std::string(1000, 'v'));
+  const int64_t first = world.db.store->current_revision() + 1;
+  for (const char* key : {"a", "b", "c"}) world.db.erase(key, "");
+  world.db.erase("d", "z");
+  Sink sink;
+  mvcc::WatchStream* stream = world.hub.open(sink);
+  world.watch(stream, watch_with_prev(first));
+  world.run();
+  std::vector<std::pair<size_t, int64_t>> responses;
+  for (const Sink::Response& response : sink.queue) responses.emplace_back(response.events.size(), response.revision - first);
+  CHECK(responses == std::vector<std::pair<size_t, int64_t>>{{2, 1}, {1, 2}, {3, 3}});
   world.hub.close(stream);
 }
 
@@ -699,11 +716,11 @@ TEST_CASE("watch: the events of a revision with very many are made as they are t
     CHECK(first + second + read_on(slow) == expected);
     CHECK(part.size() + read_on(other).size() == without->bytes());
   }
-  SUBCASE("but not what nobody reads") {
+  SUBCASE("and what a paused client has still to read") {
+    for (int i = 0; i < 2; ++i) CHECK(world.hub.rest_long_revisions());
     world.db.compact(main);
-    CHECK(world.hub.rest_long_revisions());
-    CHECK(world.hub.rest_long_revisions());
-    CHECK(read_on(slow) == "etcdserver: the events were compacted before the client read them");
+    for (int i = 0; i < 2; ++i) CHECK(world.hub.rest_long_revisions());
+    CHECK(first + second + read_on(slow) == expected);
   }
   world.db.put("k", "next");
   CHECK(sink.whole == 4);

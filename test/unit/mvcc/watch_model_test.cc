@@ -92,6 +92,7 @@ class Story {
     limits.tail_events_max = rng.below(12);
     limits.tail_step = 1 + rng.below(4);
     limits.close_step = 1 + rng.below(5);
+    limits.response_bytes = 1 + rng.below(200);
     return limits;
   }
   static mvcc::Options options(uint64_t seed) {
