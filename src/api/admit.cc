@@ -81,7 +81,7 @@ class UnconfirmedCall final : public rpc::detail::UnaryState {
   std::string_view request() const override { return call_.request(); }
   bool cancelled() const override { return call_.cancelled(); }
   void finish(std::string message) override { take_audited().finish(std::move(message)); }
-  void finish(std::unique_ptr<rpc::ChunkSource> source) override { take_audited().finish(std::move(source)); }
+  void finish(std::unique_ptr<rpc::Source> source) override { take_audited().finish(std::move(source)); }
   void finish(Status status) override {
     if (!may_be_stale(status)) return take_audited().finish(std::move(status));
     // The callback owns this object, because a member that is closed abruptly drops it.

@@ -341,7 +341,7 @@ class AuditedCall final : public rpc::detail::UnaryState {
     log_.record({context(), user_, request(), {}, status});
     take().finish(std::move(status));
   }
-  void finish(std::unique_ptr<rpc::ChunkSource> source) override {
+  void finish(std::unique_ptr<rpc::Source> source) override {
     log_.record({context(), user_, request(), source->outline(), Status()});
     take().finish(std::move(source));
   }

@@ -99,11 +99,10 @@ class AuditLog::Stream final : public rpc::ServerStream {
   asio::awaitable<base::Result<std::optional<std::string>>> read() override;
   asio::awaitable<base::Status> write(std::string message) override;
   bool try_write(std::string prefix, std::shared_ptr<const std::string> shared) override;
-  bool try_write_long(std::string prefix, std::unique_ptr<rpc::PartSource> rest) override {
+  bool try_write_long(std::string prefix, std::unique_ptr<rpc::Source> rest) override {
     return stream_->try_write_long(std::move(prefix), std::move(rest));
   }
   size_t queued_bytes() const override { return stream_->queued_bytes(); }
-  size_t unmade_bytes() const override { return stream_->unmade_bytes(); }
   void on_drained(std::function<void()> callback) override { stream_->on_drained(std::move(callback)); }
   void on_closed(std::function<void()> callback) override { stream_->on_closed(std::move(callback)); }
   bool closed() const override { return stream_->closed(); }

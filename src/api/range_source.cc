@@ -10,7 +10,6 @@
 #include "api/signal.h"
 #include "api/stale_refusal.h"
 #include "base/fiber.h"
-#include "base/spare_buffer.h"
 #include "member/admission/admission.h"
 #include "member/errors.h"
 #include "member/metrics.h"
@@ -42,7 +41,7 @@ Status unanswered_write(int64_t revision, const Status& cause) {
 }
 
 // A unary response. REQUIRES: the producer's reader is measured.
-class RangeSource final : public rpc::ChunkSource {
+class RangeSource final : public rpc::Source {
  public:
   RangeSource(std::shared_ptr<ResponseProducer> producer, const wire::ResponseHeader& header, bool is_write, int64_t count,
               std::string outline)
@@ -57,7 +56,7 @@ class RangeSource final : public rpc::ChunkSource {
   int64_t count() const override { return count_; }
   std::string_view outline() const override { return outline_; }
   void next(size_t max, Done done) override { producer_->next(max, std::move(done)); }
-  std::unique_ptr<rpc::ChunkSource> preview() override {
+  std::unique_ptr<rpc::Source> preview() override {
     return producer_->repeat() ? std::make_unique<RangeSource>(*this) : nullptr;
   }
 
@@ -69,7 +68,7 @@ class RangeSource final : public rpc::ChunkSource {
 };
 
 // One message of a RangeStream. Its end is the time to begin the next.
-class StreamChunk final : public rpc::PartSource {
+class StreamChunk final : public rpc::Source {
  public:
   StreamChunk(std::shared_ptr<ResponseProducer> producer, std::shared_ptr<Signal> ended)
       : producer_(std::move(producer)), ended_(std::move(ended)), size_(producer_->begin({})) {}
@@ -78,11 +77,7 @@ class StreamChunk final : public rpc::PartSource {
   StreamChunk& operator=(const StreamChunk&) = delete;
 
   uint64_t size() const override { return size_; }
-  void next(size_t max, Done done) override {
-    producer_->next(max, [done = std::move(done)](Result<std::string> chunk) {
-      done(chunk.ok() ? Result<Part>(base::SpareBuffer::share(std::move(*chunk))) : Result<Part>(chunk.status()));
-    });
-  }
+  void next(size_t max, Done done) override { producer_->next(max, std::move(done)); }
 
  private:
   const std::shared_ptr<ResponseProducer> producer_;
@@ -248,7 +243,8 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
     wire::append_range_head(parts_.consensus.header(origin_.revision), response_);
     head_bytes_ = response_.size();
     // Counted at once, because other responses are made while this fiber pauses.
-    if (account_ != nullptr) account_->hold_response(reply_->size(), held_bytes_);
+    if (const rpc::MemoryAccount* account = call_.context().connection) memory_.bind(*account);
+    memory_.resize(reply_->size());
     response_.reserve(head_bytes_ + reply_->size());
     while (!base::Fiber::cancelled()) {
       const size_t before = response_.size();
@@ -259,7 +255,7 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
     return read_aborted_error(parts_.consensus);
   }
   void finish(const Status& status) {
-    if (account_ != nullptr) account_->hold_response(0, held_bytes_);
+    memory_.resize(0);
     if (measured_) measured_(status, std::string_view(response_).substr(head_bytes_));
     if (!status.ok()) return call_.finish(origin_.is_write ? unanswered_write(origin_.revision, status) : status);
     if (!response_.empty()) return call_.finish(std::move(response_));
@@ -269,14 +265,14 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
 
   const KvParts& parts_;
   rpc::UnaryCall call_;
-  const rpc::MemoryAccount* const account_ = call_.context().connection;
+  rpc::Reservation memory_{rpc::Use::kUnsent};  // of response_
   const ResponseOrigin origin_;
   const std::shared_ptr<mvcc::DeferredReply> reply_;
   const std::shared_ptr<ResponseProducer> producer_;
   const OnMeasured measured_;
   std::string response_;  // the response, unless it is streamed
   std::string outline_;
-  size_t head_bytes_ = 0, held_bytes_ = 0;
+  size_t head_bytes_ = 0;
 };
 
 // Measures the next chunk of a RangeStream. False: it is the last.

@@ -20,7 +20,7 @@ ResponseProducer::ResponseProducer(const KvParts& parts, member::ClientKey clien
       loop_(parts.environment.loop),
       client_(client),
       reader_(std::move(reader)),
-      cache_(parts.admission.budget()) {
+      cache_(parts.admission.budget(), rpc::Use::kCache) {
   ++parts_.read_slots.open_responses;
 }
 
@@ -76,7 +76,7 @@ bool ResponseProducer::repeat() {
   return true;
 }
 
-void ResponseProducer::next(size_t max, rpc::ChunkSource::Done done) {
+void ResponseProducer::next(size_t max, rpc::Source::Done done) {
   if (undelivered_bytes_ == 0 && !has_more_) {
     VERIFY(repeated_head_.has_value());
     reader_->rewind();
@@ -91,7 +91,7 @@ void ResponseProducer::next(size_t max, rpc::ChunkSource::Done done) {
 }
 
 // One step of the reader. Steps that find nothing are repeated, one per loop turn.
-void ResponseProducer::produce(size_t max, const rpc::ChunkSource::Done& done) {
+void ResponseProducer::produce(size_t max, const rpc::Source::Done& done) {
   constexpr size_t kHeadroomBytes = mvcc::RangeReader::kShortPairBytesMax + 96;  // by which a reader may overshoot
   if (has_more_ && buffer_.size() < max) {
     std::string chunk = max > 2 * rpc::kChunkBytesMin ? base::SpareBuffer::take() : std::string();
@@ -115,7 +115,13 @@ void ResponseProducer::produce(size_t max, const rpc::ChunkSource::Done& done) {
   chunk.resize(std::min(chunk.size(), max));
   undelivered_bytes_ -= chunk.size();
   become_idle();
-  done(std::move(chunk));
+  done(rpc::make_chunk(std::move(chunk)));
+}
+
+// False: the caches are too large, so the reader should release what it can.
+bool ResponseProducer::reserve_held() {
+  cache_.resize(reader_->held_bytes() + buffer_.size());
+  return parts_.admission.budget()->may_keep_cache(cache_.bytes());
 }
 
 void ResponseProducer::become_idle() {

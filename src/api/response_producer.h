@@ -2,7 +2,7 @@
 // one piece comes from here, whatever the call and the protocol. Owner: core loop.
 //
 // Invariant: a client that does not read delays no other request and never gets an error for it. Between two chunks the
-// producer keeps only what a rpc::CacheReservation covers, and gives up its slot for a sorted response when that is wanted.
+// producer keeps only what the budget has room for, and gives up its slot for a sorted response when that is wanted.
 // What it has dropped is read or sorted again when the client goes on.
 #pragma once
 
@@ -43,20 +43,20 @@ class ResponseProducer : public std::enable_shared_from_this<ResponseProducer> {
   uint64_t begin(std::string head);
   // Makes next() produce that message twice. False: the reader cannot. REQUIRES: after begin(), before next().
   bool repeat();
-  // As rpc::ChunkSource::next().
-  void next(size_t max, rpc::ChunkSource::Done done);
+  // As rpc::Source::next().
+  void next(size_t max, rpc::Source::Done done);
 
  private:
-  void produce(size_t max, const rpc::ChunkSource::Done& done);
+  void produce(size_t max, const rpc::Source::Done& done);
   void become_idle();
-  bool reserve_held() { return cache_.resize(reader_->held_bytes() + buffer_.size()); }
+  bool reserve_held();
   void trim();
 
   const KvParts& parts_;
   base::Loop& loop_;
   const member::ClientKey client_;
   const std::shared_ptr<mvcc::ResponseReader> reader_;
-  rpc::CacheReservation cache_;
+  rpc::Reservation cache_;
   member::SlotPool::Slot sorted_slot_;
   base::Instant sorted_at_{}, idle_since_{};
   base::TimerId trim_timer_ = base::kNoTimer;

@@ -130,7 +130,7 @@ asio::awaitable<Status> send_snapshot(const SnapshotParts& parts, std::shared_pt
   const uint64_t total = database->size();
   log_begin(total, version);
   TransferWatch watch(clock, total);
-  rpc::HeldBytes held(parts.admission.budget());
+  rpc::Reservation held(parts.admission.budget(), rpc::Use::kBuffer);
   uint64_t sent = 0;
   while (sent < total) {
     co_await member::await_worker(parts.environment.helper, step);

@@ -132,7 +132,7 @@ struct Metrics {
   Gauge memory_budget{registry, "etcd_server_memory_budget_bytes", "Memory that clients may make this member hold."};
   Gauges memory_budget_used{registry, "etcd_server_memory_budget_used_bytes", "Bytes of the memory budget in use.", {"kind"}};
   Counter memory_budget_refused{registry, "etcd_server_memory_budget_refused_total",
-                                "Requests refused because the memory budget was used up."};
+                                "Connections closed to free the memory of their requests."};
 
   // --- health pages (core loop) ---
   Counter health_success{registry, "etcd_server_health_success", "Health checks that passed."};

@@ -139,7 +139,7 @@ void Node::create_store() {
       .propose_in_term = std::bind_front(&Node::propose_in_term, this),
   });
   store_->set_leases(leases_.get());
-  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget()->watch_bytes_max());
+  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget());
   store_->set_observers({&checksums_, watchers_.get()});
   IndexKeeper::Parts index_parts{
       .environment = environment_,

@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -123,6 +124,10 @@ class SocketStream final : public Stream {
   bool has_peer_closed() const override {
     pollfd state{fd_, POLLRDHUP, 0};
     return closed_ || ::poll(&state, 1, 0) > 0;
+  }
+  size_t undelivered_bytes() const override {
+    int bytes = 0;
+    return closed_ || ::ioctl(fd_, TIOCOUTQ, &bytes) != 0 ? 0 : static_cast<size_t>(bytes);
   }
   Status error() const override {
     if (error_ == 0) return Status(Code::kUnavailable, "use of closed network connection");

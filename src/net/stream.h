@@ -53,6 +53,8 @@ class Stream {
   virtual bool closed() const = 0;
   // The peer has closed or reset the connection, even if some of its bytes are still unread. A system call.
   virtual bool has_peer_closed() const = 0;
+  // What was written and is still in our kernel's buffer; 0 if that is unknown. A system call.
+  virtual size_t undelivered_bytes() const { return 0; }
 
   // Why the last try_... said kFailed; kUnavailable with Go's text ("connection reset by peer").
   virtual base::Status error() const = 0;

@@ -94,9 +94,7 @@ void Call::finish(std::string message) {
   out.call = this;
   out.kind = Kind::kReply;
   // Counted here, because the home loop may make many more responses before the owner sees this one.
-  size_t counted = 0;
-  if (message.size() >= kCallBytes) context_.connection->hold_response(message.size(), counted);
-  out.number = counted;
+  if (message.size() >= kCallBytes) reply_memory_.resize(message.size());
   out.bytes = std::move(message);
   loop_->to_owner(std::move(out));
 }
@@ -111,7 +109,7 @@ void Call::finish(Status status) {
   loop_->to_owner(std::move(out));
 }
 
-void Call::finish(std::unique_ptr<ChunkSource> source) {
+void Call::finish(std::unique_ptr<Source> source) {
   const uint64_t size = source->size();
   if (size > kMessageBytesMax) return finish(too_large_to_send(size));
   observe_end(Status(), {}, source.get());
@@ -124,14 +122,14 @@ void Call::pull(size_t max, std::string gathered) {
   if (source_dead_) return;
   source_busy_ = true;
   const size_t wanted = max - gathered.size();
-  source_->next(wanted, [this, max, gathered = std::move(gathered)](Result<std::string> chunk) {
+  source_->next(wanted, [this, max, gathered = std::move(gathered)](Result<Chunk> chunk) {
     if (!chunk.ok() || source_dead_ || source_->size() > http2::kFrameBytesMax) return chunk_done(std::move(chunk));
-    chunk->insert(0, gathered);
-    chunk->size() < max ? pull(max, std::move(*chunk)) : chunk_done(std::move(chunk));
+    std::string all = gathered + **chunk;
+    all.size() < max ? pull(max, std::move(all)) : chunk_done(make_chunk(std::move(all)));
   });
 }
 
-void Call::chunk_done(Result<std::string> chunk) {
+void Call::chunk_done(Result<Chunk> chunk) {
   VERIFY(source_busy_);
   source_busy_ = false;
   if (source_dead_) {
@@ -142,7 +140,7 @@ void Call::chunk_done(Result<std::string> chunk) {
   out.call = this;
   if (chunk.ok()) {
     out.kind = Kind::kChunk;
-    out.bytes = std::move(*chunk);
+    out.shared = std::move(*chunk);
   } else {
     out.kind = Kind::kChunkError;
     out.status = source_->is_safe_to_retry() ? chunk.status() : incomplete_response(chunk.status());
@@ -155,10 +153,10 @@ void Call::begin_observed() {
   if (core_->observer) core_->observer(method_->path, method_->stream != nullptr, std::nullopt, base::Duration(0));
 }
 
-void Call::observe_end(const Status& status, std::string_view response, const ChunkSource* source) {
+void Call::observe_end(const Status& status, std::string_view response, const Source* source) {
   const base::Duration took = loop_->clock().now() - began_;
   if (core_->observer) core_->observer(method_->path, method_->stream != nullptr, status.code(), took);
-  if (core_->finish_observer) core_->finish_observer(FinishedUnary{context_, request_, response, source, status, took});
+  if (core_->finish_observer) core_->finish_observer(FinishedUnary{context_, request(), response, source, status, took});
 }
 
 // --- UnaryCall --------------------------------------------------------------------------------------------------------------
@@ -183,7 +181,7 @@ bool UnaryCall::cancelled() const { return state_->cancelled(); }
 
 void UnaryCall::finish(std::string message) { release(state_).finish(std::move(message)); }
 void UnaryCall::finish(Status status) { release(state_).finish(std::move(status)); }
-void UnaryCall::finish(std::unique_ptr<ChunkSource> source) { release(state_).finish(std::move(source)); }
+void UnaryCall::finish(std::unique_ptr<Source> source) { release(state_).finish(std::move(source)); }
 
 // --- StreamHandle ---
 
@@ -242,7 +240,7 @@ asio::awaitable<Result<std::optional<std::string>>> StreamHandle::read() {
   if (!inbox_.empty()) {
     Inbound first = std::move(inbox_.front());
     inbox_.pop_front();
-    call_->inbox_bytes_ -= first.bytes.size();
+    call_->input_.take_from_inbox(first.bytes.size());
     call_->send_to_owner(Kind::kConsumed, first.owed);
     co_return std::optional<std::string>(std::move(first.bytes));
   }
@@ -272,7 +270,7 @@ bool StreamHandle::try_write(std::string prefix, std::shared_ptr<const std::stri
   return true;
 }
 
-bool StreamHandle::try_write_long(std::string prefix, std::unique_ptr<PartSource> rest) {
+bool StreamHandle::try_write_long(std::string prefix, std::unique_ptr<Source> rest) {
   if (closed_) return false;
   if (const uint64_t size = prefix.size() + rest->size(); size > kMessageBytesMax) {
     end(too_large_to_send(size));
@@ -286,9 +284,8 @@ void StreamHandle::send(Outbound message) {
   const size_t rest = message.rest ? message.rest->size() : 0;
   const size_t size = message.bytes.size() + (message.shared ? message.shared->size() : 0) + rest;
   if (core_->message_observer) core_->message_observer(method_->path, false, size);
-  unmade_ += rest;
   queued_ += kMessagePrefixBytes + size;
-  if (queued_ > kStreamQueuedBytesMax) above_ = true;
+  drain_mark_.raise(queued_);
   if (making_ == nullptr && message.rest == nullptr) {
     handed_ += kMessagePrefixBytes;
     return hand_over(Kind::kSend, std::move(message.bytes), std::move(message.shared));
@@ -325,10 +322,10 @@ void StreamHandle::ask_for_part(size_t max) {
   if (making_ == nullptr) return;  // The stream has ended meanwhile.
   VERIFY(!asked_);
   asked_ = true;
-  making_->next(max, [self = shared_from_this()](Result<PartSource::Part> part) { self->take_part(std::move(part)); });
+  making_->next(max, [self = shared_from_this()](Result<Chunk> part) { self->take_part(std::move(part)); });
 }
 
-void StreamHandle::take_part(Result<PartSource::Part> part) {
+void StreamHandle::take_part(Result<Chunk> part) {
   asked_ = false;
   if (!part.ok() || dead_ || (closed_ && !has_begun_)) {
     making_.reset();
@@ -339,9 +336,8 @@ void StreamHandle::take_part(Result<PartSource::Part> part) {
   const size_t size = (*part)->size();
   VERIFY(size > 0 && size <= left_to_make_);
   left_to_make_ -= size;
-  unmade_ -= size;
   has_begun_ = left_to_make_ > 0;
-  hand_over(Kind::kPart, {}, std::move(*part));
+  hand_over(Kind::kChunk, {}, std::move(*part));
   if (left_to_make_ > 0) return;
   making_.reset();
   if (writable_.waiting()) writable_.notify();
@@ -372,10 +368,7 @@ void StreamHandle::sent(uint64_t bytes) {
   queued_ -= bytes;
   handed_ -= bytes;
   if (queued_ <= write_limit() && writable_.waiting()) writable_.notify();
-  if (above_ && queued_ <= kStreamQueuedBytesMax / 2) {
-    above_ = false;
-    if (drained_) drained_();
-  }
+  if (drain_mark_.is_reached(queued_) && drained_) drained_();
 }
 
 void StreamHandle::end(Status why) {

@@ -8,6 +8,7 @@
 
 #include "net/spawn.h"
 #include "net/stream.h"
+#include "rpc/flow/inflow.h"
 #include "rpc/memory_budget.h"
 #include "rpc/net_loop.h"
 #include "rpc/registry.h"
@@ -50,6 +51,7 @@ struct PeerInfo {
   std::string tls_common_name;
   bool has_certificate = false;  // a verified one, with or without a name
   std::shared_ptr<MemoryAccount> account;
+  Inflow inflow;
   size_t users = 1;
 
   static void release(PeerInfo* info) {
@@ -66,6 +68,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   virtual void drain() = 0;
   // Close now.
   virtual void abort() = 0;
+  // There may be memory again for what it has held back (flow/inflow.h).
+  virtual void resume_input() {}
   // Its turn has come: reads once (NetLoop::stand_back).
   virtual void go_on() {}
   // Whatever it is asked for waits for a disk or for others.

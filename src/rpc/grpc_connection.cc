@@ -15,18 +15,12 @@ namespace {
 constexpr std::string_view kDrainPing("\x01\x06\x01\x08\x00\x03\x03\x09", 8);
 constexpr std::string_view kAlivePing("\0\0\0\0\0\0\0\0", 8);
 
-// A client may fill the window of each stream that it opens, so a small budget needs small windows.
-uint32_t stream_window_for(const MemoryBudget& budget) {
-  constexpr size_t kWindowBytesMin = 64 * 1024, kWindowsPerBudget = 4096;
-  return static_cast<uint32_t>(
-      std::clamp<size_t>(budget.limit_bytes() / kWindowsPerBudget, kWindowBytesMin, http2::kStreamWindowBytes));
-}
-
-// Small enough that the first windows of all the streams that a connection may open fill only half of the request share.
-uint32_t narrow_window_for(const MemoryBudget& budget) {
-  constexpr size_t kWindowBytesMin = 512, kWindowBytesMax = 16 * 1024;
-  const size_t bytes = budget.request_bytes_max() / 2 / http2::kStreamsPerConnectionMax;
-  return static_cast<uint32_t>(std::clamp(bytes, kWindowBytesMin, kWindowBytesMax));
+PeerInfo* new_peer(NetLoop& loop, const ServerCore& core, const ServerOptions& options, const net::Stream& stream,
+                   Connection& connection) {
+  const auto account = std::make_shared<MemoryAccount>(core.budget);
+  const size_t request_bytes_max = std::max(options.message_bytes_max, options.http_body_bytes_max);
+  return new PeerInfo{stream.peer(), stream.tls_common_name(), stream.tls_peer().has_certificate, account,
+                      Inflow(loop.inflows(), *account, connection, request_bytes_max)};
 }
 
 http2::SessionOptions session_options(const ServerOptions& options, uint32_t stream_window_bytes) {
@@ -46,22 +40,18 @@ GrpcConnection::GrpcConnection(std::shared_ptr<NetLoop> loop, std::shared_ptr<Se
       core_(std::move(core)),
       options_(std::move(options)),
       stream_(std::move(stream)),
-      peer_(new PeerInfo{stream_->peer(), stream_->tls_common_name(), stream_->tls_peer().has_certificate,
-                         std::make_shared<MemoryAccount>(core_->budget)}),
-      stream_window_bytes_(stream_window_for(*core_->budget)),
-      session_(http2::Role::kServer, *this, session_options(*options_, stream_window_bytes_)),
+      peer_(new_peer(*loop_, *core_, *options_, *stream_, *this), PeerInfo::release),
+      session_(http2::Role::kServer, *this, session_options(*options_, Intake::stream_window_for(*core_->budget))),
+      intake_(*this, peer_->inflow, account(), loop_->timers()),
+      send_monitor_(loop_->timers(), *stream_, account()),
       unblocked_(loop_->io()),
       my_turn_(loop_->io()),
-      timer_([](void* self) { static_cast<GrpcConnection*>(self)->fire_timer(); }, this),
-      pause_timer_([](void* self) { static_cast<GrpcConnection*>(self)->unblocked_.notify(); }, this),
-      backlog_timer_([](void* self) { static_cast<GrpcConnection*>(self)->fire_backlog_timer(); }, this) {}
+      timer_([](void* self) { static_cast<GrpcConnection*>(self)->fire_timer(); }, this) {}
 
 GrpcConnection::~GrpcConnection() {
   VERIFY(calls_.empty());
   loop_->timers().disarm(timer_);
-  loop_->timers().disarm(pause_timer_);
-  loop_->timers().disarm(backlog_timer_);
-  PeerInfo::release(peer_);
+  intake_.close();
 }
 
 // --- turns ----------------------------------------------------------------------------------------------------------------
@@ -74,16 +64,10 @@ asio::awaitable<void> GrpcConnection::run(std::string first) {
   bool reading = feed(first);
   flush();
   while (reading && !closed_ && !session_.finished()) {
-    if (blocked_ && read_while_blocked_ > kReadWhileBlockedBytesMax) {
+    if (peer_->inflow.is_reader_blocked() || (blocked_ && read_while_blocked_ > kReadWhileBlockedBytesMax)) {
       co_await unblocked_.wait();
       continue;
     }
-    if (is_backlog_full()) {
-      co_await pause();
-      continue;
-    }
-    if (should_pause() && !backlog_.has_urgent_streams()) co_await pause();
-    if (closed_) break;
     const Status waited = co_await stream_->readable();
     if (!waited.ok() || closed_) break;
     if (is_patient()) {
@@ -104,7 +88,9 @@ asio::awaitable<void> GrpcConnection::run(std::string first) {
 
 // One read, all frames in it, one send. False: it was the last.
 bool GrpcConnection::read_some() {
-  const net::IoResult got = stream_->try_read(loop_->read_buffer(), kReadBufferBytes);
+  const size_t bytes_max = std::min(intake_.read_limit(), kReadBufferBytes);
+  if (bytes_max == 0) return true;
+  const net::IoResult got = stream_->try_read(loop_->read_buffer(), bytes_max);
   if (got.state == net::IoState::kBlocked) return true;
   if (got.state != net::IoState::kDone) return false;
   if (blocked_) read_while_blocked_ += got.bytes;
@@ -123,22 +109,23 @@ bool GrpcConnection::feed(std::string_view bytes) {
   loop_->counters.bytes_received.fetch_add(bytes.size(), std::memory_order_relaxed);
   last_read_ = loop_->clock().now();
   ping_unanswered_ = false;
-  if (backlog_.empty() && !should_hold_new_calls()) {
-    backlog_.pass(bytes);
-    return feed_session(bytes);
+  return intake_.feed(bytes);
+}
+
+void GrpcConnection::resume_input() {
+  if (closed_ || over_) return;
+  const bool was_blocked = peer_->inflow.is_reader_blocked();
+  if (!intake_.resume()) {
+    flush();
+    return abort();
   }
-  // The session returns credit only for what it has seen, and urgent streams need some too.
-  constexpr uint32_t kWindowWithBacklogBytes = 1u << 30;
-  if (backlog_.empty()) session_.set_connection_window(kWindowWithBacklogBytes);
-  backlog_.add(bytes);
-  return serve_backlog(0);
+  if (was_blocked && !peer_->inflow.is_reader_blocked()) unblocked_.notify();
 }
 
 bool GrpcConnection::feed_session(std::string_view bytes) {
   in_turn_ = true;
   has_client_left_.reset();
   const Status fed = session_.feed(bytes, last_read_);
-  if (fed.ok() && should_narrow_windows()) narrow_windows();
   in_turn_ = false;
   if (last_method_ != nullptr && last_method_->pace == Pace::kPrompt) stream_->set_patient(false);
   return fed.ok();
@@ -150,6 +137,7 @@ void GrpcConnection::mark_dirty() {
 }
 
 void GrpcConnection::flush() {
+  if (account().unread_bytes() > 0) send_monitor_.start();
   if (closed_ || blocked_ || over_) return;
   VERIFY(!in_turn_);
   std::string& out = loop_->out_buffer();
@@ -210,6 +198,7 @@ bool GrpcConnection::send(std::string_view bytes, const http2::SharedParts& shar
   rest_sent_ = sent_unblocked_ = 0;
   blocked_ = true;
   read_while_blocked_ = 0;
+  send_monitor_.start();
   net::spawn(loop_->io().get_executor(), "rpc connection writer", send_rest());
   return false;
 }
@@ -265,8 +254,7 @@ void GrpcConnection::abort() {
 // The session still knows the calls, which are others' after this: nothing may come out of it any more.
 void GrpcConnection::close_all(const Status& why) {
   over_ = true;
-  loop_->timers().disarm(backlog_timer_);
-  peer_->account->release_request(backlog_held_bytes_);
+  intake_.close();
   while (!calls_.empty()) {
     Call* call = calls_.back();
     calls_.pop_back();
@@ -278,7 +266,7 @@ void GrpcConnection::close_all(const Status& why) {
 
 void* GrpcConnection::on_stream_begin(http2::StreamId id) {
   Call* call = loop_->take_call();
-  call->begin(this, id, peer_);
+  call->begin(this, id, peer_.get());
   call->list_slot = calls_.size();
   calls_.push_back(call);
   return call;
@@ -307,7 +295,7 @@ void GrpcConnection::on_stream_close(void* stream, ErrorCode) {
 
 void GrpcConnection::on_settings(uint32_t) {
   if (ahead_bytes_ > 0) {
-    for (Call* call : calls_) call->send_window_changed();
+    for (Call* call : calls_) call->output().send_window_changed();
   }
   if (stage_ != Stage::kOpening) return;
   stage_ = Stage::kOpen;
@@ -331,106 +319,21 @@ void GrpcConnection::on_ping(std::string_view eight_bytes, bool ack) {
   if (ping_strikes_ > kPingStrikesMax) session_.terminate(ErrorCode::kEnhanceYourCalm, "too_many_pings");
 }
 
-// --- backpressure ---
+// --- long messages ---
 
 void GrpcConnection::request_chunks() {
   const MemoryBudget& budget = *core_->budget;
   const auto has_room = [&] { return budget.is_short_of_response_room() ? ahead_bytes_ == 0 : ahead_bytes_ < kAheadBytesMax; };
   while (!chunk_turns_.empty() && has_room()) {
-    Call* call = chunk_turns_.front();
-    withdraw_chunk(call);
-    call->request_chunk(budget.chunk_bytes());
+    CallOutput* output = chunk_turns_.front();
+    withdraw_chunk(output);
+    output->request_chunk(budget.chunk_bytes());
   }
 }
 
 void GrpcConnection::change_ahead(size_t before, size_t after) {
   ahead_bytes_ += after - before;  // modulo 2^64
   if (after < before && !chunk_turns_.empty() && !over_) mark_dirty();
-}
-
-bool GrpcConnection::should_narrow_windows() const {
-  constexpr size_t kWindowsMax = 16, kWindowsMaxIfShortOfMemory = 2;
-  if (first_window_bytes_ < stream_window_bytes_) return false;
-  if (unanswered_bytes_ > kLightConnectionBytes && peer_->account->should_throttle_requests()) return true;
-  if (incomplete_bytes_ <= kWindowsMaxIfShortOfMemory * stream_window_bytes_) return false;
-  return incomplete_bytes_ > kWindowsMax * stream_window_bytes_ || peer_->account->should_throttle_requests();
-}
-
-// Clients send a frame of each request in turn, so thousands of requests would all fill their windows before one is complete.
-// Pausing cannot help, because incomplete requests free no memory. Instead the connection's windows shrink, for the rest of its
-// life, so that all but small requests need a reservation and wait at the client.
-void GrpcConnection::narrow_windows() {
-  first_window_bytes_ = narrow_window_for(*core_->budget);
-  session_.set_stream_windows(first_window_bytes_);
-  for (Call* call : calls_) call->window_narrowed();
-}
-
-// The last resort, for requests that are too small for a window to hold them back. A connection with streaming calls, such as
-// keep-alives, is still read, and its new requests wait in the backlog.
-// Only complete requests count: they are answered without further input, so the pause ends. A client with unread responses is
-// not paused, because they may need its window updates.
-bool GrpcConnection::should_pause() const {
-  return unanswered_bytes_ > kLightConnectionBytes && peer_->account->should_pause_requests() &&
-         peer_->account->has_few_responses();
-}
-
-asio::awaitable<void> GrpcConnection::pause() {
-  loop_->timers().arm(pause_timer_, loop_->clock().now() + kReadPauseMax);
-  co_await unblocked_.wait();
-  loop_->timers().disarm(pause_timer_);
-}
-
-void GrpcConnection::remove_unanswered(size_t bytes) {
-  unanswered_bytes_ -= bytes;
-  if (pause_timer_.armed() && !should_pause()) unblocked_.notify();
-  if (!backlog_.empty()) schedule_backlog();
-}
-
-void GrpcConnection::remove_open_call() {
-  --open_calls_;
-  if (!backlog_.empty()) schedule_backlog();
-}
-
-// Answered calls take memory until the client's window updates arrive, which may be behind thousands of new requests. So those
-// wait for as long as the backlog can take them.
-bool GrpcConnection::should_hold_new_calls() const {
-  if (should_pause()) return true;
-  return open_calls_ * kCallBytes > kLightConnectionBytes && peer_->account->should_pause_requests() && !is_backlog_full();
-}
-
-// A full backlog stops the reading before any request has to be refused.
-bool GrpcConnection::is_backlog_full() const {
-  if (backlog_.size() < kLightConnectionBytes) return false;
-  const MemoryBudget& budget = *core_->budget;
-  return backlog_.size() > budget.request_bytes_max() / 2 || budget.request_bytes() > budget.request_bytes_max() / 4 * 3;
-}
-
-// Gives the session the oldest `bytes_min` bytes, and the urgent frames. False: the connection is broken.
-bool GrpcConnection::serve_backlog(size_t bytes_min) {
-  const bool is_intact = feed_session(backlog_.take(bytes_min)) && feed_session(backlog_.take_urgent());
-  (void)peer_->account->hold_request(backlog_.size(), backlog_held_bytes_);
-  if (is_intact && !backlog_.empty()) schedule_backlog();
-  return is_intact;
-}
-
-void GrpcConnection::schedule_backlog() {
-  constexpr base::Duration kYieldTime = std::chrono::microseconds(200);  // for the loop's other connections
-  if (over_ || is_backlog_due_) return;
-  is_backlog_due_ = !should_hold_new_calls();
-  if (!is_backlog_due_ && backlog_timer_.armed()) return;
-  loop_->timers().arm(backlog_timer_, loop_->clock().now() + (is_backlog_due_ ? kYieldTime : base::Duration(kReadPauseMax)));
-}
-
-// Even a paused connection advances a little, because the calls that it waits for may need a frame from the backlog.
-void GrpcConnection::fire_backlog_timer() {
-  constexpr size_t kPausedStepBytes = 1024, kStepBytes = 16 * 1024;
-  const bool has_waited = !std::exchange(is_backlog_due_, false);
-  if (closed_) return;
-  if (has_waited) backlog_.search_again();
-  const bool is_intact = serve_backlog(should_hold_new_calls() ? kPausedStepBytes : kStepBytes);
-  flush();
-  if (!is_intact) return abort();
-  if (pause_timer_.armed() && !is_backlog_full()) unblocked_.notify();
 }
 
 // --- time and the end -----------------------------------------------------------------------------------------------------

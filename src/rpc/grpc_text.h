@@ -11,6 +11,8 @@
 
 namespace rpc {
 
+inline constexpr std::string_view kGrpcContentType = "application/grpc";
+
 // "100m" -> 100 ms. At most 8 digits and one of H M S m u n. Error texts as grpc-go's.
 base::Result<base::Duration> parse_timeout(std::string_view text);
 // The shortest exact or rounded-up form with at most 8 digits.

@@ -12,6 +12,8 @@ using http2::Header;
 
 namespace {
 
+constexpr size_t kBodyRestBytesGuess = 1 << 20;
+
 // Names on the wire are lower case; what is about the connection does not exist in HTTP/2, and values are lines.
 http1::Fields wire_fields(const http1::Fields& fields) {
   http1::Fields out;
@@ -34,11 +36,12 @@ std::vector<Header> headers_of(const http1::Fields& fields) {
 }  // namespace
 
 Http2Request::Http2Request(std::shared_ptr<NetLoop> loop, std::shared_ptr<ServerCore> core, GrpcConnection* connection,
-                           http2::StreamId id, HttpRequest request)
+                           http2::StreamId id, Upload& upload, HttpRequest request)
     : loop_(std::move(loop)),
       core_(std::move(core)),
       connection_(connection),
       id_(id),
+      upload_(upload),
       request_(std::move(request)),
       head_only_(request_.method == "HEAD") {}
 
@@ -47,7 +50,9 @@ Http2Request::Http2Request(std::shared_ptr<NetLoop> loop, std::shared_ptr<Server
 void Http2Request::begin() {
   const ServerOptions& options = connection_->options();
   is_duplex_ = request_.streamed = options.is_duplex && options.is_duplex(request_.method, request_.target);
-  if (is_duplex_) start_exchange();
+  if (!is_duplex_) return;
+  upload_.keep_window_wide();
+  start_exchange();
 }
 
 void Http2Request::data(std::string_view bytes) {
@@ -62,15 +67,16 @@ void Http2Request::data(std::string_view bytes) {
     return refuse(413, "the body is larger than " + std::to_string(connection_->options().http_body_bytes_max) + " bytes");
   }
   request_.body.append(bytes);
-  if (!connection_->account().hold_request(request_.body.size(), held_bytes_))
-    return refuse(503, "the server holds too many request bytes");
-  connection_->session().consumed(id_, bytes.size());
-  connection_->mark_dirty();
+  upload_.hold(request_.body.size());
+  upload_.expect(kBodyRestBytesGuess, bytes.size());
 }
 
 void Http2Request::end_stream() {
   if (is_duplex_) return loop_->on_home([exchange = exchange_] { exchange->body_ended(); });
-  if (!answered_ && exchange_ == nullptr) start_exchange();
+  if (answered_ || exchange_ != nullptr) return;
+  upload_.expect_nothing();
+  upload_.complete();
+  start_exchange();
 }
 
 void Http2Request::bytes_taken(HttpExchange* from, size_t bytes) {
@@ -88,9 +94,8 @@ void Http2Request::bytes_held(HttpExchange* from, size_t bytes) {
 }
 
 void Http2Request::count_streamed_body() {
-  if (connection_->account().hold_request(unread_bytes_ + handler_bytes_, held_bytes_) || done_) return;
-  if (!answered_) return refuse(503, "the server holds too many request bytes");
-  answer_broken(exchange_.get());
+  upload_.hold(unread_bytes_ + handler_bytes_);
+  connection_->intake().inflow().note_freed();
 }
 
 void Http2Request::start_exchange() {
@@ -100,7 +105,6 @@ void Http2Request::start_exchange() {
 }
 
 void Http2Request::stream_closed() {
-  connection_->account().release_request(held_bytes_);
   connection_ = nullptr;
   if (exchange_ == nullptr) return;
   const bool whole = done_ && sent_ == output_.size();
@@ -125,6 +129,8 @@ void Http2Request::refuse(int status, const std::string& text) {
 
 void Http2Request::send_head(int status, const http1::Fields& fields, std::optional<size_t> length) {
   answered_ = true;
+  upload_.expect_nothing();
+  upload_.answered();
   http1::Fields all;
   all.emplace_back(":status", std::to_string(status));
   for (auto& field : wire_fields(fields)) all.push_back(std::move(field));
@@ -194,6 +200,7 @@ http2::Body::Ready Http2Request::ready() {
 void Http2Request::take(size_t size, std::string& out) {
   out.append(output_, sent_, size);
   sent_ += size;
+  if (connection_->account().unread_bytes() > 0) connection_->note_read();
   if (2 * sent_ >= output_.size() && !done_) {  // What follows may come before all of it is sent, again and again.
     output_ = output_.substr(sent_);
     sent_ = 0;

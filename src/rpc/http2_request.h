@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "http2/session.h"
+#include "rpc/flow/intake.h"
 #include "rpc/http_exchange.h"
 
 namespace rpc {
@@ -17,7 +18,7 @@ class Http2Request final : public http2::Body, public HttpCarrier, public std::e
  public:
   // `request`: all but its body. REQUIRES: core->http_handler.
   Http2Request(std::shared_ptr<NetLoop> loop, std::shared_ptr<ServerCore> core, GrpcConnection* connection, http2::StreamId id,
-               HttpRequest request);
+               Upload& upload, HttpRequest request);
 
   // Hands a duplex request to the handler; any other waits for the end of its body.
   void begin();
@@ -50,12 +51,12 @@ class Http2Request final : public http2::Body, public HttpCarrier, public std::e
   const std::shared_ptr<ServerCore> core_;
   GrpcConnection* connection_;  // null once the stream is closed
   const http2::StreamId id_;
+  Upload& upload_;       // valid until then
   HttpRequest request_;  // until it is handed over
   const bool head_only_;
   std::shared_ptr<HttpExchange> exchange_;
   std::string output_;
-  size_t sent_ = 0;        // of output_
-  size_t held_bytes_ = 0;  // of the request, counted in the connection's account
+  size_t sent_ = 0;  // of output_
   size_t unread_bytes_ = 0, handler_bytes_ = 0;  // of a duplex body: not yet taken by the handler, and kept by it
   bool is_duplex_ = false;
   bool answered_ = false;  // the head is out

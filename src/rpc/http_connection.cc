@@ -17,7 +17,6 @@ namespace {
 
 constexpr size_t kHttpFieldsMax = 1024;  // proxies add theirs
 constexpr size_t kHttpHeadBytesMax = (1u << 20) + 4096, kHttpChunkLineBytesMax = 4096;  // as in Go
-constexpr const char* kHttpOverBudget = "the server holds too many request bytes";
 constexpr size_t kHttpHeadBytesGuess = 512;
 constexpr const char* kHttpBodyTooLarge = "http: body too large";
 
@@ -54,6 +53,20 @@ void HttpConnection::abort() {
   has_room_.notify();
 }
 
+// Counts the input anew. A request that the handler has is freed without further input, until the answer is up to the client.
+void HttpConnection::resume_input() {
+  if (!inflow_) return;
+  const size_t before = input_memory_.bytes();
+  input_memory_.resize(input_.size() + unparsed_.size() + request_bytes_ + handler_bytes_);
+  const bool is_with_handler = current_ && (streams_body_ || upgraded_ ? handler_busy_ : !answer_begun_ && !answer_done_);
+  inflow_->unanswered_bytes = is_with_handler ? input_memory_.bytes() : 0;
+  if (input_memory_.bytes() < before) inflow_->note_freed();
+  const bool was_blocked = inflow_->is_reader_blocked();
+  inflow_->update();
+  inflow_->end_turn(inflow_->expected_bytes, /*is_lacking=*/false);
+  if (was_blocked && !inflow_->is_reader_blocked()) has_room_.notify();
+}
+
 void HttpConnection::drain() {
   draining_ = true;
   wake_.notify();
@@ -62,6 +75,8 @@ void HttpConnection::drain() {
 asio::awaitable<void> HttpConnection::run(std::string first) {
   const auto self = shared_from_this();
   loop_->add(this);
+  inflow_.emplace(loop_->inflows(), *account_, *this, options_->http_body_bytes_max);
+  send_monitor_.emplace(loop_->timers(), *stream_, *account_);
   input_ = std::move(first);
   draining_ = core_->stopping.load(std::memory_order_relaxed);
   net::spawn(loop_->io().get_executor(), "http reader", read_ahead());
@@ -74,7 +89,10 @@ asio::awaitable<void> HttpConnection::run(std::string first) {
   if (sent && !peer_ended_) co_await linger();
   abort();
   while (!reader_done_) co_await wake_.wait();
-  account_->release_request(held_bytes_);
+  input_memory_.resize(0);
+  inflow_->note_freed();
+  inflow_.reset();
+  send_monitor_.reset();
   loop_->remove(this);
 }
 
@@ -84,18 +102,22 @@ asio::awaitable<void> HttpConnection::read_ahead() {
   while (!closed_) {
     // Many clients send their whole body before they read. That must not stop because the response has filled the socket.
     const bool is_write_blocked = is_duplex_ && streams_body_ && sending_;
-    if (input_.size() >= (is_write_blocked ? options_->http_body_bytes_max : kHttpReadAheadBytesMax)) {
+    const size_t input_bytes_max = is_write_blocked ? options_->http_body_bytes_max : kHttpReadAheadBytesMax;
+    if (input_.size() >= input_bytes_max || inflow_->is_reader_blocked()) {
       co_await has_room_.wait();
       continue;
     }
     const Status waited = co_await stream_->readable();
     if (!waited.ok() || closed_) break;
-    const net::IoResult got = stream_->try_read(loop_->read_buffer(), kReadBufferBytes);
+    const size_t bytes_max = std::min(inflow_->read_limit(inflow_->expected_bytes), kReadBufferBytes);
+    if (bytes_max == 0) continue;
+    const net::IoResult got = stream_->try_read(loop_->read_buffer(), bytes_max);
     if (got.state == net::IoState::kBlocked) continue;
     if (got.state != net::IoState::kDone) break;
     loop_->counters.bytes_received.fetch_add(got.bytes, std::memory_order_relaxed);
     input_.append(loop_->read_buffer(), got.bytes);
-    if (is_duplex_ && current_) count_streamed_body();
+    inflow_->expected_bytes -= std::min(inflow_->expected_bytes, got.bytes);
+    resume_input();
     wake_.notify();
   }
   peer_ended_ = true;
@@ -124,16 +146,14 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
       if (head_bytes == 0) loop_->timers().arm(timer_, loop_->clock().now() + kHttpHeadTimeout);
       head_bytes += unparsed_bytes - unparsed_.size();
       has_head = event == http1::Event::kHead;
-      if (head_bytes > kHttpReadAheadBytesMax && !account_->hold_request(head_bytes, held_bytes_)) {
-        refuse(503, kHttpOverBudget);
-        co_return false;
-      }
+      request_bytes_ = head_bytes;
     }
     switch (event) {
       case http1::Event::kNeedMore:
         if (more_input()) break;
         if (draining_ && parser_.idle()) co_return false;
         if (closed_ || peer_ended_) co_return false;
+        if (has_head) std::string().swap(chunk_);  // The wait may be long.
         co_await wake_.wait();
         break;
       case http1::Event::kHead: {
@@ -151,6 +171,8 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
         request.upgrade = head.upgrade && head.has_token("upgrade", "websocket") && head.method == "GET" && !head.chunked &&
                           head.content_length.value_or(0) == 0;
         if (request.streamed) co_return take_request(request);
+        const size_t body_bytes = head.content_length.value_or(0);
+        inflow_->expected_bytes = body_bytes - std::min(body_bytes, unparsed_.size() + input_.size());
         loop_->timers().arm(timer_, loop_->clock().now() + kHttpBodyTimeout);
         break;
       }
@@ -160,10 +182,7 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
           co_return false;
         }
         request.body.append(parser_.body());
-        if (!account_->hold_request(head_bytes + request.body.size(), held_bytes_)) {
-          refuse(503, kHttpOverBudget);
-          co_return false;
-        }
+        request_bytes_ = head_bytes + request.body.size();
         loop_->timers().arm(timer_, loop_->clock().now() + kHttpBodyTimeout);
         break;
       case http1::Event::kEnd:
@@ -216,6 +235,7 @@ asio::awaitable<bool> HttpConnection::exchange(HttpRequest request) {
   while (alive && !(answer_done_ && output_.empty())) {
     if (upgraded_) pass_upgraded_bytes();
     if (streams_body_) pass_body_bytes();
+    resume_input();
     if (output_.empty()) {
       if (closed_) alive = false;
       if (alive) co_await wake_.wait();
@@ -225,7 +245,8 @@ asio::awaitable<bool> HttpConnection::exchange(HttpRequest request) {
   }
   const std::shared_ptr<HttpExchange> over = std::move(current_);
   current_.reset();
-  account_->release_request(held_bytes_);
+  request_bytes_ = handler_bytes_ = 0;
+  resume_input();
   loop_->on_home([over, alive] {
     if (!alive) over->peer_gone();
     over->over();
@@ -282,11 +303,6 @@ void HttpConnection::pass_body_bytes() {
   }
 }
 
-void HttpConnection::count_streamed_body() {
-  if (account_->hold_request(input_.size() + chunk_.size() + handler_bytes_, held_bytes_)) return;
-  fail_streamed_body(503, kHttpOverBudget);
-}
-
 // The client learns the reason unless the response has begun.
 void HttpConnection::fail_streamed_body(int status, const std::string& text) {
   if (answer_done_) return;
@@ -308,7 +324,7 @@ void HttpConnection::pass_upgraded_bytes() {
 void HttpConnection::bytes_held(HttpExchange* from, size_t bytes) {
   if (from != current_.get()) return;
   handler_bytes_ = bytes;
-  count_streamed_body();
+  resume_input();
 }
 
 void HttpConnection::bytes_taken(HttpExchange* from, size_t) {
@@ -331,6 +347,7 @@ asio::awaitable<bool> HttpConnection::send_output() {
     const std::string now = std::exchange(output_, std::string());
     const size_t chunk_bytes = current_ ? std::exchange(current_->unsent, 0) : 0;
     sending_ = true;
+    send_monitor_->start();
     if (is_duplex_ && has_room_.waiting()) has_room_.notify();
     const Status written = co_await stream_->write_all(now);
     sending_ = false;
@@ -350,6 +367,7 @@ asio::awaitable<void> HttpConnection::linger() {
   stream_->shutdown_write();
   while (!closed_ && !peer_ended_) {
     input_.clear();
+    resume_input();
     has_room_.notify();
     co_await wake_.wait();
   }

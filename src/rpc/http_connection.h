@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "http1/parser.h"
@@ -11,6 +12,8 @@
 #include "net/timer_queue.h"
 #include "net/wake.h"
 #include "rpc/connection.h"
+#include "rpc/flow/inflow.h"
+#include "rpc/flow/send_monitor.h"
 #include "rpc/http_exchange.h"
 
 namespace rpc {
@@ -31,6 +34,7 @@ class HttpConnection final : public Connection, public HttpCarrier {
   void flush() override {}
   void drain() override;
   void abort() override;
+  void resume_input() override;
 
  private:
   void answer(HttpExchange* from, HttpResponse response) override;
@@ -55,7 +59,6 @@ class HttpConnection final : public Connection, public HttpCarrier {
   bool take_request(HttpRequest& request);
   void pass_upgraded_bytes();
   void pass_body_bytes();
-  void count_streamed_body();
   void fail_streamed_body(int status, const std::string& text);
   asio::awaitable<bool> skip_rest_of_body();
   bool is_answering(const HttpExchange* from) const { return from == current_.get() && !closed_ && !answer_done_; }
@@ -77,7 +80,11 @@ class HttpConnection final : public Connection, public HttpCarrier {
   std::shared_ptr<HttpExchange> current_;
   const std::shared_ptr<MemoryAccount> account_ = std::make_shared<MemoryAccount>(core_->budget);
   uint64_t chunk_left_ = 0;  // of a chunk that is written in pieces
-  size_t held_bytes_ = 0;  // of the body, counted in account_
+  // While run() runs. The connection itself may be destroyed on the home loop.
+  std::optional<Inflow> inflow_;
+  std::optional<SendMonitor> send_monitor_;
+  Reservation input_memory_{account_, Use::kRequest};
+  size_t request_bytes_ = 0;  // of the request under way, unless its body is streamed
   size_t handler_bytes_ = 0;  // of a duplex body, kept by the handler
   bool is_duplex_ = false;    // the request under way
   bool answer_begun_ = false;

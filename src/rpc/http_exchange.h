@@ -59,7 +59,6 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
         request_(std::move(request)),
         room_(loop_->home()),
         arrived_(loop_->home()) {}
-  ~HttpExchange() override { request_.connection->hold_response(0, counted_); }
   const HttpRequest& request() const override { return request_; }
 
   void finish(HttpResponse response) override {
@@ -215,7 +214,7 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
   void send_end();
   void set_queued(size_t bytes) {
     queued_ = bytes;
-    request_.connection->hold_response(bytes, counted_);
+    queued_memory_.resize(bytes);
   }
   void send_chunk(std::string chunk, bool at_once) {
     const auto self = shared_from_this();
@@ -230,7 +229,8 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
   net::Wake room_, arrived_;
   std::string received_;
   std::function<void()> callback_;
-  size_t queued_ = 0, counted_ = 0;
+  size_t queued_ = 0;
+  Reservation queued_memory_{request_.connection, Use::kUnsent};
   std::list<WaitingChunk> waiting_;
   size_t waiting_bytes_ = 0;
   uint64_t joined_bytes_left_ = 0;  // see join_chunks()

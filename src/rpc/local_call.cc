@@ -81,7 +81,7 @@ class LocalUnaryCall final : public detail::UnaryState, public LocalUnary, publi
     VERIFY(!status.ok());
     end(LocalAnswer{std::move(status), std::string(), nullptr});
   }
-  void finish(std::unique_ptr<ChunkSource> source) override { end(LocalAnswer{Status(), std::string(), std::move(source)}); }
+  void finish(std::unique_ptr<Source> source) override { end(LocalAnswer{Status(), std::string(), std::move(source)}); }
 
   void cancel() override {
     cancelled_ = true;
@@ -126,24 +126,24 @@ class LocalUnaryCall final : public detail::UnaryState, public LocalUnary, publi
 
 }  // namespace
 
-asio::awaitable<Result<std::string>> read_whole(asio::io_context& home, ChunkSource& source) {
-  struct Chunk {
-    explicit Chunk(asio::io_context& loop) : here(loop) {}
+asio::awaitable<Result<std::string>> read_whole(asio::io_context& home, Source& source) {
+  struct Arrival {
+    explicit Arrival(asio::io_context& loop) : here(loop) {}
     net::Wake here;
-    Result<std::string> bytes = std::string();
+    Result<Chunk> chunk = Chunk();
   };
-  const auto chunk = std::make_shared<Chunk>(home);
-  const auto take = [chunk](Result<std::string> bytes) {
-    chunk->bytes = std::move(bytes);
-    chunk->here.notify();
+  const auto arrival = std::make_shared<Arrival>(home);
+  const auto take = [arrival](Result<Chunk> chunk) {
+    arrival->chunk = std::move(chunk);
+    arrival->here.notify();
   };
   std::string message;
   message.reserve(source.size());
   while (message.size() < source.size()) {
     source.next(kChunkBytesMax, take);
-    co_await chunk->here.wait();
-    if (!chunk->bytes.ok()) co_return chunk->bytes.status();
-    message += *chunk->bytes;
+    co_await arrival->here.wait();
+    if (!arrival->chunk.ok()) co_return arrival->chunk.status();
+    message += *std::exchange(*arrival->chunk, nullptr);
   }
   co_return message;
 }
@@ -195,11 +195,10 @@ void LocalStream::close_send(Status why) {
 }
 
 // One message of a stream, in slices of its parts.
-class LocalStream::OutboundSource final : public ChunkSource {
+class LocalStream::OutboundSource final : public Source {
  public:
   // `stream` null: this is a preview, which leaves the stream's queue as it is.
-  OutboundSource(std::shared_ptr<LocalStream> stream, PartSource::Part first, PartSource::Part second,
-                 std::unique_ptr<PartSource> rest)
+  OutboundSource(std::shared_ptr<LocalStream> stream, Chunk first, Chunk second, std::unique_ptr<Source> rest)
       : stream_(std::move(stream)),
         size_(first->size() + (second ? second->size() : 0) + (rest ? rest->size() : 0)),
         part_(std::move(first)),
@@ -207,24 +206,23 @@ class LocalStream::OutboundSource final : public ChunkSource {
         rest_(std::move(rest)) {}
 
   uint64_t size() const override { return size_; }
-  std::unique_ptr<ChunkSource> preview() override {
-    std::unique_ptr<PartSource> copy = rest_ ? rest_->copy() : nullptr;
+  std::unique_ptr<Source> preview() override {
+    std::unique_ptr<Source> copy = rest_ ? rest_->preview() : nullptr;
     if (rest_ && !copy) return nullptr;
     return std::make_unique<OutboundSource>(nullptr, part_, next_part_, std::move(copy));
   }
   void next(size_t max, Done done) override {
     if (offset_ == part_->size() && next_part_ != nullptr) begin_part(std::move(next_part_));
     if (offset_ < part_->size()) return give(max, done);
-    rest_->next(max, [this, max, done = std::move(done)](Result<PartSource::Part> part) {
+    rest_->next(max, [this, max, done = std::move(done)](Result<Chunk> part) {
       if (!part.ok()) return done(part.status());
-      if (stream_ != nullptr && !stream_->cancelled_) stream_->unmade_ -= (*part)->size();
       begin_part(std::move(*part));
       give(max, done);
     });
   }
 
  private:
-  void begin_part(PartSource::Part part) {
+  void begin_part(Chunk part) {
     part_ = std::move(part);
     offset_ = 0;
   }
@@ -234,14 +232,14 @@ class LocalStream::OutboundSource final : public ChunkSource {
     // A caller that is blocked on its client must not pin a part that the stream no longer counts.
     if (offset_ == part_->size()) begin_part(std::make_shared<const std::string>());
     if (stream_ != nullptr) stream_->taken(slice.size());
-    done(std::move(slice));
+    done(make_chunk(std::move(slice)));
   }
 
   const std::shared_ptr<LocalStream> stream_;
   const uint64_t size_;
-  PartSource::Part part_, next_part_;
+  Chunk part_, next_part_;
   size_t offset_ = 0;  // in part_
-  const std::unique_ptr<PartSource> rest_;
+  const std::unique_ptr<Source> rest_;
 };
 
 asio::awaitable<std::optional<LocalAnswer>> LocalStream::receive_in_chunks() {
@@ -283,10 +281,7 @@ void LocalStream::taken(size_t bytes) {
   if (cancelled_) return;
   queued_ -= bytes;
   if (queued_ <= kStreamQueuedBytesMax && writable_.waiting()) writable_.notify();
-  if (above_ && queued_ <= kStreamQueuedBytesMax / 2) {
-    above_ = false;
-    if (drained_) drained_();
-  }
+  if (drain_mark_.is_reached(queued_) && drained_) drained_();
 }
 
 void LocalStream::cancel(Status why) {
@@ -295,7 +290,7 @@ void LocalStream::cancel(Status why) {
   ended_ = cancelled_ = true;
   why_ = std::move(why);
   outbox_.clear();
-  queued_ = unmade_ = 0;
+  queued_ = 0;
   close();
   answered_.notify();
 }
@@ -303,10 +298,7 @@ void LocalStream::cancel(Status why) {
 void LocalStream::end(Status why) {
   if (closed_ || ended_) return;
   if (why.code() == Code::kPermissionDenied) {  // What waits for the caller is not his to see any more.
-    for (const Outbound& message : outbox_) {
-      queued_ -= message.size();
-      unmade_ -= message.rest ? message.rest->size() : 0;
-    }
+    for (const Outbound& message : outbox_) queued_ -= message.size();
     outbox_.clear();
   }
   why_ = std::move(why);
@@ -353,7 +345,7 @@ bool LocalStream::try_write(std::string prefix, std::shared_ptr<const std::strin
   return true;
 }
 
-bool LocalStream::try_write_long(std::string prefix, std::unique_ptr<PartSource> rest) {
+bool LocalStream::try_write_long(std::string prefix, std::unique_ptr<Source> rest) {
   if (closed_) return false;
   queue({std::move(prefix), nullptr, std::move(rest)});
   return true;
@@ -362,8 +354,7 @@ bool LocalStream::try_write_long(std::string prefix, std::unique_ptr<PartSource>
 void LocalStream::queue(Outbound message) {
   if (core_->message_observer) core_->message_observer(method_->path, false, message.size());
   queued_ += message.size();
-  unmade_ += message.rest ? message.rest->size() : 0;
-  if (queued_ > kStreamQueuedBytesMax) above_ = true;
+  drain_mark_.raise(queued_);
   outbox_.push_back(std::move(message));
   answered_.notify();
 }

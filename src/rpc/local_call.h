@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "net/wake.h"
+#include "rpc/flow/drain_mark.h"
 #include "rpc/metadata.h"
 #include "rpc/server.h"
 
@@ -36,11 +37,11 @@ struct LocalCaller {
 struct LocalAnswer {
   base::Status status;
   std::string message;
-  std::unique_ptr<ChunkSource> source;
+  std::unique_ptr<Source> source;
 };
 
 // All bytes of `source`, which outlives the coroutine.
-asio::awaitable<base::Result<std::string>> read_whole(asio::io_context& home, ChunkSource& source);
+asio::awaitable<base::Result<std::string>> read_whole(asio::io_context& home, Source& source);
 
 // A unary call under way, as its caller sees it.
 class LocalUnary {
@@ -78,9 +79,8 @@ class LocalStream final : public ServerStream, public std::enable_shared_from_th
   asio::awaitable<base::Result<std::optional<std::string>>> read() override;
   asio::awaitable<base::Status> write(std::string message) override;
   bool try_write(std::string prefix, std::shared_ptr<const std::string> shared) override;
-  bool try_write_long(std::string prefix, std::unique_ptr<PartSource> rest) override;
+  bool try_write_long(std::string prefix, std::unique_ptr<Source> rest) override;
   size_t queued_bytes() const override { return queued_; }
-  size_t unmade_bytes() const override { return unmade_; }
   void on_drained(std::function<void()> callback) override { drained_ = std::move(callback); }
   void on_closed(std::function<void()> callback) override;
   bool closed() const override { return closed_; }
@@ -91,7 +91,7 @@ class LocalStream final : public ServerStream, public std::enable_shared_from_th
   struct Outbound {
     std::string own;
     std::shared_ptr<const std::string> shared;
-    std::unique_ptr<PartSource> rest;
+    std::unique_ptr<Source> rest;
     size_t size() const { return own.size() + (shared ? shared->size() : 0) + (rest ? rest->size() : 0); }
   };
   void queue(Outbound message);
@@ -116,8 +116,7 @@ class LocalStream final : public ServerStream, public std::enable_shared_from_th
   std::vector<std::function<void()>> closed_callbacks_;
   std::function<void()> drained_;
   size_t queued_ = 0;
-  size_t unmade_ = 0;  // of queued_
-  bool above_ = false;  // queued_ has been over the limit since drained_ was called last
+  DrainMark drain_mark_;
   bool send_closed_ = false;
   bool closed_ = false;
   bool end_observed_ = false;

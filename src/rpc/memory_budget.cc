@@ -3,47 +3,48 @@
 #include <algorithm>
 
 namespace rpc {
+namespace {
+
+size_t left_of(size_t total, size_t taken) { return total - std::min(taken, total); }
+
+}  // namespace
 
 MemoryBudget::MemoryBudget(size_t limit_bytes, size_t response_share_max)
-    : limit_bytes_(limit_bytes == 0 ? kMemoryBudgetDefaultMax : limit_bytes),
+    : limit_bytes_(limit_bytes == 0 ? kMemoryBudgetDefaultMax : std::min(limit_bytes, SIZE_MAX / 8)),
       response_bytes_max_(std::min(limit_bytes_ / 4, response_share_max)) {}
 
-bool CacheReservation::resize(size_t bytes) {
-  const size_t change = bytes - std::exchange(bytes_, bytes);  // modulo 2^64
-  const size_t total = budget_->cached_bytes_.fetch_add(change, std::memory_order_relaxed) + change;
-  // One reservation may have any size, or a pair larger than the limit would be read again for each of its chunks.
-  return total <= budget_->response_bytes_max() / 2 || total - bytes <= budget_->response_bytes_max() / 8;
+Room MemoryBudget::request_room() const {
+  const size_t with_reserve = std::clamp(left_of(limit_bytes_ / 8 * 7, outbound_bytes()), limit_bytes_ / 4, limit_bytes_ / 2);
+  return {with_reserve - request_reserve_bytes(), request_bytes()};
 }
 
-MemoryAccount::~MemoryAccount() {
-  size_t requests = request_bytes_, responses = response_bytes_.load(std::memory_order_relaxed);
-  release_request(requests);
-  hold_response(0, responses);
+Room MemoryBudget::outbound_room() const {
+  const size_t requests = std::clamp(request_bytes() + request_reserve_bytes(), limit_bytes_ / 4, limit_bytes_ / 2);
+  return {limit_bytes_ / 8 * 7 - requests, outbound_bytes()};
 }
 
-bool MemoryAccount::hold_request(size_t bytes, size_t& held) {
-  if (bytes == held) return true;
-  const bool grows = bytes > held;
-  const size_t change = bytes - std::exchange(held, bytes);  // modulo 2^64
-  const bool was_heavy = request_bytes_ > kLightConnectionBytes;
-  request_bytes_ += change;
-  const bool is_heavy = request_bytes_ > kLightConnectionBytes;
-  if (is_heavy && !was_heavy) budget_->heavy_connections_.fetch_add(1, std::memory_order_relaxed);
-  if (was_heavy && !is_heavy) budget_->heavy_connections_.fetch_sub(1, std::memory_order_relaxed);
-  const size_t total = budget_->request_bytes_.fetch_add(change, std::memory_order_relaxed) + change;
-  if (!grows || !is_heavy || total <= budget_->request_bytes_max()) return true;
-  // A connection that holds less than half of its fair share is not refused.
-  const size_t heavy = budget_->heavy_connections_.load(std::memory_order_relaxed);
-  if (request_bytes_ * heavy < budget_->request_bytes_max() / 2) return true;
-  budget_->refusals_.fetch_add(1, std::memory_order_relaxed);
-  return false;
+Room MemoryBudget::watch_room() const {
+  const size_t used = bytes(Use::kWatch);
+  return {std::min(limit_bytes_ / 4, used + outbound_room().free()), used};
 }
 
-void MemoryAccount::hold_response(size_t bytes, size_t& held) const {
-  if (bytes == held) return;
-  const size_t change = bytes - std::exchange(held, bytes);  // modulo 2^64
-  response_bytes_.fetch_add(change, std::memory_order_relaxed);
-  budget_->unsent_bytes_.fetch_add(change, std::memory_order_relaxed);
+// Other uses never take all of it, so that the responses that wait get their turn.
+Room MemoryBudget::shared_room() const {
+  const size_t used = bytes(Use::kShared) + bytes(Use::kPromised);
+  const Room outbound = outbound_room();
+  const size_t left = left_of(outbound.capacity, left_of(outbound.used, used));
+  return {std::clamp(left, response_bytes_max_ / 4, 2 * response_bytes_max_), used};
+}
+
+size_t MemoryBudget::shared_bytes_max() const {
+  const size_t others = request_bytes() + left_of(outbound_bytes(), bytes(Use::kShared) + bytes(Use::kPromised));
+  return std::clamp(left_of(limit_bytes_, others), limit_bytes_ / 8, limit_bytes_ / 4 * 3);
+}
+
+// One cache may have any size, or a pair larger than the limit would be read again for each of its chunks.
+bool MemoryBudget::may_keep_cache(size_t held) const {
+  const size_t total = bytes(Use::kCache);
+  return (total <= response_bytes_max_ / 2 && outbound_room().free() > 0) || total - held <= response_bytes_max_ / 8;
 }
 
 }  // namespace rpc

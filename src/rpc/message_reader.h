@@ -37,6 +37,7 @@ class MessageReader {
   uint8_t format() const { return static_cast<uint8_t>(prefix_[0]); }
   // Since kMessage until the next call of next().
   std::string& message() { return message_; }
+  const std::string& message() const { return message_; }
   // A prefix has arrived, but not all of its message. (grpc-go takes a cut prefix for a clean end.)
   bool mid_message() const { return prefix_bytes_ == kMessagePrefixBytes && !complete_; }
   size_t buffered_bytes() const { return message_.size(); }

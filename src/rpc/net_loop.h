@@ -8,6 +8,7 @@
 #include <deque>
 #include <list>
 #include <memory>
+#include <optional>
 #include <string>
 #include <unordered_set>
 #include <vector>
@@ -16,7 +17,7 @@
 #include "base/status.h"
 #include "net/readiness_probe.h"
 #include "net/timer_queue.h"
-#include "rpc/reservations.h"
+#include "rpc/flow/inflow.h"
 
 namespace rpc {
 
@@ -43,13 +44,12 @@ struct CallMessage {
     kPull,       // number: the source shall produce up to so much
     kDead,       // status: the stream is over; the last message in this direction
     // home -> owner
-    kReply,       // bytes: the answer of a unary call; number: what is counted for it; the home half is done
+    kReply,       // bytes: the answer of a unary call; the home half is done
     kFailure,     // status: instead of an answer; the home half is done
     kSource,      // number: size of an answer that follows in chunks
-    kChunk,       // bytes
+    kChunk,       // shared: of that answer, or of a stream's long message
     kChunkError,  // status: kUnavailable only if the source is safe to retry
-    kSend,        // bytes, shared: one message of a stream; number: its size if more of it follows as kPart, else 0
-    kPart,        // shared
+    kSend,        // bytes, shared: one message of a stream; number: its size if more of it follows in chunks, else 0
     kConsumed,    // number: window credit to give back; one message was read
     kEnd,         // status: the stream handler has returned; number: 1 if the stream was revoked
     kReleased,    // the home half is done; the last message in this direction
@@ -74,7 +74,9 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   bool is_home() const { return &io_ == &home_; }
   const base::Clock& clock() const { return clock_; }
   net::TimerQueue& timers() { return timers_; }
-  Reservations& reservations() { return reservations_; }
+  // `loops`: how many share the budget. REQUIRES: before the first connection.
+  void set_budget(const MemoryBudget& budget, size_t loops) { inflows_.emplace(timers_, budget, loops); }
+  InflowScheduler& inflows() { return *inflows_; }
   // Valid within a turn only: connections share them.
   char* read_buffer() { return read_buffer_.get(); }
   std::string& out_buffer() { return out_buffer_; }
@@ -143,7 +145,7 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   const base::Clock& clock_;
   const std::shared_ptr<ServerCore> core_;
   alignas(kCacheLineBytes) net::TimerQueue timers_;
-  Reservations reservations_{timers_};
+  std::optional<InflowScheduler> inflows_;
   net::ReadinessProbe& others_;
   std::unique_ptr<char[]> read_buffer_;
   std::string out_buffer_;

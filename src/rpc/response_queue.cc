@@ -1,6 +1,7 @@
 #include "rpc/response_queue.h"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "base/verify.h"
@@ -10,18 +11,6 @@ namespace rpc {
 namespace {
 
 constexpr base::Duration kRoomPollInterval = std::chrono::milliseconds(10);
-
-struct ReservedRoom {
-  ReservedRoom(std::shared_ptr<MemoryBudget> of, size_t size) : budget(std::move(of)), bytes(size) {
-    budget->whole().reserved_bytes += bytes;
-  }
-  ~ReservedRoom() { budget->whole().reserved_bytes -= bytes; }
-  ReservedRoom(const ReservedRoom&) = delete;
-  ReservedRoom& operator=(const ReservedRoom&) = delete;
-
-  const std::shared_ptr<MemoryBudget> budget;
-  const size_t bytes;
-};
 
 }  // namespace
 
@@ -34,7 +23,8 @@ ResponseQueue::~ResponseQueue() { budget_->whole().queue = nullptr; }
 
 bool ResponseQueue::has_room(const MemoryAccount* account) {
   const ResponseQueue* queue = account == nullptr ? nullptr : account->budget().whole().queue;
-  return queue == nullptr || (queue->lines_.empty() && !queue->is_full());
+  return queue == nullptr ||
+         (!queue->is_contended_ && !queue->is_full() && queue->is_within_share(*account) && !queue->line_of_.contains(account));
 }
 
 bool ResponseQueue::has_room_for(const MemoryAccount* account, std::string_view response) {
@@ -46,7 +36,8 @@ void ResponseQueue::wait(const MemoryAccount& account, size_t bytes, std::functi
   VERIFY(!has_room(&account));
   ResponseQueue& queue = *account.budget().whole().queue;
   const auto [line, is_new] = queue.line_of_.try_emplace(&account);
-  if (is_new) line->second = queue.lines_.insert(queue.lines_.end(), Line{&account, {}, false});
+  if (is_new) line->second = queue.lines_.insert(queue.lines_.end(), Line{account.shared_from_this(), {}, queue.now(), false});
+  queue.is_contended_ = queue.is_contended_ || queue.is_within_share(account);
   line->second->waiters.push_back({bytes, std::move(wanted), std::move(granted)});
   queue.schedule_poll();
 }
@@ -57,8 +48,30 @@ void ResponseQueue::stop() {
 }
 
 // The size of the next response does not count, so that one of any size gets its turn.
-bool ResponseQueue::is_full() const {
-  return budget_->whole().block_bytes + budget_->whole().reserved_bytes >= budget_->whole_bytes_before_wait();
+bool ResponseQueue::is_within_share(const MemoryAccount& account) const {
+  const Room room = budget_->shared_room();
+  const size_t held = account.unread_bytes() + account.bytes(Use::kPromised);
+  return room.used <= room.capacity / 2 || held <= kGuaranteedBytes || room.headroom(held) > 0;
+}
+
+// A client that has stopped reading may be waiting for this very response before it reads the others.
+bool ResponseQueue::may_go(const Line& line) const {
+  return is_within_share(*line.account) || now() - std::max(line.since, line.account->read_at()) >= kStallTime;
+}
+
+// The line whose first waiter is next, or the end.
+ResponseQueue::Lines::iterator ResponseQueue::choose() {
+  const auto due = [](const Line& line) { return line.since + line.account->read_time(); };
+  const bool prefers_newest = is_full();
+  auto chosen = lines_.end();
+  for (auto line = lines_.begin(); line != lines_.end(); ++line) {
+    if (!may_go(*line)) {
+      if (!line->waiters.front().wanted()) return line;
+    } else if (chosen == lines_.end() || (prefers_newest ? !line->was_served : due(*line) < due(*chosen))) {
+      chosen = line;
+    }
+  }
+  return chosen;
 }
 
 void ResponseQueue::schedule_poll() {
@@ -70,19 +83,21 @@ void ResponseQueue::poll() {
   constexpr base::Duration kPollTimeMax = std::chrono::milliseconds(5);  // A granted response may be built at once.
   is_polling_ = false;
   const base::Instant end = now() + kPollTimeMax;
-  while (!lines_.empty() && now() < end) {
-    auto line = lines_.begin();
-    if (is_full()) {
-      const auto last = std::ranges::find(lines_.rbegin(), lines_.rend(), false, &Line::was_served);
-      if (last != lines_.rend()) line = std::prev(last.base());
+  while (now() < end) {
+    const auto line = choose();
+    is_contended_ = line != lines_.end();
+    if (!is_contended_) break;
+    std::shared_ptr<Reservation> room;
+    if (line->waiters.front().wanted()) {
+      while (is_full()) {
+        if (!abort_stalled()) return schedule_poll();
+      }
+      room = std::make_shared<Reservation>(line->account, Use::kPromised);
+      room->resize(line->waiters.front().bytes);
     }
-    const bool is_wanted = line->waiters.front().wanted();
-    while (is_wanted && is_full()) {
-      if (!abort_stalled()) return schedule_poll();
-    }
-    const Waiter waiter = pop(line);
-    waiter.granted(is_wanted ? reserve(waiter.bytes) : nullptr);
+    pop(line).granted(std::move(room));
   }
+  is_contended_ = is_contended_ && !lines_.empty();
   if (!lines_.empty()) schedule_poll();
 }
 
@@ -102,15 +117,14 @@ ResponseQueue::Waiter ResponseQueue::pop(Lines::iterator line) {
   Waiter waiter = std::move(line->waiters.front());
   line->waiters.pop_front();
   line->was_served = true;
+  line->since = now();
   if (line->waiters.empty()) {
-    line_of_.erase(line->account);
+    line_of_.erase(line->account.get());
     lines_.erase(line);
   } else {
     lines_.splice(lines_.end(), lines_, line);
   }
   return waiter;
 }
-
-ResponseQueue::Reservation ResponseQueue::reserve(size_t bytes) const { return std::make_shared<ReservedRoom>(budget_, bytes); }
 
 }  // namespace rpc

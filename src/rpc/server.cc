@@ -41,9 +41,7 @@ class Server::Impl {
 
   void set_memory_budget(std::shared_ptr<MemoryBudget> budget) {
     VERIFY(listeners.empty() && connections == 0);
-    for (const std::shared_ptr<NetLoop>& loop : loops) {
-      loop->reservations().set_bytes_max(budget->reserved_bytes_max() / loops.size());
-    }
+    for (const std::shared_ptr<NetLoop>& loop : loops) loop->set_budget(*budget, loops.size());
     core->budget = std::move(budget);
   }
 

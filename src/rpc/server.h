@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "rpc/metadata.h"
+#include "rpc/source.h"
 #include "wire/method_kind.h"
 
 namespace net {
@@ -25,49 +26,6 @@ namespace rpc {
 
 class MemoryAccount;
 class MemoryBudget;
-
-// A response message that is produced while the socket drains. The length prefix comes from size(), so it must be exact.
-class ChunkSource {
- public:
-  using Done = std::function<void(base::Result<std::string>)>;
-  virtual ~ChunkSource() = default;
-  // Bytes of the whole message.
-  virtual uint64_t size() const = 0;
-  // Hands over the next 1..max bytes (at most `max`), at once or later, on the home loop. Never called while one is under
-  // way, nor after size() bytes. An error ends the call; see is_safe_to_retry().
-  virtual void next(size_t max, Done done) = 0;
-  // Another source of the same bytes, or null if there can be none. It must be read to its end before this one is read.
-  // REQUIRES: before next(), and only once.
-  virtual std::unique_ptr<ChunkSource> preview() { return nullptr; }
-  // How many things the message tells of, for logs.
-  virtual int64_t count() const { return 0; }
-  // The message without its key-value pairs, for the audit log; may be empty.
-  virtual std::string_view outline() const { return {}; }
-
-  // Whether the call has changed nothing, so that its client may repeat it if next() fails. Otherwise the client gets kUnknown
-  // for any such error, because clients and proxies repeat calls that end with some other codes.
-  bool is_safe_to_retry() const { return is_safe_to_retry_; }
-  void set_safe_to_retry(bool is_safe) { is_safe_to_retry_ = is_safe; }
-
- private:
-  bool is_safe_to_retry_ = false;
-};
-
-// The end of a stream's message, made while the client takes what is before it. Parts may be shared with other streams.
-class PartSource {
- public:
-  using Part = std::shared_ptr<const std::string>;
-  using Done = std::function<void(base::Result<Part>)>;
-  virtual ~PartSource() = default;
-  // Of all parts.
-  virtual uint64_t size() const = 0;
-  // Hands over the next part, which is not empty, at once or later, on the home loop, and touches nothing of its own
-  // afterwards. Never called while one is under way, nor after size() bytes. An error ends the stream. `max` bytes are
-  // reserved for the part; only one that is shared may be longer.
-  virtual void next(size_t max, Done done) = 0;
-  // Another source of the same parts, or null. REQUIRES: before next().
-  virtual std::unique_ptr<PartSource> copy() const { return nullptr; }
-};
 
 // The result of a method's Preparer.
 struct Prepared {
@@ -90,7 +48,7 @@ struct FinishedUnary {
   const CallContext& context;
   std::string_view request;
   std::string_view response;    // the message; empty with `source` and without an answer
-  const ChunkSource* source;    // what makes the message; null: `response` is it
+  const Source* source;    // what makes the message; null: `response` is it
   base::Status status;
   base::Duration took;
 };
@@ -106,7 +64,7 @@ class UnaryState {
   virtual bool cancelled() const = 0;
   virtual void finish(std::string message) = 0;
   virtual void finish(base::Status status) = 0;
-  virtual void finish(std::unique_ptr<ChunkSource> source) = 0;
+  virtual void finish(std::unique_ptr<Source> source) = 0;
 
  protected:
   ~UnaryState() = default;  // whoever made it deletes it
@@ -138,7 +96,7 @@ class UnaryCall {
   // REQUIRES: on the home loop, once. `message` is the response message without the gRPC prefix.
   void finish(std::string message);
   void finish(base::Status status);  // ok is not allowed here
-  void finish(std::unique_ptr<ChunkSource> source);
+  void finish(std::unique_ptr<Source> source);
 
  private:
   detail::UnaryHold state_;
@@ -158,11 +116,10 @@ class ServerStream {
   // stream is dead. The caller watches queued_bytes().
   virtual bool try_write(std::string prefix, std::shared_ptr<const std::string> shared) = 0;
   // The same for `prefix` and what `rest` will give. Messages queued later wait for its end.
-  virtual bool try_write_long(std::string prefix, std::unique_ptr<PartSource> rest) = 0;
+  virtual bool try_write_long(std::string prefix, std::unique_ptr<Source> rest) = 0;
   virtual size_t queued_bytes() const = 0;
-  // Of these, what is not made yet and takes no memory.
-  virtual size_t unmade_bytes() const { return 0; }
-  // Called once on the home loop each time the queue has drained to at most half of kStreamQueuedBytesMax after being above.
+  // Called on the home loop each time the queue has drained to half of kStreamQueuedBytesMax after being above it, and to
+  // nothing after being above kChunkBytesMin.
   virtual void on_drained(std::function<void()> callback) = 0;
   // Called once when the stream dies (client reset, connection lost, server stop); at once if it is dead.
   virtual void on_closed(std::function<void()> callback) = 0;
@@ -232,7 +189,7 @@ class HttpCall {
   virtual asio::awaitable<std::optional<std::string>> read() = 0;
   // Of a streamed request: all of its body was read. nullopt without it: the body was cut.
   virtual bool body_complete() const = 0;
-  // Of a duplex or upgraded request: the handler keeps this much input. Beyond the memory budget, the request is closed.
+  // Of a duplex or upgraded request: the handler keeps this much input, which counts against the memory budget.
   virtual void hold_body_bytes(size_t /*bytes*/) {}
   virtual bool closed() const = 0;  // the client has gone
   virtual void on_closed(std::function<void()> callback) = 0;

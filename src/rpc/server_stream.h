@@ -10,6 +10,7 @@
 
 #include "net/wake.h"
 #include "rpc/call.h"
+#include "rpc/flow/drain_mark.h"
 
 namespace rpc {
 
@@ -21,9 +22,8 @@ class StreamHandle final : public ServerStream, public std::enable_shared_from_t
   asio::awaitable<base::Result<std::optional<std::string>>> read() override;
   asio::awaitable<base::Status> write(std::string message) override;
   bool try_write(std::string prefix, std::shared_ptr<const std::string> shared) override;
-  bool try_write_long(std::string prefix, std::unique_ptr<PartSource> rest) override;
+  bool try_write_long(std::string prefix, std::unique_ptr<Source> rest) override;
   size_t queued_bytes() const override { return queued_; }
-  size_t unmade_bytes() const override { return unmade_; }
   void on_drained(std::function<void()> callback) override { drained_ = std::move(callback); }
   void on_closed(std::function<void()> callback) override;
   bool closed() const override { return closed_; }
@@ -45,13 +45,13 @@ class StreamHandle final : public ServerStream, public std::enable_shared_from_t
   struct Outbound {
     std::string bytes;
     std::shared_ptr<const std::string> shared;
-    std::unique_ptr<PartSource> rest;  // null: the message is whole
+    std::unique_ptr<Source> rest;  // null: the message is whole
   };
   void send(Outbound message);
   void send_waiting();
   void hand_over(CallMessage::Kind kind, std::string bytes, std::shared_ptr<const std::string> shared, uint64_t number = 0);
   size_t write_limit() const;
-  void take_part(base::Result<PartSource::Part> part);
+  void take_part(base::Result<Chunk> part);
   void observe_read();
   void release_if_done();
 
@@ -67,14 +67,13 @@ class StreamHandle final : public ServerStream, public std::enable_shared_from_t
   std::vector<std::function<void()>> closed_callbacks_;
   std::function<void()> drained_;
   size_t queued_ = 0;
-  size_t unmade_ = 0;               // of queued_
   size_t handed_ = 0;               // of queued_: what the call has
   std::deque<Outbound> waiting_;    // behind a message that is being made
-  std::unique_ptr<PartSource> making_;  // null: none is
+  std::unique_ptr<Source> making_;  // null: none is
   uint64_t left_to_make_ = 0;       // of it
   bool asked_ = false;              // making_ is at its next part
   bool has_begun_ = false;          // a part of making_ was handed over
-  bool above_ = false;  // queued_ has been over the limit since drained_ was called last
+  DrainMark drain_mark_;
   bool half_closed_ = false;
   bool end_observed_ = false;
   bool closed_ = false;

@@ -12,14 +12,10 @@ namespace rpc {
 class ResponseBlock {
  public:
   ResponseBlock(std::shared_ptr<MemoryBudget> budget, std::string_view content)
-      : bytes_(content.begin(), content.end()), budget_(std::move(budget)), held_(budget_) {
-    held_.resize(bytes_.size());
-    budget_->whole().block_bytes += bytes_.size();
+      : bytes_(content.begin(), content.end()), budget_(std::move(budget)), memory_(budget_, Use::kShared) {
+    memory_.resize(bytes_.size());
   }
-  ~ResponseBlock() {
-    budget_->whole().blocks.erase(bytes());
-    budget_->whole().block_bytes -= bytes_.size();
-  }
+  ~ResponseBlock() { budget_->whole().blocks.erase(bytes()); }
   ResponseBlock(const ResponseBlock&) = delete;
   ResponseBlock& operator=(const ResponseBlock&) = delete;
 
@@ -36,7 +32,7 @@ class ResponseBlock {
   // The terminator of a string would put a full block into the allocator's next size class, which is a quarter larger.
   const std::vector<char> bytes_;
   const std::shared_ptr<MemoryBudget> budget_;
-  HeldBytes held_;
+  Reservation memory_;
 };
 
 bool SharedResponse::is_kept(const MemoryBudget& budget, std::string_view bytes) {
@@ -68,15 +64,21 @@ SharedResponse::~SharedResponse() { delist(); }
 
 base::Instant SharedResponse::now() const { return whole().queue != nullptr ? whole().queue->now() : base::Instant{}; }
 
-base::Instant SharedResponse::active_at() const { return std::max(began_at_, account_->read_at_); }
+base::Instant SharedResponse::active_at() const { return std::max(began_at_, account_->read_at()); }
 
 void SharedResponse::enlist() {
   if (!blocks_.empty()) place_ = whole().responses.insert(whole().responses.end(), this);
+  set_unread(left_);
+}
+
+void SharedResponse::set_unread(size_t bytes) {
+  account_->unread_bytes_.fetch_add(bytes - std::exchange(unread_bytes_, bytes), std::memory_order_relaxed);  // modulo 2^64
 }
 
 void SharedResponse::delist() {
   if (place_) whole().responses.erase(*place_);
   place_.reset();
+  set_unread(0);
   account_->backlog_bytes_.fetch_sub(std::exchange(backlog_bytes_, 0), std::memory_order_relaxed);
 }
 
@@ -88,10 +90,11 @@ void SharedResponse::abort() {
 // The largest response does not count, so that it may have any size.
 void SharedResponse::enforce_limit() {
   const std::list<SharedResponse*>& responses = whole().responses;
-  const size_t bytes_max = account_->budget().whole_bytes_max();
-  while (whole().block_bytes > bytes_max && responses.front() != this) {
+  const MemoryBudget& budget = account_->budget();
+  const size_t bytes_max = budget.shared_bytes_max();
+  while (budget.bytes(Use::kShared) > bytes_max && responses.front() != this) {
     const uint64_t largest = (*std::ranges::max_element(responses, {}, &SharedResponse::left))->left();
-    if (whole().block_bytes <= bytes_max + largest) break;
+    if (budget.bytes(Use::kShared) <= bytes_max + largest) break;
     responses.front()->abort();
   }
 }
@@ -112,17 +115,19 @@ base::Result<std::string> SharedResponse::take(size_t max) {
     offset_ = 0;
   }
   left_ -= chunk.size();
+  set_unread(left_);
+  account_->note_read(now());
   if (blocks_.size() < blocks_before) {
-    account_->read_at_ = now();
+    if (blocks_.empty()) account_->read_time_ = now() - began_at_;
     blocks_.empty() ? delist() : whole().responses.splice(whole().responses.end(), whole().responses, *place_);
   }
   return chunk;
 }
 
-void SharedResponse::next(size_t max, PartSource::Done done) {
+void SharedResponse::next(size_t max, Done done) {
   base::Result<std::string> chunk = take(max);
   if (!chunk.ok()) return done(chunk.status());
-  done(std::make_shared<const std::string>(std::move(*chunk)));
+  done(make_chunk(std::move(*chunk)));
 }
 
 std::unique_ptr<SharedResponse> SharedResponse::copy_for(const MemoryAccount& account) const {

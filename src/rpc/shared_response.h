@@ -5,8 +5,8 @@
 //   [header 1 ..][ block ][ block ][ block ]
 //     [header 2 ]    "        "        "
 //
-// Invariant: the blocks take at most MemoryBudget::whole_bytes_max() and one response. A new response aborts the least recently
-// read ones to keep that true, so a handler that can wait should do so first (response_queue.h). Owner: the home loop.
+// Invariant: the blocks take at most MemoryBudget::shared_bytes_max() and one response. A new response aborts the least
+// recently read ones to keep that true, so a handler that can wait should do so first (response_queue.h). Owner: the home loop.
 #pragma once
 
 #include <cstddef>
@@ -26,7 +26,7 @@ namespace rpc {
 // A stream has backpressure, so it may queue a message up to this size as it is, even without room.
 inline constexpr size_t kStreamWholeBytesMax = 40 << 10;
 
-class SharedResponse final : public ChunkSource, public PartSource {
+class SharedResponse final : public Source {
  public:
   static constexpr size_t kBlockBytes = 16 << 10;
   static constexpr size_t kUnsharedBytesMax = 4 << 10;
@@ -51,15 +51,13 @@ class SharedResponse final : public ChunkSource, public PartSource {
   // Releases the blocks.
   void abort();
   bool is_aborted() const { return blocks_.empty() && left_ > 0; }
-  // When this response began, or its connection last took a block of any response.
+  // When this response began, or its client was last seen to read.
   base::Instant active_at() const;
 
-  void next(size_t max, ChunkSource::Done done) override { done(take(max)); }
-  void next(size_t max, PartSource::Done done) override;
+  void next(size_t max, Done done) override;
   // A copy is in no connection's backlog. REQUIRES: nothing has been taken.
   std::unique_ptr<SharedResponse> copy_for(const MemoryAccount& account) const;
-  std::unique_ptr<PartSource> copy() const override { return copy_for(*account_); }
-  std::unique_ptr<ChunkSource> preview() override { return copy_for(*account_); }
+  std::unique_ptr<Source> preview() override { return copy_for(*account_); }
 
  private:
   using Blocks = std::vector<std::shared_ptr<const ResponseBlock>>;
@@ -68,13 +66,14 @@ class SharedResponse final : public ChunkSource, public PartSource {
   base::Instant now() const;
   void enlist();
   void delist();
+  void set_unread(size_t bytes);
   void enforce_limit();
 
   const std::shared_ptr<const MemoryAccount> account_;
   const base::Instant began_at_ = now();
-  size_t backlog_bytes_ = 0;
-  Blocks blocks_;      // the next to be read is at the back
-  size_t offset_ = 0;  // in that block
+  size_t backlog_bytes_ = 0, unread_bytes_ = 0;  // its parts of the account's
+  Blocks blocks_;                                // the next to be read is at the back
+  size_t offset_ = 0;                            // in that block
   const uint64_t size_;
   uint64_t left_;
   std::optional<std::list<SharedResponse*>::iterator> place_;  // in WholeResponses::responses

@@ -16,7 +16,7 @@ class ReadAttempt final : public detail::UnaryState {
   using Handler = std::shared_ptr<const UnaryHandler>;
 
   // `room`: null for the first attempt.
-  static void start(const Handler& read, UnaryCall call, ResponseQueue::Reservation room) {
+  static void start(const Handler& read, UnaryCall call, ResponseQueue::Grant room) {
     (*read)(UnaryCall(detail::UnaryHold(new ReadAttempt(read, std::move(call), std::move(room)))));
   }
 
@@ -24,26 +24,24 @@ class ReadAttempt final : public detail::UnaryState {
   std::string_view request() const override { return call_.request(); }
   bool cancelled() const override { return call_.cancelled(); }
   void finish(base::Status status) override { std::unique_ptr<ReadAttempt>(this)->call_.finish(std::move(status)); }
-  void finish(std::unique_ptr<ChunkSource> source) override {
-    std::unique_ptr<ReadAttempt>(this)->call_.finish(std::move(source));
-  }
+  void finish(std::unique_ptr<Source> source) override { std::unique_ptr<ReadAttempt>(this)->call_.finish(std::move(source)); }
   void finish(std::string message) override {
     const std::unique_ptr<ReadAttempt> self(this);
     const MemoryAccount* account = context().connection;
     if (room_ == nullptr && !ResponseQueue::has_room_for(account, message)) return repeat_with_room(message.size());
     if (!SharedResponse::is_needed(account, message.size())) return call_.finish(std::move(message));
-    std::unique_ptr<ChunkSource> source = std::make_unique<SharedResponse>(*account, message);
+    std::unique_ptr<Source> source = std::make_unique<SharedResponse>(*account, message);
     source->set_safe_to_retry(true);
     call_.finish(std::move(source));
   }
 
  private:
-  ReadAttempt(Handler read, UnaryCall call, ResponseQueue::Reservation room)
+  ReadAttempt(Handler read, UnaryCall call, ResponseQueue::Grant room)
       : read_(std::move(read)), call_(std::move(call)), room_(std::move(room)) {}
 
   void repeat_with_room(size_t bytes) {
     const auto call = std::make_shared<UnaryCall>(std::move(call_));
-    const auto repeat = [read = read_, call](ResponseQueue::Reservation room) {
+    const auto repeat = [read = read_, call](ResponseQueue::Grant room) {
       if (call->cancelled()) return call->finish(base::Status(base::Code::kCancelled, "context canceled"));
       start(read, std::move(*call), std::move(room));
     };
@@ -52,7 +50,7 @@ class ReadAttempt final : public detail::UnaryState {
 
   const Handler read_;
   UnaryCall call_;
-  const ResponseQueue::Reservation room_;
+  const ResponseQueue::Grant room_;
 };
 
 }  // namespace

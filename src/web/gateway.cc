@@ -288,7 +288,7 @@ struct Exchange : std::enable_shared_from_this<Exchange> {
 };
 
 // Streams a response that is too large for memory. If reading fails, the connection is closed.
-asio::awaitable<void> send_source(std::shared_ptr<Exchange> exchange, std::unique_ptr<rpc::ChunkSource> source) {
+asio::awaitable<void> send_source(std::shared_ptr<Exchange> exchange, std::unique_ptr<rpc::Source> source) {
   exchange->call->begin(200, exchange->answer_headers());
   JsonFormat format;
   format.type = exchange->route.response;

@@ -220,7 +220,7 @@ class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
   }
 
   // No other frame may be written until this one is complete. After an error the connection is broken off.
-  asio::awaitable<Status> send_long(std::unique_ptr<rpc::ChunkSource> source, JsonFormat format) {
+  asio::awaitable<Status> send_long(std::unique_ptr<rpc::Source> source, JsonFormat format) {
     is_in_frame_ = true;
     Status sent = co_await send_json(call_, std::move(source), format);
     if (!sent.ok()) {

@@ -36,8 +36,8 @@ class JsonPieces {
   bool has_begun_ = false;
 };
 
-asio::awaitable<base::Result<uint64_t>> measure_json(std::shared_ptr<rpc::HttpCall> call,
-                                                     std::unique_ptr<rpc::ChunkSource> source, JsonFormat format) {
+asio::awaitable<base::Result<uint64_t>> measure_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::Source> source,
+                                                     JsonFormat format) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   JsonPieces pieces(std::make_shared<SourceReader>(executor, std::move(source), call->request()), format);
   uint64_t bytes = 0;
@@ -53,9 +53,9 @@ asio::awaitable<base::Result<uint64_t>> measure_json(std::shared_ptr<rpc::HttpCa
 
 }  // namespace
 
-asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::ChunkSource> source,
+asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::Source> source,
                                         JsonFormat format) {
-  std::unique_ptr<rpc::ChunkSource> preview = source->preview();
+  std::unique_ptr<rpc::Source> preview = source->preview();
   if (preview == nullptr) co_return base::Status(base::Code::kInternal, "the length of the response is unknown");
   const base::Result<uint64_t> bytes = co_await measure_json(call, std::move(preview), format);
   if (!bytes.ok()) co_return bytes.status();
@@ -70,7 +70,7 @@ asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std
   co_return co_await send_json_in_chunks(call, std::move(source), format);
 }
 
-asio::awaitable<base::Status> send_json_in_chunks(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::ChunkSource> source,
+asio::awaitable<base::Status> send_json_in_chunks(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::Source> source,
                                                   JsonFormat format) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   JsonPieces pieces(std::make_shared<SourceReader>(executor, std::move(source), call->request()), format);

@@ -1,4 +1,4 @@
-// Lets a coroutine read a message that arrives in chunks (rpc::ChunkSource), for an HTTP client whose account each chunk
+// Lets a coroutine read a message that arrives in chunks (rpc::Source), for an HTTP client whose account each chunk
 // is reserved in. Owner: core loop.
 #pragma once
 
@@ -18,7 +18,7 @@ namespace web {
 
 class SourceReader {
  public:
-  SourceReader(const asio::any_io_executor& executor, std::unique_ptr<rpc::ChunkSource> source, const rpc::HttpRequest& http)
+  SourceReader(const asio::any_io_executor& executor, std::unique_ptr<rpc::Source> source, const rpc::HttpRequest& http)
       : timer_(executor, asio::steady_timer::time_point::max()),
         account_(http.connection),
         source_(std::move(source)),
@@ -31,16 +31,15 @@ class SourceReader {
     // The text that is made of a chunk is longer than the chunk.
     const size_t bytes_max = (has_slot || self->account_->has_response_room() ? rpc::kChunkBytesMax : rpc::kChunkBytesMin) / 2;
     const size_t bytes = std::min<uint64_t>(bytes_max, self->left_);
-    size_t reserved = 0;
-    self->account_->hold_response(bytes, reserved);
-    self->source_->next(bytes, [self](base::Result<std::string> chunk) {
-      self->chunk_ = std::move(chunk);
+    self->memory_.resize(bytes);
+    self->source_->next(bytes, [self](const base::Result<rpc::Chunk>& chunk) {
+      self->chunk_ = chunk.ok() ? base::Result<std::string>(**chunk) : chunk.status();
       self->timer_.cancel();
     });
     while (!self->chunk_) {
       co_await net::await_expiry(self->timer_);
     }
-    self->account_->hold_response(0, reserved);
+    self->memory_.resize(0);
     if (self->chunk_->ok()) self->left_ -= (**self->chunk_).size();
     co_return std::move(*self->chunk_);
   }
@@ -48,7 +47,8 @@ class SourceReader {
  private:
   asio::steady_timer timer_;
   const std::shared_ptr<const rpc::MemoryAccount> account_;
-  std::unique_ptr<rpc::ChunkSource> source_;
+  rpc::Reservation memory_{account_, rpc::Use::kUnsent};  // of the chunk that is being made
+  std::unique_ptr<rpc::Source> source_;
   uint64_t left_;
   std::optional<base::Result<std::string>> chunk_;
 };

@@ -406,7 +406,7 @@ void V2Keys::read(const V2Call& v2_call, bool has_waited) {
   if (!has_waited && !rpc::ResponseQueue::has_room_for(account, found.body)) {
     V2Call waiting = v2_call;
     waiting.slot.reset();
-    const auto repeat = [this, waiting](const rpc::ResponseQueue::Reservation&) { read(waiting, /*has_waited=*/true); };
+    const auto repeat = [this, waiting](const rpc::ResponseQueue::Grant&) { read(waiting, /*has_waited=*/true); };
     const auto is_wanted = [call = v2_call.call] { return !call->closed(); };
     return rpc::ResponseQueue::wait(*account, found.body.size(), is_wanted, lifetime_.guard(repeat));
   }

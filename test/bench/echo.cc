@@ -12,11 +12,11 @@
 
 namespace {
 
-class Zeros final : public rpc::ChunkSource {
+class Zeros final : public rpc::Source {
  public:
   explicit Zeros(uint64_t size) : size_(size) {}
   uint64_t size() const override { return size_; }
-  void next(size_t max, Done done) override { done(std::string(std::min<uint64_t>(max, 30000), 'z').substr(0, left(max))); }
+  void next(size_t max, Done done) override { done(rpc::make_chunk(std::string(left(max), 'z'))); }
 
  private:
   size_t left(size_t max) {
@@ -67,7 +67,7 @@ int main(int argc, char** argv) {
   server.add_unary("/etcdserverpb.KV/Range", [](rpc::UnaryCall call) { call.finish(std::string(300, 'x')); });
   server.add_unary("/echo.Echo/Big", [](rpc::UnaryCall call) {
     const uint64_t size = call.request().size() * 1000;
-    call.finish(std::unique_ptr<rpc::ChunkSource>(std::make_unique<Zeros>(size)));
+    call.finish(std::unique_ptr<rpc::Source>(std::make_unique<Zeros>(size)));
   });
   server.add_stream("/echo.Echo/Stream", echo);
   server.set_http_handler([](std::shared_ptr<rpc::HttpCall> call) {

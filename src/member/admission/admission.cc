@@ -68,7 +68,7 @@ class Admission::AttachedCall final : public rpc::detail::UnaryState {
     detach().first.finish(std::move(message));
   }
   void finish(Status status) override { detach().first.finish(std::move(status)); }
-  void finish(std::unique_ptr<rpc::ChunkSource> source) override {
+  void finish(std::unique_ptr<rpc::Source> source) override {
     slot.charge(source->size(), static_cast<uint64_t>(std::max<int64_t>(source->count(), 0)));
     detach().first.finish(std::move(source));  // The slot is free while the client reads.
   }

@@ -21,7 +21,9 @@ using base::Result;
 using base::Status;
 
 namespace {
-constexpr int64_t kNoWatcher = -1;  // the id in responses that belong to no watcher
+constexpr int64_t kNoWatcher = -1;             // the id in responses that belong to no watcher
+constexpr size_t kQueuedMessageBytes = 128;    // what a queue takes for a response besides its bytes
+constexpr size_t kChargedBodyBytesMin = 1024;  // shorter bodies count as each stream's own
 
 // The text that etcd's clients recognize; they authenticate again and retry if that can help.
 std::string cancel_reason(const Status& refused) {
@@ -33,17 +35,17 @@ std::string cancel_reason(const Status& refused) {
 
 // Whether a long body must wait in the rpc::ResponseQueue.
 bool lacks_room(const Watchers& watchers, const rpc::MemoryAccount* account) {
-  return watchers.queue_limit() < kWatchQueuedBytesMax && !rpc::ResponseQueue::has_room(account);
+  return !watchers.has_plenty_of_room() && !rpc::ResponseQueue::has_room(account);
 }
 
 // Produces the events of a long response as its stream drains, taking turns with other long reads.
-class PagedEvents final : public rpc::PartSource {
+class PagedEvents final : public rpc::Source {
  public:
   // `account` may be null.
   PagedEvents(Turns& turns, Watchers& watchers, std::shared_ptr<const rpc::MemoryAccount> account, mvcc::PageReader reader)
       : turns_(turns), watchers_(watchers), account_(std::move(account)), reader_(std::move(reader)) {}
   uint64_t size() const override { return reader_.bytes(); }
-  std::unique_ptr<rpc::PartSource> copy() const override {
+  std::unique_ptr<rpc::Source> preview() override {
     return std::make_unique<PagedEvents>(turns_, watchers_, account_, reader_.copy());
   }
   void next(size_t max, Done done) override {
@@ -52,9 +54,9 @@ class PagedEvents final : public rpc::PartSource {
   }
 
  private:
-  void read_page(size_t max, const Done& done, const rpc::ResponseQueue::Reservation& room) {
+  void read_page(size_t max, const Done& done, const rpc::ResponseQueue::Grant& room) {
     constexpr size_t kPageBytesExpected = 1 << 20;
-    const auto again = [this, max, done](const rpc::ResponseQueue::Reservation& granted) {
+    const auto again = [this, max, done](const rpc::ResponseQueue::Grant& granted) {
       turns_.add([this, max, done, granted] { read_page(max, done, granted); });
     };
     if (room == nullptr && lacks_room(watchers_, account_.get())) {
@@ -74,8 +76,7 @@ class PagedEvents final : public rpc::PartSource {
       shared_bytes_left_ = shared_page_->size();
       return take_shared(max, done);
     }
-    watchers_.queued(page->size(), page);
-    done(std::move(page));
+    done(watchers_.charge(page));
   }
   void take_shared(size_t max, const Done& done) {
     shared_bytes_left_ -= std::min(shared_bytes_left_, max);
@@ -86,7 +87,7 @@ class PagedEvents final : public rpc::PartSource {
   Watchers& watchers_;
   const std::shared_ptr<const rpc::MemoryAccount> account_;
   mvcc::PageReader reader_;
-  std::unique_ptr<rpc::PartSource> shared_page_;  // the current page, while the watch queues are over their share
+  std::unique_ptr<rpc::Source> shared_page_;  // the current page, while the watch queues are short of room
   size_t shared_bytes_left_ = 0;
 };
 
@@ -184,21 +185,40 @@ std::string WatchSession::head(const wire::WatchHead& head) const {
 
 void WatchSession::send(std::string prefix, const mvcc::WatchBody& body, size_t count) {
   FAILPOINT(beforeSendWatchResponse);
-  const size_t bytes = prefix.size() + (body ? body->size() : 0);
-  count_queued(bytes, count);
-  if (std::unique_ptr<rpc::PartSource> shared = parts_.watchers.share(stream_->context().connection, body)) {
+  count_sent();
+  size_t own_bytes = prefix.size();
+  if (std::unique_ptr<rpc::Source> shared = parts_.watchers.share(stream_->context().connection, body)) {
     (void)stream_->try_write_long(std::move(prefix), std::move(shared));
-    return;
+  } else if (body != nullptr && body->size() >= kChargedBodyBytesMin) {
+    (void)stream_->try_write(std::move(prefix), parts_.watchers.charge(body));
+  } else {
+    own_bytes += body != nullptr ? body->size() : 0;
+    (void)stream_->try_write(std::move(prefix), body);  // A dead stream is noticed by its reader.
   }
-  queue_body_bytes_ += bytes - prefix.size();
-  (void)stream_->try_write(std::move(prefix), body);  // A dead stream is noticed by its reader.
-  parts_.watchers.queued(bytes, body);
+  count_queued(own_bytes, count);
 }
 
-void WatchSession::count_queued(size_t bytes, size_t count) {
-  if (queued_bytes() == 0) queue_events_ = queue_bytes_ = queue_body_bytes_ = 0;
-  queue_events_ += count;
-  queue_bytes_ += bytes;
+// Scales the estimates down by what has left the queue.
+void WatchSession::count_sent() {
+  const size_t bytes = stream_->queued_bytes(), before = std::exchange(queue_bytes_, bytes);
+  if (bytes >= before) return;
+  const double left = static_cast<double>(bytes) / static_cast<double>(before);
+  queue_events_ *= left;
+  queue_own_bytes_ *= left;
+  has_sent_ = true;
+  queue_memory_.resize(bytes > kWatchQueuedBytesMin ? static_cast<size_t>(queue_own_bytes_) : 0);
+}
+
+void WatchSession::count_queued(size_t own_bytes, size_t events) {
+  queue_bytes_ = stream_->queued_bytes();
+  queue_events_ += static_cast<double>(events);
+  queue_own_bytes_ += static_cast<double>(own_bytes + kQueuedMessageBytes);
+  if (queue_bytes_ > kWatchQueuedBytesMin) queue_memory_.resize(static_cast<size_t>(queue_own_bytes_));
+}
+
+bool WatchSession::full() const {
+  const size_t bytes = stream_->queued_bytes();
+  return awaits_room_ || (bytes > kWatchQueuedBytesMin && bytes > parts_.watchers.queue_limit());
 }
 
 size_t WatchSession::check_permissions() {
@@ -236,7 +256,13 @@ bool WatchSession::may_deliver(int64_t watch_id) {
 
 bool WatchSession::has_missed(int64_t watch_id) const { return std::ranges::find(denied_, watch_id) != denied_.end(); }
 
-bool WatchSession::has_stalled() { return std::exchange(queued_before_, queued_bytes()) == queued_bytes() && queued_bytes() > 0; }
+bool WatchSession::has_stalled() {
+  count_sent();
+  const rpc::MemoryAccount* account = stream_->context().connection;
+  const base::Instant read_at = account != nullptr ? account->read_at() : base::Instant();
+  const bool has_read = std::exchange(read_at_, read_at) != read_at;
+  return !std::exchange(has_sent_, false) && !has_read && queue_bytes_ > 0;
+}
 
 bool WatchSession::accepts(const mvcc::WatchBody& body) {
   if (body->size() <= rpc::kStreamWholeBytesMax) return true;
@@ -244,7 +270,7 @@ bool WatchSession::accepts(const mvcc::WatchBody& body) {
   if (std::exchange(room_, nullptr) != nullptr || !lacks_room(parts_.watchers, account)) return true;
   if (std::exchange(awaits_room_, true)) return false;
   const std::weak_ptr<WatchSession> weak = weak_from_this();
-  const auto granted = [weak](rpc::ResponseQueue::Reservation room) {
+  const auto granted = [weak](rpc::ResponseQueue::Grant room) {
     if (const auto self = weak.lock()) self->on_room(std::move(room));
   };
   rpc::ResponseQueue::wait(*account, body->size(), [weak] { return !weak.expired(); }, granted);
@@ -258,7 +284,7 @@ void WatchSession::on_room(std::shared_ptr<const void> room) {
   const auto expire = [weak = weak_from_this(), unused = std::weak_ptr<const void>(room_)] {
     if (const auto self = weak.lock(); self != nullptr && !unused.expired()) self->room_.reset();
   };
-  parts_.environment.loop.after(rpc::ResponseQueue::kStallTime, expire);
+  parts_.environment.loop.after(rpc::kStallTime, expire);
   drained();
 }
 
@@ -326,8 +352,9 @@ void WatchSession::send_pages(const wire::WatchHead& head, const std::shared_ptr
   const rpc::MemoryAccount* account = stream_->context().connection;
   auto events = std::make_unique<PagedEvents>(parts_.turns, parts_.watchers, account ? account->shared_from_this() : nullptr,
                                               mvcc::PageReader(pages, begin, end));
-  count_queued(prefix.size() + events->size(), pages->count() * (end - begin) / pages->pages());
-  (void)stream_->try_write_long(std::move(prefix), std::move(events));
+  count_sent();
+  (void)stream_->try_write_long(prefix, std::move(events));
+  count_queued(prefix.size(), pages->count() * (end - begin) / pages->pages());
 }
 
 void WatchSession::progress(int64_t watch_id, int64_t revision) {
@@ -343,19 +370,13 @@ void WatchSession::compacted(int64_t watch_id, int64_t compact_revision) {
       nullptr, 0);
 }
 
-size_t WatchSession::own_bytes() const {
-  if (queue_bytes_ == 0) return held_bytes();
-  const double own_part = 1 - static_cast<double>(queue_body_bytes_) / static_cast<double>(queue_bytes_);
-  return static_cast<size_t>(static_cast<double>(held_bytes()) * own_part);
-}
-
-double WatchSession::pending_events() const {
-  if (queue_bytes_ == 0) return 0;
-  return static_cast<double>(queue_events_) *
-         std::min(1.0, static_cast<double>(queued_bytes()) / static_cast<double>(queue_bytes_));
+double WatchSession::pending_events() {
+  count_sent();
+  return queue_bytes_ > 0 ? queue_events_ : 0;
 }
 
 void WatchSession::drained() {
+  count_sent();
   if (watch_stream_ != nullptr) parts_.watchers.hub().drained(watch_stream_);
 }
 

@@ -46,7 +46,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   // Removes the session's watchers from the hub.
   void close();
 
-  bool full() const override { return awaits_room_ || queued_bytes() > parts_.watchers.queue_limit(); }
+  bool full() const override;
   // A long body that fits neither the watch queues nor the shared responses is declined, and room for it is requested.
   bool accepts(const mvcc::WatchBody& body) override;
   bool has_stalled() override;
@@ -55,13 +55,8 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   void progress(int64_t watch_id, int64_t revision) override;
   void compacted(int64_t watch_id, int64_t compact_revision) override;
 
-  size_t queued_bytes() const { return stream_->queued_bytes(); }
-  // The part of queued_bytes() that is in memory.
-  size_t held_bytes() const { return stream_->queued_bytes() - stream_->unmade_bytes(); }
-  // About how much of held_bytes() is not in bodies of events, which streams share.
-  size_t own_bytes() const;
   // About how many events wait in the queue.
-  double pending_events() const;
+  double pending_events();
   void drained();
 
  private:
@@ -75,7 +70,8 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   wire::ResponseHeader current_header() const;
   std::string head(const wire::WatchHead& head) const;
   void send(std::string prefix, const mvcc::WatchBody& body, size_t count);
-  void count_queued(size_t bytes, size_t count);
+  void count_sent();
+  void count_queued(size_t own_bytes, size_t events);
   void send_pages(const wire::WatchHead& head, const std::shared_ptr<const mvcc::WatchPages>& pages, size_t begin, size_t end);
   void send_in_fragments(const mvcc::WatchEvents& events, wire::WatchHead head);
   void on_room(std::shared_ptr<const void> room);
@@ -92,10 +88,13 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   uint64_t number_ = 0;              // among the sessions
   bool ticking_ = false;
   bool awaits_room_ = false;
-  size_t queued_before_ = 0;                     // at the last has_stalled()
-  std::shared_ptr<const void> room_;             // an rpc::ResponseQueue::Reservation for the next long body
-  uint64_t queue_events_ = 0, queue_bytes_ = 0;  // put into the queue since it was last seen empty
-  uint64_t queue_body_bytes_ = 0;                // of queue_bytes_
+  std::shared_ptr<const void> room_;  // an rpc::ResponseQueue::Grant for the next long body
+  // Estimates for the stream's queue, as of when it had `queue_bytes_`. Own bytes are those outside of charged bodies.
+  double queue_events_ = 0, queue_own_bytes_ = 0;
+  size_t queue_bytes_ = 0;
+  rpc::Reservation queue_memory_{parts_.watchers.budget(), rpc::Use::kWatch};
+  bool has_sent_ = false;    // since the last has_stalled()
+  base::Instant read_at_{};  // the account's, at that time
 };
 
 }  // namespace member

@@ -1,7 +1,6 @@
 #include "member/watch/watchers.h"
 
 #include <algorithm>
-#include <unordered_set>
 
 #include "base/log.h"
 #include "cluster/memory_plan.h"
@@ -26,9 +25,14 @@ base::Duration progress_interval(const cluster::Config& config) {
   return kProgressIntervalMin;
 }
 
-bool is_same_body(const std::weak_ptr<const std::string>& known, const mvcc::WatchBody& body) {
-  return !known.owner_before(body) && !body.owner_before(known);
-}
+struct ChargedBody {
+  ChargedBody(mvcc::WatchBody bytes, std::shared_ptr<const rpc::MemoryBudget> budget)
+      : body(std::move(bytes)), memory(std::move(budget), rpc::Use::kWatch) {
+    memory.resize(body->size());
+  }
+  const mvcc::WatchBody body;
+  rpc::Reservation memory;
+};
 
 mvcc::WatchLimits watch_limits(const cluster::MemoryPlan& memory) {
   mvcc::WatchLimits limits;
@@ -42,13 +46,13 @@ mvcc::WatchLimits watch_limits(const cluster::MemoryPlan& memory) {
 }  // namespace
 
 Watchers::Watchers(const Environment& environment, const cluster::Config& config, mvcc::Store& store, ReadPool& read_pool,
-                   size_t queued_bytes_max)
+                   std::shared_ptr<const rpc::MemoryBudget> budget)
     : environment_(environment),
       read_pool_(read_pool),
       hub_(store, environment.seed, watch_limits(cluster::plan_memory(config))),
       rng_(environment.seed),
       progress_interval_(progress_interval(config)),
-      queued_bytes_max_(queued_bytes_max) {
+      budget_(std::move(budget)) {
   hub_.set_wake([this] { schedule(); });
 }
 
@@ -73,7 +77,7 @@ void Watchers::on_commit(int64_t main, std::span<const mvcc::Event> events) {
 
 void Watchers::stop() {
   stopped_ = true;
-  environment_.loop.cancel(relief_timer_);
+  environment_.loop.cancel(share_timer_);
   environment_.loop.cancel(rest_timer_);
   environment_.loop.cancel(late_timer_);
   last_shared_.reset();
@@ -119,62 +123,45 @@ void Watchers::step() {
 
 // --- room -------------------------------------------------------------------------------------------------------------------
 
-size_t Watchers::count_queued() const {
-  size_t bytes = 0;
-  for (const auto& [number, session] : sessions_) bytes += session->held_bytes();
-  return bytes;
+// A watcher that falls behind loses nothing, so queues take a small part of what is free. They may take more if that lets a
+// compaction go on.
+size_t Watchers::queue_limit() const {
+  constexpr size_t kFreeBytesPerQueue = 16;
+  const rpc::Room room = budget_->watch_room();
+  if (hub_.delays_compaction() && has_plenty_of_room()) return room.capacity;
+  return std::max(kWatchQueuedBytesMin, room.free() / kFreeBytesPerQueue);
 }
 
-// Unlike count_queued(), counts a body once however many streams have queued it.
-size_t Watchers::count_held() const {
-  size_t bytes = 0;
-  for (const auto& [number, session] : sessions_) bytes += session->own_bytes();
-  std::unordered_set<const std::string*> counted;
-  for (const WeakBody& weak : bodies_) {
-    if (const mvcc::WatchBody body = weak.lock(); body != nullptr && counted.insert(body.get()).second) bytes += body->size();
+bool Watchers::has_plenty_of_room() const {
+  const rpc::Room room = budget_->watch_room();
+  return room.used < room.free();
+}
+
+mvcc::WatchBody Watchers::charge(const mvcc::WatchBody& body) {
+  for (const auto& [bytes, weak] : charged_) {
+    if (mvcc::WatchBody charged = bytes == body.get() ? weak.lock() : nullptr) return charged;
   }
-  return bytes;
+  mvcc::WatchBody charged(std::make_shared<ChargedBody>(body, budget_), body.get());
+  charged_[next_charged_++ % charged_.size()] = {body.get(), charged};
+  return charged;
 }
 
-void Watchers::note_body(const mvcc::WatchBody& body) {
-  constexpr size_t kPruneFrom = 64;
-  if (!bodies_.empty() && is_same_body(bodies_.back(), body)) return;
-  if (bodies_.size() >= prune_bodies_at_) {
-    std::erase_if(bodies_, [](const WeakBody& weak) { return weak.expired(); });
-    prune_bodies_at_ = std::max(kPruneFrom, 2 * bodies_.size());
-  }
-  bodies_.push_back(body);
-}
-
-std::unique_ptr<rpc::PartSource> Watchers::share(const rpc::MemoryAccount* account, const mvcc::WatchBody& body) {
-  if (!throttled_ || account == nullptr || body == nullptr || body->size() <= rpc::kStreamWholeBytesMax) return nullptr;
+std::unique_ptr<rpc::Source> Watchers::share(const rpc::MemoryAccount* account, const mvcc::WatchBody& body) {
+  constexpr base::Duration kShareTime = std::chrono::milliseconds(100);
+  const bool is_long = body != nullptr && body->size() > rpc::kStreamWholeBytesMax;
+  if (account == nullptr || !is_long || has_plenty_of_room()) return nullptr;
   if (last_shared_body_ != body || last_shared_->is_aborted()) {
     last_shared_ = std::make_unique<rpc::SharedResponse>(*account, *body);
     last_shared_body_ = body;
   }
-  return last_shared_->copy_for(*account);
-}
-
-void Watchers::queued(size_t bytes, const mvcc::WatchBody& body) {
-  if (body != nullptr) note_body(body);
-  queued_bytes_ += bytes;
-  if (queued_bytes_ <= queued_bytes_max_ || throttled_) return;
-  queued_bytes_ = count_queued();
-  if (queued_bytes_ <= queued_bytes_max_ / 2) return;
-  throttled_ = true;
-  relief_timer_ = environment_.loop.after(kWatchReliefInterval, [this] { relieve(); });
-}
-
-// Polls while throttled, because a stream below its own queue limit never reports that it has drained.
-void Watchers::relieve() {
-  last_shared_.reset();
-  last_shared_body_.reset();
-  queued_bytes_ = count_queued();
-  throttled_ = queued_bytes_ > queued_bytes_max_ / 4;
-  for (const auto& [number, session] : sessions_) {
-    if (!session->full()) session->drained();
+  if (share_timer_ == base::kNoTimer) {
+    share_timer_ = environment_.loop.after(kShareTime, [this] {
+      share_timer_ = base::kNoTimer;
+      last_shared_.reset();
+      last_shared_body_.reset();
+    });
   }
-  if (throttled_) relief_timer_ = environment_.loop.after(kWatchReliefInterval, [this] { relieve(); });
+  return last_shared_->copy_for(*account);
 }
 
 void Watchers::arm_long_revision_timer() {
@@ -214,7 +201,7 @@ void Watchers::refresh_metrics() {
   double pending = 0;
   for (const auto& [number, session] : sessions_) pending += session->pending_events();
   metrics.pending_events.set(pending);
-  metrics.memory_budget_used.with({"watches"}).set(static_cast<double>(count_held()));
+  metrics.memory_budget_used.with({"watches"}).set(static_cast<double>(budget_->bytes(rpc::Use::kWatch)));
 }
 
 }  // namespace member

@@ -305,7 +305,9 @@ void WatchHub::on_compact(int64_t) {
 }
 
 void WatchHub::charge_late_streams() {
-  const auto is_awaited = [this](const Watcher* one) { return one->is_owed && one->next_revision <= store_.compact_revision(); };
+  const auto is_awaited = [this](const Watcher* one) {
+    return one->is_owed && one->next_revision <= store_.compact_revision();
+  };
   for (auto at = late_streams_.begin(); at != late_streams_.end();) {
     const auto entry = at++;
     WatchStream& stream = *entry->first;

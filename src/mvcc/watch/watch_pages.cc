@@ -126,7 +126,8 @@ void LongRevision::release_if_idle() {
 }
 
 void LongRevision::keep_rows() {
-  if (view_ == nullptr && store_.trimmed_revision() < main_ && store_.compact_revision() >= main_) view_ = store_.backend().view();
+  if (view_ == nullptr && store_.trimmed_revision() < main_ && store_.compact_revision() >= main_)
+    view_ = store_.backend().view();
 }
 
 storage::EngineIterator& LongRevision::rows_at(int64_t sub) {

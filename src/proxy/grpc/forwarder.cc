@@ -64,7 +64,7 @@ void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request)
     forget_written(method, call->request());
     finish(*call, method, std::move(answer));
   };
-  options.on_long_response = [this, call, method](std::unique_ptr<rpc::ChunkSource> source) {
+  options.on_long_response = [this, call, method](std::unique_ptr<rpc::Source> source) {
     forget_written(method, call->request());
     source->set_safe_to_retry(is_read(method, call->request()));
     if (may_relay(method)) return call->finish(std::move(source));
@@ -110,7 +110,7 @@ asio::awaitable<void> Forwarder::run_collector() {
 void Forwarder::wait_for_room(const std::shared_ptr<Uncollected>& response) {
   const auto is_wanted = [response] { return response->is_shared || !response->call->cancelled(); };
   rpc::ResponseQueue::wait(*response->call->context().connection, response->source->size(), is_wanted,
-                           [this, response, is_wanted](rpc::ResponseQueue::Reservation room) {
+                           [this, response, is_wanted](rpc::ResponseQueue::Grant room) {
                              if (!is_wanted()) return response->done(Status(Code::kCancelled, "context canceled"));
                              response->room = std::move(room);
                              collect(response);
@@ -199,7 +199,7 @@ void Forwarder::range(rpc::UnaryCall call) {
   reading->cacheable = cacheable;
   reading->calls.push_back(std::move(shared_call));
   shared_reads_[question] = reading;
-  options.on_long_response = [this, question](std::unique_ptr<rpc::ChunkSource> source) {
+  options.on_long_response = [this, question](std::unique_ptr<rpc::Source> source) {
     on_long_shared_read(question, std::move(source));
   };
   members_.channel().unary(
@@ -207,7 +207,7 @@ void Forwarder::range(rpc::UnaryCall call) {
       [this, question = std::move(question)](const Result<std::string>& answer) { answered(question, answer); });
 }
 
-void Forwarder::on_long_shared_read(const std::string& question, std::unique_ptr<rpc::ChunkSource> source) {
+void Forwarder::on_long_shared_read(const std::string& question, std::unique_ptr<rpc::Source> source) {
   const std::shared_ptr<SharedRead> reading = shared_reads_.at(question);
   const bool may_be_cached = reading->cacheable && source->size() <= RangeCache::kAnswerBytesMax;
   if (reading->calls.size() > 1 || may_be_cached || config_.ordered_reads || !may_relay(kRange)) {

@@ -55,9 +55,9 @@ class Forwarder {
   struct Uncollected {
     std::shared_ptr<rpc::UnaryCall> call;  // the first of those that wait for it
     bool is_shared = false;                // further calls may join
-    std::unique_ptr<rpc::ChunkSource> source;
+    std::unique_ptr<rpc::Source> source;
     rpc::Channel::UnaryDone done;
-    rpc::ResponseQueue::Reservation room = nullptr;
+    rpc::ResponseQueue::Grant room = nullptr;
   };
   void finish(rpc::UnaryCall& call, std::string_view method, base::Result<std::string> answer);
   bool may_relay(std::string_view method) const;
@@ -66,7 +66,7 @@ class Forwarder {
   void collect(std::shared_ptr<Uncollected> response);
   void wait_for_room(const std::shared_ptr<Uncollected>& response);
   asio::awaitable<void> run_collector();
-  void on_long_shared_read(const std::string& question, std::unique_ptr<rpc::ChunkSource> source);
+  void on_long_shared_read(const std::string& question, std::unique_ptr<rpc::Source> source);
   void start(std::shared_ptr<rpc::UnaryCall> call, std::string request);
   bool lease(rpc::UnaryCall& call);
   asio::awaitable<void> answer_by_leasing(std::shared_ptr<rpc::UnaryCall> call);

@@ -21,7 +21,7 @@ class TlsPolicy;
 
 namespace rpc {
 
-class ChunkSource;
+class Source;
 class MemoryBudget;
 
 // Connects to a host by other means than a socket.
@@ -70,7 +70,7 @@ struct CallOptions {
   std::function<bool()> is_wanted = nullptr;
   // Of a unary call; may be null. Gets a long response instead of `done`, as soon as it begins. The server can then send only
   // as fast as the source is read. An error of the call comes from the source, and destroying the source cancels the call.
-  std::function<void(std::unique_ptr<ChunkSource>)> on_long_response = nullptr;
+  std::function<void(std::unique_ptr<Source>)> on_long_response = nullptr;
 };
 
 // A streaming call. Destroying it resets the stream.

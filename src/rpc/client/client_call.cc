@@ -72,7 +72,7 @@ void ClientCall::on_data(std::string_view data) {
 
 // --- unary --------------------------------------------------------------------------------------------------------------
 
-class UnaryClientCall::LongResponse final : public ChunkSource {
+class UnaryClientCall::LongResponse final : public Source {
  public:
   LongResponse(std::shared_ptr<UnaryClientCall> call, uint64_t bytes) : call_(std::move(call)), size_(bytes) {}
   ~LongResponse() override {
@@ -149,7 +149,7 @@ void UnaryClientCall::deliver_chunk() {
   const size_t credit = withheld_bytes_ - std::min(withheld_bytes_, arrived_.size());
   withheld_bytes_ -= credit;
   if (!finished()) give_back(credit);
-  std::exchange(on_chunk_, nullptr)(std::move(chunk));
+  std::exchange(on_chunk_, nullptr)(make_chunk(std::move(chunk)));
 }
 
 void UnaryClientCall::on_finished(Status status) {

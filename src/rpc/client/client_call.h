@@ -77,7 +77,7 @@ class ClientCall : public http2::Body, public std::enable_shared_from_this<Clien
   http2::StreamId stream_id = 0;
   size_t slot = 0;
   size_t consumed_bytes = 0;
-  std::optional<HeldBytes> wide_window;  // see ChannelOptions::budget
+  std::optional<Reservation> wide_window;  // see ChannelOptions::budget
 
  protected:
   virtual void on_message(std::string message) = 0;
@@ -141,7 +141,7 @@ class UnaryClientCall final : public ClientCall {
   std::string arrived_;        // not yet delivered
   size_t withheld_bytes_ = 0;  // received, not given back to the server's window
   size_t chunk_bytes_max_ = 0;
-  ChunkSource::Done on_chunk_;  // null: no chunk is wanted
+  Source::Done on_chunk_;  // null: no chunk is wanted
   base::Status failure_;
 };
 

@@ -277,7 +277,7 @@ void ClientConnection::consumed(ClientCall& call, size_t bytes) {
   const std::shared_ptr<MemoryBudget>& budget = shared_->options.budget;
   const bool wants_wide_window = budget != nullptr && !call.wide_window && call.consumed_bytes >= kLongResponseBytes;
   if (wants_wide_window && budget->response_bytes() + http2::kStreamWindowBytes <= budget->limit_bytes() / 4) {
-    call.wide_window.emplace(budget).resize(http2::kStreamWindowBytes);
+    call.wide_window.emplace(budget, Use::kBuffer).resize(http2::kStreamWindowBytes);
     session_->widen_window(call.stream_id, http2::kStreamWindowBytes - kLongResponseBytes);
   }
   flush_later();

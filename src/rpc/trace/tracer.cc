@@ -69,7 +69,7 @@ class TracedCall final : public detail::UnaryState {
   bool cancelled() const override { return call_.cancelled(); }
   void finish(std::string message) override { end_span(Status()).finish(std::move(message)); }
   void finish(Status status) override { end_span(status).finish(std::move(status)); }
-  void finish(std::unique_ptr<ChunkSource> source) override { end_span(Status()).finish(std::move(source)); }
+  void finish(std::unique_ptr<Source> source) override { end_span(Status()).finish(std::move(source)); }
 
  private:
   UnaryCall end_span(const Status& result) {

@@ -171,7 +171,7 @@ asio::awaitable<Result<std::string>> print_next_events(RestRequestPtr request, s
 }
 
 // Sends the events of a long WatchResponse as they are read.
-asio::awaitable<Status> send_long_response(std::shared_ptr<EventFeed> feed, std::unique_ptr<rpc::ChunkSource> source) {
+asio::awaitable<Status> send_long_response(std::shared_ptr<EventFeed> feed, std::unique_ptr<rpc::Source> source) {
   const auto reader = std::make_shared<SourceReader>(feed->site->home.get_executor(), std::move(source), feed->request->http());
   std::unique_ptr<rpc::SharedResponse> unsent;
   std::string unparsed;

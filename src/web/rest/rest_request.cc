@@ -163,7 +163,7 @@ asio::awaitable<member::SlotPool::Slot> take_value_slot(RestRequestPtr request, 
   grant->slot.reset();
   rpc::ResponseQueue::wait(*http.connection, kValueBytesExpected, [request] { return !request->call->closed(); }, granted);
   co_await grant->given.wait();
-  rpc::ResponseQueue::Reservation room = std::move(grant->slot);
+  rpc::ResponseQueue::Grant room = std::move(grant->slot);
   slots.take(client, [] { return true; }, granted);
   co_await grant->given.wait();
   co_return std::make_shared<std::pair<member::SlotPool::Slot, decltype(room)>>(std::move(grant->slot), std::move(room));

@@ -610,7 +610,7 @@ class WatchClient::Stream final : public rpc::ServerStream {
     });
     return true;
   }
-  bool try_write_long(std::string, std::unique_ptr<rpc::PartSource>) override {
+  bool try_write_long(std::string, std::unique_ptr<rpc::Source>) override {
     VERIFY(false);  // No transaction here writes so much.
     return false;
   }
@@ -618,7 +618,7 @@ class WatchClient::Stream final : public rpc::ServerStream {
   size_t queued_bytes() const override {
     const std::shared_ptr<Connection> connection = connection_.lock();
     if (connection == nullptr || connection->queued <= kWatchBytesHeld) return 0;
-    return member::kWatchQueuedBytesMax + 1;
+    return rpc::kMemoryBudgetDefaultMax;
   }
   void on_drained(std::function<void()>) override {}
   void on_closed(std::function<void()>) override {}

@@ -434,15 +434,15 @@ namespace {
 // A response that is made in pieces, as a socket would take it.
 struct Pieces : std::enable_shared_from_this<Pieces> {
   static constexpr size_t kPieceBytes = 32 << 10;
-  std::unique_ptr<rpc::ChunkSource> source;
+  std::unique_ptr<rpc::Source> source;
   std::string bytes;
   std::function<void(Status, std::string)> done;
 
   void go_on() {
     if (bytes.size() == source->size()) return done(Status(), std::move(bytes));
-    source->next(kPieceBytes, [self = shared_from_this()](base::Result<std::string> piece) {
+    source->next(kPieceBytes, [self = shared_from_this()](base::Result<rpc::Chunk> piece) {
       if (!piece.ok()) return self->done(piece.status(), {});
-      self->bytes += *piece;
+      self->bytes += **piece;
       self->go_on();
     });
   }

@@ -21,7 +21,7 @@ using namespace std::chrono_literals;
 
 constexpr size_t kValueBytes = 200'000;
 
-// A client that is sent responses and reads them when it is told to. Only their size is kept.
+// A client that is sent responses and reads them when it is told to.
 class Unread final : public rpc::ServerStream {
  public:
   explicit Unread(std::string user = {}) { context_.tls_common_name = std::move(user); }
@@ -31,10 +31,11 @@ class Unread final : public rpc::ServerStream {
   bool try_write(std::string prefix, std::shared_ptr<const std::string> shared) override {
     const size_t bytes = prefix.size() + (shared == nullptr ? 0 : shared->size());
     queued_ += bytes;
+    bodies_.push_back(std::move(shared));
     values_ += bytes / kValueBytes;
     return true;
   }
-  bool try_write_long(std::string, std::unique_ptr<rpc::PartSource>) override { return false; }
+  bool try_write_long(std::string, std::unique_ptr<rpc::Source>) override { return false; }
   size_t queued_bytes() const override { return queued_; }
   void on_drained(std::function<void()>) override {}
   void on_closed(std::function<void()>) override {}
@@ -42,12 +43,16 @@ class Unread final : public rpc::ServerStream {
   void end(Status) override {}
 
   // True: there was so much that the stream says that it has drained.
-  bool read_all() { return std::exchange(queued_, 0) > rpc::kStreamQueuedBytesMax; }
+  bool read_all() {
+    bodies_.clear();
+    return std::exchange(queued_, 0) > rpc::kChunkBytesMin;
+  }
   size_t values() const { return values_; }
 
  private:
   rpc::CallContext context_;
   size_t queued_ = 0, values_ = 0;
+  std::vector<std::shared_ptr<const std::string>> bodies_;
 };
 
 struct Crowd : sim::Three {
@@ -87,6 +92,11 @@ struct Crowd : sim::Three {
       });
     }
   }
+  std::shared_ptr<const rpc::MemoryBudget> budget() {
+    std::shared_ptr<const rpc::MemoryBudget> found;
+    at(leader, [&found](member::Node& node) { found = node.components().watchers.budget(); });
+    return found;
+  }
   size_t queued() const {
     size_t bytes = 0;
     for (const One& one : all) bytes += one.stream->queued_bytes();
@@ -111,9 +121,9 @@ void apply_as_root(member::Node& node, Op op, const google::protobuf::Message& r
   REQUIRE(node.components().access.apply(node.applied_index(), entry).status.ok());
 }
 
-std::string bytes_or_code_of(rpc::PartSource& source) {
+std::string bytes_or_code_of(rpc::Source& source) {
   std::string read;
-  source.next(SIZE_MAX, [&read](base::Result<rpc::PartSource::Part> part) {
+  source.next(SIZE_MAX, [&read](base::Result<rpc::Chunk> part) {
     read = part.ok() ? **part : std::string(base::code_name(part.status().code()));
   });
   return read;
@@ -122,23 +132,23 @@ std::string bytes_or_code_of(rpc::PartSource& source) {
 }  // namespace
 
 TEST_CASE("watch rules: streams nobody reads share what room there is; who reads again gets all, then as much as before") {
-  constexpr int kMany = 12;  // more than a stream's room
-  constexpr size_t kCount = member::kWatchQueuedBytesTotalMax / member::kWatchQueuedBytesMax * 3 / 2;
+  constexpr int kMany = 12;
+  constexpr size_t kCount = 100;
   Crowd crowd(kCount);
+  const std::shared_ptr<const rpc::MemoryBudget> budget = crowd.budget();
+  rpc::Reservation others(budget, rpc::Use::kWatch);
+  others.resize(budget->watch_room().capacity - kMany * kValueBytes);
   crowd.put(kMany);
   crowd.cluster.world().run_for(2s);
-  CHECK(crowd.queued() > member::kWatchQueuedBytesTotalMax / 2);
-  CHECK(crowd.queued() <= member::kWatchQueuedBytesTotalMax + kCount * kValueBytes);
-  CHECK(crowd.queued() < kCount * member::kWatchQueuedBytesMax);
+  CHECK(crowd.queued() < kCount * 2 * kValueBytes);
   crowd.read_for(10s);
   CHECK(crowd.everybody_has(kMany));
-  // The room of each is its own again.
-  constexpr int kFew = 3;  // for all together, too
-  static_assert(kFew * kValueBytes < member::kWatchQueuedBytesMax);
-  static_assert(kFew * kValueBytes * kCount < member::kWatchQueuedBytesTotalMax);
-  crowd.put(kFew);
+  // With free memory all is queued, and counted once.
+  others.resize(0);
+  crowd.put(kMany);
   crowd.cluster.world().run_for(100ms);
-  CHECK(crowd.everybody_has(kMany + kFew));
+  CHECK(crowd.everybody_has(2 * kMany));
+  CHECK(budget->bytes(rpc::Use::kWatch) / kValueBytes == kMany);
 }
 
 TEST_CASE("watch rules: full queues share one copy of a long body, and build it again after it was aborted") {
@@ -147,8 +157,9 @@ TEST_CASE("watch rules: full queues share one copy of a long body, and build it 
   std::string text;
   for (int number = 0; number < 50'000; ++number) text += std::to_string(number);
   const mvcc::WatchBody body = std::make_shared<const std::string>(text);
-  Crowd crowd(member::kWatchQueuedBytesTotalMax / member::kWatchQueuedBytesMax * 3 / 2);
-  crowd.put(12);
+  Crowd crowd(0);
+  rpc::Reservation others(crowd.budget(), rpc::Use::kWatch);
+  others.resize(crowd.budget()->watch_room().capacity);
   crowd.at(crowd.leader, [&](member::Node& node) {
     member::Watchers& watchers = node.components().watchers;
     const auto first = watchers.share(account.get(), body);

@@ -78,7 +78,9 @@ struct ProducerRig {
     std::string taken;
     while (taken.size() < bytes) {
       std::optional<Result<std::string>> chunk;
-      producer->next(chunk_bytes_max, [&chunk](Result<std::string> made) { chunk = std::move(made); });
+      producer->next(chunk_bytes_max, [&chunk](const Result<rpc::Chunk>& made) {
+        chunk = made.ok() ? Result<std::string>(**made) : made.status();
+      });
       REQUIRE(time.run_until([&chunk] { return chunk.has_value(); }));
       if (!chunk->ok()) return chunk->status().to_string();
       REQUIRE_FALSE(chunk->value().empty());
@@ -190,8 +192,8 @@ TEST_CASE("response producer: a client that reads slowly keeps a wanted slot for
 TEST_CASE("response producer: when the caches are full, buffers are released at once and the order after a stall") {
   for (const Trim level : {Trim::kBuffers, Trim::kOrder}) {
     ProducerRig rig;
-    rpc::CacheReservation others(rig.admission.budget());
-    (void)others.resize(rig.admission.budget()->response_bytes_max());
+    rpc::Reservation others(rig.admission.budget(), rpc::Use::kCache);
+    others.resize(rig.admission.budget()->response_bytes_max());
     rig.reader->held = 1000;
     rig.reader->frees_memory = level;
     rig.begin();

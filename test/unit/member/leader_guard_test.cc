@@ -15,7 +15,7 @@ class Stream final : public rpc::ServerStream {
   asio::awaitable<base::Result<std::optional<std::string>>> read() override { co_return std::optional<std::string>(); }
   asio::awaitable<base::Status> write(std::string) override { co_return base::Status(); }
   bool try_write(std::string, std::shared_ptr<const std::string>) override { return !closed(); }
-  bool try_write_long(std::string, std::unique_ptr<rpc::PartSource>) override { return !closed(); }
+  bool try_write_long(std::string, std::unique_ptr<rpc::Source>) override { return !closed(); }
   size_t queued_bytes() const override { return 0; }
   void on_drained(std::function<void()>) override {}
   void on_closed(std::function<void()>) override {}

@@ -23,7 +23,7 @@ struct FullBudget {
   }
   rpc::SharedResponse& add_unread() { return unread.emplace_back(*connect(), unique_text()); }
   void fill() {
-    while (budget->whole().block_bytes < budget->whole_bytes_before_wait()) add_unread();
+    while (budget->shared_room().free() > 0) add_unread();
   }
   void run_for(base::Duration time) {
     bool is_over = false;

@@ -19,7 +19,7 @@ void add_echo(rpc::Server& server) {
 }
 
 // Answers `size` bytes; counts what it has produced.
-class Counting final : public rpc::ChunkSource {
+class Counting final : public rpc::Source {
  public:
   Counting(uint64_t size, uint64_t* produced, uint64_t fail_at = UINT64_MAX, base::Code code = base::Code::kDataLoss)
       : size_(size), produced_(produced), fail_at_(fail_at), code_(code) {}
@@ -28,7 +28,7 @@ class Counting final : public rpc::ChunkSource {
     if (*produced_ >= fail_at_) return done(base::Status(code_, "source broke"));
     const auto n = static_cast<size_t>(std::min<uint64_t>(max, size_ - *produced_));
     *produced_ += n;
-    done(std::string(n, 'c'));
+    done(rpc::make_chunk(std::string(n, 'c')));
   }
 
  private:
@@ -426,7 +426,7 @@ TEST_CASE("rpc: a big answer is produced only as the client takes it") {
     constexpr uint64_t kSize = 20000000;
     uint64_t produced = 0, fail_at = UINT64_MAX;
     server->add_unary("/t.T/Big", [&](rpc::UnaryCall call) {
-      std::unique_ptr<rpc::ChunkSource> source = std::make_unique<Counting>(kSize, &produced, fail_at);
+      std::unique_ptr<rpc::Source> source = std::make_unique<Counting>(kSize, &produced, fail_at);
       source->set_safe_to_retry(true);
       call.finish(std::move(source));
     });
@@ -466,7 +466,7 @@ TEST_CASE("rpc: a failed source invites a retry only if it is marked as safe to 
       auto server = world.make_server();
       uint64_t produced = 0;
       server->add_unary("/t.T/Big", [&](rpc::UnaryCall call) {
-        std::unique_ptr<rpc::ChunkSource> source =
+        std::unique_ptr<rpc::Source> source =
             std::make_unique<Counting>(2'000'000, &produced, fail_at, base::Code::kUnavailable);
         if (is_safe) source->set_safe_to_retry(true);
         call.finish(std::move(source));
@@ -607,7 +607,7 @@ TEST_CASE("rpc: one message is shared by many streams") {
 namespace {
 
 // Parts that grow, made in a later turn of the loop.
-class Parts final : public rpc::PartSource {
+class Parts final : public rpc::Source {
  public:
   Parts(asio::io_context& home, std::vector<std::string> parts, int* made, base::Status end = {})
       : home_(home), parts_(std::move(parts)), made_(made), end_(std::move(end)) {}
@@ -665,7 +665,7 @@ TEST_CASE("rpc: a stream's long message is made as the client takes it, and what
       REQUIRE(client->pump([&] { return client->reply(id).data_bytes >= http2::kStreamWindowBytes; }));
       for (int i = 0; i < 50; ++i) client->turn();
       CHECK(made < 45);
-      CHECK(stream->unmade_bytes() > 500'000);
+      CHECK(stream->queued_bytes() > 500'000);
       client->give_credit = true;
       client->session().consumed(id, http2::kStreamWindowBytes);
       REQUIRE(client->pump([&] { return client->reply(id).messages.size() == 5; }));
@@ -673,7 +673,6 @@ TEST_CASE("rpc: a stream's long message is made as the client takes it, and what
       CHECK((client->reply(id).messages == expected));
       CHECK(made == 100);
       CHECK(world.pump([&] { return stream->queued_bytes() == 0; }));
-      CHECK(stream->unmade_bytes() == 0);
       client->send(id, "", false);
       REQUIRE(client->pump([&] { return client->reply(id).closed; }));
       CHECK(client->reply(id).field("grpc-status") == "0");

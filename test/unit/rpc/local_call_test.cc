@@ -88,11 +88,11 @@ TEST_CASE("local calls: who sends long messages to a handler that does not read 
 }
 
 TEST_CASE("local calls: a message that is made in parts comes whole, in its place") {
-  struct Parts final : rpc::PartSource {
+  struct Parts final : rpc::Source {
     uint64_t size() const override { return 3; }
     void next(size_t, Done done) override {
       const char part = static_cast<char>('1' + made++);
-      done(part == '3' && fails ? base::Result<Part>(base::Status(base::Code::kUnavailable, "gone"))
+      done(part == '3' && fails ? base::Result<rpc::Chunk>(base::Status(base::Code::kUnavailable, "gone"))
                                 : std::make_shared<const std::string>(1, part));
     }
     int made = 0;
@@ -164,10 +164,10 @@ TEST_CASE("local calls: a stream says when it has drained, each time anew") {
     CHECK(handlers->queued_bytes() == 8 * 50001);
     net::spawn(world.home.get_executor(), "receiver", receive_all(stream, 4, &got));
     REQUIRE(world.pump([&] { return got.size() == static_cast<size_t>(8 * round - 4); }));
-    CHECK(drained == round - 1);  // More than half of the limit is queued.
+    CHECK(drained == 2 * (round - 1));  // More than half of the limit is queued.
     net::spawn(world.home.get_executor(), "receiver", receive_all(stream, 4, &got));
     REQUIRE(world.pump([&] { return got.size() == static_cast<size_t>(8 * round); }));
-    CHECK(drained == round);
+    CHECK(drained == 2 * round);  // at half of the limit, and when it is empty
     CHECK(handlers->queued_bytes() == 0);
   }
   CHECK(got[15] == "p" + *shared);

@@ -4,7 +4,9 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <deque>
 
+#include "base/rng.h"
 #include "rpc/shared_response.h"
 #include "unit/rpc/test_client.h"
 
@@ -46,19 +48,31 @@ struct BudgetRig {
 
 }  // namespace
 
-TEST_CASE("memory budget: only the connection that holds the most is refused") {
-  const auto budget = std::make_shared<rpc::MemoryBudget>();
-  {
-    rpc::MemoryAccount heavy(budget), medium(budget), light(budget);
-    size_t heavy_held = 0, medium_held = 0, light_held = 0;
-    CHECK(heavy.hold_request(budget->request_bytes_max(), heavy_held));
-    CHECK(light.hold_request(1000, light_held));
-    CHECK(medium.hold_request(2 * kMiB, medium_held));
-    CHECK(!heavy.hold_request(heavy_held + 1, heavy_held));
-    CHECK(heavy.hold_request(heavy_held - 1, heavy_held));
-    CHECK(budget->refusals() == 1);
+TEST_CASE("memory budget: in whatever order the uses fill their room, together they stay within the budget") {
+  using rpc::Use;
+  constexpr size_t kLimit = 64 * kMiB, kStep = 64 << 10;
+  for (uint64_t seed = 1; seed <= 100; ++seed) {
+    CAPTURE(seed);
+    base::Rng rng(seed);
+    const auto budget = std::make_shared<rpc::MemoryBudget>(kLimit);
+    std::deque<rpc::Reservation> held;
+    const auto has_room = [&](Use use) {
+      if (use == Use::kRequest) return budget->request_room().free() > 0;
+      if (use == Use::kUnsent) return !budget->is_short_of_response_room();
+      if (use == Use::kCache) return budget->may_keep_cache(0);
+      return (use == Use::kWatch ? budget->watch_room() : budget->shared_room()).free() > 0;
+    };
+    for (int round = 0; round < 20; ++round) {
+      const auto use = static_cast<Use>(rng.below(static_cast<uint64_t>(Use::kShared) + 1));
+      rpc::Reservation& more = held.emplace_back(budget, use);
+      for (uint64_t steps = rng.below(kLimit / kStep); steps > 0 && has_room(use); --steps) more.resize(more.bytes() + kStep);
+      const size_t used = budget->request_bytes() + budget->response_bytes() + budget->bytes(Use::kWatch);
+      REQUIRE(used + budget->request_reserve_bytes() <= kLimit);
+      if (rng.one_in(4)) held.pop_front();
+    }
+    held.clear();
+    CHECK(budget->request_bytes() + budget->response_bytes() == 0);
   }
-  CHECK(budget->request_bytes() == 0);
 }
 
 TEST_CASE("memory budget: more requests than fit are delayed, not refused") {
@@ -70,7 +84,7 @@ TEST_CASE("memory budget: more requests than fit are delayed, not refused") {
     for (size_t answered = 0; answered < kCalls; answered += rig.answer_held()) {
       REQUIRE(client->pump([&] { return !rig.held.empty(); }, std::chrono::seconds(60)));
       for (int i = 0; i < 100; ++i) client->turn();
-      CHECK(rig.held.size() * kMiB <= rig.budget->reserved_bytes_max());
+      CHECK(rig.budget->request_bytes() <= rig.budget->limit_bytes() / 2);
     }
     REQUIRE(client->pump([&] { return rig.budget->request_bytes() == 0; }));
     CHECK(rig.budget->refusals() == 0);
@@ -168,6 +182,19 @@ TEST_CASE("memory budget: clients that stop in the middle of large requests bloc
   CHECK(rig.held[0].request().size() == kMiB);
 }
 
+TEST_CASE("memory budget: a request that is larger than the reserve arrives although others hold all the room") {
+  BudgetRig rig(false);
+  rpc::Reservation others(rig.budget, rpc::Use::kRequest);
+  others.resize(rig.budget->limit_bytes());
+  rpc::ServerOptions options;
+  options.message_bytes_max = 16 * kMiB;
+  auto client = rpc_test::Client::connect(rig.world, *rig.server, options);
+  const size_t bytes = rig.budget->request_reserve_bytes();
+  client->call("/t.T/Hold", rpc_test::framed(std::string(bytes, 'q')));
+  REQUIRE(client->pump([&] { return rig.held.size() == 1; }, std::chrono::seconds(60)));
+  CHECK(rig.held[0].request().size() == bytes);
+}
+
 TEST_CASE("memory budget: unread responses and cancelled requests are counted until they are gone") {
   for (const bool split : {false, true}) {
     BudgetRig rig(split);
@@ -189,22 +216,22 @@ TEST_CASE("memory budget: unread responses and cancelled requests are counted un
 
 TEST_CASE("memory budget: a full backlog stops the reading, and each request is then answered intact") {
   BudgetRig rig(false);
-  rpc::MemoryAccount others(rig.budget);
-  size_t others_bytes = 0;
-  REQUIRE(others.hold_request(rig.budget->request_bytes_max() / 8 * 7, others_bytes));
+  rpc::Reservation others(rig.budget, rpc::Use::kRequest);
+  others.resize(rig.budget->request_room().capacity);
   auto client = rpc_test::Client::connect(rig.world, *rig.server);
   // With an open stream, only a full backlog stops the reading.
   const http2::StreamId keep_alive = client->call("/t.T/Acknowledge", rpc_test::framed("renew"), {}, true);
   REQUIRE(client->pump([&] { return client->reply(keep_alive).messages.size() == 1; }));
-  constexpr size_t kCalls = 3000, kBytes = 400;  // fits the narrowest window
+  constexpr size_t kCalls = 9000, kBytes = 400;  // fits the narrowest window
   std::map<http2::StreamId, std::string> requests;
   for (size_t i = 0; i < kCalls; ++i) {
     const std::string request = std::to_string(i) + std::string(kBytes, 'q');
     requests[client->call("/t.T/Hold", rpc_test::framed(request))] = request;
   }
   for (int i = 0; i < 200; ++i) client->turn();
-  CHECK(rig.server->stats().bytes_received > rpc::kLightConnectionBytes);
-  CHECK(rig.server->stats().bytes_received < kCalls * kBytes / 2);
+  CHECK(rig.server->stats().bytes_received > rpc::kGuaranteedBytes);
+  CHECK(rig.server->stats().bytes_received < kCalls * kBytes / 4 * 3);
+  CHECK(rig.budget->request_bytes() <= others.bytes() + rig.budget->request_reserve_bytes());
 
   client->send(keep_alive, rpc_test::framed("renew"));
   const auto echo_all = [&] {
@@ -214,7 +241,7 @@ TEST_CASE("memory budget: a full backlog stops the reading, and each request is 
   REQUIRE(client->pump(echo_all, std::chrono::seconds(60)));
   for (const auto& [id, request] : requests) REQUIRE(client->reply(id).messages == std::vector<std::string>{request});
   CHECK(client->pump([&] { return client->reply(keep_alive).messages.size() == 2; }));
-  CHECK(client->pump([&] { return rig.budget->request_bytes() == others_bytes; }));
+  CHECK(client->pump([&] { return rig.budget->request_bytes() == others.bytes(); }));
   CHECK(rig.budget->refusals() == 0);
 }
 
@@ -225,9 +252,8 @@ TEST_CASE("memory budget: an aborted short Range ends with a code that clients r
     const std::string path = is_range ? "/etcdserverpb.KV/Range" : "/etcdserverpb.KV/Put", response(20'000, 'v');
     const auto hold = [&rig](rpc::UnaryCall call) { rig.held.push_back(std::move(call)); };
     rig.server->add_unary(path, hold, rpc::Pace::kPrompt, nullptr, wire::method_kind(path));
-    const rpc::MemoryAccount others(rig.budget);
-    size_t others_bytes = 0;
-    others.hold_response(rig.budget->response_bytes_max(), others_bytes);
+    rpc::Reservation others(rig.budget, rpc::Use::kUnsent);
+    others.resize(rig.budget->response_bytes_max());
     auto client = rpc_test::Client::connect(rig.world, *rig.server);
     for (const bool is_aborted : {true, false}) {
       const http2::StreamId id = client->call(path, rpc_test::framed("x"));
@@ -259,7 +285,7 @@ TEST_CASE("memory budget: an aborted shared body ends its stream before later me
   while (body.size() < kMiB) body += std::to_string(body.size()) + ',';
   rpc::SharedResponse shared(*streams[0]->context().connection, body);
   for (const auto& stream : streams) {
-    REQUIRE(stream->try_write_long("head", shared.copy()));
+    REQUIRE(stream->try_write_long("head", shared.copy_for(*stream->context().connection)));
     REQUIRE(stream->try_write("later", nullptr));
   }
   shared.abort();
@@ -269,5 +295,5 @@ TEST_CASE("memory budget: an aborted shared body ends its stream before later me
   CHECK(aborted.messages.empty());
   CHECK((aborted.field("grpc-status") == "14" || aborted.error == http2::ErrorCode::kRefusedStream));
   CHECK((intact.messages == std::vector<std::string>{"head" + body, "later"}));
-  CHECK(rig.budget->whole().block_bytes == 0);
+  CHECK(rig.budget->bytes(rpc::Use::kShared) == 0);
 }

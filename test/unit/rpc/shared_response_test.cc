@@ -50,7 +50,7 @@ TEST_CASE("shared response: equal bodies behind different headers are held once,
 
 TEST_CASE("shared response: beyond the limit, a new response aborts the one that was read least recently") {
   rpc_test::FullBudget rig;
-  const size_t bytes_max = rig.budget->whole_bytes_max() + rig.kResponseBytes;
+  const size_t bytes_max = rig.budget->shared_bytes_max() + rig.kResponseBytes;
   rpc::SharedResponse& reading = rig.add_unread();
   for (size_t added = 0; added < 2 * bytes_max; added += rig.kResponseBytes) {
     rig.add_unread();

@@ -10,7 +10,7 @@ namespace {
 class CrowdedCall final : public rpc::detail::UnaryState {
  public:
   explicit CrowdedCall(std::shared_ptr<rpc::MemoryAccount> account) : account_(std::move(account)) {
-    account_->hold_response(account_->budget().response_bytes_max(), held_bytes_);
+    unsent_.resize(account_->budget().response_bytes_max() / 2);
     context_.connection = account_.get();
   }
   const rpc::CallContext& context() const override { return context_; }
@@ -18,9 +18,9 @@ class CrowdedCall final : public rpc::detail::UnaryState {
   bool cancelled() const override { return is_cancelled; }
   void finish(std::string message) override { result = std::move(message); }
   void finish(base::Status status) override { result = std::move(status); }
-  void finish(std::unique_ptr<rpc::ChunkSource> source) override {
+  void finish(std::unique_ptr<rpc::Source> source) override {
     CHECK(source->is_safe_to_retry());
-    source->next(SIZE_MAX, [this](base::Result<std::string> all) { result = std::move(all); });
+    source->next(SIZE_MAX, [this](base::Result<rpc::Chunk> all) { result = **all; });
   }
 
   bool is_cancelled = false;
@@ -29,7 +29,7 @@ class CrowdedCall final : public rpc::detail::UnaryState {
  private:
   const std::shared_ptr<rpc::MemoryAccount> account_;
   rpc::CallContext context_;
-  size_t held_bytes_ = 0;
+  rpc::Reservation unsent_{account_, rpc::Use::kUnsent};
 };
 
 }  // namespace
@@ -54,9 +54,9 @@ TEST_CASE("whole read: only a long response with new content waits for room, and
   }
   response = rig.unique_text();
   read(rpc::UnaryCall(rpc::detail::UnaryHold(&call)));
-  rig.run_for(rpc::ResponseQueue::kStallTime / 2);
+  rig.run_for(rpc::kStallTime / 2);
   CHECK(!call.result);
-  CHECK(rig.budget->whole().block_bytes == rig.budget->whole_bytes_before_wait());
+  CHECK(rig.budget->bytes(rpc::Use::kShared) == rig.budget->shared_room().capacity);
 
   SUBCASE("room") {
     response = rig.unique_text();
@@ -73,5 +73,5 @@ TEST_CASE("whole read: only a long response with new content waits for room, and
     CHECK(call.result->status().code() == base::Code::kCancelled);
     CHECK(runs == 3);
   }
-  CHECK(rig.budget->whole().reserved_bytes == 0);
+  CHECK(rig.budget->bytes(rpc::Use::kPromised) == 0);
 }

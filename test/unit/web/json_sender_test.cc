@@ -21,15 +21,15 @@ constexpr std::string_view kUsers =
 constexpr std::string_view kUsersResult = R"({"result":{"users":["a\u003cb","c"]}})";
 
 // Gives `message` in chunks of `step` bytes, and fails if `size` promises more.
-struct SteppedSource final : rpc::ChunkSource {
+struct SteppedSource final : rpc::Source {
   SteppedSource(std::string_view message, size_t step, size_t size) : rest(message), step_bytes(step), size_bytes(size) {}
   uint64_t size() const override { return size_bytes; }
-  std::unique_ptr<rpc::ChunkSource> preview() override { return std::make_unique<SteppedSource>(*this); }
+  std::unique_ptr<rpc::Source> preview() override { return std::make_unique<SteppedSource>(*this); }
   void next(size_t max, Done done) override {
     if (rest.empty()) return done(base::Status(Code::kUnavailable, "aborted"));
     const std::string chunk(rest.substr(0, std::min(max, step_bytes)));
     rest.remove_prefix(chunk.size());
-    done(chunk);
+    done(rpc::make_chunk(chunk));
   }
 
   std::string_view rest;
