@@ -27,10 +27,8 @@ def helm(*arguments, values=None, check=True):
 
 def released_chart(folder):
     """Unpacks version 1.0.0 of the chart, from which installations must upgrade in place."""
-    archive = subprocess.run(["git", "-C", CHART.parents[2], "archive", "b3436044", "packaging/helm", "packaging/monitoring"],
-                             capture_output=True, check=True)
-    subprocess.run(["tar", "-C", folder, "-x"], input=archive.stdout, check=True)
-    return Path(folder) / "packaging/helm/etcd"
+    subprocess.run(["tar", "-C", folder, "-xzf", Path(__file__).with_name("etcd-1.0.0.tgz")], check=True)
+    return Path(folder) / "etcd"
 
 
 def render(values, release="etcd", namespace="default", chart=CHART):
