@@ -61,7 +61,7 @@ CXXFLAGS = -std=c++20 -fvisibility-inlines-hidden $(GC) $(CFLAGS) $(FLAGS_$(LEVE
 # An object is hot or cold. Cold code gets -Og, which takes 40 % less time to compile than -O2. Whatever is installed, packed or
 # measured has no cold code: with SHIP, the same groups become other objects, which differ from hot ones only in pch.h.
 SHIPPING := install install-library deb deb-package dist dist-tarball release test-release test-guest \
-  bench bench-% callgrind-gate
+  bench bench-%
 ifneq ($(filter $(SHIPPING),$(MAKECMDGOALS)),)
 export SHIP := 1
 endif

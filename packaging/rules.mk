@@ -40,7 +40,7 @@ deps-static:  ## ... and what the static programs need, with the source of Debia
 deps-test:  ## ... and what the tests need
 	$(call install,$(DEPS_TEST))
 	@packaging/source libmimalloc-dev $(MIMALLOC)
-deps-bench:  ## ... and what bench and callgrind-gate need
+deps-bench:  ## ... and what the benchmarks need
 	$(call install,$(DEPS_BENCH))
 deps-clang:  ## ... and what DEV=1, lint, sanitize and fuzz need
 	$(call install,$(DEPS_CLANG))

@@ -198,7 +198,7 @@ failpoints:  ## a build with etcd's failpoints in build/failpoints, and their te
 
 # --- comparison with real etcd ---
 .PHONY: reference test-acceptance interop interop-quick twins raft-scripts fresh-machine
-.PHONY: bench bench-cluster bench-zones callgrind-gate
+.PHONY: bench bench-cluster bench-zones bench-instructions
 reference:  ## build real etcd 3.7.5, 3.6 and 3.5 with Go into build/reference, for interop and bench
 	@test/e2e/interop/build_reference $(REFERENCE)
 test-acceptance: deps-interop  ## etcd's own acceptance tests, or those of ARGS="TestName..."; needs root and Go
@@ -225,9 +225,9 @@ bench-cluster: deps-bench  ## three members compared with etcd: speed, leader lo
 bench-zones: deps-bench  ## the same across zones, with slow disks, TLS and auth; cold reads need root
 	@$(MAKE) --no-print-directory all
 	@$(E2E_ENV) test/bench/zones_bench $(ARGS)
-callgrind-gate: deps-bench  ## instructions per Range and per Put against their limits
+bench-instructions: deps-bench  ## instructions per Range and per Put, counted by callgrind
 	@$(MAKE) --no-print-directory all
-	@$(E2E_ENV) test/bench/callgrind_gate
+	@$(E2E_ENV) test/bench/instructions
 fresh-machine: deps-interop  ## the README's commands in a bare Debian, the package in a booted one (debootstrap; needs root)
 	@test/e2e/interop/interop_fresh_machine.py
 	@$(MAKE) --no-print-directory deb
