@@ -8,7 +8,7 @@ namespace ctl {
 namespace {
 
 // The endpoints are printed after it. Empty: there is none.
-std::string advice_for(base::Cause cause) {
+std::string advice_for(base::Cause cause, bool has_certificate) {
   switch (cause) {
     case base::Cause::kConnectionRefused:
     case base::Cause::kNoSuchFile:  // a unix socket that no longer exists
@@ -26,6 +26,7 @@ std::string advice_for(base::Cause cause) {
     case base::Cause::kNoResponse:
       return "the server accepts connections but does not respond, and may be hung:";
     case base::Cause::kClosedWithoutResponse:
+      if (has_certificate) return "the client certificate may be revoked or not allowed; the connection was closed by";
       return "the server closed the connection, and may require TLS (https://, --cacert):";
     default:
       return "";
@@ -34,9 +35,9 @@ std::string advice_for(base::Cause cause) {
 
 }  // namespace
 
-void DialAdvice::record_attempt(const std::string& endpoint, const base::Status& outcome) {
+void DialAdvice::record_attempt(const std::string& endpoint, const base::Status& outcome, bool has_certificate) {
   connected_ = connected_ || outcome.ok();
-  const std::string advice = advice_for(outcome.cause());
+  const std::string advice = advice_for(outcome.cause(), has_certificate);
   if (advice.empty()) return;
   if (outcome.cause() == base::Cause::kUnknownAuthority || outcome.cause() == base::Cause::kCertificateRejected)
     may_be_peer_port_ = true;

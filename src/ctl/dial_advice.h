@@ -12,8 +12,8 @@ namespace ctl {
 
 class DialAdvice {
  public:
-  // On a terminal, prints the first failure of each endpoint at once.
-  void record_attempt(const std::string& endpoint, const base::Status& outcome);
+  // On a terminal, prints the first failure of each endpoint at once. `has_certificate`: the client offered one.
+  void record_attempt(const std::string& endpoint, const base::Status& outcome, bool has_certificate = false);
   // One line per cause, with its endpoints. Empty if an endpoint was reached or no cause is known.
   std::string text() const;
 

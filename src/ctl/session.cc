@@ -195,8 +195,8 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   config.send_bytes_max = flags.request_bytes_max > 0 ? static_cast<size_t>(flags.request_bytes_max) : 0;
   config.receive_bytes_max = flags.receive_bytes_max > 0 ? static_cast<size_t>(flags.receive_bytes_max) : 0;
   if (Exit exit = check_files(invocation.command, flags); exit.code != kExitOk) return exit;
-  config.on_dialed = [&advice = flags.dial_advice](const std::string& endpoint, const Status& outcome) {
-    advice.record_attempt(endpoint, outcome);
+  config.on_dialed = [&flags](const std::string& endpoint, const Status& outcome) {
+    flags.dial_advice.record_attempt(endpoint, outcome, !flags.certificate.empty() && !endpoint.starts_with("http:"));
   };
   config.tls.certificate = flags.certificate;
   config.tls.key = flags.key;
