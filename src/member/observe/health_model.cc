@@ -539,7 +539,8 @@ class Assessment {
       }
       return add("member_down", name,
                  "does not answer" + (state.endpoint().empty() ? "" : " at " + state.endpoint()) + ": " + state.error(),
-                 "check that it runs and is reachable, and read its log; if its data is lost, remove it and add it again");
+                 "check that it runs and is reachable, and read its log; if its data is lost, start it with an empty data "
+                 "directory, and unless it has --initial-cluster-state auto, remove it and add it again first");
     }
     if (listed.islearner()) add("learner", name, "is a learner and does not vote", "`etcdctl member promote` makes it a voter");
     if (!has_details(state)) {
