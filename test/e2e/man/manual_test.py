@@ -71,7 +71,7 @@ class Manual(unittest.TestCase):
         text = re.sub(r"10\.0\.0\.(\d+):2380", lambda found: self.hosts[int(found[1])].peer, text)
         text = re.sub(r"10\.0\.0\.(\d+):2379", lambda found: self.hosts[int(found[1])].client, text)
         paths = {"/var/lib/etcd": host.folder / "data", "/var/log/etcd": host.folder, "/etc/etcd": self.scratch,
-                 "/backups/etcd": self.scratch / "backup"}
+                 "/backups/etcd": self.scratch / "backup", "DATA-DIR": host.folder / "data"}
         for example, value in {**paths, **self.values}.items():
             text = text.replace(example, str(value))
         self.assertNotRegex(text, r"10\.0\.0\.|:23(79|80)\b", "an example address is left")
@@ -291,7 +291,6 @@ class Manual(unittest.TestCase):
             return done.stdout == "good\n"
 
         (start,) = block("start")
-        start = re.sub(r"--data-dir \S+", "--data-dir /var/lib/etcd/default", start)
         start += " --initial-cluster-state auto --max-learners 2"
         self.start((1, 2, 3), start, block("backup-settings"))
         self.put("key", "good")
