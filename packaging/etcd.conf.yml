@@ -269,6 +269,9 @@
 # Keep the cluster version at 3.5 or 3.6, so that members can return to that release of Go etcd.
 #hold-cluster-version: false
 
+# With --initial-cluster-state auto: join again after a removal, if --initial-cluster lists this member.
+#rejoin-after-removal: true
+
 # Replace a damaged or diverged store by a snapshot from another member.
 #self-repair: true
 

@@ -133,6 +133,7 @@ struct Config {
   std::string initial_cluster_token = "etcd-cluster";
   std::string initial_cluster_state = "new";        // or "existing"
   bool existing_cluster = false;                    // the same, set by validate()
+  bool rejoin_after_removal = true;                 // ours; with "auto"
   std::string discovery_srv, discovery_srv_name;
   DiscoveryConfig discovery;
 

@@ -371,6 +371,18 @@ Decision request_join(const Responders& running) {
   return out;
 }
 
+// Set if the member was removed and may not join again by itself.
+std::optional<Decision> stay_removed(const LocalState& local) {
+  if (local.volume != VolumeState::kRemoved) return std::nullopt;
+  if (!local.rejoins_after_removal) {
+    return wait_for("this member was removed from the cluster, and --rejoin-after-removal is false",
+                    "stop it; or, to let it join again, move its data directory away and restart it");
+  }
+  if (local.founders.contains(local.name)) return std::nullopt;
+  return wait_for("this member was removed from the cluster, and --initial-cluster does not list it",
+                  "stop it; or, to let it join again, add it to --initial-cluster or move its data directory away");
+}
+
 Decision decide_join(const LocalState& local, const Responders& running) {
   const uint64_t cluster_id = local.volume == VolumeState::kRemoved ? local.cluster_id : running[0]->answer->cluster_id;
   for (const Contact* contact : running) {
@@ -390,10 +402,7 @@ Decision decide_join(const LocalState& local, const Responders& running) {
     if (find_member(*contact->answer, local.id) != nullptr) return bootstrap_as(local, *contact->answer, local.id);
   }
   if (std::optional<Decision> added = claim_added_member(local, running)) return std::move(*added);
-  if (local.volume == VolumeState::kRemoved && !local.founders.contains(local.name)) {
-    return wait_for("this member was removed from the cluster, and --initial-cluster does not list it",
-                    "stop it; or, to let it join again, add it to --initial-cluster or move its data directory away");
-  }
+  if (std::optional<Decision> wait = stay_removed(local)) return std::move(*wait);
   return request_join(running);
 }
 
@@ -475,6 +484,7 @@ Decision decide_founding(const LocalState& local, const Contacts& contacts) {
 Decision wait_for_cluster(const LocalState& local, const Contacts& contacts) {
   const bool is_alone = std::ranges::all_of(contacts, [&](const Contact& contact) { return contact.urls == local.peer_urls; });
   if (local.volume == VolumeState::kDamaged && is_alone && local.has_listened) return act(Action::kFail, local.damage);
+  if (std::optional<Decision> wait = stay_removed(local)) return std::move(*wait);
   const std::string why = local.volume == VolumeState::kDamaged   ? local.damage
                           : local.volume == VolumeState::kRemoved ? "this member was removed from its cluster"
                                                                   : "--initial-cluster does not list it as a founder";

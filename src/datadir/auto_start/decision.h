@@ -24,6 +24,7 @@ struct LocalState {
   std::vector<std::string> listen_peer_urls;
   net::UrlsMap founders;  // --initial-cluster
   std::string token_digest;
+  bool rejoins_after_removal = true;  // --rejoin-after-removal
 
   VolumeState volume = VolumeState::kEmpty;
   base::NodeId id;          // kLog: from the log; otherwise an id that has never been used in Raft
@@ -79,7 +80,8 @@ inline constexpr std::string_view kSeenClusterFile = "seen-cluster";
 
 // What an operator can do about a cluster that has lost its quorum.
 inline constexpr std::string_view kQuorumRemedy =
-    "start the missing members with their data; if their data is lost for good, restart one member that has its data once with "
+    "if the missing members run, they cannot be reached or they refuse this member: see their logs, and force nothing; "
+    "otherwise start them with their data; if their data is lost for good, restart one member that has its data once with "
     "--force-new-cluster, which may lose the latest writes, or restore a backup; the others then join by themselves";
 
 // Why this log must not run again, if `contact` is at the address of one of its members and belongs to a later incarnation of

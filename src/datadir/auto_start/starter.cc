@@ -72,6 +72,7 @@ Status Starter::open(const WaitForLock& wait_for_lock) {
   local_.peer_urls = net::texts(config_.advertise_peer_urls);
   local_.listen_peer_urls = net::texts(config_.listen_peer_urls);
   local_.founders = std::move(*founders);
+  local_.rejoins_after_removal = config_.rejoin_after_removal;
   local_.token_digest = token_digest(config_.initial_cluster_token);
   for (const auto& [name, urls] : local_.founders) contacts_.push_back({.founder_name = name, .urls = net::texts(urls)});
   seen_.emplace(parts_.disk, parts_.loop, io::join(config_.data_dir, kSeenClusterFile));

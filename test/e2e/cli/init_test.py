@@ -271,6 +271,20 @@ class SecondDay(unittest.TestCase):
         for client in ("../stolen", "../renewed"):
             done = cluster.ctl("get", "a", "--command-timeout=1s", client=client, check=False)
             self.assertEqual((done.returncode != 0, done.stdout), (True, ""))
+            self.assertNotIn("may require TLS", done.stderr)
+
+    def test_a_retired_member_stays_out_until_its_data_is_moved_away(self):
+        cluster = self.enterContext(InitializedCluster("127.0.0.1", "127.0.0.2", "127.0.0.3"))
+        retired = cluster.members[2]
+        retired.stop()
+        wait_until("the removal", lambda: cluster.ctl("member", "retire", "m3", check=False).returncode == 0)
+        retired.launch()
+        self.assertTrue(retired.log.wait_for("--rejoin-after-removal is false", harness.START_SECONDS_MAX), retired.log.text())
+        self.assertNotIn(", m3, ", cluster.ctl("member", "list").stdout)
+        retired.kill()
+        shutil.rmtree(retired.data_dir)
+        retired.launch()
+        wait_until("m3 joins", lambda: ", m3, " in cluster.ctl("member", "list", check=False).stdout)
 
     def test_a_removed_member_stays_out_until_it_is_added_again(self):
         cluster = self.enterContext(InitializedCluster("127.0.0.1", "127.0.0.2", "127.0.0.3"))
@@ -286,6 +300,7 @@ class SecondDay(unittest.TestCase):
             self.assertTrue(member.log.wait_for("revoked", harness.START_SECONDS_MAX), member.log.text())
         self.assertNotIn(", m3, ", cluster.ctl("member", "list").stdout)
         removed.kill()
+        shutil.rmtree(removed.data_dir)
         cluster.init("member", removed.argument)
         cluster.launch(removed)
         wait_until("m3 joins", lambda: ", m3, " in cluster.ctl("member", "list", check=False).stdout)

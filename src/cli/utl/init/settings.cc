@@ -81,6 +81,7 @@ Settings settings_of(const InitMember& member, const ClusterDescription& descrip
       {"initial-advertise-peer-urls", yaml_quoted(member.peer_url())},
       {"listen-metrics-urls", yaml_quoted(member.listen_metrics_url())},
       {"initial-cluster-state", "'auto'"},
+      {"rejoin-after-removal", "false"},
       {"initial-cluster-token", yaml_quoted(token)},
       {"initial-cluster", yaml_quoted(absl::StrJoin(founders, ","))},
       {"client-transport-security.cert-file", "'server.crt'"},
