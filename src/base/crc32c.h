@@ -1,5 +1,5 @@
 // CRC-32C (Castagnoli): WAL, .snap files, HashKV. SSE 4.2 where the processor has it, tables of eight elsewhere. Own code:
-// Debian 12 packages no C library for it. About 0.15 ns (1 ns by table) a byte.
+// ISA-L is faster, but Debian has no archive of it for the static programs. About 0.15 ns (1 ns by table) a byte.
 #pragma once
 
 #include <cstdint>
