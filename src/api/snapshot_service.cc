@@ -6,6 +6,7 @@
 #include "api/services.h"
 #include "api/stale_refusal.h"
 #include "base/log.h"
+#include "base/text/size_text.h"
 #include "member/admission/admission.h"
 #include "member/await_worker.h"
 #include "member/errors.h"
@@ -39,7 +40,7 @@ std::string encode(uint64_t remaining_bytes, std::string_view blob, const std::s
 // Log fields are built outside the coroutine: g++ 12 mishandles braced temporaries in coroutines, and UBSan reported it here.
 void log_begin(uint64_t total, const std::string& version) {
   base::log::info("sending database snapshot to client",
-                  {{"total-bytes", total}, {"size", cluster::size_text(total)}, {"storage-version", version}});
+                  {{"total-bytes", total}, {"size", base::size_text(total)}, {"storage-version", version}});
 }
 
 // Logs a warning each time the transfer has run for another multiple of the time that a fast network would need.
@@ -56,8 +57,7 @@ class TransferWatch {
     if (now < next_) return;
     while (next_ <= now) next_ += every_;
     const auto taking = base::log::Field::duration("taking", (now - began_).count());
-    base::log::warn("snapshotting taking too long to transfer",
-                    {taking, {"bytes", total_}, {"size", cluster::size_text(total_)}});
+    base::log::warn("snapshotting taking too long to transfer", {taking, {"bytes", total_}, {"size", base::size_text(total_)}});
   }
 
  private:
@@ -77,7 +77,7 @@ void log_digest(uint64_t total, size_t digest_bytes) {
 
 void log_end(uint64_t total, base::Duration took, const std::string& version) {
   base::log::info("successfully sent database snapshot to client", {{"total-bytes", total},
-                                                                    {"size", cluster::size_text(total)},
+                                                                    {"size", base::size_text(total)},
                                                                     base::log::Field::duration("took", took.count()),
                                                                     {"storage-version", version}});
 }

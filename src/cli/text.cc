@@ -1,9 +1,6 @@
 #include "cli/text.h"
 
-#include <fmt/core.h>
-
 #include <charconv>
-#include <cmath>
 #include <cstdio>
 #include <cstdlib>
 
@@ -75,15 +72,6 @@ std::string hex_escaped(std::string_view bytes) {
   out.reserve(digits.size() * 2);
   for (size_t i = 0; i < digits.size(); i += 2) out.append("\\x").append(digits, i, 2);
   return out;
-}
-
-std::string humanize_bytes(uint64_t bytes) {
-  static constexpr const char* kUnits[] = {"B", "kB", "MB", "GB", "TB", "PB", "EB"};
-  if (bytes < 10) return std::to_string(bytes) + " B";
-  const double size = static_cast<double>(bytes);
-  const double exponent = std::floor(std::log(size) / std::log(1000.0));
-  const double value = std::floor(size / std::pow(1000.0, exponent) * 10 + 0.5) / 10;
-  return fmt::format("{:.{}f} {}", value, value < 10 ? 1 : 0, kUnits[static_cast<size_t>(exponent)]);
 }
 
 base::Result<std::string> unquote(std::string_view literal) {

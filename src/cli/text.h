@@ -12,9 +12,6 @@ namespace cli {
 // "\x66\x6f" for "fo": what --hex makes of keys and values.
 std::string hex_escaped(std::string_view bytes);
 
-// "512 B", "18 kB", "2.1 GB": powers of 1000, one digit after the point below 10.
-std::string humanize_bytes(uint64_t bytes);
-
 // The inside of a Go string literal in double quotes or back quotes (strconv.Unquote). Error: "invalid syntax".
 base::Result<std::string> unquote(std::string_view literal);
 

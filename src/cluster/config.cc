@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/os/cgroup.h"
 #include "base/text/quote.h"
+#include "base/text/size_text.h"
 #include "base/text/split.h"
 #include "base/text/utf8.h"
 #include "cluster/config_limits.h"
@@ -529,26 +530,15 @@ Result<net::UrlsMap> initial_members(const Config& config, const ResolveHost& re
   return members;
 }
 
-std::string size_text(uint64_t bytes) {
-  constexpr std::array kUnits{"B", "kB", "MB", "GB", "TB", "PB", "EB"};
-  if (bytes < 10) return std::to_string(bytes) + " B";
-  double value = static_cast<double>(bytes);
-  size_t unit = 0;
-  while (value >= 1000 && unit + 1 < kUnits.size()) value /= 1000, ++unit;
-  char text[48];
-  std::snprintf(text, sizeof text, value < 9.95 ? "%.1f %s" : "%.0f %s", value, kUnits[unit]);
-  return text;
-}
-
 namespace {
 
 void log_limits(const Config& config) {
   if (config.max_request_bytes > kRequestBytesRecommendedMax) {
     base::log::warn("exceeded recommended request limit",
                     {{"max-request-bytes", config.max_request_bytes},
-                     {"max-request-size", size_text(config.max_request_bytes)},
+                     {"max-request-size", base::size_text(config.max_request_bytes)},
                      {"recommended-request-bytes", kRequestBytesRecommendedMax},
-                     {"recommended-request-size", size_text(kRequestBytesRecommendedMax)}});
+                     {"recommended-request-size", base::size_text(kRequestBytesRecommendedMax)}});
   }
   constexpr std::string_view kName = "v3-applier";
   const int64_t quota = config.quota_backend_bytes;
@@ -557,13 +547,13 @@ void log_limits(const Config& config) {
     return;
   }
   const int64_t bytes = quota == 0 ? kQuotaBytesDefault : quota;
-  const std::string size = size_text(static_cast<uint64_t>(bytes));
+  const std::string size = base::size_text(static_cast<uint64_t>(bytes));
   if (bytes > kQuotaBytesMax) {
     base::log::warn("quota exceeds the maximum value", {{"quota-name", kName},
                                                         {"quota-size-bytes", bytes},
                                                         {"quota-size", size},
                                                         {"quota-maximum-size-bytes", kQuotaBytesMax},
-                                                        {"quota-maximum-size", size_text(kQuotaBytesMax)}});
+                                                        {"quota-maximum-size", base::size_text(kQuotaBytesMax)}});
   }
   base::log::info(quota == 0 ? "enabled backend quota with default value" : "enabled backend quota",
                   {{"quota-name", kName}, {"quota-size-bytes", bytes}, {"quota-size", size}});

@@ -251,7 +251,4 @@ base::Result<std::string> urls_difference(const net::Urls& a, const net::Urls& b
 // has a log.
 void log_start(const Config& config, bool member_initialized, const net::UrlsMap& members = {});
 
-// Go's humanize: 9000000000 -> "9.0 GB".
-std::string size_text(uint64_t bytes);
-
 }  // namespace cluster

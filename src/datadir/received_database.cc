@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/text/size_text.h"
 #include "cluster/config.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/store_head.h"
@@ -33,8 +34,8 @@ Status check_room_for_database(io::Disk& disk, const std::string& dir, std::stri
   if (!size || !available.ok()) return {};
   const uint64_t needed = *size + *size / 8;
   if (needed <= *available) return {};
-  return Status(base::Code::kResourceExhausted, "no space left for the snapshot: it needs " + cluster::size_text(needed) +
-                                                    ", and " + dir + " has " + cluster::size_text(*available) + " free");
+  return Status(base::Code::kResourceExhausted, "no space left for the snapshot: it needs " + base::size_text(needed) +
+                                                    ", and " + dir + " has " + base::size_text(*available) + " free");
 }
 
 Status check_received_database(io::Disk& disk, const std::string& path) {

@@ -1,10 +1,10 @@
 #include <ostream>
 
 #include "base/log.h"
+#include "base/text/size_text.h"
 #include "cli/benchmark/commands.h"
 #include "cli/benchmark/key_maker.h"
 #include "cli/benchmark/load.h"
-#include "cli/text.h"
 #include "net/lifetime.h"
 #include "net/timer_wait.h"
 #include "rpc.pb.h"
@@ -93,9 +93,8 @@ Exit print_hash(const Invocation& invocation, Load& load) {
     return fail(kExitError, "failed to get the hashkv of endpoint " + endpoint + " (" + std::string(asked.text()) + ")");
   }
   invocation.terminal.out << "HashKV Summary:\n\tHashKV: " << hash.hash() << "\n\tEndpoint: " << endpoint
-                          << "\n\tTime taken to get hashkv: "
-                          << base::log::duration_text((load.clock().now() - began).count())
-                          << "\n\tDB size: " << humanize_bytes(static_cast<uint64_t>(status.dbsize())) << "\n";
+                          << "\n\tTime taken to get hashkv: " << base::log::duration_text((load.clock().now() - began).count())
+                          << "\n\tDB size: " << base::size_text(static_cast<uint64_t>(status.dbsize())) << "\n";
   return Exit();
 }
 

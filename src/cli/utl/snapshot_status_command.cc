@@ -3,8 +3,8 @@
 #include <ostream>
 
 #include "base/json/writer.h"
+#include "base/text/size_text.h"
 #include "cli/table.h"
-#include "cli/text.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
 #include "datadir/restore.h"
@@ -20,7 +20,7 @@ constexpr const char* kStatusDetails =
 Exit show_status(const datadir::SnapshotFileStatus& status, const std::string& format, std::ostream& out) {
   const Row titles{"hash", "revision", "total keys", "total size", "version"};
   const Row cells{fmt::format("{:x}", status.hash), std::to_string(status.revision), std::to_string(status.keys),
-                  humanize_bytes(status.size_bytes), status.version};
+                  base::size_text(status.size_bytes), status.version};
   if (format == "simple") {
     for (size_t i = 0; i < cells.size(); ++i) out << (i > 0 ? ", " : "") << cells[i];
     out << "\n";

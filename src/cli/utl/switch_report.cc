@@ -9,7 +9,7 @@
 #include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/quote.h"
-#include "cli/text.h"
+#include "base/text/size_text.h"
 #include "cluster/go_releases.h"
 #include "datadir/bootstrap.h"
 
@@ -151,8 +151,8 @@ Lines findings_of(const SwitchReport& report) {
       fmt::format("HashKV: {} here, {} in Go etcd.", rehearsal.replayed_hash.hash, rehearsal.go_hash.hash),
       fmt::format(
           "Taking over the first snapshot took {:.1f} s on this machine, with {} of additional disk space and {} of memory.",
-          seconds_of(rehearsal.takeover_time), humanize_bytes(rehearsal.store_bytes),
-          humanize_bytes(rehearsal.peak_memory_bytes))};
+          seconds_of(rehearsal.takeover_time), base::size_text(rehearsal.store_bytes),
+          base::size_text(rehearsal.peak_memory_bytes))};
   if (rehearsal.v2_keys) lines.push_back(fmt::format("v2 keys: {}.", *rehearsal.v2_keys));
   if (report.flags && report.flags->refused.empty()) lines.emplace_back("All flags are accepted.");
   return lines;

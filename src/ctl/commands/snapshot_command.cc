@@ -6,9 +6,9 @@
 #include <ostream>
 
 #include "base/log.h"
+#include "base/text/size_text.h"
 #include "cli/progress_line.h"
 #include "cli/stop_signal.h"
-#include "cli/text.h"
 #include "cli/utl/commands.h"
 #include "ctl/commands/commands.h"
 #include "ctl/endpoint_connection.h"
@@ -28,7 +28,6 @@ using base::Code;
 using base::Result;
 using base::Status;
 using cli::fail;
-using cli::humanize_bytes;
 using cli::kExitBadArguments;
 using cli::kExitBadConnection;
 using cli::kExitInterrupted;
@@ -217,7 +216,7 @@ Status download(Connection& connection, const Interrupts& interrupts, const std:
     return Status(Code::kInternal, "could not fsync snapshot: " + std::string(synced.text()));
   }
   base::log::info("fetched snapshot", {{"endpoint", endpoint},
-                                       {"size", humanize_bytes(download.size_bytes())},
+                                       {"size", base::size_text(download.size_bytes())},
                                        base::log::Field::duration("took", (connection.clock.now() - began).count()),
                                        {"etcd-version", version}});
   return Status();

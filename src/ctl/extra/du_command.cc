@@ -6,8 +6,8 @@
 
 #include "api/usage.h"
 #include "base/json/writer.h"
+#include "base/text/size_text.h"
 #include "browse.pb.h"
-#include "cli/text.h"
 #include "ctl/extra/folder_walk.h"
 #include "ctl/extra/key_pages.h"
 #include "ctl/extra/own_commands.h"
@@ -24,7 +24,6 @@ using base::Code;
 using base::Status;
 using cli::draw_table;
 using cli::fail;
-using cli::humanize_bytes;
 using cli::kExitBadArguments;
 using cli::kExitOk;
 
@@ -79,16 +78,16 @@ void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usa
     if (has_history) header.emplace_back("history");
     std::vector<Row> rows;
     for (const auto& [name, usage] : parts) {
-      rows.push_back({name.empty() ? "(in no folder)" : escape_name(name), humanize_bytes(usage.bytes),
+      rows.push_back({name.empty() ? "(in no folder)" : escape_name(name), base::size_text(usage.bytes),
                       std::to_string(usage.keys), std::to_string(usage.versions)});
-      if (has_history) rows.back().push_back(humanize_bytes(usage.history_bytes));
+      if (has_history) rows.back().push_back(base::size_text(usage.history_bytes));
     }
     out << draw_table(header, rows);
     return print_quotas(quotas, format, out);
   }
   const auto line = [&](const Usage& usage, const std::string& name) {
-    out << fmt::format("{:>9} {:10} {:10}  ", humanize_bytes(usage.bytes), usage.keys, usage.versions)
-        << (has_history ? fmt::format("{:>8}  ", humanize_bytes(usage.history_bytes)) : "") << name << "\n";
+    out << fmt::format("{:>9} {:10} {:10}  ", base::size_text(usage.bytes), usage.keys, usage.versions)
+        << (has_history ? fmt::format("{:>8}  ", base::size_text(usage.history_bytes)) : "") << name << "\n";
   };
   out << "    BYTES       KEYS   VERSIONS  " << (has_history ? " HISTORY  " : "") << "NAME\n";
   for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : escape_name(name));

@@ -6,7 +6,7 @@
 
 #include "api/usage.h"
 #include "base/json/writer.h"
-#include "cli/text.h"
+#include "base/text/size_text.h"
 #include "ctl/extra/folder_walk.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
@@ -17,7 +17,6 @@ namespace {
 using base::Code;
 using base::Status;
 using cli::fail;
-using cli::humanize_bytes;
 using cli::kExitBadArguments;
 using cli::kExitOk;
 
@@ -72,7 +71,7 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
       out << json.end_object().take();
     } else {
       out << fmt::format("{:10}  ", entry.keys);
-      if (options.sizes) out << fmt::format("{:>7}  ", humanize_bytes(entry.bytes));
+      if (options.sizes) out << fmt::format("{:>7}  ", base::size_text(entry.bytes));
       out << escape_name(entry.name) << "\n";
     }
     return Status();
@@ -97,7 +96,7 @@ class Tree {
       out_ << indent << (top ? "" : last ? "└── " : "├── ") << escape_name(group.sum.name.substr(name_from));
       if (group.sum.is_folder || sizes_) out_ << "  (";
       if (group.sum.is_folder) out_ << group.sum.keys << (sizes_ ? ", " : "");
-      if (sizes_) out_ << humanize_bytes(group.sum.bytes);
+      if (sizes_) out_ << base::size_text(group.sum.bytes);
       out_ << (group.sum.is_folder || sizes_ ? ")\n" : "\n");
       if (group.has_entries) {
         const size_t size = group.sum.name.size();

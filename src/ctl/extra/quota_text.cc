@@ -8,10 +8,10 @@
 #include <optional>
 
 #include "base/json/writer.h"
+#include "base/text/size_text.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "cli/table.h"
-#include "cli/text.h"
 #include "ctl/extra/readable.h"
 #include "member/quota/definition.h"
 
@@ -73,10 +73,10 @@ std::string quota_mode(const quotapb::State& quota) { return quota.definition().
 cli::Row quota_cells(const quotapb::State& quota) {
   const quotapb::Definition& limits = quota.definition();
   return {escape_name(limits.prefix()),
-          cli::humanize_bytes(quota.used_bytes()) + (limits.bytes() == 0 ? "" : " of " + cli::humanize_bytes(limits.bytes())),
-          cli::humanize_bytes(quota.history_bytes()),
+          base::size_text(quota.used_bytes()) + (limits.bytes() == 0 ? "" : " of " + base::size_text(limits.bytes())),
+          base::size_text(quota.history_bytes()),
           std::to_string(quota.used_keys()) + (limits.keys() == 0 ? "" : " of " + std::to_string(limits.keys())),
-          limits.write_rate() == 0 ? "unlimited" : cli::humanize_bytes(limits.write_rate()) + "/s",
+          limits.write_rate() == 0 ? "unlimited" : base::size_text(limits.write_rate()) + "/s",
           quota_mode(quota),
           std::to_string(quota.exceeded())};
 }

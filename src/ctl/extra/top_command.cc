@@ -15,9 +15,9 @@
 
 #include "api/usage.h"
 #include "base/json/writer.h"
+#include "base/text/size_text.h"
 #include "base/text/utf8.h"
 #include "browse.pb.h"
-#include "cli/text.h"
 #include "ctl/extra/own_commands.h"
 #include "ctl/extra/readable.h"
 #include "ctl/interrupts.h"
@@ -32,7 +32,6 @@ using base::Status;
 using browsepb::FolderTraffic;
 using browsepb::SlowCall;
 using cli::fail;
-using cli::humanize_bytes;
 using cli::kExitBadArguments;
 using cli::kExitError;
 using cli::kExitOk;
@@ -239,8 +238,8 @@ std::string top_text(const TrafficSample& sample, const TopOptions& options, Ter
   const auto line = [&out, narrow](const Load& load, const std::string& name) {
     out += fmt::format("{:9.1f} {:9.1f}  ", load.reads, load.writes);
     if (!narrow) {
-      out += fmt::format("{:>8} {:>9} {:8}  ", humanize_bytes(static_cast<uint64_t>(load.bytes_in)),
-                         humanize_bytes(static_cast<uint64_t>(load.bytes_out)), load.client_count());
+      out += fmt::format("{:>8} {:>9} {:8}  ", base::size_text(static_cast<uint64_t>(load.bytes_in)),
+                         base::size_text(static_cast<uint64_t>(load.bytes_out)), load.client_count());
     }
     out += name + "\n";
   };

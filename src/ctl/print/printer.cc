@@ -7,14 +7,13 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "cli/text.h"
+#include "base/text/size_text.h"
 #include "member/backup_service.h"
 
 namespace ctl {
 namespace {
 
 using cli::fail;
-using cli::humanize_bytes;
 using cli::kExitBadFeature;
 
 std::string yes_no(bool value) { return value ? "true" : "false"; }
@@ -86,8 +85,8 @@ Cells status_cells(const std::vector<EndpointStatus>& list) {
   for (const auto& [endpoint, status] : list) {
     cells.rows.push_back(
         {endpoint, base::hex(status.header().member_id()), status.version(), status.storageversion(),
-         humanize_bytes(static_cast<uint64_t>(status.dbsize())), humanize_bytes(static_cast<uint64_t>(status.dbsizeinuse())),
-         unused_percent(status), humanize_bytes(static_cast<uint64_t>(status.dbsizequota())),
+         base::size_text(static_cast<uint64_t>(status.dbsize())), base::size_text(static_cast<uint64_t>(status.dbsizeinuse())),
+         unused_percent(status), base::size_text(static_cast<uint64_t>(status.dbsizequota())),
          yes_no(status.leader() == status.header().member_id()), yes_no(status.islearner()), std::to_string(status.raftterm()),
          std::to_string(status.raftindex()), std::to_string(status.raftappliedindex()), absl::StrJoin(status.errors(), ", "),
          status.downgradeinfo().targetversion(), yes_no(status.downgradeinfo().enabled())});

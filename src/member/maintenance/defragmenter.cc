@@ -4,6 +4,7 @@
 
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
+#include "base/text/size_text.h"
 #include "member/errors.h"
 #include "member/metrics.h"
 
@@ -55,11 +56,11 @@ void Defragmenter::run_at_start() {
   const uint64_t size = parts_.size_bytes(), in_use = parts_.in_use_bytes();
   if (size - in_use < threshold) {
     base::log::info("Skipping defragmentation", {{"current-db-size-bytes", size},
-                                                 {"current-db-size", cluster::size_text(size)},
+                                                 {"current-db-size", base::size_text(size)},
                                                  {"current-db-size-in-use-bytes", in_use},
-                                                 {"current-db-size-in-use", cluster::size_text(in_use)},
+                                                 {"current-db-size-in-use", base::size_text(in_use)},
                                                  {"bootstrap-defrag-threshold-bytes", threshold},
-                                                 {"bootstrap-defrag-threshold", cluster::size_text(threshold)}});
+                                                 {"bootstrap-defrag-threshold", base::size_text(threshold)}});
     return;
   }
   run([](const Status&) {});
@@ -73,9 +74,9 @@ void Defragmenter::begin() {
   in_use_before_ = parts_.in_use_bytes();
   base::log::info("defragmenting", {{"path", path_of(config_)},
                                     {"current-db-size-bytes", size_before_},
-                                    {"current-db-size", cluster::size_text(size_before_)},
+                                    {"current-db-size", base::size_text(size_before_)},
                                     {"current-db-size-in-use-bytes", in_use_before_},
-                                    {"current-db-size-in-use", cluster::size_text(in_use_before_)}});
+                                    {"current-db-size-in-use", base::size_text(in_use_before_)}});
   FAILPOINT(defragBeforeCopy);  // nothing is rewritten yet
   slices_ = std::make_unique<storage::Slices>(engine_, kDefragmentSliceBytes);
   more_ = lacks_space_ = false;
@@ -125,7 +126,7 @@ void Defragmenter::on_slice() {
   if (stopped_) return;
   if (!more_ && lacks_space_) {
     const Status error(base::Code::kResourceExhausted, "no space left on device: defragmentation needs " +
-                                                           cluster::size_text(kDefragmentFreeBytesMin) + " of free space");
+                                                           base::size_text(kDefragmentFreeBytesMin) + " of free space");
     base::log::warn("cannot defragment", {{"path", path_of(config_)}, {"error", error}});
     return fail(error);
   }
@@ -144,10 +145,10 @@ void Defragmenter::finish() {
                   {{"path", path_of(config_)},
                    {"current-db-size-bytes-diff", difference(size, size_before_)},
                    {"current-db-size-bytes", size},
-                   {"current-db-size", cluster::size_text(size)},
+                   {"current-db-size", base::size_text(size)},
                    {"current-db-size-in-use-bytes-diff", difference(in_use, in_use_before_)},
                    {"current-db-size-in-use-bytes", in_use},
-                   {"current-db-size-in-use", cluster::size_text(in_use)},
+                   {"current-db-size-in-use", base::size_text(in_use)},
                    base::log::Field::duration("took", took.count())});
   notify_waiters(Status());
 }

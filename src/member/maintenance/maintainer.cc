@@ -5,6 +5,7 @@
 
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
+#include "base/text/size_text.h"
 #include "base/verify.h"
 #include "cluster/config.h"
 #include "member/engine_commits.h"
@@ -282,9 +283,9 @@ void Maintainer::finish() {
                                                       {"number-of-keys-compacted", work->compaction->erased()},
                                                       {"hash", work->compaction->hash()},
                                                       {"current-db-size-bytes", size},
-                                                      {"current-db-size", cluster::size_text(size)},
+                                                      {"current-db-size", base::size_text(size)},
                                                       {"current-db-size-in-use-bytes", in_use},
-                                                      {"current-db-size-in-use", cluster::size_text(in_use)}});
+                                                      {"current-db-size-in-use", base::size_text(in_use)}});
     settle();
     parts_.on_compacted();
   }

@@ -282,18 +282,6 @@ TEST_CASE("feature gates: set, all of a stage, text") {
   CHECK(FeatureGates::known().size() == static_cast<size_t>(Feature::kCount) + 2);
 }
 
-TEST_CASE("config: sizes for people") {
-  struct Row {
-    uint64_t bytes;
-    const char* text;
-  };
-  for (const Row& row : {Row{0, "0 B"}, Row{9, "9 B"}, Row{10, "10 B"}, Row{1000, "1.0 kB"}, Row{20000000, "20 MB"},
-                         Row{10485760, "10 MB"}, Row{2147483648, "2.1 GB"}, Row{9000000000, "9.0 GB"},
-                         Row{9960000, "10 MB"}, Row{UINT64_MAX, "18 EB"}}) {
-    CHECK(cluster::size_text(row.bytes) == row.text);
-  }
-}
-
 TEST_CASE("version: etcd's four lines, then the release") {
   const std::string text = cluster::version_text();
   CHECK(text.starts_with("etcd Version: 3.7.5\nGit SHA: "));

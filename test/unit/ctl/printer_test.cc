@@ -1,5 +1,6 @@
 #include "ctl/print/printer.h"
 #include "base/metrics.h"
+#include "base/text/size_text.h"
 
 #include <doctest/doctest.h>
 #include <google/protobuf/text_format.h>
@@ -14,7 +15,6 @@ namespace {
 using base::metrics::number_text;
 using cli::draw_table;
 using cli::hex_escaped;
-using cli::humanize_bytes;
 using cli::kExitBadFeature;
 using cli::unquote;
 
@@ -184,7 +184,7 @@ TEST_CASE("texts: sizes, escapes and literals as Go has them") {
                                                                                            {2147483648, "2.1 GB"},
                                                                                            {1000000, "1.0 MB"},
                                                                                            {UINT64_MAX, "18 EB"}}) {
-    CHECK(humanize_bytes(bytes) == text);
+    CHECK(base::size_text(bytes) == text);
   }
   CHECK(hex_escaped(std::string("\0z", 2)) == "\\x00\\x7a");
   CHECK(*unquote(R"("a\x41\101\u00e9\U0001F600\"\\\t")") == "aAA\u00e9\U0001F600\"\\\t");

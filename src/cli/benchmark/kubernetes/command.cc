@@ -7,11 +7,11 @@
 #include <ostream>
 
 #include "base/log.h"
+#include "base/text/size_text.h"
 #include "cli/benchmark/commands.h"
 #include "cli/benchmark/kubernetes/housekeeper.h"
 #include "cli/benchmark/kubernetes/watcher.h"
 #include "cli/benchmark/kubernetes/writer.h"
-#include "cli/text.h"
 #include "net/run_until.h"
 #include "rpc.pb.h"
 
@@ -205,7 +205,7 @@ Exit run_kubernetes(const Invocation& invocation, Options options) {
     rate += resource.writes_per_second;
   }
   std::ostream& out = invocation.terminal.out;
-  out << "Creating the objects of " << options.nodes << " nodes (" << humanize_bytes(bytes) << ")\n" << std::flush;
+  out << "Creating the objects of " << options.nodes << " nodes (" << base::size_text(bytes) << ")\n" << std::flush;
   Benchmark benchmark(options, load);
   if (const base::Status status = benchmark.prepare(); !status.ok()) return fail(kExitError, std::string(status.text()));
   benchmark.start();
