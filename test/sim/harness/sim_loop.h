@@ -48,6 +48,12 @@ class SimLoop final : public base::Loop {
     event.mapped()();
     return true;
   }
+  // Runs the events of the next `time`, and leaves the clock at its end.
+  void run_for(base::Duration time) {
+    const base::Instant end = clock_.now() + time;
+    while (!events_.empty() && events_.begin()->first.first <= end) step();
+    clock_.set(end);
+  }
   // Power is gone: what was going to happen does not.
   void clear() {
     events_.clear();

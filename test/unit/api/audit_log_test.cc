@@ -6,19 +6,13 @@
 
 #include "api/audit_text.h"
 #include "rpc.pb.h"
+#include "sim/harness/sim_loop.h"
 
 namespace api {
 namespace {
 
-class FakeClock final : public base::Clock {
- public:
-  base::Instant now() const override { return base::Instant(seconds); }
-  int64_t unix_ns() const override { return std::chrono::nanoseconds(seconds).count(); }
-  std::chrono::seconds seconds{1000};
-};
-
 struct Fixture {
-  FakeClock clock;
+  sim::SimClock clock;
   std::vector<std::string> lines;
   uint64_t dropped = 0;
 
@@ -126,7 +120,7 @@ TEST_CASE("audit: lost lines are reported at most once a second") {
   put(log, "c");
   CHECK(fixture.lines.size() == 4);
   CHECK(nlohmann::json::parse(fixture.lines[0])["lines-dropped"] == 3);
-  fixture.clock.seconds += std::chrono::seconds(1);
+  fixture.clock.set(fixture.clock.now() + std::chrono::seconds(1));
   put(log, "d");
   CHECK(nlohmann::json::parse(fixture.lines.at(4))["lines-dropped"] == 2);
 }

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "sim/harness/sim_loop.h"
+
 using base::failpoint::Act;
 using base::failpoint::Action;
 using base::failpoint::parse_terms;
@@ -17,29 +19,6 @@ std::string shown(const Action& action) {
   return std::string(kNames[static_cast<size_t>(action.act)]) + " " + to_text(action.value) +
          (action.sleep > base::Duration(0) ? " " + std::to_string(action.sleep.count()) : "");
 }
-
-// A loop whose time stands still until it is moved.
-class StillLoop final : public base::Loop, private base::Clock {
- public:
-  void post(std::function<void()> task) override { tasks_.push_back(std::move(task)); }
-  base::TimerId at(base::Instant when, std::function<void()> task) override {
-    due = when - now_;
-    tasks_.push_back(std::move(task));
-    return tasks_.size();
-  }
-  void cancel(base::TimerId) override {}
-  const base::Clock& clock() const override { return *this; }
-  void run() {
-    for (auto& task : std::exchange(tasks_, {})) task();
-  }
-  base::Duration due{0};
-
- private:
-  base::Instant now() const override { return now_; }
-  int64_t unix_ns() const override { return 0; }
-  base::Instant now_{};
-  std::vector<std::function<void()>> tasks_;
-};
 
 }  // namespace
 
@@ -191,7 +170,8 @@ TEST_CASE("failpoint: requests and their answers, as gofail's") {
 TEST_CASE("failpoint: a gate holds up what goes through it for as long as a sleep, then lets it through once") {
   Registry registry;
   base::failpoint::Point point("p", registry);
-  StillLoop loop;
+  sim::SimClock clock;
+  sim::SimLoop loop(clock);
   base::failpoint::LoopGate gate;
   int resumed = 0;
   const auto resume = [&resumed] { ++resumed; };
@@ -199,10 +179,11 @@ TEST_CASE("failpoint: a gate holds up what goes through it for as long as a slee
   REQUIRE(registry.answer("PUT", "/p", "sleep(70)").status == 204);
   CHECK(!gate.pass(point, loop, resume));
   CHECK(gate.closed());
-  CHECK(loop.due == std::chrono::milliseconds(70));
+  loop.run_for(std::chrono::milliseconds(69));
+  CHECK(resumed == 0);
   CHECK(!gate.pass(point, loop, resume));  // Not asked again while closed.
   CHECK(registry.answer("GET", "/p/count", "").body == "1");
-  loop.run();
+  loop.run_for(std::chrono::milliseconds(1));
   CHECK(resumed == 1);
   CHECK(!gate.closed());
   CHECK(gate.reopened());

@@ -2,30 +2,11 @@
 
 #include <doctest/doctest.h>
 
-#include <vector>
-
 #include "io/mem_disk.h"
+#include "sim/harness/sim_loop.h"
 
 namespace datadir {
 namespace {
-
-class RetryLoop final : public base::Loop {
- public:
-  void post(std::function<void()> task) override { tasks_.push_back(std::move(task)); }
-  base::TimerId at(base::Instant, std::function<void()> task) override {
-    post(std::move(task));
-    return 1;
-  }
-  void cancel(base::TimerId) override {}
-  const base::Clock& clock() const override { return clock_; }
-  void run_timers() {
-    for (const auto& task : std::exchange(tasks_, {})) task();
-  }
-
- private:
-  base::RealClock clock_;
-  std::vector<std::function<void()>> tasks_;
-};
 
 struct VerdictDisk {
   // What a start after a power cut finds.
@@ -35,7 +16,8 @@ struct VerdictDisk {
     return read_verdict(*copy, "/verdict");
   }
   io::MemDisk disk;
-  RetryLoop loop;
+  sim::SimClock clock;
+  sim::SimLoop loop{clock};
 };
 
 TEST_CASE("verdict: it is durable when set() and withdraw() return") {
@@ -53,11 +35,11 @@ TEST_CASE("verdict: on a full disk it holds, and is written once there is room")
   Verdict verdict(world.disk, world.loop, "/verdict");
   world.disk.set_capacity(0);
   verdict.set("guilty");
-  world.loop.run_timers();
+  world.loop.run_for(kVerdictRetryInterval);
   CHECK(verdict.holds());
   CHECK(verdict.saved().code() == base::Code::kResourceExhausted);
   world.disk.set_capacity(io::MemDisk::kDefaultCapacityBytes);
-  world.loop.run_timers();
+  world.loop.run_for(kVerdictRetryInterval);
   CHECK(verdict.saved().ok());
   CHECK(world.durable() == "guilty");
 }
@@ -70,7 +52,7 @@ TEST_CASE("verdict: a retry creates the directory if asked to, and reports its s
   world.disk.fail_change_after(0);
   verdict.set("guilty");
   CHECK(saves == 0);
-  world.loop.run_timers();
+  world.loop.run_for(kVerdictRetryInterval);
   CHECK(saves == 1);
   CHECK(read_verdict(world.disk, "/gone/verdict") == "guilty");
 }
@@ -79,7 +61,7 @@ TEST_CASE("verdict: no retry outlives the object") {
   VerdictDisk world;
   world.disk.fail_change_after(0);
   Verdict(world.disk, world.loop, "/verdict").set("guilty");
-  world.loop.run_timers();
+  world.loop.run_for(kVerdictRetryInterval);
   CHECK_FALSE(world.durable().has_value());
 }
 

@@ -32,11 +32,7 @@ struct Time {
     }
     return true;
   }
-  void run_for(base::Duration time) {
-    bool over = false;
-    loop.after(time, [&over] { over = true; });
-    while (!over) loop.step();
-  }
+  void run_for(base::Duration time) { loop.run_for(time); }
 
   sim::SimClock clock;
   sim::SimLoop loop{clock};

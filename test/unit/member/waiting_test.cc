@@ -8,6 +8,7 @@
 #include "member/request_id.h"
 #include "member/stall_detector.h"
 #include "member/waiters.h"
+#include "sim/harness/sim_loop.h"
 
 namespace {
 
@@ -196,57 +197,24 @@ TEST_CASE("request ids: consecutive, and far from those of any other process") {
   for (size_t i = 1; i < firsts.size(); ++i) CHECK(firsts[i] - firsts[i - 1] > uint64_t{1} << 32);
 }
 
-namespace {
-
-// One timer at a time, and a manually advanced clock.
-class ManualLoop final : public base::Loop, public base::Clock {
- public:
-  void post(std::function<void()> task) override { task(); }
-  base::TimerId at(Instant when, std::function<void()> task) override {
-    when_ = when;
-    task_ = std::move(task);
-    return ++last_;
-  }
-  void cancel(base::TimerId id) override {
-    if (id == last_) task_ = nullptr;
-  }
-  const base::Clock& clock() const override { return *this; }
-  Instant now() const override { return now_; }
-  int64_t unix_ns() const override { return 0; }
-  void run_until(Instant end) {
-    while (task_ != nullptr && when_ <= end) {
-      now_ = when_;
-      std::exchange(task_, nullptr)();
-    }
-    now_ = end;
-  }
-  bool idle() const { return task_ == nullptr; }
-
- private:
-  Instant now_ = kWaitStart, when_{};
-  std::function<void()> task_;
-  base::TimerId last_ = 0;
-};
-
-}  // namespace
-
 TEST_CASE("stall detector: a long wait is reported once, and work between waits does not count") {
-  ManualLoop loop;
+  sim::SimClock clock;
+  sim::SimLoop loop(clock);
   int stalls = 0;
   const auto watch = member::StallDetector::watch(loop, [&stalls] { ++stalls; });
-  loop.run_until(kWaitStart + 100s);  // No request is waiting.
+  loop.run_for(100s);  // No request is waiting.
   watch->begin_wait();
-  loop.run_until(kWaitStart + 129s);
+  loop.run_for(29s);
   watch->end_wait();
   watch->begin_wait();
-  loop.run_until(kWaitStart + 158s);
+  loop.run_for(29s);
   CHECK(stalls == 0);
-  loop.run_until(kWaitStart + 159s);
+  loop.run_for(1s);
   CHECK(stalls == 1);
-  loop.run_until(kWaitStart + 900s);
+  loop.run_for(741s);
   CHECK(stalls == 1);
   const auto other = member::StallDetector::watch(loop, [&stalls] { ++stalls; });
   other->begin_wait();
   other->stop();
-  CHECK(loop.idle());
+  CHECK_FALSE(loop.step());
 }

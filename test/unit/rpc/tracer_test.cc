@@ -3,57 +3,22 @@
 
 #include <doctest/doctest.h>
 
-#include <map>
-
 #include "rpc/server.h"
+#include "sim/harness/sim_loop.h"
 
 namespace rpc {
 namespace {
 
 using base::Code;
-using base::Duration;
-using base::Instant;
 using base::Result;
 using base::Status;
 using namespace std::chrono_literals;
 
-class ManualLoop final : public base::Loop, public base::Clock {
- public:
-  void post(std::function<void()> task) override { task(); }
-  base::TimerId at(Instant when, std::function<void()> task) override {
-    timers_[++last_] = {when, std::move(task)};
-    return last_;
-  }
-  void cancel(base::TimerId id) override { timers_.erase(id); }
-  const base::Clock& clock() const override { return *this; }
-  Instant now() const override { return now_; }
-  int64_t unix_ns() const override { return 1'000'000'000'000 + now_.time_since_epoch().count(); }
-  void pass(Duration time) {
-    const Instant end = now_ + time;
-    for (;;) {
-      auto next = timers_.end();
-      for (auto it = timers_.begin(); it != timers_.end(); ++it) {
-        if (it->second.first <= end && (next == timers_.end() || it->second.first < next->second.first)) next = it;
-      }
-      if (next == timers_.end()) break;
-      const auto [when, task] = std::move(next->second);
-      timers_.erase(next);
-      now_ = when;
-      task();
-    }
-    now_ = end;
-  }
-
- private:
-  Instant now_{1s};
-  base::TimerId last_ = 0;
-  std::map<base::TimerId, std::pair<Instant, std::function<void()>>> timers_;
-};
-
 constexpr ExportLimits kDefaultLimits;
 
 struct TracerFixture {
-  ManualLoop loop;
+  sim::SimClock clock;
+  sim::SimLoop loop{clock};
   base::metrics::Registry registry;
   std::vector<SpanExporter::Batch> batches;
   std::vector<SpanExporter::Done> waiting;  // responses that the collector has not sent yet
@@ -86,7 +51,7 @@ TEST_CASE("span exporter: a batch is sent when full or after five seconds; a ful
   TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, kDefaultLimits.batch_max - 1);
-  fixture.loop.pass(kDefaultLimits.batch_interval - 1ms);
+  fixture.loop.run_for(kDefaultLimits.batch_interval - 1ms);
   CHECK(fixture.batches.empty());
   add(*exporter, 1);
   REQUIRE(fixture.batches.size() == 1);
@@ -101,7 +66,7 @@ TEST_CASE("span exporter: a batch is sent when full or after five seconds; a ful
   fixture.answer(std::string());
   CHECK(fixture.counted("sent", kDefaultLimits.batch_max + kDefaultLimits.queued_max));
   add(*exporter, 3);
-  fixture.loop.pass(kDefaultLimits.batch_interval);
+  fixture.loop.run_for(kDefaultLimits.batch_interval);
   CHECK(fixture.batches.size() == 6);
   CHECK(fixture.spans(5) == 3);
 }
@@ -110,23 +75,23 @@ TEST_CASE("span exporter: an unreachable collector is retried for a minute; a re
   TracerFixture fixture;
   const auto exporter = fixture.exporter();
   add(*exporter, 2);
-  fixture.loop.pass(kDefaultLimits.batch_interval);
+  fixture.loop.run_for(kDefaultLimits.batch_interval);
   fixture.answer(Status(Code::kUnavailable, "away"));
-  fixture.loop.pass(SpanExporter::kRetryFirst);
+  fixture.loop.run_for(SpanExporter::kRetryFirst);
   REQUIRE(fixture.batches.size() == 2);
   CHECK(fixture.batches[0] == fixture.batches[1]);
   while (!fixture.waiting.empty()) {
     fixture.answer(Status(Code::kUnavailable, "away"));
-    fixture.loop.pass(SpanExporter::kRetryMax);
+    fixture.loop.run_for(SpanExporter::kRetryMax);
   }
   CHECK(fixture.counted("dropped", 2));
   CHECK(fixture.batches.size() <= 6);
   add(*exporter, 4);
-  fixture.loop.pass(kDefaultLimits.batch_interval);
+  fixture.loop.run_for(kDefaultLimits.batch_interval);
   fixture.answer(Status(Code::kInvalidArgument, "no"));
   CHECK(fixture.counted("dropped", 6));
   add(*exporter, 4);
-  fixture.loop.pass(kDefaultLimits.batch_interval);
+  fixture.loop.run_for(kDefaultLimits.batch_interval);
   otlp::ExportResponse partial;
   partial.mutable_partial_success()->set_rejected_spans(1);
   fixture.answer(partial.SerializeAsString());
@@ -145,9 +110,9 @@ TEST_CASE("span exporter: shutdown sends everything once and does not wait for a
   fixture.answer(Status(Code::kUnavailable, "away"));
   REQUIRE(fixture.batches.size() == 2);
   CHECK(fixture.spans(1) == 5);
-  fixture.loop.pass(1999ms);
+  fixture.loop.run_for(1999ms);
   CHECK_FALSE(stopped);
-  fixture.loop.pass(1ms);
+  fixture.loop.run_for(1ms);
   CHECK(stopped);
   CHECK(fixture.counted("dropped", kDefaultLimits.batch_max + 5));
   fixture.answer(std::string());  // No effect any more.
@@ -165,7 +130,7 @@ TEST_CASE("tracer: a call's span continues its caller's trace, and child spans e
   Tracer::Options options;
   options.server_host = "::1";
   options.server_port = 2379;
-  const auto tracer = std::make_shared<Tracer>(fixture.loop, 1, fixture.exporter(), options);
+  const auto tracer = std::make_shared<Tracer>(fixture.clock, 1, fixture.exporter(), options);
   Metadata metadata;
   CallContext context;
   context.path = "/etcdserverpb.KV/Put";
@@ -175,15 +140,15 @@ TEST_CASE("tracer: a call's span continues its caller's trace, and child spans e
   metadata.add("tracestate", "a=1");
   std::optional<TraceSpan> span = tracer->begin(context);
   REQUIRE(span);
-  fixture.loop.pass(1ms);
+  fixture.loop.run_for(1ms);
   TraceSpan inner = span->begin("put");
   inner.set_string("key", "a\xff");
   inner.set_string("long", std::string(TraceSpan::kTextBytesMax - 1, 'x') + "\xc3\xa9");
-  inner.add_event("sent", fixture.loop.now() + 1ms);
+  inner.add_event("sent", fixture.clock.now() + 1ms);
   span->hold(std::move(inner));
-  fixture.loop.pass(2ms);
+  fixture.loop.run_for(2ms);
   span->end_call(Status(Code::kUnavailable, "etcdserver: no leader"));
-  fixture.loop.pass(kDefaultLimits.batch_interval);
+  fixture.loop.run_for(kDefaultLimits.batch_interval);
   REQUIRE(fixture.batches.size() == 1);
   const otlp::ResourceSpans& sent = fixture.batches[0]->resource_spans(0);
   REQUIRE(sent.scope_spans_size() == 2);
@@ -211,7 +176,7 @@ TEST_CASE("tracer: generated ids are sampled at the configured rate") {
   TracerFixture fixture;
   Tracer::Options options;
   options.samples_per_million = 2000;
-  const auto tracer = std::make_shared<Tracer>(fixture.loop, 7, fixture.exporter(), options);
+  const auto tracer = std::make_shared<Tracer>(fixture.clock, 7, fixture.exporter(), options);
   CallContext context;
   context.path = "/a/b";
   int traced = 0;
