@@ -35,6 +35,7 @@ LEFT_OUT = {
     "TestPeriodicCheckDetectsCorruption": BBOLT,
     "TestRestoreCompactionRevBump": BBOLT,
     "TestNoMetricsMissing": "expects the metrics of Go's runtime",
+    "TestV2DeprecationNotYet": "expects a refusal of --v2-deprecation=not-yet, which we accept; see man/differences.md",
     "TestAuthority": "reads the debug output of Go's HTTP/2 library",
 }
 SUBTESTS_LEFT_OUT = "^TestHTTPLivezReadyzHandler$/corrupt"  # for the same reason as BBOLT
