@@ -9,7 +9,6 @@
 #include "api/range_source.h"
 #include "api/request_spans.h"
 #include "api/services.h"
-#include "base/fiber.h"
 #include "member/applier.h"
 #include "member/errors.h"
 #include "member/maintenance/maintainer.h"
@@ -65,17 +64,12 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
       return finish();
     }
     const std::shared_ptr<ReadTxn> self = shared_from_this();
-    const member::ClientKey client = client_of(caller_);
-    const std::function<bool()> still_needed = [self] {
-      return !self->parts_.consensus.stopping() && !self->call_.cancelled();
+    const auto still_needed = [self] { return !self->parts_.consensus.stopping() && !self->call_.cancelled(); };
+    const auto done = [self](Status status, const ReadPermit&) {
+      if (!status.ok()) self->reply_ = std::move(status);
+      self->finish();
     };
-    admit_read(
-        parts_.read_slots, client, mvcc::SortSize::kSmall, still_needed, [self, client, still_needed](ReadPermit permit) {
-          self->permit_ = std::move(permit);
-          self->reply_ = read_aborted_error(self->parts_.consensus);
-          if (!self->permit_) return self->finish();
-          self->parts_.turns.add_long([self] { self->execute_long(); }, still_needed, [self] { self->finish(); }, client);
-        });
+    run_long_read(parts_, {client_of(caller_), mvcc::SortSize::kSmall, still_needed, [this] { return execute_long(); }, done});
   }
 
  private:
@@ -86,15 +80,14 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
     reply_ = std::move(status);
     return false;
   }
-  void execute_long() {
-    if (!check_permission()) return;  // The permission may have been revoked while the read was queued.
+  Status execute_long() {
+    if (!check_permission()) return reply_.status();  // The permission may have been revoked while the read was queued.
     hold_.emplace(parts_.store, mvcc::long_read(parts_.store, request_).value_or(parts_.store.compact_revision()));
     execute();
-    if (base::Fiber::cancelled()) reply_ = read_aborted_error(parts_.consensus);  // The result may be incomplete.
+    return {};
   }
   void finish() {
     hold_.reset();
-    permit_ = {};
     if (!reply_.ok()) {
       record(reply_.status(), {});
       return call_.finish(reply_.status());
@@ -122,7 +115,6 @@ class ReadTxn : public std::enable_shared_from_this<ReadTxn> {
   const std::string_view request_;
   const base::Instant arrived_, began_;
   std::optional<mvcc::Store::Hold> hold_;
-  ReadPermit permit_;
   base::Result<mvcc::Reply> reply_ = Status(Code::kInternal, "not executed");
 };
 

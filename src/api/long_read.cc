@@ -4,6 +4,8 @@
 #include <string_view>
 #include <utility>
 
+#include "api/parts.h"
+#include "base/fiber.h"
 #include "member/errors.h"
 #include "rpc/unnamed_certificate.h"
 
@@ -68,6 +70,29 @@ ReadPermit try_admit_read(member::ReadSlots& slots, member::ClientKey client, mv
 void admit_read(member::ReadSlots& slots, member::ClientKey client, mvcc::SortSize sort,
                 const std::function<bool()>& still_needed, const std::function<void(ReadPermit)>& admitted) {
   std::make_shared<ReadAdmission>(slots, client, sort, still_needed, admitted)->take_next();
+}
+
+void run_long_read(const KvParts& parts, LongRead read, ReadPermit permit) {
+  struct Job {
+    LongRead read;
+    ReadPermit permit;
+    base::Status status;
+  };
+  const auto job = std::make_shared<Job>(Job{std::move(read), {}, base::Status(base::Code::kCancelled, "context canceled")});
+  const auto work = [job] {
+    base::Status status = job->read.work();
+    if (!base::Fiber::cancelled()) job->status = std::move(status);  // Otherwise the result may be incomplete.
+  };
+  const auto finish = [&parts, job] {
+    if (job->status.code() == base::Code::kCancelled) job->status = read_aborted_error(parts.consensus);
+    std::exchange(job->read.done, nullptr)(job->status, std::exchange(job->permit, {}));
+  };
+  const auto start = [&parts, job, work, finish](ReadPermit granted) {
+    job->permit = std::move(granted);
+    job->permit ? parts.turns.add_long(work, job->read.still_needed, finish, job->read.client) : finish();
+  };
+  if (permit) return start(std::move(permit));
+  admit_read(parts.read_slots, job->read.client, job->read.sort, job->read.still_needed, start);
 }
 
 base::Status read_aborted_error(const member::Consensus& consensus) {

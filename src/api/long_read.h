@@ -1,5 +1,5 @@
-// Admission of reads that take several loop turns: which client a read counts for, and the slots (member/read_slots.h) that it
-// holds meanwhile. Owner: core loop.
+// The driver of reads that take several loop turns: which client a read counts for, the slots (member/read_slots.h) that it
+// holds meanwhile, and its fiber. Owner: core loop.
 #pragma once
 
 #include <functional>
@@ -12,6 +12,8 @@
 #include "rpc/memory_budget.h"
 
 namespace api {
+
+struct KvParts;
 
 member::ClientKey client_of(const member::Caller& caller);
 
@@ -33,6 +35,17 @@ ReadPermit try_admit_read(member::ReadSlots& slots, member::ClientKey client, mv
 // `admitted` runs once, in a later turn. Its permit is empty if `still_needed` has returned false.
 void admit_read(member::ReadSlots& slots, member::ClientKey client, mvcc::SortSize sort,
                 const std::function<bool()>& still_needed, const std::function<void(ReadPermit)>& admitted);
+
+struct LongRead {
+  member::ClientKey client;
+  mvcc::SortSize sort;
+  std::function<bool()> still_needed;
+  std::function<base::Status()> work;  // runs on a fiber
+  // Runs once, in a later turn, with the result of `work`, or with read_aborted_error() if the read was ended early.
+  std::function<void(base::Status, ReadPermit)> done;
+};
+// Waits for the read's slots, unless `permit` has them, and runs it in slices between other requests.
+void run_long_read(const KvParts& parts, LongRead read, ReadPermit permit = {});
 
 // The error of a long read that was ended early, by a shutdown, a received snapshot or its client.
 base::Status read_aborted_error(const member::Consensus& consensus);

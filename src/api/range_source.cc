@@ -172,8 +172,12 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
       return parts_.read_pool.fetch(client_, rows, done, wanted);
     }
     if (answer_.reader->measured()) return finish(Status());  // The index's counts usually suffice.
-    parts_.turns.add_long([self] { self->status_ = self->answer_.reader->measure_all(); }, still_needed(),
-                          [self] { self->finish(self->status_); }, client_);
+    const auto work = [this] { return answer_.reader->measure_all(); };
+    const auto measured = [self](Status status, ReadPermit permit) {
+      self->permit_ = std::move(permit);
+      self->finish(std::move(status));
+    };
+    run_long_read(parts_, {client_, answer_.reader->sort_size(), still_needed(), work, measured}, std::exchange(permit_, {}));
   }
   // A short pair is sent whole, as from memory, which spares the loop turns and the timer of a streamed response.
   void on_fetched() {
@@ -191,7 +195,6 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
     more.ok() ? call_.finish(std::move(response)) : call_.finish(more.status());
   }
   void finish(Status status) {
-    if (status.code() == Code::kCancelled) status = read_aborted_error(parts_.consensus);
     timing_.record(parts_, call_, status, &answer_);
     if (!status.ok()) return call_.finish(std::move(status));
     const int64_t count = answer_.reader->count();
@@ -208,7 +211,6 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
   const RangeTiming timing_;
   ReadPermit permit_;
   mvcc::RangeAnswer answer_;
-  Status status_;
 };
 
 // The same for the deferred reads of a Txn, DeleteRange or Put, whose revision is fixed already.

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/fiber.h"
 #include "base/no_wait.h"
 #include "base/spare_buffer.h"
 #include "base/verify.h"
@@ -31,28 +30,12 @@ ResponseProducer::~ResponseProducer() {
 
 void ResponseProducer::measure(std::function<Status()> work, std::function<bool()> still_needed,
                                std::function<void(Status)> done) {
-  struct Job {
-    std::function<Status()> work;
-    std::function<void(Status)> done;
-    ReadPermit permit;
-    Status status;
-  };
-  const auto job = std::make_shared<Job>(Job{std::move(work), std::move(done), {}, {}});
-  const auto run = [job] {
-    job->status = job->work();
-    if (base::Fiber::cancelled()) job->status = Status(base::Code::kCancelled, "context canceled");
-  };
-  const auto finish = [self = shared_from_this(), job] {
-    if (!job->permit || job->status.code() == base::Code::kCancelled) job->status = read_aborted_error(self->parts_.consensus);
-    self->adopt(std::exchange(job->permit, {}));
-    std::exchange(job->done, nullptr)(job->status);
+  const auto finish = [self = shared_from_this(), done = std::move(done)](Status status, ReadPermit permit) {
+    self->adopt(std::move(permit));
+    done(std::move(status));
   };
   is_busy_ = true;
-  admit_read(parts_.read_slots, client_, reader_->sort_size(), still_needed,
-             [this, job, run, finish, still_needed](ReadPermit permit) {
-               job->permit = std::move(permit);
-               job->permit ? parts_.turns.add_long(run, still_needed, finish, client_) : finish();
-             });
+  run_long_read(parts_, {client_, reader_->sort_size(), std::move(still_needed), std::move(work), finish});
 }
 
 void ResponseProducer::adopt(ReadPermit permit) {
