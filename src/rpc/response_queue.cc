@@ -11,6 +11,7 @@ namespace rpc {
 namespace {
 
 constexpr base::Duration kRoomPollInterval = std::chrono::milliseconds(10);
+constexpr base::Duration kPollLateTime = std::chrono::seconds(1), kLatePollDelay = std::chrono::milliseconds(200);
 
 }  // namespace
 
@@ -74,9 +75,14 @@ ResponseQueue::Lines::iterator ResponseQueue::choose() {
   return chosen;
 }
 
+// After the process was held up, all clients look stalled until their connections have noted what they have read meanwhile.
 void ResponseQueue::schedule_poll() {
   if (std::exchange(is_polling_, true)) return;
-  loop_.after(kRoomPollInterval, lifetime_.guard([this] { poll(); }));
+  const auto poll_unless_late = [this, late_at = now() + kPollLateTime] {
+    if (now() < late_at) return poll();
+    loop_.after(kLatePollDelay, lifetime_.guard([this] { poll(); }));
+  };
+  loop_.after(kRoomPollInterval, lifetime_.guard(poll_unless_late));
 }
 
 void ResponseQueue::poll() {

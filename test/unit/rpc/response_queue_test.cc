@@ -28,6 +28,20 @@ struct QueueRig : rpc_test::FullBudget {
   std::vector<ResponseQueue::Grant> rooms;
 };
 
+// Runs its next timer late, as a process does that was held up.
+struct HeldUpLoop final : base::Loop {
+  explicit HeldUpLoop(base::Loop& real) : loop(real) {}
+  void post(std::function<void()> task) override { loop.post(std::move(task)); }
+  base::TimerId at(base::Instant when, std::function<void()> task) override {
+    return loop.at(when + std::exchange(delay, {}), std::move(task));
+  }
+  void cancel(base::TimerId id) override { loop.cancel(id); }
+  const base::Clock& clock() const override { return loop.clock(); }
+
+  base::Loop& loop;
+  base::Duration delay = 2 * rpc::kStallTime;
+};
+
 }  // namespace
 
 TEST_CASE("response queue: connections take turns at the room that readers free, and a slow reader is not aborted") {
@@ -59,6 +73,21 @@ TEST_CASE("response queue: stalled responses are aborted only for one that waits
   rig.run_for(std::chrono::milliseconds(50));
   CHECK(rig.order == "-ba");
   CHECK(rig.count_aborted() == 2);
+}
+
+TEST_CASE("response queue: a client that has read while the process was held up is not aborted") {
+  QueueRig rig;
+  rig.queue.stop();
+  HeldUpLoop loop(rig.loop);
+  ResponseQueue queue(loop, rig.budget);
+  while (rig.budget->shared_room().free() > 0) rig.unread.emplace_back(*rig.first, rig.unique_text());
+  rig.wait(*rig.second, 'b');
+  rig.run_for(2 * rpc::kStallTime + std::chrono::milliseconds(50));
+  rig.first->note_read(rig.clock.now());
+  rig.run_for(rpc::kStallTime / 2);
+  CHECK(rig.count_aborted() == 0);
+  rig.run_for(rpc::kStallTime);
+  CHECK(rig.order == "b");
 }
 
 TEST_CASE("response queue: the connection that holds the most waits, and leaves room for the others") {
