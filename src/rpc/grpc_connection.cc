@@ -351,7 +351,11 @@ void GrpcConnection::fire_timer() {
       flush();
       break;
     case Stage::kOpen:
-      if (ping_unanswered_) return abort();
+      if (peer_->inflow.has_unread_input()) {
+        last_read_ = now;
+      } else if (ping_unanswered_) {
+        return abort();
+      }
       if (now - last_read_ < options_->keepalive_interval) {
         loop_->timers().arm(timer_, last_read_ + options_->keepalive_interval);
         break;

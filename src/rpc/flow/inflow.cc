@@ -26,6 +26,10 @@ constexpr base::Duration kUnusedLoanTime = 500ms;
 constexpr base::Duration kStarvationTime = 1s;
 constexpr base::Duration kCloseInterval = 50ms;  // in which those that starve take what one closed connection has freed
 constexpr base::Duration kIdleOverdraftTime = 30s;
+constexpr base::Duration kLoopHeldUpTime = 1s;
+// A client is slow if it takes longer than this for so many bytes.
+constexpr base::Duration kFastUploadTime = 1s;
+constexpr size_t kFastUploadBytes = 256 << 10;
 
 }  // namespace
 
@@ -44,9 +48,11 @@ void InflowScheduler::schedule(base::Duration delay) {
 
 void InflowScheduler::run() {
   const base::Instant now = timers_.clock().now();
+  const base::Duration elapsed = now - std::exchange(ran_at_, now);
   for (auto at = inflows_.begin(); at != inflows_.end();) {
     Inflow& inflow = **at++;
     inflow.recount();
+    inflow.note_elapsed(elapsed);
     const base::Duration idle = now - std::max(inflow.active_at_, inflow.lent_at_);
     if (idle >= kUnusedLoanTime) arbiter_.limit_allowance(inflow, 0);
     // Its request waits for something else than memory, such as a lock.
@@ -82,10 +88,14 @@ void InflowScheduler::close_stalled(base::Instant now) {
   if (closed_at_ > now - kCloseInterval) return;
   const auto rank = [this](const Inflow* one) { return std::pair(arbiter_.holder() == one, one->held()); };
   Inflow* chosen = nullptr;
+  size_t stalled_bytes = 0;
   for (Inflow* inflow : inflows_) {
-    if (inflow->has_stalled(now) && (chosen == nullptr || rank(inflow) > rank(chosen))) chosen = inflow;
+    if (!inflow->has_stalled(now)) continue;
+    stalled_bytes += inflow->held();
+    if (chosen == nullptr || rank(inflow) > rank(chosen)) chosen = inflow;
   }
-  if (chosen == nullptr) return;
+  // If they hold so little, it is not they for whom the others wait.
+  if (chosen == nullptr || (arbiter_.holder() != chosen && stalled_bytes < arbiter_.pipeline_bytes())) return;
   closed_at_ = now;
   chosen->close("it has stalled while others wait for its memory");
 }
@@ -117,6 +127,7 @@ void Inflow::detach() {
 
 void Inflow::enlist() {
   if (place_) return;
+  if (scheduler_.inflows_.empty()) scheduler_.ran_at_ = now();
   place_ = scheduler_.inflows_.insert(scheduler_.inflows_.end(), this);
   active_at_ = now();
   scheduler_.schedule(kInflowSweepInterval);
@@ -133,6 +144,7 @@ void Inflow::recount() {
   const size_t bytes = std::max(held(), kGuaranteedBytes);  // The share is no loan.
   if (bytes < held_bytes() || (bytes > held_bytes() && has_read_)) active_at_ = now();
   has_read_ = false;
+  received_bytes_ += bytes - std::min(bytes, held_bytes());
   arbiter.record(*this, bytes);
   const Room room = account_.budget().request_room();
   if (bytes <= std::max(kGuaranteedBytes, kReadMultiple * room.free())) arbiter.forgive(*this);
@@ -143,6 +155,20 @@ void Inflow::recount() {
   const size_t weight = is_throttled_ ? 2 * (held() + expected_bytes) : bytes;
   const bool is_throttled = weight > kGuaranteedBytes && room.headroom(weight) == 0;
   if (std::exchange(is_throttled_, is_throttled) != is_throttled) resume_soon();
+}
+
+// `elapsed`: since the scheduler's last run.
+void Inflow::note_elapsed(base::Duration elapsed) {
+  if (elapsed >= kLoopHeldUpTime) {  // Nothing was read meanwhile, whatever the client has sent.
+    active_at_ = now();
+  } else if (expected_bytes > 0 && !is_waiting()) {
+    receiving_time_ += elapsed;
+  }
+  if (received_bytes_ < kFastUploadBytes && receiving_time_ < kFastUploadTime) return;
+  const bool was_slow = std::exchange(is_slow, received_bytes_ < kFastUploadBytes);
+  if (is_slow && !was_slow && scheduler_.arbiter_.holder() != this) scheduler_.arbiter_.limit_allowance(*this, 0);
+  received_bytes_ = 0;
+  receiving_time_ = {};
 }
 
 size_t Inflow::free_bytes() const {

@@ -42,6 +42,7 @@ class InflowScheduler {
   RequestArbiter arbiter_;
   std::list<Inflow*> inflows_;  // that hold more than their share, or did so lately
   net::Timer timer_;
+  base::Instant ran_at_{};
   base::Instant closed_at_ = base::Instant::min();
 };
 
@@ -91,6 +92,8 @@ class Inflow : private RequestArbiter::Borrower {
   // How much to read now, given that `needed` bytes would finish a request. 0: wait until is_reader_blocked() is false.
   size_t read_limit(size_t needed);
   bool is_reader_blocked() const { return reader_ == Reader::kBlocked; }
+  // Whether bytes of the client wait in the socket for lack of memory, so that its silence means nothing.
+  bool has_unread_input() const { return reader_ != Reader::kIdle; }
   // Ends a turn: gives back the loan beyond `needed` bytes, and tries again for a blocked reader. While the reader is blocked
   // or `is_lacking`, the connection waits, and Connection::resume_input() is called whenever it may have more luck.
   void end_turn(size_t needed, bool is_lacking) {
@@ -105,6 +108,7 @@ class Inflow : private RequestArbiter::Borrower {
   base::Instant now() const { return scheduler_.timers_.clock().now(); }
   void enlist();
   void recount();
+  void note_elapsed(base::Duration elapsed);
   void settle(size_t needed, bool is_lacking);
   void wait(bool is_waiting);
   bool has_stalled(base::Instant now) const;
@@ -121,6 +125,9 @@ class Inflow : private RequestArbiter::Borrower {
   Reader reader_ = Reader::kIdle;
   base::Instant active_at_{};  // when it last received or freed bytes of requests, or stopped waiting
   base::Instant lent_at_{}, waiting_since_{};
+  // Since its speed was last judged: what it has received, and for how long it could have.
+  size_t received_bytes_ = 0;
+  base::Duration receiving_time_{};
 };
 
 }  // namespace rpc

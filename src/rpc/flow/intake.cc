@@ -31,7 +31,7 @@ uint32_t narrow_window_for(const MemoryBudget& budget) {
 void Upload::begin(Intake& intake, const MemoryAccount& account, http2::StreamId id) {
   intake_ = &intake;
   id_ = id;
-  is_wide_ = is_restored_ = false;
+  is_wide_ = is_restored_ = has_all_credit_ = false;
   memory_.bind(account);
 }
 
@@ -65,6 +65,18 @@ void Upload::expect(size_t missing, size_t credit) {
   credit_ += credit;
   if (state_ == State::kFree && intake_->is_narrow_) intake_->enqueue(*this);
   if (state_ != State::kQueued) intake_->connection_.session().consumed(id_, std::exchange(credit_, 0));
+  if (!intake_->is_narrow_ && !is_wide_ && !has_all_credit_) credit_rest();
+}
+
+// Otherwise a large request would take a round trip for each window. Credit cannot be taken back, so a connection gets this for
+// one request at a time, and only far from its limit. A stream would keep the wider window for its later messages.
+void Upload::credit_rest() {
+  constexpr size_t kArrivedBytesMin = 16 << 10, kFreeBytesPerCredit = 4;
+  const Inflow& inflow = intake_->inflow_;
+  if (memory_.bytes() < kArrivedBytesMin || size_ <= intake_->wide_window_bytes_) return;
+  if (inflow.expected_bytes > missing_ || inflow.free_bytes() / kFreeBytesPerCredit < missing_) return;
+  has_all_credit_ = true;
+  intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(missing_));
 }
 
 void Upload::await_memory(size_t bytes) {

@@ -1,5 +1,6 @@
 // Flow control for the requests of one HTTP/2 connection. While its Inflow is not throttled, every frame goes straight to the
-// session and every byte is credited as it arrives. While it is, the connection finishes requests rather than begins them:
+// session, every byte is credited as it arrives, and a single large request gets credit for all of its rest. While it is, the
+// connection finishes requests rather than begins them:
 //
 //   - Windows are narrow, and uploads get credit one after the other, as far as the Inflow has room for all of their rest.
 //     Clients send a frame of each request in turn, so otherwise thousands would grow and none would end.
@@ -62,12 +63,13 @@ class Upload {
   enum class State : uint8_t { kFree, kQueued, kAdmitted };
   void set_missing(size_t bytes);
   void restore_window();
+  void credit_rest();
 
   Intake* intake_ = nullptr;
   http2::StreamId id_ = 0;
   State state_ = State::kFree;
   uint8_t queue_ = 0;  // which of the intake's, if kQueued
-  bool is_wide_ = false, is_restored_ = false, is_complete_ = false;
+  bool is_wide_ = false, is_restored_ = false, has_all_credit_ = false, is_complete_ = false;
   Reservation memory_{Use::kRequest};
   size_t missing_ = 0, credit_ = 0;
   size_t size_ = 0;              // what it will hold once nothing is missing; 0 from then on

@@ -11,7 +11,8 @@ bool RequestArbiter::borrow(Borrower& borrower, size_t bytes) {
   if (borrower.allowance_ >= bytes) return true;
   if (&borrower == holder_) return overdraw(bytes);
   const size_t more = bytes - borrower.allowance_;
-  if (Room{reserve_bytes_, lent_bytes_}.headroom(borrower.debt_ + borrower.allowance_) < more) return false;
+  const Room room{borrower.is_slow ? reserve_bytes_ / 2 : reserve_bytes_, lent_bytes_};
+  if (room.headroom(borrower.debt_ + borrower.allowance_) < more) return false;
   borrower.allowance_ = bytes;
   lent_bytes_ += more;
   return true;

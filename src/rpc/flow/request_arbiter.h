@@ -21,6 +21,7 @@ class RequestArbiter {
    public:
     size_t unanswered_bytes = 0;  // of what it holds: the part that is freed without further input
     size_t floor_bytes = 0;       // what it may hold however long it goes on, such as the first bytes of each open call
+    bool is_slow = false;         // It would keep a loan for long, so it borrows only from the first half of the reserve.
 
     size_t held_bytes() const { return held_; }
     // What it may still read.

@@ -28,6 +28,7 @@ class ArbiterModel {
   explicit ArbiterModel(uint64_t seed) : rng_(seed), connections_(2 + rng_.below(20)) {
     for (ModelConnection& connection : connections_) {
       connection.is_greedy = rng_.one_in(3);
+      connection.is_slow = rng_.one_in(3);
       connection.in_flight = rng_.below(kArbiterInFlightMax);
       const size_t size_max = rng_.one_in(2) ? kArbiterRequestMax : 100;
       for (uint64_t n = 1 + rng_.below(6); n > 0; --n) connection.requests.push_back({1 + rng_.below(size_max)});

@@ -1,0 +1,139 @@
+// How a server treats uploads of different speeds when memory is short, on a clock that only the test advances.
+#include "rpc/flow/inflow.h"
+
+#include <doctest/doctest.h>
+
+#include <asio/steady_timer.hpp>
+#include <chrono>
+#include <deque>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "unit/rpc/test_client.h"
+
+namespace inflow_test {
+namespace {
+
+using namespace std::chrono_literals;
+
+// It is behind the real time, so that timers fire as soon as they are due.
+struct SteppedClock final : base::Clock {
+  base::Instant now() const override { return at; }
+  int64_t unix_ns() const override { return 0; }
+  base::Instant at = base::RealClock().now() - 1min;
+};
+
+struct Sender {
+  std::unique_ptr<rpc_test::Client> client;
+  http2::StreamId id = 0;
+  size_t bytes_per_step = 0;
+};
+
+// The reserve is 2 MiB. "/t.T/Hold" keeps its calls.
+struct InflowRig {
+  InflowRig() {
+    world.handlers_per_turn = 20;
+    options.message_bytes_max = 4 << 20;
+    server->set_memory_budget(budget);
+    server->add_unary("/t.T/Hold", [this](rpc::UnaryCall call) { held.push_back(std::move(call)); });
+  }
+  void use_up_room() { others.resize(budget->request_room().capacity); }
+  rpc_test::Client& connect() {
+    senders.push_back({rpc_test::Client::connect(world, *server, options), 0, 0});
+    return *senders.back().client;
+  }
+  // Begins a request of `size` bytes with `sent` of them.
+  Sender& upload(size_t size, size_t sent, size_t bytes_per_step = 0) {
+    const std::string body = rpc_test::framed(std::string(size, 'q')).substr(0, rpc::kMessagePrefixBytes + sent);
+    const http2::StreamId id = connect().call("/t.T/Hold", body, {}, true);
+    senders.back().id = id;
+    run_for(20ms, 1ms);
+    senders.back().bytes_per_step = bytes_per_step;
+    return senders.back();
+  }
+  // Timers fire in order, so those that are due have fired when this one has.
+  void fire_due_timers() {
+    bool has_fired = false;
+    asio::steady_timer last(world.home, 0s);
+    last.async_wait([&has_fired](const asio::error_code&) { has_fired = true; });
+    while (!has_fired) world.turn();
+  }
+  void run_for(base::Duration time, base::Duration step = 100ms) {
+    for (const base::Instant end = clock.at + time; clock.at < end;) {
+      clock.at += step;
+      fire_due_timers();
+      for (Sender& sender : senders) {
+        if (sender.bytes_per_step > 0) sender.client->send(sender.id, std::string(sender.bytes_per_step, 'q'));
+        sender.client->turn();
+      }
+    }
+  }
+
+  SteppedClock clock;
+  rpc_test::World world;
+  rpc::ServerOptions options;
+  const std::shared_ptr<rpc::MemoryBudget> budget = std::make_shared<rpc::MemoryBudget>(size_t{16} << 20);
+  rpc::Reservation others{budget, rpc::Use::kRequest};
+  decltype(world.make_server()) server = world.make_server(rpc::ServerOptions(), &clock);
+  std::vector<rpc::UnaryCall> held;
+  std::deque<Sender> senders;
+};
+
+constexpr size_t kAboveReserveBytes = 3 << 20;
+
+TEST_CASE("inflow: while memory is free, a large request gets credit for all of its rest at once") {
+  InflowRig rig;
+  const Sender& sender = rig.upload(500'000, 60'000);
+  CHECK(sender.client->session().send_window(sender.id) >= 440'000);
+}
+
+TEST_CASE("inflow: slow uploads leave a part of the reserve to a fast one") {
+  InflowRig rig;
+  rig.use_up_room();
+  for (int i = 0; i < 8; ++i) rig.upload(400'000, 40'000, 100);
+  rig.run_for(6s);
+  rig.upload(600'000, 600'000);
+  rig.run_for(100ms, 1ms);
+  CHECK(rig.held.size() == 1);
+  CHECK(rig.budget->refusals() == 0);
+}
+
+TEST_CASE("inflow: the time in which the server did not run is no stall of a client") {
+  InflowRig rig;
+  rig.use_up_room();
+  const Sender& first = rig.upload(kAboveReserveBytes, 100'000);
+  rig.upload(kAboveReserveBytes, 100'000);
+  rig.run_for(2 * rpc::kStallTime, 2 * rpc::kStallTime);
+  rig.run_for(rpc::kStallTime / 2);
+  CHECK(rig.budget->refusals() == 0);
+  rig.run_for(rpc::kStallTime);
+  CHECK(first.client->ended);
+}
+
+TEST_CASE("inflow: a stalled client is not closed if its memory would help nobody") {
+  InflowRig rig;
+  rig.use_up_room();
+  rig.upload(kAboveReserveBytes, 100'000, 100);
+  rig.upload(kAboveReserveBytes, 100'000);
+  const Sender& stalled = rig.upload(200'000, 100'000);
+  rig.run_for(2 * rpc::kStallTime);
+  CHECK(rig.budget->starved_at().load() > rig.clock.at - 1s);
+  CHECK_FALSE(stalled.client->ended);
+}
+
+TEST_CASE("inflow: a connection that is not read for lack of memory does not fail its keep-alive") {
+  InflowRig rig;
+  rig.use_up_room();
+  rig.options.keepalive_interval = rig.options.keepalive_timeout = 1s;
+  rpc_test::Client& client = rig.connect();
+  constexpr size_t kCalls = 4000;
+  for (size_t i = 0; i < kCalls; ++i) client.call("/t.T/Hold", rpc_test::framed(std::string(400, 'q')));
+  rig.run_for(200ms, 1ms);
+  rig.run_for(4s);
+  CHECK(rig.held.size() < kCalls);
+  CHECK_FALSE(client.ended);
+}
+
+}  // namespace
+}  // namespace inflow_test
