@@ -1,11 +1,61 @@
 """A gRPC client that obeys the server's flow control, and sends a frame of each request in turn, as grpc-go does."""
 
+import contextlib
+import socket
 import struct
+import time
+import unittest
 
 from harness.raw_grpc import (ACK, DATA, END_HEADERS, END_STREAM, HEADERS, INITIAL_WINDOW_SIZE, PING, RST_STREAM, SETTINGS,
                               WINDOW_UPDATE, Connection, frame)
 
 FRAME_BYTES_MAX = 16384
+# A member may close a connection that has been silent for 5 s, and a client reacts within two rounds.
+ROUND_SECONDS_MAX = 2
+
+
+def send_some(connection, outbox):
+    with contextlib.suppress(BlockingIOError):
+        del outbox[:connection.send(outbox[:1 << 17])]
+
+
+def complete_together(clients, seconds=600):
+    """Calls step() of each client in rounds, until all have returned True. Skips the test if a connection was closed after this
+    process had been held up for so long that its clients really had stalled."""
+    times = [time.monotonic()]
+    try:
+        while clients := [client for client in clients if not client.step()]:
+            time.sleep(0.002)
+            times.append(time.monotonic())
+            assert times[-1] < times[0] + seconds, f"{len(clients)} clients are not done"
+    except ConnectionError as error:
+        times.append(time.monotonic())
+        longest = max(after - before for before, after in zip(times, times[1:]))
+        if longest > ROUND_SECONDS_MAX:
+            raise unittest.SkipTest(f"the clients did not run for {longest:.0f} s") from error
+        raise
+
+
+class Post:
+    """One request over HTTP/1.1, for complete_together()."""
+
+    def __init__(self, url, path, body):
+        host, port = url.split("//")[1].rsplit(":", 1)
+        self.socket = socket.create_connection((host, int(port)))
+        self.socket.setblocking(False)
+        self.outbox = bytearray(f"POST {path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
+        self.response = b""
+
+    def close(self):
+        self.socket.close()
+
+    def step(self):
+        send_some(self.socket, self.outbox)
+        with contextlib.suppress(BlockingIOError):
+            if not (piece := self.socket.recv(4096)):
+                raise ConnectionError("the server closed the connection")
+            self.response += piece
+        return b"\r\n" in self.response
 
 
 class Uploader(Connection):
@@ -13,7 +63,14 @@ class Uploader(Connection):
         super().__init__(url, window=1 << 30, seconds=120)
         self.first_window, self.windows = 65535, {0: 65535}
         self.unsent, self.unended, self.responses, self.open_streams = {}, set(), {}, set()
+        self.outbox = bytearray()
         self.ping()
+
+    def send(self, *frames):
+        if self.socket.getblocking():
+            super().send(*frames)
+        else:
+            self.outbox += b"".join(frames)
 
     def begin(self, headers, body, ends=True):
         """Opens a stream, whose body send_allowed() sends."""
@@ -78,4 +135,17 @@ class Uploader(Connection):
         self.send_all()
         while self.open_streams:
             self.receive()
+        return self.failures()
+
+    def failures(self):
         return list(self.responses.values()).count(b"")
+
+    def step(self):
+        """Does what is possible without waiting, and returns whether all calls have ended. The socket stays non-blocking."""
+        self.socket.setblocking(False)
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                self.receive()
+        self.send_allowed()
+        send_some(self.socket, self.outbox)
+        return not self.open_streams

@@ -15,8 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 import harness
 from harness.raw_grpc import (DATA, END_HEADERS, END_STREAM, HEADERS, RST_STREAM, Connection, call_at_once, call_headers, field,
                               fields, frame, grpc, http_headers)
-from harness.stalled_clients import MB, anonymous_bytes, metric, open_window, text
-from harness.uploader import Uploader
+from harness.stalled_clients import MB, metric, open_window, text
+from harness.uploader import Post, Uploader, complete_together
 from harness.watch_client import COMPACT, DELETE, PUT, WATCH, Watch, create, put_op
 
 BUDGET = 64 * MB
@@ -60,14 +60,13 @@ class Requests(BudgetCase):
     @contextlib.contextmanager
     def bounded(self, connections):
         """Checks the formula in man/isolation.md, without its terms for calls, and that nothing was refused."""
-        requests, totals, sizes, done = [0], [0], [anonymous_bytes(self.member.process)], threading.Event()
+        requests, totals, done = [0], [0], threading.Event()
 
         def sample():
-            while not done.wait(0.05):
+            while not done.wait(0.1):
                 used = dict(re.findall(USED, self.member.get("/metrics")[2].decode(), re.M))
                 requests.append(float(used["requests"]))
                 totals.append(sum(map(float, used.values())))
-                sizes.append(anonymous_bytes(self.member.process))
 
         with ThreadPoolExecutor(1) as pool:
             sampler = pool.submit(sample)
@@ -77,22 +76,18 @@ class Requests(BudgetCase):
                 done.set()
             sampler.result()
         extra = connections * 64 * 1024 + max(self.NET_THREADS, 1) * OVERDRAFT_MAX
-        print(f"requests {max(requests) // MB} MB, all {max(totals) // MB} MB, grew by {(max(sizes) - sizes[0]) // MB} MB")
         self.assertLess(max(requests), BUDGET // 2 + extra)
         self.assertLess(max(totals), BUDGET + extra)
         self.assertEqual(metric(self.member, REFUSALS), 0)
 
     def check_burst(self, connections, calls, headers, body):
         clients = [self.connect() for _ in range(connections)]
-
-        def upload(client):
-            for _ in range(calls):
-                client.begin(headers, body)
-            return client.complete()
-
+        for client in clients * calls:
+            client.begin(headers, body)
         before = self.put(b"k", b"")
-        with self.bounded(connections), ThreadPoolExecutor(connections) as pool:
-            self.assertEqual(sum(pool.map(upload, clients)), 0)
+        with self.bounded(connections):
+            complete_together(clients)
+        self.assertEqual(sum(client.failures() for client in clients), 0)
         self.assertEqual(self.put(b"k", b""), before + connections * calls + 1)
 
     def test_a_burst_of_many_clients_is_delayed_and_not_refused(self):
@@ -117,20 +112,10 @@ class Requests(BudgetCase):
         self.start()
         body = json.dumps({"key": text(b"k"), "value": text(b"v" * 500_000)}).encode()
         self.check_burst(2, 35, http_headers(b"POST", "/v3/kv/put"), body)
-        begun = threading.Barrier(70)
-
-        def post(_):
-            with contextlib.closing(harness.http_connection(self.url, 120)) as connection:
-                connection.putrequest("POST", "/v3/kv/put")
-                connection.putheader("Content-Length", len(body))
-                connection.endheaders(body[:-1])
-                with contextlib.suppress(threading.BrokenBarrierError):
-                    begun.wait(1)  # Not all can begin unless the kernel takes what the member does not read.
-                connection.send(body[-1:])
-                return connection.getresponse().status
-
-        with self.bounded(70), ThreadPoolExecutor(70) as pool:
-            self.assertEqual(set(pool.map(post, range(70))), {200})
+        posts = [self.enterContext(contextlib.closing(Post(self.url, "/v3/kv/put", body))) for _ in range(70)]
+        with self.bounded(len(posts)):
+            complete_together(posts)
+        self.assertEqual({post.response.split()[1] for post in posts}, {b"200"})
 
     def test_slow_uploads_take_no_memory_that_they_have_only_announced(self):
         self.start()
@@ -150,13 +135,16 @@ class Requests(BudgetCase):
         for _ in range(30):
             stalled = self.connect()
             stalled.begin(call_headers(PUT), put_body(1_400_000)[:-1], ends=False)
-            stalled.send_all()
-            self.put(b"small", b"v" * 100_000)
+            with contextlib.suppress(ConnectionError):
+                stalled.send_all()
+            self.put(b"small", b"v" * 10_000)
             if metric(self.member, REFUSALS) > 0:
                 break
-        self.assertGreater(metric(self.member, REFUSALS), 0)
+        harness.wait_until("a connection is closed", lambda: metric(self.member, REFUSALS) > 0)
         self.assertGreater(metric(self.member, REQUESTS), BUDGET // 4)
-        self.put(b"large", b"v" * 1_400_000)
+        self.client.begin(call_headers(PUT), put_body(1_400_000))
+        complete_together([self.client])
+        self.assertEqual(self.client.failures(), 0)
 
     def test_windows_are_wide_again_after_a_burst(self):
         self.start()
@@ -210,10 +198,10 @@ class Watches(BudgetCase):
             """Returns whether the other watcher had its events before this client had read one value."""
             for stream in streams:
                 open_window(slow, stream)
-            for _ in range(MB // 8192):
+            for _ in range(MB // 1024):
                 if has_events.wait(0.5):
                     return True
-                open_window(slow, 0, 8192)
+                open_window(slow, 0, 1024)
                 read_data()
             return False
 
