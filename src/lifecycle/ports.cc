@@ -32,6 +32,9 @@ std::vector<std::pair<std::string, std::string>> tls_call_headers(const cluster:
   return headers;
 }
 
+// A Raft stream is cut if a write waits for --raft-write-timeout. This much leaves in a second at 1 Mbit/s.
+constexpr int kPeerUnsentBytesMax = 128 * 1024;
+
 rpc::ServerOptions rpc_options(const cluster::Config& config, web::Port kind, bool grpc, bool http) {
   rpc::ServerOptions options;
   options.message_bytes_max = config.max_request_bytes + cluster::kRequestOverheadBytes;
@@ -99,6 +102,7 @@ Status Ports::bind(const cluster::Config& config, web::Port kind, const net::Url
   net::ListenOptions options;
   options.reuse_port = config.socket_reuse_port;
   options.descriptors_kept = kind == web::Port::kClient ? shares.reserved_from_clients : shares.reserved_from_peers;
+  if (kind == web::Port::kPeer) options.unsent_bytes_max = kPeerUnsentBytesMax;
   std::vector<std::string> addresses;
   for (const net::Url& url : urls) addresses.push_back(url.address());
   for (const net::Url& url : urls) {

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -179,6 +180,9 @@ Socket bind_tcp(const sockaddr_storage& address, socklen_t size, bool both_famil
   if (options.reuse_address) (void)setsockopt(socket.fd(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (options.reuse_port) (void)setsockopt(socket.fd(), SOL_SOCKET, SO_REUSEPORT, &on, sizeof on);
   if (address.ss_family == AF_INET6) (void)setsockopt(socket.fd(), IPPROTO_IPV6, IPV6_V6ONLY, &v6_only, sizeof v6_only);
+  if (options.unsent_bytes_max > 0) {  // Accepted sockets inherit it.
+    (void)setsockopt(socket.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &options.unsent_bytes_max, sizeof options.unsent_bytes_max);
+  }
   *call = "bind";
   if (::bind(socket.fd(), reinterpret_cast<const sockaddr*>(&address), size) == 0) return socket;
   const int why = errno;

@@ -19,6 +19,9 @@ struct ListenOptions {
   // that keep fewer back. Clients beyond that wait until others have gone.
   size_t descriptors_kept = 0;
   bool one_family = false;  // "0.0.0.0" means only IPv4, and "::" only IPv6
+  // TCP: the kernel takes about this much that it cannot send yet, so a writer notices the progress of a slow link. With 0 it
+  // takes megabytes, and wakes the writer only after a third of them has left.
+  int unsent_bytes_max = 0;
 };
 
 // Whether `addresses` ("host:port") has both 0.0.0.0 and [::] with this port. Each then needs ListenOptions::one_family.
