@@ -18,6 +18,15 @@ namespace {
 
 // Bounds the entries that are read past one that may not be promised.
 constexpr uint64_t kPromiseScanBytes = 16 * 1024;
+// Reads at all members may have to wait until a promised entry has reached the follower. A larger backlog takes several round
+// trips to send anyway.
+constexpr uint64_t kPromiseBacklogBytesMax = 128 * 1024;
+
+// Whether the entries up to `index` are on their way to the follower, and will arrive soon.
+bool arrives_soon(const Progress& progress, Index index) {
+  return progress.state == ProgressState::kReplicate && progress.next > index &&
+         progress.inflights.bytes() <= kPromiseBacklogBytesMax;
+}
 
 }  // namespace
 
@@ -40,13 +49,13 @@ void Raft::extend_promise(Index synced) {
   }
 }
 
-// Only a follower whose clients wait for an entry gets a promise.
+// Only a follower whose clients wait for an entry, and that keeps up, gets a promise.
 void Raft::send_promises() {
   const Progress* self = group_.find(id_);
   if (self == nullptr || self->match <= log_.committed()) return;
   for (auto& [id, progress] : group_.progress()) {
     const Index known = std::max(log_.committed(), progress.promised);
-    if (progress.forwarded <= known || !may_promise_to(id)) continue;
+    if (progress.forwarded <= known || !arrives_soon(progress, progress.forwarded) || !may_promise_to(id)) continue;
     extend_promise(std::min(self->match, progress.forwarded));
     if (promised_ <= known) continue;
     Message m;

@@ -95,6 +95,29 @@ TEST_CASE("promises: none is given where it is useless or unsound") {
   }
 }
 
+TEST_CASE("promises: a follower with a backlog gets none, because all reads would wait for it") {
+  Promiser leader;
+  SUBCASE("a large entry is on its way") {
+    REQUIRE(leader.node->propose(raft::make_entry(std::string(1 << 20, 'x')).data).ok());
+  }
+  SUBCASE("the leader has lost track of its log") {
+    REQUIRE(leader.node->propose(raft::make_entry("lost").data).ok());
+    leader.node->report_unreachable(NodeId(2));
+  }
+  (void)leader.work();
+  leader.receive(MessageType::kProp, 2, "put");
+  CHECK(leader.sent(MessageType::kCommitPromise).empty());
+  leader.receive(MessageType::kReadIndex, 3, "read");
+  const std::vector<Message> responses = leader.sent(MessageType::kReadIndexResp);
+  REQUIRE(responses.size() == 1);
+  CHECK(responses[0].index == Index(1));
+
+  REQUIRE(leader.acknowledge(2, 2).ok());
+  leader.receive(MessageType::kProp, 2, "put");
+  (void)leader.work();
+  CHECK(leader.node->raft().promised() == Index(4));
+}
+
 TEST_CASE("promises: an excluded entry holds back those after it until it is committed") {
   Promiser leader;
   leader.receive(MessageType::kProp, 2, "revoke");
