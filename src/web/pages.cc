@@ -465,6 +465,10 @@ void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
     base::log::warn("Health request error", {{"path", target.path}, {"status-code", 405}});
     return exchange.finish(method_not_allowed("GET"));
   }
+  // The result is known, and a read could wait for the stalled entries for longer than a probe does.
+  if (std::ranges::find(checks, Check::kCommit, &Check::kind) != checks.end()) {
+    std::erase_if(checks, [](const Check& check) { return check.kind == Check::kLinearizableRead; });
+  }
   const auto answer = [this, exchange, checks, path = target.path, verbose = target.has("verbose"),
                        type = std::string(root.substr(1))](const Status& linearizable) {
     std::string lines;

@@ -44,6 +44,20 @@ class NarrowPath(unittest.TestCase):
         self.assertEqual(leader.ctl("get", "large").stdout, "")
         self.cluster.wait_for_equal_hashes()
 
+    @harness.only_ours("A leader whose entries reach no quorum, although its heartbeats do")
+    def test_a_leader_that_cannot_commit_is_not_ready(self) -> None:
+        self.cluster.followers()[0].kill()  # No other member can take over.
+
+        def failed_page() -> bytes | None:
+            leader = self.cluster.leader()
+            leader.ctl("put", "large", LARGE, "--command-timeout=300ms", check=False)
+            status, _, page = leader.get("/readyz")
+            return page if status == 503 and b"[-]commit failed" in page else None
+        # A read could wait for the stalled entries, and the probe with it.
+        self.assertNotIn(b"linearizable_read", harness.wait_until("a failed commit check", failed_page, 90))
+        self.cluster.relay.stalls_at = lambda data: False
+        harness.wait_until("readiness", lambda: all(member.get("/readyz")[0] == 200 for member in self.cluster.alive()), 60)
+
 
 if __name__ == "__main__":
     harness.main()
