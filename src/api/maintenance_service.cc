@@ -22,11 +22,8 @@ void answer_status(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall
   call.finish(response.SerializeAsString());
 }
 
-void answer_hash_kv(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
-  etcdserverpb::HashKVRequest request;
-  if (!read_request(call, &request)) return;
-  auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  parts.maintainer.hash_kv(request.revision(), [&parts, shared](const base::Result<member::HashAnswer>& hash) {
+void hash_revision(const MaintenanceParts& parts, int64_t revision, const std::shared_ptr<rpc::UnaryCall>& shared) {
+  parts.maintainer.hash_kv(revision, [&parts, shared](const base::Result<member::HashAnswer>& hash) {
     if (!hash.ok()) return shared->finish(hash.status());
     etcdserverpb::HashKVResponse response;
     fill_header(parts.consensus, hash->current_revision, response.mutable_header());
@@ -35,6 +32,16 @@ void answer_hash_kv(const MaintenanceParts& parts, member::Caller, rpc::UnaryCal
     response.set_hash_revision(hash->revision);
     shared->finish(response.SerializeAsString());
   });
+}
+
+void answer_hash_kv(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
+  etcdserverpb::HashKVRequest request;
+  if (!read_request(call, &request)) return;
+  auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
+  const int64_t revision = request.revision();
+  if (revision <= parts.store.current_revision()) return hash_revision(parts, revision, shared);
+  // Another member may have acknowledged that revision already. If this fails, the local state decides.
+  parts.consensus.catch_up([&parts, revision, shared](const Status&) { hash_revision(parts, revision, shared); });
 }
 
 void answer_hash(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {

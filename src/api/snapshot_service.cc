@@ -96,8 +96,8 @@ asio::awaitable<Status> send_snapshot(const SnapshotParts& parts, std::shared_pt
   etcdserverpb::SnapshotRequest request;
   const Status read = co_await read_single_request(stream, &request);
   if (!read.ok()) co_return read;
-  // If this fails, the local state is saved.
-  if (parts.consensus.has_open_promise()) (void)co_await catch_up(parts.consensus);
+  // A backup should contain every acknowledged write. Without a quorum, or if this fails, the local state is saved.
+  (void)co_await catch_up(parts.consensus);
   asio::steady_timer pause(co_await asio::this_coro::executor);
   while ((parts.consensus.is_mid_entry() || !parts.maintainer.has_room_for_export()) && !parts.consensus.stopping()) {
     if (stream->closed()) co_return Status(base::Code::kCancelled, "context canceled");
