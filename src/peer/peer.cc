@@ -367,7 +367,13 @@ asio::awaitable<void> Peer::write_stream(std::shared_ptr<Peer>, std::shared_ptr<
                       w.wake.notify();
                     },
                     this};
-    net::Timer stall{[](void* at) { static_cast<Deadlines*>(at)->writer.outlet->cut(); }, this};
+    net::Timer stall{[](void* at) { static_cast<Deadlines*>(at)->cut_unless_moving(); }, this};
+    // A write also waits for the slices that the connection has queued before it.
+    void cut_unless_moving() {
+      const base::Instant deadline = writer.outlet->moved_at() + writer.shared.timeouts.write;
+      if (deadline <= writer.shared.now()) return writer.outlet->cut();
+      writer.shared.timers.arm(stall, deadline);
+    }
   } deadlines(*writer);
   net::TimerQueue& timers = shared_->timers;
   timers.arm(deadlines.beat, shared_->now() + shared_->timeouts.heartbeat());

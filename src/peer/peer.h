@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "base/clock.h"
 #include "net/spawn.h"
 #include "net/timer_queue.h"
 #include "net/wake.h"
@@ -51,6 +52,8 @@ class Outlet {
   virtual asio::awaitable<base::Status> write(std::string bytes) = 0;
   // The same at once and without the wait; false and nothing written: it would have to wait, or the stream is dead.
   virtual bool try_write(std::string bytes) = 0;
+  // When the other side was last seen to take bytes from a congested socket.
+  virtual base::Instant moved_at() const = 0;
   // Ends it behind what was written: the other side sees a stream that is over, not one that broke.
   virtual void end() = 0;
   // Ends it now, even while a write waits.
@@ -62,7 +65,7 @@ class Outlet {
 struct Timeouts {
   base::Duration dial = std::chrono::seconds(2);   // 1 s + election timeout
   base::Duration read = std::chrono::seconds(5);   // without an answer, or without a byte on a stream
-  base::Duration write = std::chrono::seconds(5);  // of one write to a stream
+  base::Duration write = std::chrono::seconds(5);  // of one write to a stream that does not move
 
   base::Duration heartbeat() const { return read / 3; }  // on a stream that has nothing else
   base::Duration probe_interval() const { return read - std::chrono::seconds(1); }

@@ -7,6 +7,7 @@
 #include "member/auto_start/auto_member.h"
 #include "member/replication/snapshot_receiver.h"
 #include "net/spawn.h"
+#include "rpc/memory_budget.h"
 #include "web/http_access.h"
 
 namespace web {
@@ -28,6 +29,10 @@ class HttpOutlet final : public peer::Outlet {
     co_return co_await call_->write(std::move(bytes));
   }
   bool try_write(std::string bytes) override { return call_ != nullptr && call_->try_write(std::move(bytes)); }
+  base::Instant moved_at() const override {
+    const rpc::MemoryAccount* connection = call_ == nullptr ? nullptr : call_->request().connection.get();
+    return connection == nullptr ? base::Instant() : connection->read_at();
+  }
   void end() override {
     if (call_ != nullptr) call_->end();
     call_.reset();

@@ -69,6 +69,8 @@ class FakeOutlet final : public Outlet {
     wake_.notify();
   }
   void on_closed(std::function<void()> callback) override { closed = std::move(callback); }
+  base::Instant moved_at() const override { return moves_until; }
+  base::Instant moves_until{};
   std::string written;
   size_t largest_write = 0;
   bool stalled = false, was_ended = false, was_cut = false;
@@ -438,6 +440,25 @@ TEST_CASE("transport: a write that is stuck for longer than the timeout cuts its
     CHECK_FALSE(well->was_cut);
     stuck->stalled = false;
   }
+}
+
+TEST_CASE("transport: the timeout of a waiting write counts from when its stream last moved") {
+  using namespace std::chrono_literals;
+  Timeouts timeouts;
+  timeouts.write = 20ms;
+  World world(timeouts);
+  const auto slow = world.open(Channel::kAppend);
+  slow->stalled = true;
+  slow->moves_until = world.clock.now() + 10 * timeouts.write;
+  world.send(world.message(raft::MessageType::kApp, 1));
+  const base::Instant end = world.clock.now() + 30s;
+  while (world.clock.now() < end && !slow->was_cut) {
+    world.loop.restart();
+    world.loop.run_for(10ms);
+  }
+  CHECK(slow->was_cut);
+  CHECK(world.clock.now() >= slow->moves_until + timeouts.write);
+  slow->stalled = false;
 }
 
 TEST_CASE("transport: a member that takes nothing holds up nobody else") {
