@@ -1,11 +1,12 @@
 """An HTTP/2 relay in front of a member. It does what load balancers and bad networks do: resets streams, limits the requests of
 a connection, and delays or cuts connections."""
 
+import itertools
 import socket
 import struct
 import threading
 
-from harness.raw_grpc import DATA, GOAWAY, HEADERS, PREFACE, RST_STREAM, frame
+from harness.raw_grpc import DATA, END_STREAM, GOAWAY, HEADERS, PREFACE, RST_STREAM, frame
 
 INTERNAL_ERROR, CANCEL = 2, 8
 
@@ -85,11 +86,16 @@ class Link:
         self.delayed.get(stream, self.responses).send(whole)
         if kind == DATA:
             self.relay.on_response_data(self, stream, whole[9:])
+        if kind == HEADERS and whole[4] & END_STREAM:
+            self.relay.on_response_end(self, stream)
+
+    def reset_stream(self, stream, code):
+        for direction in self.requests, self.responses:
+            direction.send(frame(RST_STREAM, 0, stream, struct.pack(">I", code)))
 
     def reset_streams(self, code):
         for stream in list(self.streams):
-            for direction in self.requests, self.responses:
-                direction.send(frame(RST_STREAM, 0, stream, struct.pack(">I", code)))
+            self.reset_stream(stream, code)
 
 
 class FaultyRelay:
@@ -100,6 +106,7 @@ class FaultyRelay:
         self.target = ("127.0.0.1", int(member.client_url.rsplit(":", 1)[1]))
         self.requests_max, self.handshake_seconds = requests_max, handshake_seconds
         self.on_request_data = self.on_response_data = lambda link, stream, payload: None
+        self.on_response_end = lambda link, stream: None
         self.links = []
         self.refuses = False
         self.refused = 0
@@ -140,19 +147,19 @@ class FaultyRelay:
     def heal(self):
         self.refuses = False
 
-    def delay_request(self, marker):
-        """Keeps back the next request that contains `marker`, and disconnects its client. Returns a function that delivers the
-        request and waits for the response."""
-        caught, answered = [], threading.Event()
+    def delay_request(self, marker, skip=0):
+        """Keeps back the next request that contains `marker`, after `skip` such, and disconnects its client. Returns a function
+        that delivers the request and waits for the response."""
+        caught, answered, seen = [], threading.Event(), itertools.count()
 
         def catch(link, stream, payload):
-            if marker in payload and not caught:
+            if marker in payload and next(seen) == skip:
                 link.requests.hold()
                 caught.append((link, stream))
                 shut(link.client)
 
         def deliver():
-            self.on_response_data = lambda link, stream, payload: (link, stream) == caught[0] and answered.set()
+            self.on_response_end = lambda link, stream: (link, stream) == caught[0] and answered.set()
             caught[0][0].requests.release()
             assert answered.wait(60), "the late request got no response"
         self.on_request_data = catch

@@ -4,7 +4,7 @@
 import unittest
 
 import harness
-from harness.faulty_relay import FaultyRelay
+from harness.faulty_relay import CANCEL, INTERNAL_ERROR, FaultyRelay
 from harness.grpc_proxy import Proxy
 from harness.raw_grpc import Connection, call_at_once, field
 from harness.watch_client import PUT, Watch, create, put_op
@@ -52,6 +52,21 @@ class Watches(unittest.TestCase):
                 self.assertTrue(fresh.next().created)
                 member.ctl("put", "k", "new")
                 self.assertEqual([pair[1] for _, pair, _ in fresh.next().events], [b"new"])
+
+    @harness.only_ours("etcdctl watch after a load balancer")
+    def test_a_reset_of_the_permission_check_does_not_refuse_the_watch(self):
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay) as proxy, \
+                Watch(proxy.url, create(b"shared")) as first:
+            self.assertTrue(first.next().created)
+            codes = [INTERNAL_ERROR, CANCEL]
+            relay.on_request_data = lambda link, stream, payload: (
+                b"shared" in payload and codes and link.reset_stream(stream, codes.pop()))
+            with Watch(proxy.url, create(b"shared")) as second:
+                response = second.next()
+                self.assertEqual((response.created, response.canceled, response.reason), (True, False, ""))
+                self.assertEqual(codes, [])
+                member.ctl("put", "shared", "new")
+                self.assertEqual([pair[1] for _, pair, _ in second.next().events], [b"new"])
 
 
 def read(target, key):
