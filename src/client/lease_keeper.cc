@@ -1,6 +1,7 @@
 #include "client/lease_keeper.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/log.h"
 #include "client/client.h"
@@ -17,9 +18,9 @@ using etcdserverpb::LeaseKeepAliveResponse;
 namespace {
 
 constexpr std::string_view kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
-constexpr std::chrono::milliseconds kCheckInterval(500);  // between checks for a due renewal, and before reopening a stream
+constexpr std::chrono::milliseconds kCheckInterval(500);  // between checks for a due renewal, and between its repetitions
 constexpr int kKeepAlivesPerTtl = 3;
-constexpr size_t kUnansweredMax = 120;             // on one stream; then another is tried
+constexpr size_t kLinesMax = 8;
 constexpr int64_t kTtlSecondsMax = 9'000'000'000;  // etcd's maximum; fits into nanoseconds
 
 }  // namespace
@@ -28,7 +29,6 @@ void LeaseKeeper::start(std::optional<base::Duration> first_response_timeout, On
   on_renewed_ = std::move(on_renewed);
   next_renewal_ = clock_.now();
   if (first_response_timeout) deadline_ = next_renewal_ + *first_response_timeout;
-  net::spawn(loop_.get_executor(), "keep-alive", receive());
   renew_if_due();
 }
 
@@ -36,18 +36,30 @@ void LeaseKeeper::start(std::optional<base::Duration> first_response_timeout, On
 void LeaseKeeper::renew_if_due() {
   const base::Instant now = clock_.now();
   if (deadline_ && now > *deadline_) stopped_ = true;
-  if (!stopped_ && stream_ != nullptr && now >= next_renewal_) request_renewal();
+  if (!stopped_ && now >= next_renewal_) request_renewal(now);
   timer_.expires_after(next_renewal_ > now ? std::min<base::Duration>(next_renewal_ - now, kCheckInterval) : kCheckInterval);
   net::on_expiry(timer_, lifetime_, [this] {
     if (!stopped_) renew_if_due();
   });
 }
 
-void LeaseKeeper::request_renewal() {
-  if (unanswered_.size() >= kUnansweredMax) return stream_->cancel();
-  if (std::exchange(writing_, true)) return;
-  unanswered_.push_back(clock_.now());
-  net::spawn(loop_.get_executor(), "keep-alive request", send(stream_));
+void LeaseKeeper::request_renewal(base::Instant now) {
+  if (!lines_.empty() && !lines_.back()->asked_at) {
+    lines_.back()->asked_at = now;
+    net::spawn(loop_.get_executor(), "keep-alive request", send(lines_.back()->stream));
+    return;
+  }
+  // The oldest lines stay for a cluster that is slow, and the newest for one that has changed.
+  if (lines_.size() == kLinesMax) close(lines_[kLinesMax / 2]);
+  lines_.push_back(std::make_shared<Line>());
+  lines_.back()->asked_at = now;
+  net::spawn(loop_.get_executor(), "keep-alive", run(lines_.back()));
+}
+
+void LeaseKeeper::close(std::shared_ptr<Line> line) {
+  if (std::exchange(line->is_closed, true)) return;
+  std::erase(lines_, line);
+  if (line->stream != nullptr) line->stream->cancel();
 }
 
 asio::awaitable<void> LeaseKeeper::send(std::shared_ptr<rpc::ClientStream> stream) {
@@ -55,62 +67,61 @@ asio::awaitable<void> LeaseKeeper::send(std::shared_ptr<rpc::ClientStream> strea
   request.set_id(id_);
   std::string bytes = request.SerializeAsString();
   const Status sent = co_await stream->write(std::move(bytes));
-  writing_ = false;
-  if (!sent.ok()) {
+  if (!sent.ok() && sent.code() != base::Code::kCancelled) {
     base::log::write_named("etcd-client", base::log::Level::kWarn, "error occurred during lease keep alive request sending",
                            {{"error", sent}});
   }
 }
 
-asio::awaitable<void> LeaseKeeper::receive() {
-  asio::steady_timer retry_timer(loop_);
-  while (!stopped_) {
-    rpc::CallOptions options = client_.stream_options(true);
-    options.wait_for_ready = false;
-    Result<std::unique_ptr<rpc::ClientStream>> opened = co_await client_.channel().stream(kKeepAlive, options);
-    if (opened.ok()) {
-      stream_ = std::move(*opened);
-      unanswered_.clear();
-      request_renewal();
-      const Status ended = co_await read_all();
-      stream_->cancel();
-      stream_.reset();
-      if (!stopped_ && client_.wants_new_token(ended)) (void)co_await client_.renew_token();
-    } else {
-      const std::string error(in_words(opened.status(), false).text());
-      base::log::write_named("etcd-client", base::log::Level::kWarn, "error occurred during lease keep alive loop",
-                             {{"error", error}});
-    }
-    if (stopped_) break;
-    retry_timer.expires_after(kCheckInterval);
-    co_await net::await_expiry(retry_timer);
+asio::awaitable<void> LeaseKeeper::run(std::shared_ptr<Line> line) {
+  rpc::CallOptions options = client_.stream_options(true);
+  options.wait_for_ready = false;
+  options.is_wanted = [weak = std::weak_ptr<Line>(line)] { return !weak.expired() && !weak.lock()->is_closed; };
+  Result<std::unique_ptr<rpc::ClientStream>> opened = co_await client_.channel().stream(kKeepAlive, std::move(options));
+  if (line->is_closed) co_return;
+  if (!opened.ok()) {
+    const std::string error(in_words(opened.status(), false).text());
+    base::log::write_named("etcd-client", base::log::Level::kWarn, "error occurred during lease keep alive loop",
+                           {{"error", error}});
+    close(line);
+    co_return;
   }
+  line->stream = std::move(*opened);
+  co_await send(line->stream);
+  const Status ended = co_await read_all(line);
+  if (!line->is_closed) next_renewal_ = clock_.now();  // The cluster may have lost the lease along with the stream.
+  close(line);
+  if (stopped_ || !client_.wants_new_token(ended) || std::exchange(is_logging_in_, true)) co_return;
+  (void)co_await client_.renew_token();
+  is_logging_in_ = false;
 }
 
-asio::awaitable<Status> LeaseKeeper::read_all() {
-  while (!stopped_) {
-    Result<std::optional<std::string>> message = co_await stream_->read();
+asio::awaitable<Status> LeaseKeeper::read_all(std::shared_ptr<Line> line) {
+  while (!stopped_ && !line->is_closed) {
+    Result<std::optional<std::string>> message = co_await line->stream->read();
     if (!message.ok()) co_return message.status();
     LeaseKeepAliveResponse response;
     if (!message->has_value() || !response.ParseFromString(**message)) break;
-    if (response.id() == id_ && !unanswered_.empty()) on_response(response);
+    if (response.id() == id_ && line->asked_at && !line->is_closed) on_response(line, response);
   }
   co_return Status();
 }
 
-void LeaseKeeper::on_response(const LeaseKeepAliveResponse& response) {
+void LeaseKeeper::on_response(const std::shared_ptr<Line>& line, const LeaseKeepAliveResponse& response) {
   if (response.ttl() <= 0) {
     stopped_ = true;
     return;
   }
   const base::Instant now = clock_.now();
   const base::Duration ttl = std::chrono::seconds(std::min<int64_t>(response.ttl(), kTtlSecondsMax));
-  renewed_at_ = unanswered_.front();
-  unanswered_.pop_front();
+  renewed_at_ = *std::exchange(line->asked_at, std::nullopt);
+  while (lines_.front() != line) close(lines_.front());
+  const bool awaits_later_renewal = lines_.size() > 1;
+  if (awaits_later_renewal) close(line);
   next_renewal_ = renewed_at_ + ttl / kKeepAlivesPerTtl;
   if (deadline_) deadline_ = now + ttl;
   if (!on_renewed_(response)) stopped_ = true;
-  if (!stopped_ && unanswered_.empty()) renew_if_due();
+  if (!stopped_ && !awaits_later_renewal) renew_if_due();
 }
 
 }  // namespace client

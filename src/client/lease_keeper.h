@@ -1,5 +1,6 @@
-// Keeps one lease alive as etcd's Go client does: renews it after a third of its TTL, and reopens a broken stream. Owner: the
-// client's loop. Source of behaviour: etcd client/v3 lease.go.
+// Keeps one lease alive: renews it after a third of its TTL, and repeats that twice a second until there is a response. Each
+// repetition gets a stream of its own, so it reaches another endpoint if one hangs, and earlier ones may still be answered.
+// Owner: the client's loop. Source of behaviour: etcd client/v3 lease.go, which stays on one stream.
 #pragma once
 
 #include <asio.hpp>
@@ -42,12 +43,20 @@ class LeaseKeeper {
   bool stopped() const { return stopped_; }
 
  private:
+  // A stream, which carries one renewal at a time.
+  struct Line {
+    std::shared_ptr<rpc::ClientStream> stream;  // null while it is being opened
+    std::optional<base::Instant> asked_at;      // of the renewal that awaits its response
+    bool is_closed = false;
+  };
+
   void renew_if_due();
-  void request_renewal();
+  void request_renewal(base::Instant now);
   asio::awaitable<void> send(std::shared_ptr<rpc::ClientStream> stream);
-  asio::awaitable<void> receive();
-  asio::awaitable<base::Status> read_all();
-  void on_response(const etcdserverpb::LeaseKeepAliveResponse& response);
+  asio::awaitable<void> run(std::shared_ptr<Line> line);
+  asio::awaitable<base::Status> read_all(std::shared_ptr<Line> line);
+  void on_response(const std::shared_ptr<Line>& line, const etcdserverpb::LeaseKeepAliveResponse& response);
+  void close(std::shared_ptr<Line> line);
 
   Client& client_;
   asio::io_context& loop_;
@@ -56,11 +65,10 @@ class LeaseKeeper {
   OnRenewed on_renewed_;
   base::Instant next_renewal_{}, renewed_at_{};
   std::optional<base::Instant> deadline_;
-  std::deque<base::Instant> unanswered_;  // when the renewals on this stream were sent; responses keep their order
-  std::shared_ptr<rpc::ClientStream> stream_;
+  std::deque<std::shared_ptr<Line>> lines_;  // the oldest renewal first; a line without one is alone
   asio::steady_timer timer_;
   net::Lifetime lifetime_;
-  bool writing_ = false, stopped_ = false;
+  bool is_logging_in_ = false, stopped_ = false;
 };
 
 }  // namespace client

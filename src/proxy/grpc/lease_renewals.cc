@@ -16,6 +16,7 @@ namespace {
 
 constexpr std::string_view kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 constexpr base::Duration kPauseMin = std::chrono::milliseconds(100), kPauseMax = std::chrono::seconds(1);
+constexpr base::Duration kSilenceMin = std::chrono::seconds(1), kSilenceMax = std::chrono::seconds(30);
 constexpr size_t kUnreadAnswersBytesMax = 1 << 20;  // per client that does not read its responses
 constexpr size_t kAskedMax = 1000;                  // per client; beyond it, backpressure
 
@@ -62,6 +63,7 @@ asio::awaitable<Status> LeaseRenewals::serve(std::shared_ptr<rpc::ServerStream> 
     renewal->second.next.push_back(client);
     client->asked.insert(request.id());
     line->has_unsent.notify();
+    replace_if_silent(*line);
   }
   while (status.ok() && !client->asked.empty() && !stream->closed()) co_await client->changed.wait();
   if (status.ok() && stream->closed()) {
@@ -92,9 +94,21 @@ void LeaseRenewals::forget(SharedStream& line, const std::shared_ptr<Client>& cl
   }
 }
 
-void LeaseRenewals::answer(SharedStream& line, int64_t lease, const std::string& response) {
+// The next stream goes to the next member. The time allowed doubles, so that a cluster that is merely slow gets to answer.
+void LeaseRenewals::replace_if_silent(SharedStream& line) const {
+  const base::Duration silence = clock_.now() - line.silent_since;
+  if (line.in_flight == 0 || line.is_replaced || silence < std::clamp(2 * line.slowness, kSilenceMin, kSilenceMax)) return;
+  line.slowness = silence;
+  line.is_replaced = true;
+  line.stream->cancel();
+}
+
+void LeaseRenewals::answer(SharedStream& line, int64_t lease, const std::string& response) const {
   const auto found = line.waiting.find(lease);
   if (found == line.waiting.end() || !std::exchange(found->second.is_in_flight, false)) return;
+  const base::Instant now = clock_.now();
+  line.slowness = now - std::exchange(line.silent_since, now);
+  --line.in_flight;
   const std::vector<std::shared_ptr<Client>> clients = std::exchange(found->second.sent, {});
   if (found->second.next.empty()) {
     line.waiting.erase(found);
@@ -118,6 +132,7 @@ void LeaseRenewals::end_clients(SharedStream& line, const Status& why) {
 
 // What a stream has not answered goes to the next one. Renewing twice is harmless.
 void LeaseRenewals::requeue(SharedStream& line) {
+  line.in_flight = 0;
   line.unsent.clear();
   for (auto& [lease, renewal] : line.waiting) {
     renewal.is_in_flight = false;
@@ -152,6 +167,7 @@ asio::awaitable<void> LeaseRenewals::run(std::shared_ptr<SharedStream> line) {
       stream->cancel();
     }
     if (line->over) break;
+    if (std::exchange(line->is_replaced, false)) continue;
     if (is_final(status)) end_clients(*line, status);
     if (!co_await members_.pause(pause)) break;
     pause = std::min(2 * pause, kPauseMax);
@@ -171,6 +187,7 @@ asio::awaitable<void> LeaseRenewals::send(std::shared_ptr<SharedStream> line, st
     line->unsent.pop_front();
     Renewal& renewal = line->waiting.at(request.id());
     renewal.is_in_flight = true;
+    if (line->in_flight++ == 0) line->silent_since = clock_.now();
     renewal.sent = std::exchange(renewal.next, {});
     std::string bytes = request.SerializeAsString();
     const Status written = co_await stream->write(std::move(bytes));

@@ -1,6 +1,6 @@
 // Lease renewals of a proxy's clients. Clients with the same credentials share one stream to a member, and concurrent renewals
 // of one lease share a request. A client gets only the response to a request that was sent after its own, because it counts the
-// TTL from then. Owner: one loop.
+// TTL from then. A stream that has stopped answering is replaced when the next renewal arrives. Owner: one loop.
 #pragma once
 
 #include <deque>
@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/clock.h"
 #include "net/wake.h"
 #include "proxy/grpc/members.h"
 
@@ -17,7 +18,8 @@ namespace proxy::grpc {
 
 class LeaseRenewals {
  public:
-  LeaseRenewals(asio::io_context& loop, Members& members) : loop_(loop), members_(members) {}
+  LeaseRenewals(asio::io_context& loop, const base::Clock& clock, Members& members)
+      : loop_(loop), clock_(clock), members_(members) {}
 
   // Lease.LeaseKeepAlive for one client.
   asio::awaitable<base::Status> serve(std::shared_ptr<rpc::ServerStream> stream);
@@ -43,12 +45,17 @@ class LeaseRenewals {
     std::deque<int64_t> unsent;
     net::Wake has_unsent;
     std::shared_ptr<rpc::ClientStream> stream;  // the current one
+    size_t in_flight = 0;
+    base::Instant silent_since{};  // while requests are in flight
+    base::Duration slowness{0};    // the last silence, whether a response or the replacement of the stream ended it
+    bool is_replaced = false;
     bool over = false;
   };
 
   asio::awaitable<void> run(std::shared_ptr<SharedStream> line);
   asio::awaitable<void> send(std::shared_ptr<SharedStream> line, std::shared_ptr<rpc::ClientStream> stream);
-  static void answer(SharedStream& line, int64_t lease, const std::string& response);
+  void replace_if_silent(SharedStream& line) const;
+  void answer(SharedStream& line, int64_t lease, const std::string& response) const;
   static void requeue(SharedStream& line);
   // REQUIRES: no request is in flight.
   static void end_clients(SharedStream& line, const base::Status& why);
@@ -56,6 +63,7 @@ class LeaseRenewals {
   static void forget(SharedStream& line, const std::shared_ptr<Client>& client);
 
   asio::io_context& loop_;
+  const base::Clock& clock_;
   Members& members_;
   std::map<std::string, std::shared_ptr<SharedStream>> streams_;  // by the clients' metadata
 };

@@ -59,7 +59,7 @@ Proxy::Proxy(asio::io_context& loop, const base::Clock& clock, Config config)
       forwarder_(loop, members_, keys_, config_, access_, cache_, leasing_, reads_),
       registration_(members_, config_),
       watches_(loop_, members_, keys_, registry_),
-      renewals_(loop_, members_) {
+      renewals_(loop_, clock, members_) {
   access_.on_close([this] {
     cache_.forget_all();
     leasing_.reset();

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include <utility>
+
 #include "client/client.h"
 #include "rpc/server.h"
 #include "unit/rpc/awaited.h"
@@ -10,14 +12,22 @@ namespace client {
 namespace {
 
 // Answers the first renewal only when the second has arrived, and no other.
-asio::awaitable<base::Status> answer_one_renewal_late(std::shared_ptr<rpc::ServerStream> stream, base::Instant* first_arrival) {
+struct LateAnswer {
+  std::shared_ptr<rpc::ServerStream> first;
+  base::Instant first_arrival{};
+};
+
+asio::awaitable<base::Status> answer_one_renewal_late(std::shared_ptr<rpc::ServerStream> stream, LateAnswer* late) {
   (void)co_await stream->read();
-  *first_arrival = base::RealClock().now();
-  (void)co_await stream->read();
-  etcdserverpb::LeaseKeepAliveResponse response;
-  response.set_id(7);
-  response.set_ttl(60);
-  (void)stream->try_write(response.SerializeAsString(), nullptr);
+  if (late->first_arrival == base::Instant()) {
+    late->first = stream;
+    late->first_arrival = base::RealClock().now();
+  } else if (late->first != nullptr) {
+    etcdserverpb::LeaseKeepAliveResponse response;
+    response.set_id(7);
+    response.set_ttl(60);
+    (void)std::exchange(late->first, nullptr)->try_write(response.SerializeAsString(), nullptr);
+  }
   for (;;) {
     const base::Result<std::optional<std::string>> message = co_await stream->read();
     if (!message.ok() || !message->has_value()) co_return message.status();
@@ -32,10 +42,10 @@ asio::awaitable<bool> stop_lease_server(rpc::Server* server) {
 TEST_CASE("lease keeper: a renewal counts from when it was sent") {
   asio::io_context loop{1};
   const base::RealClock clock;
-  base::Instant first_arrival{};
+  LateAnswer late;
   rpc::Server server(loop, {}, clock, {});
-  server.add_stream("/etcdserverpb.Lease/LeaseKeepAlive", [&first_arrival](std::shared_ptr<rpc::ServerStream> stream) {
-    return answer_one_renewal_late(std::move(stream), &first_arrival);
+  server.add_stream("/etcdserverpb.Lease/LeaseKeepAlive", [&late](std::shared_ptr<rpc::ServerStream> stream) {
+    return answer_one_renewal_late(std::move(stream), &late);
   });
   REQUIRE(server.listen_tcp("127.0.0.1", 0, {}).ok());
   ClientConfig config;
@@ -47,7 +57,7 @@ TEST_CASE("lease keeper: a renewal counts from when it was sent") {
   keeper.start(std::nullopt, [](const etcdserverpb::LeaseKeepAliveResponse&) { return false; });
   rpc_test::run_until(loop, [&] { return keeper.stopped(); });
   CHECK(keeper.renewed_at() >= started);
-  CHECK(keeper.renewed_at() <= first_arrival);
+  CHECK(keeper.renewed_at() <= late.first_arrival);
   (void)rpc_test::wait_for(loop, stop_lease_server(&server));
 }
 
