@@ -60,6 +60,7 @@ class Guard {
     program_ = ::fork();
     if (program_ == 0) execute(program, guard);
     if (program_ < 0) exit_with_start_error();
+    (void)::setsid();  // SIGKILL or SIGSTOP for the whole process group must spare the guard.
     for (int descriptor = 0; descriptor < kGuardDescriptorsMax; ++descriptor) {
       if (descriptor != orders_ && descriptor != report_) (void)::close(descriptor);
     }
@@ -95,11 +96,13 @@ class Guard {
   void supervise() {
     for (;;) {
       const bool has_children = reap();
-      if (!has_children || (program_ == 0 && result_.was_terminated == 0)) return;
+      // A program that got SIGKILL could not end its subprocesses, and our parent may be dying of the same signal.
+      const bool was_killed = program_ == 0 && WIFSIGNALED(result_.wait_status) && WTERMSIG(result_.wait_status) == SIGKILL;
+      if (!has_children || (program_ == 0 && result_.was_terminated == 0 && !was_killed)) return;
       read_orders();
       const base::Instant now = base::RealClock().now();
-      if (now >= deadlines_.kill_at) {
-        result_.was_terminated = 1;
+      if (now >= deadlines_.kill_at || (was_killed && result_.was_terminated == 0)) {
+        if (!was_killed) result_.was_terminated = 1;
         if (!signal_descendants(program_, SIGKILL)) return;
         wait(kGuardKillInterval);
       } else if (now >= deadlines_.terminate_at && result_.was_terminated == 0) {

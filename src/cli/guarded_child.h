@@ -5,7 +5,7 @@
 //                <-- one report (a pipe) ---------------------------------
 //
 // The guard adopts orphans, so it can signal subprocesses that have left their parent. Those that remain when the program exits
-// by itself are left alone. All stay in our process group, and so keep the terminal.
+// are left alone, unless it got SIGKILL. The program stays in our process group and keeps the terminal; the guard leaves both.
 #pragma once
 
 #include <sys/types.h>

@@ -2,6 +2,7 @@
 """etcdctl lock and elect through outages, and the command of a holder that is cut off, stopped or killed."""
 
 import fcntl
+import os
 import shlex
 import signal
 import sys
@@ -117,6 +118,16 @@ class LockFaults(unittest.TestCase):
                 holder = self.stubborn_holder(member, member.root / "used", ttl)
                 holder.process.send_signal(number)
                 harness.wait_until("the end of the command", lambda: is_free(member.root / "used"))
+
+    @harness.only_ours("etcdctl lock NAME COMMAND")
+    def test_a_subprocess_in_another_group_ends_when_the_group_of_etcdctl_is_killed(self):
+        with harness.Member() as member:
+            script = shlex.join(["setsid", sys.executable, "-c", STUBBORN, str(member.root / "used")]) + "; true"
+            holder = BackgroundCtl(member, "lock", "--ttl=600", "l", "--", "sh", "-c", script, new_session=True)
+            self.addCleanup(holder.process.kill)
+            holder.line("running")
+            os.killpg(holder.process.pid, signal.SIGKILL)
+            harness.wait_until("the end of the subprocess", lambda: is_free(member.root / "used"))
 
     def test_a_command_that_cannot_start(self):
         with harness.Member() as member:

@@ -41,9 +41,10 @@ class Running:
 class BackgroundCtl:
     """An etcdctl that runs until it is stopped."""
 
-    def __init__(self, member, *arguments):
+    def __init__(self, member, *arguments, new_session=False):
         self.process = subprocess.Popen([harness.CTL, f"--endpoints={member.client_url}", *arguments], stdin=subprocess.DEVNULL,
-                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=harness.clean_environment())
+                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=harness.clean_environment(),
+                                        start_new_session=new_session)
         self.output = harness.Output(self.process.stdout)
 
     def line(self, expected, start=0):
