@@ -117,6 +117,12 @@ void Load::set_token() {
   token_renewed_at_ = clock_.now();
 }
 
+rpc::CallOptions Load::read_options() const {
+  rpc::CallOptions options = *call_options_;
+  options.is_idempotent = true;
+  return options;
+}
+
 void Load::run(Workload& workload, std::vector<Report*> reports) {
   workload_ = &workload;
   reports_ = std::move(reports);

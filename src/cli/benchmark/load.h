@@ -66,6 +66,7 @@ class Load {
   void finished(uint32_t client, const base::Status& status, size_t report = 0);
   // What calls need: the token, if any.
   const rpc::CallOptions& call_options() const { return *call_options_; }
+  rpc::CallOptions read_options() const;  // The call is sent again if its connection breaks.
   ReportOptions report_options() const { return {flags_.precise, flags_.sample}; }
   asio::io_context& loop() { return loop_; }
   const base::Clock& clock() const { return clock_; }

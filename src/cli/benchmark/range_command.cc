@@ -26,7 +26,7 @@ class Ranges final : public Workload {
  public:
   explicit Ranges(const etcdserverpb::RangeRequest& request) : request_(request.SerializeAsString()) {}
   void start(uint32_t client, rpc::Channel& channel, Load& load) override {
-    channel.unary(kRange, request_, load.call_options(),
+    channel.unary(kRange, request_, load.read_options(),
                   [&load, client](base::Result<std::string> answer) { load.finished(client, answer.status()); });
   }
 
@@ -44,7 +44,7 @@ class PagedRanges final : public Workload {
 
  private:
   static void read_page(std::shared_ptr<etcdserverpb::RangeRequest> page, uint32_t client, rpc::Channel& channel, Load& load) {
-    channel.unary(kRange, page->SerializeAsString(), load.call_options(),
+    channel.unary(kRange, page->SerializeAsString(), load.read_options(),
                   [page, client, &channel, &load](base::Result<std::string> answer) {
                     etcdserverpb::RangeResponse response;
                     if (answer.ok() && !response.ParseFromString(*answer)) {

@@ -40,7 +40,7 @@ class Getter {
  private:
   void get() {
     began_ = load_.clock().now();
-    client_.channel().unary("/etcdserverpb.KV/Range", request_, load_.call_options(),
+    client_.channel().unary("/etcdserverpb.KV/Range", request_, load_.read_options(),
                             lifetime_.guard([this](const base::Result<std::string>& answer) { on_response(answer); }));
   }
 
