@@ -65,6 +65,11 @@ class Link : public std::enable_shared_from_this<Link> {
     send_close(&side == &client_ ? server_ : client_);
   }
 
+  void cut() {
+    detach(client_);
+    detach(server_);
+  }
+
   void inject_fault() {
     base::Rng& rng = world_.rng();
     switch (rng.below(5)) {
@@ -184,11 +189,6 @@ class Link : public std::enable_shared_from_this<Link> {
 
   void stall(Side& to) { to.last_arrival = std::max(to.last_arrival, world_.now() + world_.random(links_.faults_.delay_max)); }
 
-  void cut() {
-    detach(client_);
-    detach(server_);
-  }
-
   void reset_stream() {
     if (streams_.empty()) return;
     count("reset");
@@ -256,6 +256,14 @@ void Links::start_faults(const LinkFaults& faults) {
 void Links::end_faults() {
   faults_ = LinkFaults();
   world_.cancel(next_fault_);
+}
+
+void Links::cut_connections_to(const std::string& host) {
+  const auto server = listeners_.find(host);
+  if (server == listeners_.end()) return;
+  for (const std::weak_ptr<Link>& known : links_) {
+    if (const std::shared_ptr<Link> link = known.lock(); link != nullptr && link->is_attached_to(*server->second)) link->cut();
+  }
 }
 
 void Links::schedule_fault() {

@@ -74,6 +74,7 @@ class Links {
   void start_faults(const LinkFaults& faults);
   // What is delayed still arrives, within kLinkDelayMax.
   void end_faults();
+  void cut_connections_to(const std::string& host);
   // How often each fault has happened.
   const std::map<std::string, uint64_t>& counts() const { return counts_; }
 

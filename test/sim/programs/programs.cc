@@ -29,6 +29,8 @@ constexpr Duration kForever = Duration::max();
 constexpr int64_t kLockTtlSeconds = 3;
 constexpr size_t kWatchesPerStreamMax = 4;
 constexpr uint64_t kWatchBacklogMax = 60;  // revisions
+constexpr size_t kLargeValueBytes = 750'000;
+constexpr int kLargeValues = 3;  // Together they exceed a member's largest message.
 
 std::string proxy_name(uint64_t number) { return "proxy" + std::to_string(number); }
 std::vector<std::string> proxy_endpoint(uint64_t number) { return {proxy_name(number) + ":2379"}; }
@@ -110,16 +112,47 @@ void record_outcome(const base::Result<std::string>& response, Operation& operat
   operation.response = *response;
 }
 
+// Writes to the members for the sake of watchers and the mirror. The outcomes do not matter.
+class UnrecordedWriter {
+ public:
+  UnrecordedWriter(Process& process, Workload& workload)
+      : process_(process), counted_(workload.writers), client_(process.open_client(Deployment::source_endpoints())) {}
+  ~UnrecordedWriter() { process_.close_client(*client_); }
+
+  void put(const std::string& key, size_t value_bytes) {
+    etcdserverpb::PutRequest request;
+    request.set_key(key);
+    request.set_value(process_.deployment().new_value(value_bytes));
+    call("/etcdserverpb.KV/Put", request);
+  }
+  void erase_prefix(const std::string& prefix) {
+    etcdserverpb::DeleteRangeRequest request;
+    request.set_key(prefix);
+    request.set_range_end(client::prefix_range_end(prefix));
+    call("/etcdserverpb.KV/DeleteRange", request);
+  }
+
+ private:
+  void call(std::string_view method, const google::protobuf::MessageLite& request) {
+    const base::Instant deadline = process_.deployment().world().now() + kCallTimeout;
+    (void)client_->call(method, request.SerializeAsString(), client::Retry::kWrite, deadline);
+  }
+
+  Process& process_;
+  const Counted counted_;
+  const std::unique_ptr<client::Client> client_;
+};
+
 // --- watches ---
 
 class WatchProgram {
  public:
-  WatchProgram(Process& process, const Workload& workload, Era& era)
+  WatchProgram(Process& process, const Workload& workload, Era& era, std::vector<std::string> endpoints)
       : process_(process),
         world_(process.deployment().world()),
         workload_(workload),
         era_(era),
-        client_(process.open_client(workload.stalls_watchers ? proxy_endpoint(0) : any_endpoints(world_.rng()))),
+        client_(process.open_client(std::move(endpoints))),
         watcher_(*client_, process.loop(), client::WatchClient::OnNoLeader::kResume) {}
 
   void run() {
@@ -132,11 +165,24 @@ class WatchProgram {
       if (workload_.final_revision != 0 || rng.one_in(2)) request_progress();
       if (workload_.final_revision == 0 && records_.size() < kWatchesPerStreamMax && rng.one_in(2)) add_watch();
     }
+    close();
+  }
+
+  void run_steady(bool lags) {
+    if (lags) reads_from_ = base::Instant::max();
+    start_watch(new_record());
+    while (process_.run_for(500ms) && (workload_.final_revision == 0 || !has_finished())) {
+      if (workload_.final_revision != 0) request_progress();
+    }
+    close();
+  }
+
+ private:
+  void close() {
     is_closing_ = true;
     process_.close_client(*client_);
   }
 
- private:
   bool is_in_its_era() const { return process_.deployment().era() == &era_; }
 
   bool has_finished() const {
@@ -146,16 +192,26 @@ class WatchProgram {
     });
   }
 
-  void add_watch() {
-    base::Rng& rng = world_.rng();
+  WatchRecord* new_record() {
     WatchRecord* record = era_.history.watches.emplace_back(std::make_unique<WatchRecord>()).get();
     records_.push_back(record);
     client::set_prefix(kDataPrefix, record->request);
+    record->request.set_fragment(workload_.value_bytes > 0 || workload_.has_large_revisions);
+    record->request.set_prev_kv(workload_.has_large_revisions);
+    return record;
+  }
+
+  void add_watch() {
+    base::Rng& rng = world_.rng();
+    WatchRecord* record = new_record();
     if (rng.one_in(4)) record->request.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
-    record->request.set_fragment(workload_.value_bytes > 0);
     record->request.set_progress_notify(rng.one_in(2));
     const int64_t past = era_.cluster.oracle().revision() - static_cast<int64_t>(rng.below(kWatchBacklogMax));
     if (rng.one_in(2)) record->request.set_start_revision(std::max<int64_t>(1, past));
+    start_watch(record);
+  }
+
+  void start_watch(WatchRecord* record) {
     const auto handler = [this, record](std::optional<client::WatchUpdate> update) { return take(record, std::move(update)); };
     watcher_.watch(record->request, handler, client::WatchClient::OnCreate::kNotify);
   }
@@ -309,7 +365,31 @@ void run_watcher(Process& process, Workload& workload) {
   Era* era = process.deployment().era();
   if (era == nullptr || workload.final_revision != 0) return;
   const Counted counted(workload.watchers);
-  WatchProgram(process, workload, *era).run();
+  base::Rng& rng = process.deployment().world().rng();
+  WatchProgram(process, workload, *era, workload.stalls_watchers ? proxy_endpoint(0) : any_endpoints(rng)).run();
+}
+
+void run_steady_watcher(Process& process, Workload& workload, bool lags) {
+  const Counted counted(workload.watchers);
+  WatchProgram(process, workload, *process.deployment().era(), proxy_endpoint(0)).run_steady(lags);
+}
+
+void run_large_deletion(Process& process, Workload& workload) {
+  UnrecordedWriter writer(process, workload);
+  const std::string prefix = std::string(kDataPrefix) + "-large";
+  for (int i = 0; i < kLargeValues && process.run_for(process.deployment().world().random(1s)); ++i) {
+    writer.put(prefix + std::to_string(i), kLargeValueBytes);
+  }
+  writer.erase_prefix(prefix);
+}
+
+void run_short_lived_key(Process& process, Workload& workload) {
+  UnrecordedWriter writer(process, workload);
+  const std::string key = std::string(kDataPrefix) + "-short";
+  while (process.run_for(process.deployment().world().random(workload.pace)) && !workload.stops_writing) {
+    writer.put(key, 0);
+    writer.erase_prefix(key);
+  }
 }
 
 void run_lock_holder(Process& process, Workload& workload) {

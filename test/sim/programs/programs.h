@@ -22,6 +22,7 @@ struct Workload {
   bool has_leasing = false;                              // All key clients must then use the proxies.
   bool restarts_proxies = false;
   bool stalls_watchers = false;
+  bool has_large_revisions = false;
   bool resyncs_mirror = false;
 
   // Set by the run, in this order.
@@ -41,6 +42,12 @@ void run_key_client(Process& process, Workload& workload, int number);
 void run_compactor(Process& process, const Workload& workload);
 // Several watches on one stream of client::WatchClient, from now or from the past, with progress requests. Exits after a while.
 void run_watcher(Process& process, Workload& workload);
+// One watch from now through proxy 0, until the run ends. One that `lags` does not read until the run is calm.
+void run_steady_watcher(Process& process, Workload& workload, bool lags);
+// Puts large values and deletes them in one revision, which with the previous values needs several fragments.
+void run_large_deletion(Process& process, Workload& workload);
+// Keeps putting one key and deleting it at once.
+void run_short_lived_key(Process& process, Workload& workload);
 // One `etcdctl lock`, which either releases the lock or dies with it.
 void run_lock_holder(Process& process, Workload& workload);
 // `etcdctl make-mirror`.

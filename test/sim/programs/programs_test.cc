@@ -31,7 +31,9 @@ struct ProgramPlan {
   LinkFaults link_faults{.interval = 300ms, .late_request_one_in = 100, .late_response_one_in = 50};
   Duration storm = 15s;
   int key_clients = 4, watchers = 3, lock_holders = 3;
+  bool has_steady_watchers = false;  // one from the start, and one from after the first storm or the restore
   bool has_mirror = true;
+  bool has_short_lived_key = false;
   std::optional<int64_t> restore_bump;  // if set, the source is restored between two storms
 };
 
@@ -81,10 +83,30 @@ class ProgramRun {
     for (int i = 0; i < plan_.lock_holders; ++i) {
       deployment_.start([this](Process& p) { run_lock_holder(p, workload_); }, kOnExit);
     }
+    if (plan_.has_steady_watchers) start_steady_watcher(workload_.stalls_watchers);
+    if (workload_.has_large_revisions) deployment_.start([this](Process& p) { run_large_deletion(p, workload_); });
+    if (plan_.has_short_lived_key) deployment_.start([this](Process& p) { run_short_lived_key(p, workload_); });
     // Without --resync, a compaction would stop the mirror before the restore does.
     if (!plan_.restore_bump) deployment_.start([this](Process& p) { run_compactor(p, workload_); });
     deployment_.run_for(1s);
     return deployment_.failure().empty();
+  }
+
+  void start_steady_watcher(bool lags) {
+    deployment_.start([this, lags](Process& p) { run_steady_watcher(p, workload_, lags); });
+  }
+
+  // A member keeps the events of a watch that lags, so only a new connection shows the compaction. After a restore, the first
+  // watcher gets time to resume.
+  void start_second_steady_watcher() {
+    for (const std::string& endpoint : Deployment::source_endpoints()) {
+      deployment_.links().cut_connections_to(endpoint.substr(0, endpoint.find(':')));
+    }
+    const auto is_ok = [](const Operation& operation) { return operation.outcome == Operation::kOk; };
+    if (!expect("a call succeeds", [&] { return std::ranges::any_of(last_era().history.operations, is_ok); })) return;
+    deployment_.run_for(1500ms);
+    start_steady_watcher(/*lags=*/false);
+    deployment_.run_for(1s);
   }
 
   // One key is never deleted, because writes to an empty destination have no fence. A proxy would hide a restore from the
@@ -106,8 +128,9 @@ class ProgramRun {
     if (plan_.restore_bump && deployment_.failure().empty()) {
       if (workload_.mirror_exit) deployment_.fail("the mirror exited early: " + workload_.mirror_exit->to_string());
       deployment_.restore_snapshot(*plan_.restore_bump);
-      deployment_.run_for(plan_.storm);
     }
+    if (plan_.has_steady_watchers) start_second_steady_watcher();
+    if (plan_.restore_bump) deployment_.run_for(plan_.storm);
     return deployment_.failure().empty();
   }
 
@@ -186,6 +209,17 @@ ProgramPlan plan_with_all_faults(uint64_t seed) {
   return plan;
 }
 
+// Has only key clients, watchers and compactions.
+ProgramPlan plan_without_faults(Duration storm) {
+  ProgramPlan plan;
+  plan.member_faults = 0;
+  plan.link_faults = {};
+  plan.storm = storm;
+  plan.lock_holders = 0;
+  plan.has_mirror = false;
+  return plan;
+}
+
 }  // namespace
 
 TEST_CASE("programs: clients, proxies, locks and the mirror keep their guarantees under faults") {
@@ -210,17 +244,56 @@ TEST_CASE("programs: reads through leasing proxies are linearizable") {
   });
 }
 
-TEST_CASE("programs: watches through a proxy with large values, fragments and clients that stop reading") {
+TEST_CASE("programs: watches through a proxy with large values and clients that stop reading") {
   run_seeds(1, [](uint64_t) {
-    ProgramPlan plan;
+    ProgramPlan plan = plan_without_faults(8s);
     plan.workload.value_bytes = 100'000;
     plan.workload.stalls_watchers = true;
-    plan.member_faults = 0;
     plan.link_faults = {.late_response_one_in = 100, .delay_max = 200ms};
-    plan.storm = 8s;
     plan.watchers = 4;
-    plan.lock_holders = 0;
-    plan.has_mirror = false;
+    return plan;
+  });
+}
+
+TEST_CASE("programs: fragments of a large revision beside other watches") {
+  run_seeds(1, [](uint64_t) {
+    ProgramPlan plan = plan_without_faults(3s);
+    plan.workload.has_large_revisions = true;
+    plan.key_clients = 2;
+    return plan;
+  });
+}
+
+TEST_CASE("programs: a new watch beside one that lags behind a compaction") {
+  run_seeds(1, [](uint64_t) {
+    ProgramPlan plan = plan_without_faults(12s);
+    plan.workload.has_large_revisions = plan.workload.stalls_watchers = true;
+    plan.key_clients = 2;
+    plan.watchers = 0;
+    plan.has_steady_watchers = true;
+    return plan;
+  });
+}
+
+TEST_CASE("programs: a watch from now beside one from before a restore") {
+  run_seeds(1, [](uint64_t) {
+    ProgramPlan plan = plan_without_faults(6s);
+    plan.key_clients = 1;
+    plan.watchers = 0;
+    plan.has_steady_watchers = true;
+    plan.restore_bump = 0;
+    return plan;
+  });
+}
+
+TEST_CASE("programs: late writes of the mirror") {
+  run_seeds(2, [](uint64_t) {
+    ProgramPlan plan = plan_without_faults(20s);
+    plan.workload.pace = 1s;
+    plan.workload.resyncs_mirror = true;
+    plan.link_faults = {.late_request_one_in = 8};
+    plan.key_clients = plan.watchers = 0;
+    plan.has_mirror = plan.has_short_lived_key = true;
     return plan;
   });
 }
