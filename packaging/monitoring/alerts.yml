@@ -203,7 +203,8 @@ groups:
           action: "Check the network between the members, and the member's disk and CPU."
       - alert: EtcdDataMismatch
         expr: >-
-          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"corrupt|data_mismatch"})
+          max by (job, namespace, check, member)
+          (etcd_server_health_finding{job="etcd", check=~"corrupt|data_mismatch|other_history"})
         for: 1m
         labels: {severity: critical}
         annotations:

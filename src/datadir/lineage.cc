@@ -79,6 +79,12 @@ std::string to_text(const Lineage& lineage) {
          chain_text(lineage.chain);
 }
 
+std::string describe_lineage(const Lineage& lineage) {
+  if (!lineage.is_known()) return "none";
+  const std::string start = lineage.origin == 0 ? "founded empty" : "restored from state " + base::hex(lineage.origin);
+  return lineage.is_pending ? start + ", not begun" : base::hex(lineage.founding) + ", " + start;
+}
+
 Lineage parse_lineage(std::string_view text) {
   const std::vector<std::string> fields = base::split(text, '/');
   if (fields.size() < kLineageFields) return {};

@@ -52,6 +52,8 @@ bool descends_from(const Lineage& later, const Lineage& earlier);
 // For the file, a header or a report. Empty for an unknown lineage; a malformed text gives one.
 std::string to_text(const Lineage& lineage);
 Lineage parse_lineage(std::string_view text);
+// For an operator.
+std::string describe_lineage(const Lineage& lineage);
 std::string chain_text(const std::vector<uint64_t>& chain);
 std::vector<uint64_t> parse_chain(std::string_view text);
 

@@ -13,17 +13,12 @@
 namespace member {
 namespace {
 
+using datadir::describe_lineage;
 using datadir::Lineage;
 
 constexpr base::Duration kLineagePauseMin = std::chrono::milliseconds(100), kLineagePauseMax = std::chrono::seconds(4);
 constexpr base::Duration kLineageTimeout = std::chrono::seconds(2);
 constexpr base::Duration kLineageLogInterval = std::chrono::seconds(10);
-
-std::string describe_lineage(const Lineage& lineage) {
-  if (!lineage.is_known()) return "none";
-  const std::string start = lineage.origin == 0 ? "founded empty" : "restored from state " + base::hex(lineage.origin);
-  return lineage.is_pending ? start + ", not begun" : base::hex(lineage.founding) + ", " + start;
-}
 
 }  // namespace
 

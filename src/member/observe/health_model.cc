@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/text/plural.h"
 #include "base/verify.h"
+#include "datadir/lineage.h"
 #include "datadir/repair/repair_history.h"
 #include "member/observe/configuration_rules.h"
 #include "member/operations/quorum_check.h"
@@ -35,6 +36,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"no_commit", Severity::kCritical},
     {"no_space", Severity::kCritical},
     {"corrupt", Severity::kCritical},
+    {"other_history", Severity::kCritical},
     {"data_mismatch", Severity::kCritical},
     {"damaged", Severity::kCritical},
     {"disk_stalled", Severity::kCritical},
@@ -111,6 +113,12 @@ constexpr const char* kFreeSpaceAdvice =
     "recovery.md#free-space in the manual";
 constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see recovery.md#a-nearly-full-disk in the manual";
 constexpr const char* kDifferentDataSection = ": see recovery.md#a-member-has-different-data in the manual";
+constexpr const char* kHistoriesAdvice =
+    "remove and delete nothing yet: the minority may hold the only copy of your data. Decide which history to keep, then see "
+    "self-repair.md#histories in the manual";
+constexpr const char* kOnlyCopyAdvice =
+    "it may hold the only copy of some writes, so stop it and keep its data directory; replace the member only if the majority "
+    "is right: see self-repair.md#histories in the manual";
 constexpr const char* kDisputeAdvice =
     "no majority agrees: start any member that is down; otherwise see recovery.md#no-majority-agrees in the manual";
 
@@ -164,6 +172,10 @@ bool is_near_quota(const MemberState& state) {
   return quota > 0 && bytes_against_quota(state) > quota / 100 * kQuotaPercentMax;
 }
 
+bool have_other_histories(const MemberState& a, const MemberState& b) {
+  return datadir::are_in_conflict(datadir::parse_lineage(a.lineage()), datadir::parse_lineage(b.lineage()));
+}
+
 class Assessment {
  public:
   explicit Assessment(const ClusterFacts& facts) : facts_(facts), members_(facts.members) {}
@@ -171,6 +183,7 @@ class Assessment {
   browsepb::HealthReport run() {
     find_leader();
     find_alarms();
+    check_histories();
     check_quorum();
     check_topology();
     check_store_size();
@@ -220,6 +233,40 @@ class Assessment {
   std::string name_by_id(uint64_t id) const {
     const MemberState* found = find_member(id);
     return found != nullptr ? name_of(*found) : id == 0 ? "cluster" : base::hex(id);
+  }
+
+  // --- histories ---
+
+  // Members of different histories refuse each other's messages. That explains their broken links, their leaders, their lag
+  // and their data, so the checks of those do not compare them.
+  bool is_split() const {
+    return std::ranges::any_of(members_, [this](const MemberState& state) { return meets_other_history(state); });
+  }
+
+  bool meets_other_history(const MemberState& state) const {
+    return std::ranges::any_of(members_, [&state](const MemberState& peer) { return have_other_histories(state, peer); });
+  }
+
+  void check_histories() {
+    struct History {
+      std::string names;
+      int64_t revision = 0;
+    };
+    std::map<std::string, History> histories;  // by description
+    for (const MemberState& state : members_) {
+      if (!meets_other_history(state)) continue;
+      History& history = histories[datadir::describe_lineage(datadir::parse_lineage(state.lineage()))];
+      history.names += (history.names.empty() ? "" : ", ") + name_of(state);
+      history.revision = std::max(history.revision, state.status().header().revision());
+    }
+    std::string all;
+    for (const auto& [lineage, history] : histories) {
+      all += (all.empty() ? "" : "; ") + history.names + " at revision " + std::to_string(history.revision);
+      all += " (" + lineage + ")";
+    }
+    if (all.empty()) return;
+    add("other_history", "cluster", "its members belong to different histories, and exchange no data: " + all,
+        kHistoriesAdvice);
   }
 
   // --- quorum ---
@@ -292,7 +339,8 @@ class Assessment {
           "good, recover with --force-new-cluster or from a snapshot");
     } else if (!committed && leader_ == 0) {
       add("no_leader", "cluster", "no member knows a leader: it cannot write",
-          "check that the members reach each other at their peer URLs (network, firewall, peer certificates)");
+          is_split() ? kHistoriesAdvice
+                     : "check that the members reach each other at their peer URLs (network, firewall, peer certificates)");
     } else if (facts_.commit && !committed) {
       add("no_commit", "cluster",
           "it has a leader, but a test request was not committed: " + std::string(facts_.commit->text()),
@@ -342,7 +390,7 @@ class Assessment {
     if (!incompatible.empty()) {
       add("incompatible_release", "cluster", incompatible, "upgrade or replace that member: the members' data may diverge");
     }
-    if (leaders.size() > 1) {
+    if (leaders.size() > 1 && !is_split()) {
       add("leader_disagreement", "cluster", "members follow different leaders",
           "check again, since an election may be in progress; if it persists, check the network between the members");
     }
@@ -421,12 +469,20 @@ class Assessment {
     }
   }
 
+  bool may_be_only_copy(const MemberState& state) const {
+    const auto is_behind = [&state](const MemberState& peer) {
+      return &peer == &state || peer.status().header().revision() < state.status().header().revision();
+    };
+    return state.repair().keeps_store() || std::ranges::all_of(members_, is_behind);
+  }
+
   void report_mismatch(const MemberState& state, bool has_majority, const std::string& evidence, bool repairs_itself = false) {
-    if (!mismatched_.insert(&state).second) return;
+    if (meets_other_history(state) || !mismatched_.insert(&state).second) return;
     const std::string remedy = repairs_itself ? "it repairs itself, unless a CORRUPT alarm is active" : "replace the member";
+    const std::string advice = may_be_only_copy(state) ? kOnlyCopyAdvice : remedy + kDifferentDataSection;
     add("data_mismatch", name_of(state),
         std::string("holds different data than ") + (has_majority ? "the majority: " : "another member: ") + evidence,
-        has_majority ? remedy + kDifferentDataSection : kDisputeAdvice);
+        has_majority ? advice : kDisputeAdvice);
   }
 
   // Members that must agree, by the value that each of them reported.
@@ -564,15 +620,17 @@ class Assessment {
 
   void check_links(const MemberState& state) {
     const std::string advice = "check the network, firewall and peer certificates between the members' peer URLs";
-    if (is_isolated(state) && state.member().id() != leader_) {
+    const bool is_apart = meets_other_history(state);
+    if (!is_apart && is_isolated(state) && state.member().id() != leader_) {
       return add("member_isolated", name_of(state), "is cut off from its peers: it has no connection to any other member",
                  advice);
     }
-    if (lacks_leader(state)) {
+    if (!is_apart && lacks_leader(state)) {
       return add("member_isolated", name_of(state), "is cut off from the leader, " + name_by_id(leader_), advice);
     }
     for (const MemberState& peer : members_) {
       if (&peer == &state || !peer.has_status() || !is_disconnected_from(state, peer)) continue;
+      if (have_other_histories(state, peer)) continue;
       // One finding for each fault: not for links of an isolated member, and not from both ends.
       const bool peer_is_cut_off = (is_isolated(peer) && peer.member().id() != leader_) || lacks_leader(peer);
       const bool has_wrong_url = std::ranges::any_of(facts_.addresses, [&peer](const AddressProblem& problem) {
@@ -588,7 +646,7 @@ class Assessment {
       add("disk_stalled", name_of(state), "its disk is stalled: a WAL write has not finished for a second",
           "check the disk and the kernel log; if the member leads, `etcdctl move-leader`");
     }
-    if (const uint64_t lag = lag_of(state); lag != 0) {
+    if (const uint64_t lag = lag_of(state); lag != 0 && !meets_other_history(state)) {
       add("lagging", name_of(state), "lags " + std::to_string(lag) + " entries behind", "check its disk, CPU and network");
     }
   }
@@ -685,12 +743,13 @@ class Assessment {
         return add("wrong_address", name, "another member answers at " + problem.url,
                    "give it an --advertise-client-urls of its own");
       case AddressProblem::Kind::kEndpoint:
+        if (is_split()) return;  // The members of a minority serve no clients.
         return add("wrong_address", name, no_response,
                    "correct --endpoints, or check the member's client port and certificate");
       case AddressProblem::Kind::kOtherCluster:
         return add("other_cluster", name, "a member of a different cluster answers at the endpoint " + problem.url,
-                   "correct --endpoints; if it was meant to join this cluster, delete its data directory and add it with "
-                   "`etcdctl member add`");
+                   "correct --endpoints; if it was meant to join this cluster, move its data directory away and add it "
+                   "with `etcdctl member add`");
       case AddressProblem::Kind::kPeer:
         return add("peer_link_down", name, "the other members cannot reach its peer URL " + problem.url + ": " + problem.error,
                    "check the firewall and the peer certificate, or correct the URL with `etcdctl member update`");

@@ -173,6 +173,8 @@ MemberState state_in_memory(const ReportParts& parts) {
   state.set_memory_needed_bytes(cluster::memory_limit_needed(parts.config, parts.store.index_bytes()));
   fill_repairs(parts.repair, state.unix_ms(), *state.mutable_repair());
   state.mutable_repair()->set_automatic(parts.config.self_repair && !parts.lineage.keeps_store());
+  state.mutable_repair()->set_keeps_store(parts.lineage.keeps_store());
+  state.set_lineage(datadir::to_text(parts.lineage.lineage()));
   *state.mutable_condition() = parts.fitness.condition();
   state.mutable_condition()->set_refusal(printable(state.condition().refusal()));
   state.mutable_condition()->set_store_damage(state.repair().store_damage());

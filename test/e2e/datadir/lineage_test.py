@@ -79,7 +79,13 @@ class PlainFlags(LineageCase):
             self.assertTrue(put(empty[0], b"new", b"history"))
             self.assertIn("--force-new-cluster", json.loads(wait_for_line(old.launch(), OTHER_HISTORY))["remedy"])
             wait_for_line(empty[0], OTHER_HISTORY)
-            self.assertNotEqual(empty[0].ctl("doctor", check=False).returncode, 0)
+
+            def names_only_the_histories():
+                report = json.loads(empty[0].ctl("doctor", "-w", "json", check=False).stdout or "{}")
+                checks = {finding["check"] for finding in report.get("findings", [])}
+                return checks & {"other_history", "data_mismatch", "member_isolated"} == {"other_history"}
+
+            wait_until("doctor to name the histories", names_only_the_histories, 60)
             self.assertEqual(contents(empty[0]), {b"new": b"history"})
             self.check_data_is_in_place(old, data)
 

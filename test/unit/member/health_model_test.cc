@@ -266,6 +266,36 @@ TEST_CASE("health model: the advice depends on the cause") {
   CHECK(advice_of(facts).find("#a-nearly-full-disk") != std::string::npos);
 }
 
+TEST_CASE("health model: a member that may hold the only copy is not simply replaced") {
+  const auto advice_of = [](const ClusterFacts& facts) { return member::assess_health(facts).findings(0).advice(); };
+  ClusterFacts facts = healthy(3);
+  facts.members[2].mutable_hash()->set_hash(8);
+  CHECK(advice_of(facts).starts_with("replace the member"));
+  facts.members[2].mutable_repair()->set_keeps_store(true);
+  CHECK(advice_of(facts).starts_with("it may hold the only copy"));
+  facts = healthy(3);
+  facts.members[2].mutable_status()->mutable_header()->set_revision(51);
+  CHECK(advice_of(facts).starts_with("it may hold the only copy"));
+}
+
+TEST_CASE("health model: different histories are one finding, which blames neither a member nor the network") {
+  ClusterFacts facts = healthy(3);
+  for (MemberState& state : facts.members) state.set_lineage("a/0/0/a");
+  CHECK(findings_of(facts) == "");
+  MemberState& apart = facts.members[2];
+  apart.set_lineage("b/c/0/b");
+  apart.mutable_hash()->set_hash(8);
+  apart.mutable_status()->mutable_header()->set_revision(900);
+  apart.mutable_status()->set_leader(0);
+  apart.mutable_status()->set_raftappliedindex(1000);
+  cut(facts, 2, 0);
+  cut(facts, 2, 1);
+  facts.addresses.push_back({AddressProblem::Kind::kEndpoint, 0, "http://a:1", "timeout"});
+  CHECK(findings_of(facts) ==
+        "cluster: its members belong to different histories, and exchange no data: m0, m1 at revision 50 (a, founded empty); "
+        "m2 at revision 900 (b, restored from state c)");
+}
+
 TEST_CASE("health model: a full store is one finding, whichever members report it") {
   ClusterFacts facts = healthy(3);
   for (MemberState& state : facts.members) state.mutable_status()->set_dbsizeinuse(1'900'000'000);
