@@ -57,6 +57,12 @@ bool descends_from(const Lineage& later, const Lineage& earlier) {
   return later.is_pending || later.chain.back() != earlier.chain.back();
 }
 
+bool have_same_source(const Lineage& a, const Lineage& b) { return a.source != 0 && a.source == b.source; }
+
+bool are_siblings(const Lineage& a, const Lineage& b) {
+  return (are_related(a, b) || have_same_source(a, b)) && !descends_from(a, b) && !descends_from(b, a);
+}
+
 std::string chain_text(const std::vector<uint64_t>& chain) {
   std::string text;
   for (const uint64_t id : chain) text += (text.empty() ? "" : ",") + base::hex(id);

@@ -28,6 +28,7 @@ struct Lineage {
   uint64_t origin = 0;      // state_digest() of the store before that entry; 0: it was empty
   uint64_t source = 0;      // of a member that was restored alone: state_digest() before its revision was raised
   // One id for each founding, restore and forced start that led here, oldest first. A pending lineage has its parent's.
+  // A restore over a related member's data also adds the last id of that member.
   std::vector<uint64_t> chain;
 
   bool has_begun() const { return founding != 0; }
@@ -46,8 +47,12 @@ bool may_be_replaced(const Lineage& own, const Lineage& other);
 // Both go back to one founding, through restores. are_unrelated(): they are known not to.
 bool are_related(const Lineage& a, const Lineage& b);
 bool are_unrelated(const Lineage& a, const Lineage& b);
-// `later` was restored or forced from `earlier`, and `earlier` was not forced since.
+// `later` was restored or forced from `earlier`, or restored in its place, and `earlier` was not forced since.
 bool descends_from(const Lineage& later, const Lineage& earlier);
+// Each was restored alone, from the same state.
+bool have_same_source(const Lineage& a, const Lineage& b);
+// They come from one history or one snapshot, and neither descends from the other.
+bool are_siblings(const Lineage& a, const Lineage& b);
 
 // For the file, a header or a report. Empty for an unknown lineage; a malformed text gives one.
 std::string to_text(const Lineage& lineage);

@@ -304,6 +304,19 @@ Status write_source(io::Disk& disk, const std::string& member_dir, NodeId self, 
   return io::write_file_durably(disk, lineage_path(member_dir), lineage_file_text(self, {0, true, 0, *digest | 1, {}}));
 }
 
+// The member that a restore replaces may belong to an earlier restore of the same backup. Its id in the chain shows the other
+// members of that cluster which of the two came later.
+Status note_replaced_lineage(io::Disk& disk, const RestoreOptions& options, storage::Backend& backend) {
+  const Result<std::optional<std::string>> row = storage::read_row(backend, Bucket::kMeta, kLineageRow);
+  if (!row.ok()) return row.status();
+  Lineage restored{0, true, 0, 0, parse_chain(row->value_or(""))};
+  const Lineage replaced = read_lineage(disk, io::join(options.data_dir, "member"), base::kNoNode);
+  if (!replaced.has_begun() || !are_siblings(restored, replaced)) return {};
+  restored.extend_chain(replaced.chain.back());
+  storage::put_row(backend, Bucket::kMeta, kLineageRow, chain_text(restored.chain));
+  return {};
+}
+
 // Writes the store: all rows except the old membership, the new membership, and the applied index.
 Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions& options, const Progress& progress,
                    const NewCluster& cluster, OldCluster* old, std::string* v2_json) {
@@ -324,6 +337,7 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
   if (cluster.members.size() == 1) {
     if (Status noted = write_source(disk, io::parent(dir), cluster.self, **engine, latest); !noted.ok()) return noted;
   }
+  if (Status noted = note_replaced_lineage(disk, options, backend); !noted.ok()) return noted;
   const uint64_t bump = options.choose_bump ? options.choose_bump(latest) : options.mark_compacted ? options.bump_revision : 0;
   if (bump > 0) {
     if (bump > static_cast<uint64_t>(kBumpedRevisionMax - std::min(latest, kBumpedRevisionMax))) {

@@ -145,11 +145,28 @@ Decision decide_forced(const LocalState& local, const Contacts& contacts) {
   return act(Action::kRun);
 }
 
-std::optional<Decision> avoid_earlier_incarnation(const LocalState& local, const Contacts& contacts,
-                                                  const Responders& same_cluster) {
-  const bool has_running_peer = std::ranges::any_of(same_cluster, [](const Contact* c) { return is_running(*c->answer); });
+// Whether a restore of this member's cluster could be at that address.
+bool may_be_incarnation(const LocalState& local, const Contact& contact) {
+  if (!contact.answer.ok() || contact.answer->token_digest != local.token_digest) return false;
+  const Report& report = *contact.answer;
+  if (is_restored_alone(report) && report.proposed_cluster_id == local.cluster_id) return false;  // It will join us.
+  // A restored or forced log names only the members that have joined since, but the next restore may be on any founder.
+  const bool may_follow_us = !contact.founder_name.empty() && local.term >= raft::kRestoredTermMin;
+  return may_follow_us || is_peer_in_log(local, contact);
+}
+
+bool has_leader(const Contact* contact) { return contact->answer->leader != base::kNoNode; }
+
+bool has_running(const Responders& responders) {
+  return std::ranges::any_of(responders, [](const Contact* contact) { return is_running(*contact->answer); });
+}
+
+// The contacts that may keep this member from starting if they belong to another incarnation.
+Responders contenders(const LocalState& local, const Contacts& contacts, const Responders& same_cluster) {
+  const bool has_running_peer = has_running(same_cluster);
+  Responders out;
   for (const Contact& contact : contacts) {
-    // A later incarnation that has not started yet gives way to a running cluster.
+    // An incarnation that has not started yet gives way to a running cluster.
     if (!contact.answer.ok() || (has_running_peer && !is_running(*contact.answer))) continue;
     // An outdated --initial-cluster must not keep a member from its running cluster.
     if (has_running_peer && !is_peer_in_log(local, contact)) continue;
@@ -158,11 +175,50 @@ std::optional<Decision> avoid_earlier_incarnation(const LocalState& local, const
       return share_url(peer.peer_urls, contact.urls) && any_has_removed(same_cluster, peer.id);
     };
     if (contact.answer->cluster_id != local.cluster_id && std::ranges::any_of(local.peers, has_left)) continue;
-    if (std::optional<std::string> reason = find_later_incarnation(local, contact)) {
+    out.push_back(&contact);
+  }
+  return out;
+}
+
+// Nothing orders two siblings, so a start never disturbs one that serves, and waits for the operator if either could serve:
+//
+//   the sibling            no member of our cluster runs     one runs, without a leader     one has a leader
+//   has a leader           excluded                          waits                          starts
+//   runs without one       waits                             starts                         starts
+//   starts with a quorum   waits                             starts                         starts
+//
+// The exclusion keeps this log from taking over while the sibling restarts. A log that has never run is not excluded, because
+// an operator may restore first, and stop the other cluster afterwards.
+std::optional<Decision> avoid_sibling(const LocalState& local, const Contacts& contacts, const Responders& same_cluster) {
+  if (std::ranges::any_of(same_cluster, has_leader)) return std::nullopt;
+  const bool has_running_peer = has_running(same_cluster);
+  std::optional<Decision> out;
+  for (const Contact* contact : contenders(local, contacts, same_cluster)) {
+    const std::optional<std::string> reason = find_sibling(local, *contact);
+    if (!reason) continue;
+    const Report& report = *contact->answer;
+    if (has_leader(contact) && !has_running_peer && local.lineage.has_begun()) {
+      return exclude(VolumeState::kSuperseded, "this data directory is superseded, or a running cluster is: " + *reason);
+    }
+    const size_t present =
+        responders_where(local, contacts, [&](const Report& r) { return r.cluster_id == report.cluster_id; }).size();
+    const bool could_serve = is_running(report) || 2 * present > report.members.size();
+    // Members that were restored together start only as a quorum, which the operator has just chosen.
+    if (has_leader(contact) || (could_serve && !has_running_peer && local.restored_voters.empty())) {
+      out = wait_for(*reason, kSiblingRemedy);
+    }
+  }
+  return out;
+}
+
+std::optional<Decision> avoid_other_incarnation(const LocalState& local, const Contacts& contacts,
+                                                const Responders& same_cluster) {
+  for (const Contact* contact : contenders(local, contacts, same_cluster)) {
+    if (std::optional<std::string> reason = find_later_incarnation(local, *contact)) {
       return exclude(VolumeState::kSuperseded, std::move(*reason));
     }
   }
-  return std::nullopt;
+  return avoid_sibling(local, contacts, same_cluster);
 }
 
 // Members that were restored together agree on a cluster id before they run (incarnation.h).
@@ -172,7 +228,7 @@ Decision decide_restored(const LocalState& local, const Contacts& contacts, cons
     out.cluster_id = *cluster_id;
     return out;
   }
-  if (std::optional<Decision> earlier = avoid_earlier_incarnation(local, contacts, same_cluster)) return std::move(*earlier);
+  if (std::optional<Decision> other = avoid_other_incarnation(local, contacts, same_cluster)) return std::move(*other);
   const size_t present = same_cluster.size() + 1, voters = local.restored_voters.size();
   if (2 * present > voters) return act(Action::kRunFirst);
   return wait_for("waiting for a quorum of the restored members: " + std::to_string(present) + " of " + std::to_string(voters) +
@@ -188,9 +244,7 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     return wait_for(label(contact) + " was restored too, and not from the same state",
                     "keep one of the restores: stop the other members, move their data directories away, and start them");
   };
-  const auto has_our_source = [&](const Report& r) {
-    return r.lineage.source != 0 && r.lineage.source == local.lineage.source;
-  };
+  const auto has_our_source = [&](const Report& r) { return have_same_source(r.lineage, local.lineage); };
   const Contact *first = nullptr, *undecided = nullptr;
   bool all_answered = true;
   for (const Contact& contact : contacts) {
@@ -225,6 +279,15 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
   if (undecided != nullptr) return wait_for("waiting for " + label(*undecided) + " to agree to join", "see that member's log");
   if (all_answered || local.has_listened) return std::nullopt;
   return wait_for("listening for other restored members", "");
+}
+
+// The same rule for members that have started because they could not reach each other: a cluster of one gives way to a larger
+// one, or to the lower name.
+bool gives_way_to_twin(const LocalState& local, const Report& report) {
+  const bool is_alone = std::ranges::all_of(local.peers, [&](const cluster::Member& peer) { return peer.id == local.id; });
+  return is_alone && report.state == State::kRunning && have_same_source(report.lineage, local.lineage) &&
+         are_siblings(report.lineage, local.lineage) && !lists_address(report, local) &&
+         (report.members.size() > 1 || report.name < local.name);
 }
 
 // Whether a member that dials one of `urls` speaks a protocol that this member expects. A proxy may terminate TLS, and the
@@ -268,7 +331,7 @@ Decision decide_restart(const LocalState& local, const Contacts& contacts) {
   if (any_has_removed(same_cluster, local.id)) {
     return exclude(VolumeState::kRemoved, member_text(local.id) + " was removed from the cluster");
   }
-  if (std::optional<Decision> earlier = avoid_earlier_incarnation(local, contacts, same_cluster)) return std::move(*earlier);
+  if (std::optional<Decision> other = avoid_other_incarnation(local, contacts, same_cluster)) return std::move(*other);
   if (local.log_is_empty && any_has_seen_running(same_cluster, local.id)) {
     return exclude(VolumeState::kDamaged, member_text(local.id) + " has run before, but its log is empty");
   }
@@ -497,36 +560,42 @@ bool is_restored_alone(const Report& report) {
   return report.state == State::kHasData && report.lineage.is_pending && report.members.empty();
 }
 
-// The lineages show whether another cluster id stands for a restore of this history, and usually which came later. Only two
-// restores of one parent are ordered by their terms, which are the time in seconds (incarnation.h). Whichever of them stops
-// keeps its data.
+// With another cluster id, the lineages show the order. Terms do not: those of restores come from the clocks of their hosts.
 // With the same cluster id: a member that has applied an entry of a later term than ours has applied our addition too, unless
 // its history is another one.
 std::optional<std::string> find_later_incarnation(const LocalState& local, const Contact& contact) {
-  if (!contact.answer.ok() || contact.answer->token_digest != local.token_digest) return std::nullopt;
+  if (!may_be_incarnation(local, contact)) return std::nullopt;
   const Report& report = *contact.answer;
-  if (is_restored_alone(report) && report.proposed_cluster_id == local.cluster_id) return std::nullopt;  // It will join us.
-  // A restored or forced log names only the members that have joined since, but the next restore may be on any founder.
-  const bool may_follow_us = !contact.founder_name.empty() && local.term >= raft::kRestoredTermMin;
-  if (!may_follow_us && !is_peer_in_log(local, contact)) return std::nullopt;
   const cluster::Member* const entry = find_member(report, local.id);
   // That cluster may be waiting for this very log. And Go's etcdutl leaves no term that could show the order.
   const bool may_await_us = entry != nullptr && entry->client_urls.empty();
   if (!local.restored_voters.empty() && (may_await_us || local.term < raft::kRestoredTermMin)) return std::nullopt;
   const bool knows_us = entry != nullptr || report.removed.contains(local.id);
-  // A founding has no such term. So a volume that needs this address for a quorum may be older than ours despite its term.
-  const bool has_later_entries = local.term >= raft::kRestoredTermMin && report.last_term > local.term;
-  const bool is_viable = has_later_entries || report.leader != base::kNoNode || !lists_address(report, local);
-  const bool has_later_term = report.term >= raft::kRestoredTermMin &&
-                              std::tie(report.term, report.cluster_id) > std::tie(local.term, local.cluster_id);
-  const bool is_sibling = (are_related(report.lineage, local.lineage) && !descends_from(local.lineage, report.lineage)) ||
-                          (report.lineage.source != 0 && report.lineage.source == local.lineage.source);
+  // A founding does not give way to a restored volume that has no leader and needs this address for a quorum.
+  const bool have_both_run = local.term >= raft::kRestoredTermMin && report.lineage.has_begun();
+  const bool is_viable = have_both_run || report.leader != base::kNoNode || !lists_address(report, local);
   const bool is_later = report.cluster_id == local.cluster_id
                             ? report.applied_term > local.term && !knows_us && !are_unrelated(report.lineage, local.lineage)
-                            : is_viable && (descends_from(report.lineage, local.lineage) || (is_sibling && has_later_term));
+                            : (is_viable && descends_from(report.lineage, local.lineage)) || gives_way_to_twin(local, report);
   if (!is_later) return std::nullopt;
   return "this data directory is superseded: " + label(contact) + " belongs to cluster " + base::hex(report.cluster_id) +
          ", which was restored or forced without " + member_text(local.id);
+}
+
+std::optional<std::string> find_sibling(const LocalState& local, const Contact& contact) {
+  if (!may_be_incarnation(local, contact)) return std::nullopt;
+  const Report& report = *contact.answer;
+  if (report.cluster_id == local.cluster_id || !are_siblings(report.lineage, local.lineage)) return std::nullopt;
+  // It was restored with us, and one of the two may still take the other's cluster id.
+  const cluster::Member* const entry = find_member(report, local.id);
+  const bool may_await_us = entry != nullptr && !local.restored_voters.empty() && entry->client_urls.empty();
+  if (may_await_us || (entry != nullptr && report.lineage.is_pending)) return std::nullopt;
+  // It waits for us (avoid_second_restored_cluster).
+  if (is_restored_alone(report) && have_same_source(report.lineage, local.lineage) && !is_peer_in_log(local, contact)) {
+    return std::nullopt;
+  }
+  return label(contact) + " belongs to cluster " + base::hex(report.cluster_id) + ", another restore or forced start of the " +
+         "history of cluster " + base::hex(local.cluster_id) + ", and nothing shows which is the later one";
 }
 
 // All members rank the ids alike, so they converge. A cluster in which this member id has run is from an earlier restore.

@@ -84,9 +84,14 @@ inline constexpr std::string_view kQuorumRemedy =
     "otherwise start them with their data; if their data is lost for good, restart one member that has its data once with "
     "--force-new-cluster, which may lose the latest writes, or restore a backup; the others then join by themselves";
 
+inline constexpr std::string_view kSiblingRemedy =
+    "decide which of the two clusters to keep; stop the members of the other one, and move their data directories away";
+
 // Why this log must not run again, if `contact` is at the address of one of its members and belongs to a later incarnation of
-// the cluster. Uses only the id, peer URLs, cluster id, term, token, lineage and peers of `local`.
+// the cluster. Uses only the id, name, peer URLs, cluster id, term, token, lineage and peers of `local`.
 std::optional<std::string> find_later_incarnation(const LocalState& local, const Contact& contact);
+// The same for an incarnation that may be the later or the earlier one.
+std::optional<std::string> find_sibling(const LocalState& local, const Contact& contact);
 
 // The cluster id that a member which was restored with others should take instead of its own. Uses only the id, cluster id,
 // token, last index and restored voters of `local`. `runs`: this member runs.

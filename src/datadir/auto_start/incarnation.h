@@ -1,8 +1,8 @@
 // Makes a restored or forced cluster a new incarnation, which the volumes of earlier ones can neither enter nor overwrite.
 //
 //               keeps earlier volumes out by                           and shows that it is the later one by
-//   restored    a random cluster id, which the transport checks        its lineage (../lineage.h), or else its term,
-//   forced      the removal of all other members (force_new_cluster.h)     which is the time in seconds
+//   restored    a random cluster id, which the transport checks        its lineage (../lineage.h)
+//   forced      the removal of all other members (force_new_cluster.h) its lineage, and a higher term than the old log's
 //
 // Members that were restored together each draw an id, and take a better one (decision.h) for as long as their logs have no new
 // entry. That is safe: such a member has acknowledged nothing, it keeps its term and vote, and a quorum that has stored an

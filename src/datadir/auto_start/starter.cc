@@ -12,6 +12,7 @@
 #include "datadir/auto_start/incarnation.h"
 #include "datadir/auto_start/volume.h"
 #include "datadir/data_dir.h"
+#include "raft/raft.h"
 
 namespace datadir::auto_start {
 namespace {
@@ -108,7 +109,8 @@ Status Starter::inspect(const WaitForLock& wait_for_lock) {
 }
 
 base::Term Starter::term_of_the_time() const {
-  return std::max(local_.term + 1, base::Term(static_cast<uint64_t>(parts_.loop.clock().unix_ns() / 1'000'000'000)));
+  const base::Term now(static_cast<uint64_t>(parts_.loop.clock().unix_ns() / 1'000'000'000));
+  return std::max({local_.term + 1, now, raft::kRestoredTermMin});
 }
 
 // A restore computes the ids from the flags, so each one would get the same.

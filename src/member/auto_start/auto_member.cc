@@ -30,6 +30,7 @@ constexpr base::Duration kAutoTickInterval = std::chrono::milliseconds(250);
 constexpr base::Duration kCatchUpLagMax = std::chrono::seconds(2);
 constexpr int kElectionsBeforeWarning = 3;
 constexpr base::Duration kQuorumWarningPause = std::chrono::seconds(10);
+constexpr base::Duration kSiblingWarningPause = std::chrono::seconds(10);
 
 // Gives up at a deadline, so that a change which was held for lack of a leader is not proposed on outdated facts.
 class PromotionWaiter final : public Waiter {
@@ -261,6 +262,7 @@ void AutoMember::leave_if_superseded(const std::string& founder_name, const std:
   if (!has_current_list || !contact.answer.ok() || contact.answer->state != auto_start::Report::State::kRunning) return;
   auto_start::LocalState local;
   local.id = self();
+  local.name = parts_.config.name;
   local.peer_urls = parts_.membership.find(self())->peer_urls;
   local.cluster_id = parts_.membership.cluster_id();
   local.term = parts_.driver.term();
@@ -278,11 +280,18 @@ void AutoMember::leave_if_superseded(const std::string& founder_name, const std:
     }
   }
   const std::optional<std::string> reason = auto_start::find_later_incarnation(local, contact);
-  if (!reason) return;
+  if (!reason) return warn_of_sibling(auto_start::find_sibling(local, contact));
   auto_start::exclude_running_member(parts_.config, parts_.environment.files, parts_.environment.loop,
                                      {auto_start::VolumeState::kSuperseded, *reason});
   base::log::error("stopping, so that only one cluster takes writes", {{"reason", *reason}});
   parts_.leave();
+}
+
+void AutoMember::warn_of_sibling(const std::optional<std::string>& reason) {
+  if (!reason || now() < next_sibling_warning_) return;
+  next_sibling_warning_ = now() + kSiblingWarningPause;
+  base::log::error("another incarnation of this cluster runs; both may take writes",
+                   {{"reason", *reason}, {"remedy", auto_start::kSiblingRemedy}});
 }
 
 }  // namespace member

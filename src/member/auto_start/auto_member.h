@@ -72,6 +72,7 @@ class AutoMember {
   void look_for_later_incarnation();
   void leave_if_superseded(const std::string& founder_name, const std::vector<std::string>& urls,
                            const base::Result<peer::Answer>& answer);
+  void warn_of_sibling(const std::optional<std::string>& reason);
   base::Instant now() const;
   base::NodeId self() const { return parts_.membership.self(); }
   bool is_learner() const { return parts_.membership.is_learner(self()); }
@@ -82,6 +83,7 @@ class AutoMember {
   bool promotion_step_running_ = false;
   std::optional<base::Instant> caught_up_since_;
   base::Instant next_quorum_warning_{};
+  base::Instant next_sibling_warning_{};
   base::Instant next_look_{};
 };
 

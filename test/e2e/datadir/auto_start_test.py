@@ -6,7 +6,6 @@ import re
 import shutil
 import signal
 import tempfile
-import time
 import unittest
 from pathlib import Path
 
@@ -327,11 +326,9 @@ class AutoStart(unittest.TestCase):
                 return member.launch()
 
             for restores in (1, 2):
-                term = int(first.status()["raftTerm"])
                 for member in cluster.members:
                     member.kill()
                     member.data_dir.rename(member.root / f"before-{restores}")
-                wait_until("a time after that term", lambda: time.time() > term + 1)
                 self.assert_waiting(restore(first), "waiting for a quorum of the restored members")
                 self.wait_for_log(restore(second), harness.READY)
                 cluster.put("restores", str(restores), at=second)
@@ -345,7 +342,7 @@ class AutoStart(unittest.TestCase):
                 (member.root / "before-2").rename(member.data_dir)
                 member.flags.append(LONG_TIMEOUT)
             for member in (second, late):
-                self.assert_waiting(member.launch(), "this data directory is superseded")
+                self.assert_waiting(member.launch(), "nothing shows which is the later one")
             self.assertEqual(first.ctl("get", "restores", "--consistency=s").stdout, "restores\n2\n")
 
     def test_a_restored_or_forced_volume_gives_way_to_a_restore_on_another_host(self):
@@ -359,9 +356,7 @@ class AutoStart(unittest.TestCase):
             first.start()
             first.flags.pop()
             for earlier, later in ((first, second), (second, third)):
-                term = int(earlier.status()["raftTerm"])
                 earlier.kill()
-                wait_until("a time after that term", lambda: time.time() > term + 1)
                 wipe(later)
                 restore_alone(later, saved)
                 later.start()

@@ -175,6 +175,26 @@ class Auto(LineageCase):
             wait_for_line(second.launch(), "was restored too, and not from the same state")
             self.assertEqual(contents(first), {b"key": b"earlier"})
 
+    def test_a_running_restore_gives_way_only_to_one_that_has_replaced_its_member(self):
+        for is_replaced in (True, False):
+            with self.subTest(is_replaced=is_replaced), Cluster(AUTO, size=2) as cluster:
+                first, second = cluster.members
+                cluster.put("key", "value")
+                saved = self.save(first)
+                wipe(first, second)
+                self.restore_alone(first, saved)
+                start_together(first, second)
+                wait_for_one_lineage(cluster.members)
+                if not is_replaced:
+                    wipe(second)
+                second.kill()
+                self.restore_alone(second, saved)
+                first.pause()
+                second.start()
+                first.resume()
+                wait_for_line(first, "this data directory is superseded" if is_replaced else "both may take writes")
+                self.assertEqual((first.data_dir / "member/EXCLUDED").exists(), is_replaced)
+
     def test_an_unrelated_restored_cluster_at_a_dead_address_supersedes_nobody(self):
         with Cluster(AUTO) as cluster, Member(AUTO) as stranger:
             data = fill(cluster, 2)

@@ -263,7 +263,8 @@ void restore_and_return_old_volumes(Site& site) {
     for (const auto& host : hosts) old.push_back(host->replace_volume());
     hosts[0]->restore(backup);
   };
-  if (world.rng().one_in(2)) {
+  const bool is_twice = world.rng().one_in(2);
+  if (is_twice) {
     restore();
     if (!settle(site)) return;
   }
@@ -273,7 +274,8 @@ void restore_and_return_old_volumes(Site& site) {
   restore();
   if (!(first_returns ? settle(site) : write_more(site))) return;
   const size_t begin = first_returns ? 0 : 1, end = first_returns ? 1 : hosts.size();
-  const bool is_cut_off = !first_returns && world.rng().one_in(2);
+  // Nothing orders two restores on empty volumes, so neither stops once both run.
+  const bool is_cut_off = !first_returns && !is_twice && world.rng().one_in(2);
   site.stop_writing();
   site.tolerates_old_members = is_cut_off;
   hosts[0]->partition = is_cut_off ? 1 : 0;
@@ -386,8 +388,8 @@ void restore_all_twice(Site& site) {
     for (size_t i = 1; i < hosts.size(); ++i) other[i] = hosts[i]->replace_volume(std::move(other[i]));
   };
   swap_volumes();
-  const auto is_superseded = [](const auto& host) { return waits_for(*host, "superseded"); };
-  if (!expect(site, "superseded volumes", [&] { return std::all_of(hosts.begin() + 1, hosts.end(), is_superseded); })) return;
+  const auto is_in_doubt = [](const auto& host) { return waits_for(*host, "nothing shows which is the later one"); };
+  if (!expect(site, "waiting volumes", [&] { return std::all_of(hosts.begin() + 1, hosts.end(), is_in_doubt); })) return;
   swap_volumes();
   expect_all_data(site);
 }
@@ -519,8 +521,7 @@ TEST_CASE("cluster: every automatic start ends in one cluster with all writes, o
     base::Rng rng(seed);
     const size_t founders = scenario.founders != 0 ? scenario.founders : rng.one_in(4) ? 5 : 3;
     Site site(seed, founders, scenario.run == lose_all_volumes || rng.one_in(3));
-    // Only the clocks can tell which of two restores of one backup was the later.
-    if (scenario.run != restore_all_twice && rng.one_in(2)) {
+    if (rng.one_in(2)) {
       for (const auto& host : site.hosts()) host->clock_error = site.world().random(2 * kClockErrorMax) - kClockErrorMax;
     }
     scenario.run(site);

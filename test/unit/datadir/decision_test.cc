@@ -111,6 +111,20 @@ struct Round {
     if (with_us) report.members[0].client_urls = {"http://client"};
     return report;
   }
+  // This log and member n come from two restores of one backup. Member n's clock was behind by `seconds`.
+  Report& has_sibling(size_t n, int64_t seconds) {
+    has_log();
+    local.lineage = {4, false, 7, 0, {1, 4}};
+    local.term = local.last_term = base::Term(static_cast<uint64_t>(2'000'000'000 + seconds));
+    return was_restored(n, 5);
+  }
+  // The same, but each is a cluster of one from the same state.
+  Report& has_twin(size_t n, int64_t seconds) {
+    Report& report = has_sibling(n, seconds);
+    local.peers.clear();
+    local.lineage.source = report.lineage.source = 3;
+    return report;
+  }
   void turns_on_tls() {
     has_log();
     local.known_peer_urls = local.peer_urls;
@@ -200,8 +214,8 @@ TEST_CASE("auto start: what a member does after a round") {
        Action::kRun, ""},
       {"restored, and this log has no lineage", [](Round& r) { r.has_log(), r.was_restored(2, 5), r.local.lineage = {}; },
        Action::kRun, ""},
-      {"restored before this log was forced", [](Round& r) { r.has_log(), r.was_restored(2, 5), r.was_forced(); }, Action::kRun,
-       ""},
+      {"restored, and this log was forced", [](Round& r) { r.has_log(), r.was_restored(2, 5), r.was_forced(); },
+       Action::kExclude, "nothing shows"},
       {"a volume of an earlier restore, without a quorum",
        [](Round& r) {
          r.has_log(), r.was_restored(2, 5), r.runs(3, NodeId(1));
@@ -222,10 +236,10 @@ TEST_CASE("auto start: what a member does after a round") {
        [](Round& r) { r.is_restored(), r.runs_since(2, 1'800'000'100, false).state = State::kHasData; }, Action::kWait,
        "1 of 3"},
       {"restored beside the old cluster", [](Round& r) { r.is_restored(), r.runs_since(2, 1'700'000'000, true); },
-       Action::kWait, "1 of 3"},
+       Action::kWait, "nothing shows"},
       {"restored, and not started before the next restore",
-       [](Round& r) { r.is_restored(), r.runs_since(2, 1'800'000'100, true), r.waits_as_restored(3, 50); }, Action::kExclude,
-       "superseded"},
+       [](Round& r) { r.is_restored(), r.runs_since(2, 1'800'000'100, true), r.waits_as_restored(3, 50); }, Action::kWait,
+       "nothing shows"},
       {"a removed log", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).removed = {NodeId(1)}; }, Action::kExclude, "removed"},
       {"a log of another cluster", [](Round& r) { r.has_log(), r.runs(2, kOldSelf).cluster_id = 5; }, Action::kWait, "belongs"},
       {"peer TLS was turned on", [](Round& r) { r.turns_on_tls(), r.runs(2, NodeId(1)); }, Action::kWait, "scheme"},
@@ -243,6 +257,46 @@ TEST_CASE("auto start: what a member does after a round") {
     INFO(std::string(row.rule), ": ", decision.reason);
     CHECK(decision.action == row.action);
     CHECK(decision.reason.find(row.reason) != std::string::npos);
+  }
+}
+
+TEST_CASE("auto start: the clocks do not decide between two restores of one backup") {
+  struct Row {
+    const char* rule;
+    std::function<void(Round&, Report&)> change;
+    Action action;
+  };
+  const auto starts = [](Report& sibling) { sibling.state = State::kHasData, sibling.leader = base::kNoNode; };
+  const std::vector<Row> rows = {
+      {"the sibling serves", [](Round&, Report&) {}, Action::kExclude},
+      {"both serve", [](Round& r, Report&) { r.runs(3, NodeId(1)); }, Action::kRun},
+      {"it serves, and a peer runs", [](Round& r, Report&) { r.runs(3, NodeId(1)).leader = base::kNoNode; }, Action::kWait},
+      {"it has no leader", [](Round&, Report& s) { s.leader = base::kNoNode; }, Action::kWait},
+      {"neither has a leader", [](Round& r, Report& s) { s.leader = r.runs(3, NodeId(1)).leader = base::kNoNode; },
+       Action::kRun},
+      {"it starts alone", [&](Round&, Report& s) { starts(s), s.members.clear(); }, Action::kWait},
+      {"it starts without a quorum", [&](Round& r, Report& s) { starts(s), s.members = r.local.peers; }, Action::kRun},
+      {"it has replaced a member of ours", [](Round&, Report& s) { s.leader = base::kNoNode, s.lineage.chain = {1, 4, 2}; },
+       Action::kExclude},
+      {"we have replaced one of its members", [](Round& r, Report&) { r.local.lineage.chain = {1, 2, 4}; }, Action::kRun},
+  };
+  for (const int64_t seconds : {-3600, 3600}) {
+    CAPTURE(seconds);
+    for (const Row& row : rows) {
+      Round round;
+      row.change(round, round.has_sibling(2, seconds));
+      INFO(std::string(row.rule));
+      CHECK(decide(round.local, round.contacts).action == row.action);
+    }
+    // A running member leaves only for what find_later_incarnation() finds.
+    Round round;
+    round.has_sibling(2, seconds);
+    CHECK_FALSE(find_later_incarnation(round.local, round.contacts[1]));
+    CHECK(find_sibling(round.local, round.contacts[1]));
+    Report& twin = round.has_twin(2, seconds);
+    CHECK_FALSE(find_later_incarnation(round.local, round.contacts[1]));
+    twin.name = "m0";
+    CHECK(find_later_incarnation(round.local, round.contacts[1]));
   }
 }
 
