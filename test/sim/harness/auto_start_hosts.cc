@@ -9,10 +9,12 @@
 #include "base/bytes.h"
 #include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
+#include "datadir/lineage.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/damage_mark.h"
 #include "datadir/restore.h"
 #include "datadir/small_files.h"
+#include "io/tree.h"
 #include "lifecycle/removal.h"
 #include "lifecycle/steps.h"
 #include "lifecycle/wiring.h"
@@ -26,6 +28,7 @@
 #include "rpc.pb.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/thresholds.h"
+#include "storage/wal/wal.h"
 
 namespace sim {
 namespace {
@@ -54,6 +57,20 @@ void wait_for_leveldb() {
 std::vector<std::string> names_in(io::Disk& disk, const std::string& dir) {
   Result<std::vector<std::string>> names = disk.list(dir);
   return names.ok() ? std::move(*names) : std::vector<std::string>();
+}
+
+// Go's etcdutl leaves a database and a log at term 1, and neither a store nor a lineage file.
+Status reduce_to_go_restore(const cluster::Config& config, io::Disk& disk) {
+  Status done = io::remove_tree(disk, config.member_dir() + "/store");
+  if (done.ok()) done = io::remove_tree(disk, datadir::lineage_path(config.member_dir()));
+  if (done.ok()) done = disk.sync_dir(config.member_dir());
+  if (!done.ok()) return done;
+  const auto log = storage::Wal::open_newest(disk, config.effective_wal_dir(), datadir::wal_options(config));
+  if (!log.ok()) return log.status();
+  const storage::WalSnapshot& start = log->second.start;
+  storage::WalBatch batch;
+  log->first->encode({}, {base::Term(1), start.conf_state.voters.front(), start.index}, &batch);
+  return log->first->write(batch);
 }
 
 }  // namespace
@@ -345,8 +362,10 @@ void Host::write_restored_volume(const std::string& initial_cluster, const Backu
   options.peer_urls = {url()};
   options.initial_cluster = initial_cluster;
   options.initial_cluster_token = config_.initial_cluster_token;
+  options.leaves_database = has_go_etcdutl;
   Status done = io::write_file_durably(*volume_.disk, options.snapshot_path, backup.database);
   if (done.ok()) done = datadir::restore_snapshot(*volume_.disk, options);
+  if (done.ok() && has_go_etcdutl) done = reduce_to_go_restore(config_, *volume_.disk);
   if (!done.ok()) site_.fail("the restore failed: " + done.to_string());
 }
 

@@ -72,6 +72,7 @@ class Host {
   int partition = 0;              // hosts reach each other only if this is equal
   bool is_held = false;           // the supervisor does not start it
   base::Duration clock_error{0};  // of its wall clock, from its next start
+  bool has_go_etcdutl = false;    // restores leave what Go's tool leaves
 
  private:
   friend class Site;

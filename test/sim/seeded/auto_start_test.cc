@@ -524,6 +524,8 @@ TEST_CASE("cluster: every automatic start ends in one cluster with all writes, o
     if (rng.one_in(2)) {
       for (const auto& host : site.hosts()) host->clock_error = site.world().random(2 * kClockErrorMax) - kClockErrorMax;
     }
+    // Go's tool has no `etcdutl restore`, whose clusters of one recognize each other.
+    for (const auto& host : site.hosts()) host->has_go_etcdutl = scenario.run != restore_on_some_hosts && rng.one_in(2);
     scenario.run(site);
     CHECK_MESSAGE(site.failure().empty(), "seed ", seed, ", ", std::string(scenario.name), ": ", site.failure());
   }
