@@ -56,6 +56,24 @@ std::optional<size_t> predecessor_of_last(std::span<const Span> spans) {
   return std::nullopt;
 }
 
+// A line for each cluster, by which an operator can tell a drill from the cluster that it was taken from.
+std::string describe_clusters(std::span<const Span> spans) {
+  std::string text;
+  for (const Span& first : spans) {
+    if (&first != &*std::ranges::find(spans, first.cluster_id, &Span::cluster_id)) continue;
+    const Span* last = &first;
+    const Span* beside = nullptr;
+    for (const Span& span : spans) {
+      if (span.cluster_id == first.cluster_id) last = &span;
+      if (&span < &first && were_concurrent(span, first)) beside = &span;
+    }
+    text += "\n  " + base::hex(first.cluster_id) + ": from " + revision_text(first.first_revision, first.start_ms);
+    text += " to " + revision_text(last->last_revision, last->end_ms);
+    if (beside != nullptr) text += "; it began while " + base::hex(beside->cluster_id) + " was running, as a drill does";
+  }
+  return text;
+}
+
 // All timelines up to the cluster's newest one. Empty if there is nothing to compare.
 Result<std::vector<Span>> read_ancestry(Archive& archive, uint64_t cluster_id) {
   const Result<std::vector<Cluster>> clusters = archive.clusters();
@@ -174,7 +192,13 @@ bool has_one_successor(std::span<const Span> spans) {
   const auto is_rival = [&newer](const Span& span) {
     return span.cluster_id != newer.cluster_id && were_concurrent(span, newer);
   };
-  return (older.is_dismissed || is_restored(older, newer)) && std::ranges::none_of(spans, is_rival);
+  // Only the clocks order two restored clusters, so their revisions must agree: a restore raises it above all in the backup.
+  const auto may_be_later = [&newer](const Span& span) {
+    return span.cluster_id != newer.cluster_id && !span.is_dismissed && span.first_term >= raft::kRestoredTermMin &&
+           span.first_revision > newer.first_revision;
+  };
+  return (older.is_dismissed || is_restored(older, newer)) && std::ranges::none_of(spans, is_rival) &&
+         std::ranges::none_of(spans, may_be_later);
 }
 
 Result<Cluster> current_cluster(Archive& archive, const std::string& id) {
@@ -184,7 +208,8 @@ Result<Cluster> current_cluster(Archive& archive, const std::string& id) {
   if (!clusters.ok()) return clusters.status();
   const Result<std::vector<Span>> spans = read_spans(archive, *clusters);
   if (!spans.ok()) return spans.status();
-  return !spans->empty() && has_one_successor(*spans) ? archive.cluster(base::hex(spans->back().cluster_id)) : named;
+  if (!spans->empty() && has_one_successor(*spans)) return archive.cluster(base::hex(spans->back().cluster_id));
+  return Status(base::Code::kInvalidArgument, std::string(named.status().text()) + describe_clusters(*spans));
 }
 
 }  // namespace backup

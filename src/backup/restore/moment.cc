@@ -124,7 +124,8 @@ Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Mo
   const Result<std::optional<uint64_t>> found = cluster_by_lineage(archive, *clusters, moment, expected_id);
   if (!found.ok()) return found.status();
   if (found->has_value()) return archive.cluster(base::hex(**found));
-  return archive.cluster(expected_id == 0 ? "" : base::hex(expected_id));
+  if (expected_id != 0) return archive.cluster(base::hex(expected_id));
+  return moment.timeline ? archive.cluster("") : current_cluster(archive, "");  // Its error describes the clusters.
 }
 
 Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster, const Moment& moment) {

@@ -212,8 +212,8 @@ class Backup(AnyStorage):
             twin.flags += [f"--initial-advertise-peer-urls={first.peer_url}", f"--initial-cluster=default={first.peer_url}"]
             with other, twin:
                 harness.wait_until("it is in the backup", lambda: backup_lag(other) == 0)
-                self.assertIn("choose one with --cluster-id", self.restore(code=1))
                 cluster = f"{int(other.status()['header']['cluster_id']):x}"
+                self.assertRegex(self.restore(code=1), f"(?s)choose one with --cluster-id.*{cluster}: from revision 1 ")
                 hashed = json.loads(utl("hashkv", self.restore("--cluster-id", cluster), "-w", "json").stdout)["hash"]
                 self.assertEqual(hashed, other.hash()[0])
                 message = "another cluster of the same id writes its backup there"

@@ -106,4 +106,11 @@ TEST_CASE("lineage: only a cluster that was restored after the others had ended 
   CHECK_FALSE(has_one_successor(std::vector{timeline(0, 250, 1, 500), restored_at(150, next)}));
 }
 
+TEST_CASE("lineage: a restored cluster whose clock was ahead does not succeed the one that was restored after it") {
+  const Span earlier = restored_at(9000, timeline(9000, 9100, 1000, 1100));
+  const Span later = other_id(restored_at(200, timeline(200, 300, 2100, 2200)));
+  CHECK_FALSE(has_one_successor(std::vector{later, earlier}));
+  CHECK(has_one_successor(std::vector{restored_at(0, timeline(0, 100, 1000, 1100)), later}));
+}
+
 }  // namespace backup
