@@ -359,9 +359,10 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
   raft::ConfState conf_state;
   conf_state.voters = cluster.conf_state.voters;
   storage::put_row(backend, Bucket::kMeta, "confState", cluster::conf_state_json(conf_state));
+  // Before the cluster version is read: Go's etcdutl leaves it out too, and etcd 3.5 would refuse a later one.
+  *v2_json = cluster::v2_store_json(membership);
   Status status = membership.recover();
   if (status.ok()) status = backend.commit_now(cluster.members.size());
-  *v2_json = cluster::v2_store_json(membership);
   return status.ok() && options.leaves_database ? write_database_of(**engine, disk, io::parent(dir) + "/snap") : status;
 }
 

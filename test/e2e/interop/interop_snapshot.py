@@ -70,6 +70,19 @@ class Snapshot(unittest.TestCase):
                 real.program = harness.SERVER
                 self.assertEqual(real.start().ctl("get", "written").stdout, "written\nby Go\n")
 
+    def test_etcd_3_5_starts_on_what_we_restored(self):
+        scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        with harness.Member() as ours:
+            ours.ctl("put", "a", "1")
+            ours.ctl("snapshot", "save", str(scratch / "ours.db"))
+        old = harness.Member(data_dir=scratch / "restored")
+        old.program = str(REFERENCE / "etcd-3.5.37")
+        subprocess.run([harness.BIN / "etcdutl", "snapshot", "restore", scratch / "ours.db", f"--data-dir={old.data_dir}",
+                        f"--initial-cluster=default={old.peer_url}", f"--initial-advertise-peer-urls={old.peer_url}"],
+                       check=True, capture_output=True)
+        with old:
+            self.assertEqual(old.ctl("get", "a").stdout, "a\n1\n")
+
     def test_ours_starts_again_and_again_on_what_real_etcdutl_restored(self):
         scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
         with harness.Member() as ours:
