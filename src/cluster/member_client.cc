@@ -46,6 +46,18 @@ asio::awaitable<Result<peer::Answer>> ask_in_turn(std::shared_ptr<peer::Connecti
 
 }  // namespace
 
+std::vector<Member> all_members(const Membership& membership) {
+  std::vector<Member> members;
+  for (const auto& [id, member] : membership.members()) members.push_back(member);
+  return members;
+}
+
+std::vector<Member> other_members(const Membership& membership) {
+  std::vector<Member> members = all_members(membership);
+  std::erase_if(members, [&membership](const Member& member) { return member.id == membership.self(); });
+  return members;
+}
+
 void MemberClient::ask_client_port(const Member& member, peer::Question question, base::Duration timeout, Done done) {
   Member at_client_port = member;
   at_client_port.peer_urls = member.client_urls;

@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <string_view>
+#include <vector>
 
 #include "base/clock.h"
 #include "cluster/membership.h"
@@ -22,6 +23,10 @@ inline constexpr size_t kMemberQuestionsMax = 256;
 // Lease renewals, or lookups, that wait for a slot. Further ones are refused with kResourceExhausted, and so are other requests
 // that find no free slot.
 inline constexpr size_t kQueuedLeaseQuestionsMax = 100'000;
+
+// The members to ask, sorted by id. They are copies, because the membership may change before the answers arrive.
+std::vector<Member> all_members(const Membership& membership);
+std::vector<Member> other_members(const Membership& membership);
 
 class MemberClient {
  public:
