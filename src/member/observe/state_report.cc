@@ -8,13 +8,14 @@
 
 #include "base/bytes.h"
 #include "base/debug/process_metrics.h"
-#include "base/json/document.h"
+#include "base/gather.h"
 #include "base/log.h"
 #include "base/read_time.h"
 #include "cluster/config.h"
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
 #include "cluster/memory_plan.h"
+#include "datadir/bootstrap.h"
 #include "member/access/access.h"
 #include "member/alarms.h"
 #include "member/backup_service.h"
@@ -262,132 +263,86 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
 
 // --- all members ---
 
-// Two rounds of parallel requests: the states, then optionally the hashes at a revision that all members have.
-class ClusterStateCollector : public std::enable_shared_from_this<ClusterStateCollector> {
- public:
-  ClusterStateCollector(const ReportParts& parts, bool compare_data, std::function<void(std::vector<MemberState>)> done)
-      : parts_(parts), compare_data_(compare_data), done_(std::move(done)) {
-    for (const auto& [id, member] : parts.membership.members()) {
-      members_.push_back(member);
-      fill_member(member, states_.emplace_back().mutable_member());
-    }
-  }
+void ask_for_report(const ReportParts& parts, const cluster::Member& member, peer::Question question, base::Duration timeout,
+                    cluster::MemberClient::Done done) {
+  if (parts.environment.members == nullptr || parts.consensus.stopping()) return done(errors::stopped());
+  question.answer_bytes_max = kStateBytesMax;
+  parts.environment.members->ask(member, std::move(question), timeout, std::move(done));
+}
 
-  void start() {
-    pending_ = members_.size() + 1;
-    for (size_t slot = 0; slot < members_.size(); ++slot) request_state(slot);
-    finish_one();
-  }
+MemberState failed_state(const cluster::Member& member, std::string error) {
+  MemberState state;
+  // The model reports a member with neither a name nor an error as never started.
+  if (!member.name.empty()) state.set_error(std::move(error));
+  if (!member.peer_urls.empty()) state.set_endpoint(member.peer_urls.back());
+  return state;
+}
 
- private:
-  void send_request(size_t slot, peer::Question question, base::Duration timeout, cluster::MemberClient::Done done) {
-    cluster::MemberClient* const client = parts_.environment.members;
-    if (client == nullptr || parts_.consensus.stopping()) return done(errors::stopped());
-    question.answer_bytes_max = kStateBytesMax;
-    client->ask(members_[slot], std::move(question), timeout, std::move(done));
+MemberState parse_state(const ReportParts& parts, const cluster::Member& member, int64_t sent_ms,
+                        const base::Result<peer::Answer>& answer) {
+  if (!answer.ok()) return failed_state(member, std::string(answer.status().text()));
+  MemberState state;
+  if (answer->status != 200 || !state.ParseFromString(answer->body)) {
+    return failed_state(member, "unexpected response with HTTP status " + std::to_string(answer->status));
   }
-
-  static peer::Question get_page(std::string_view page) {
-    peer::Question question;
-    question.target = page;
-    return question;
+  const etcdserverpb::ResponseHeader& header = state.status().header();
+  if (header.cluster_id() != parts.membership.cluster_id() || header.member_id() != member.id.value()) {
+    return failed_state(member, "member " + base::hex(header.member_id()) + " of cluster " + base::hex(header.cluster_id()) +
+                                    " answers there instead");
   }
+  if (state.unix_ms() != 0) state.set_clock_ahead_ms(clock_ahead_ms(state.unix_ms(), sent_ms, unix_ms_of(parts)));
+  return state;
+}
 
-  void store_state(size_t slot, MemberState state) {
-    state.mutable_member()->Swap(states_[slot].mutable_member());
-    states_[slot] = std::move(state);
-    finish_one();
-  }
+MemberState go_state(const cluster::Member& member, const base::Result<datadir::PeerVersions>& versions) {
+  if (!versions.ok() || versions->server.empty()) return failed_state(member, "the server there reports no etcd version");
+  MemberState state;
+  state.mutable_status()->set_version(versions->server);
+  state.set_error("Go etcd reports only its version to other members");
+  return state;
+}
 
-  void fail(size_t slot, std::string error) {
-    const cluster::Member& member = members_[slot];
-    // The model reports a member with neither a name nor an error as never started.
-    if (!member.name.empty()) states_[slot].set_error(std::move(error));
-    if (!member.peer_urls.empty()) states_[slot].set_endpoint(member.peer_urls.back());
-    finish_one();
-  }
-
-  void request_state(size_t slot) {
-    const auto self = shared_from_this();
-    if (members_[slot].id == parts_.consensus.id()) {
-      return read_state(parts_, [self, slot](MemberState state) { self->store_state(slot, std::move(state)); });
-    }
-    peer::Question question = get_page(kStatePage);
-    question.url_in_error = false;  // The URL is reported separately.
-    send_request(slot, std::move(question), kStateRequestTimeout,
-                 [self, slot, sent_ms = unix_ms_of(parts_)](const base::Result<peer::Answer>& answer) {
-                   self->on_state(slot, sent_ms, answer);
-                 });
-  }
-
-  void on_state(size_t slot, int64_t sent_ms, const base::Result<peer::Answer>& answer) {
-    if (!answer.ok()) return fail(slot, std::string(answer.status().text()));
-    if (answer->status == 404) return request_version(slot);
-    MemberState state;
-    if (answer->status != 200 || !state.ParseFromString(answer->body)) {
-      return fail(slot, "unexpected response with HTTP status " + std::to_string(answer->status));
-    }
-    const etcdserverpb::ResponseHeader& header = state.status().header();
-    if (header.cluster_id() != parts_.membership.cluster_id() || header.member_id() != members_[slot].id.value()) {
-      return fail(slot, "member " + base::hex(header.member_id()) + " of cluster " + base::hex(header.cluster_id()) +
-                            " answers there instead");
-    }
-    if (state.unix_ms() != 0) state.set_clock_ahead_ms(clock_ahead_ms(state.unix_ms(), sent_ms, unix_ms_of(parts_)));
-    store_state(slot, std::move(state));
-  }
-
-  void request_version(size_t slot) {
-    const auto self = shared_from_this();
-    send_request(slot, get_page("/version"), kStateRequestTimeout, [self, slot](const base::Result<peer::Answer>& answer) {
-      const auto json = answer.ok() ? base::parse_json(answer->body) : nlohmann::json();
-      if (!json.is_object() || !json.contains("etcdserver") || !json["etcdserver"].is_string()) {
-        return self->fail(slot, "the server there reports no etcd version");
-      }
-      MemberState state;
-      state.mutable_status()->set_version(json["etcdserver"].get<std::string>());
-      state.set_error("Go etcd reports only its version to other members");
-      self->store_state(slot, std::move(state));
+void request_state(const ReportParts& parts, const cluster::Member& member, const base::Reply<MemberState>& reply) {
+  if (member.id == parts.consensus.id()) return read_state(parts, reply);
+  peer::Question question;
+  question.target = kStatePage;
+  question.url_in_error = false;  // The URL is reported separately.
+  const auto on_answer = [parts, member, reply, sent_ms = unix_ms_of(parts)](const base::Result<peer::Answer>& answer) {
+    if (!answer.ok() || answer->status != 404) return reply(parse_state(parts, member, sent_ms, answer));
+    peer::Question version;
+    version.target = "/version";
+    ask_for_report(parts, member, version, kStateRequestTimeout, [member, reply](const base::Result<peer::Answer>& page) {
+      reply(go_state(member, page.ok() ? datadir::parse_version_response(*page) : page.status()));
     });
-  }
+  };
+  ask_for_report(parts, member, std::move(question), kStateRequestTimeout, on_answer);
+}
 
-  void request_hash(size_t slot, int64_t revision) {
-    if (!states_[slot].has_status() || parts_.consensus.stopping()) return finish_one();
-    const auto on_hash = [self = shared_from_this(), slot, revision](const base::Result<HashAnswer>& answer) {
-      MemberState& state = self->states_[slot];
-      if (answer.ok()) {
-        state.mutable_hash()->mutable_header()->set_revision(answer->current_revision);
-        state.mutable_hash()->set_hash(answer->hash);
-        state.mutable_hash()->set_compact_revision(answer->compact_revision);
-        state.mutable_hash()->set_hash_revision(revision);
-      } else {
-        state.set_hash_error(std::string(answer.status().text()));
-      }
-      self->finish_one();
-    };
-    if (members_[slot].id == parts_.consensus.id()) return parts_.maintainer.hash_kv(revision, on_hash);
-    peer::Question question = hash_question(parts_.membership.cluster_id(), revision);
-    const base::Duration timeout = kHashRequestTimeout + base::read_time_max(parts_.store.row_bytes());
-    send_request(slot, std::move(question), timeout, [on_hash](const base::Result<peer::Answer>& answer) {
-      on_hash(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
-    });
+MemberState with_hash(MemberState state, int64_t revision, const base::Result<HashAnswer>& answer) {
+  if (answer.ok()) {
+    state.mutable_hash()->mutable_header()->set_revision(answer->current_revision);
+    state.mutable_hash()->set_hash(answer->hash);
+    state.mutable_hash()->set_compact_revision(answer->compact_revision);
+    state.mutable_hash()->set_hash_revision(revision);
+  } else {
+    state.set_hash_error(std::string(answer.status().text()));
   }
+  return state;
+}
 
-  void finish_one() {
-    if (--pending_ > 0) return;
-    const int64_t revision = std::exchange(compare_data_, false) ? revision_to_compare(states_) : 0;
-    if (revision == 0) return done_(std::move(states_));
-    pending_ = members_.size() + 1;
-    for (size_t slot = 0; slot < members_.size(); ++slot) request_hash(slot, revision);
-    finish_one();
-  }
-
-  const ReportParts parts_;
-  bool compare_data_;
-  const std::function<void(std::vector<MemberState>)> done_;
-  std::vector<cluster::Member> members_;  // a copy: the membership may change meanwhile
-  std::vector<MemberState> states_;       // parallel to members_
-  size_t pending_ = 0;                    // responses, plus one while the requests are being sent
-};
+void request_hash(const ReportParts& parts, const cluster::Member& member, const MemberState& state, int64_t revision,
+                  const base::Reply<MemberState>& reply) {
+  if (!state.has_status() || parts.consensus.stopping()) return reply(state);
+  const auto on_hash = [state, revision, reply](const base::Result<HashAnswer>& hash) {
+    reply(with_hash(state, revision, hash));
+  };
+  if (member.id == parts.consensus.id()) return parts.maintainer.hash_kv(revision, on_hash);
+  const auto on_answer = [on_hash](const base::Result<peer::Answer>& answer) {
+    on_hash(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
+  };
+  const base::Duration timeout = kHashRequestTimeout + base::read_time_max(parts.store.row_bytes());
+  ask_for_report(parts, member, hash_question(parts.membership.cluster_id(), revision), timeout, on_answer);
+}
 
 }  // namespace
 
@@ -443,8 +398,21 @@ void read_state(const ReportParts& parts, std::function<void(MemberState)> done)
   std::make_shared<LocalStateReader>(parts, std::move(done))->start();
 }
 
+// Two rounds of parallel requests: the states, then optionally the hashes at a revision that all members have.
 void collect_states(const ReportParts& parts, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
-  std::make_shared<ClusterStateCollector>(parts, compare_data, std::move(done))->start();
+  const std::vector<cluster::Member> members = cluster::all_members(parts.membership);
+  const auto on_states = [parts, members, compare_data, done](std::vector<MemberState> states) {
+    for (size_t i = 0; i < members.size(); ++i) {
+      states[i].clear_member();
+      fill_member(members[i], states[i].mutable_member());
+    }
+    const int64_t revision = compare_data ? revision_to_compare(states) : 0;
+    if (revision == 0) return done(std::move(states));
+    auto state = states.begin();
+    const auto hash = [&](const auto& member, const auto& reply) { request_hash(parts, member, *state++, revision, reply); };
+    base::gather<MemberState>(members, hash, done);
+  };
+  base::gather<MemberState>(members, std::bind_front(request_state, parts), on_states);
 }
 
 browsepb::MembersResponse make_members_response(const ReportParts& parts, std::vector<MemberState> states) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/gather.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
 #include "member/observe/state_report.h"
@@ -180,31 +181,23 @@ void FitnessCheck::start_survey() {
 }
 
 void FitnessCheck::check_all() {
-  struct Survey {
-    std::map<NodeId, cluster::Member> members;
-    std::map<NodeId, MemberFitness> results;
-  };
-  const auto state = std::make_shared<Survey>();
-  state->members = parts_.membership.members();
-  const auto collect = [this, state](MemberFitness fitness) {
-    const NodeId id(fitness.member().id());
-    state->results[id] = std::move(fitness);
-    if (state->results.size() < state->members.size()) return;
+  const std::vector<cluster::Member> members = cluster::all_members(parts_.membership);
+  VERIFY(!members.empty());  // A leader has confirmed the list.
+  const auto check_one = [this](const cluster::Member& member, Done done) { check(member, kFitnessPage, std::move(done)); };
+  base::gather<MemberFitness>(members, check_one, [this, members](std::vector<MemberFitness> results) {
     const cluster::Membership& membership = parts_.membership;
-    if (membership.members() != state->members) return check_all();
+    if (cluster::all_members(membership) != members) return check_all();
     browsepb::FitnessResponse response;
     response.mutable_header()->set_cluster_id(membership.cluster_id());
     response.mutable_header()->set_member_id(membership.self().value());
     response.mutable_header()->set_raft_term(parts_.driver.term().value());
-    for (auto& result : state->results) *response.add_members() = std::move(result.second);
+    for (MemberFitness& result : results) *response.add_members() = std::move(result);
     response.set_leader(parts_.consensus.leader().value());
     response.set_removed_known(true);
     for (const NodeId removed : membership.removed()) response.add_removed(removed.value());
     response.set_learners_max(parts_.config.max_learners);
     finish_survey(response);
-  };
-  VERIFY(!state->members.empty());  // A leader has confirmed the list.
-  for (const auto& [id, member] : state->members) check(member, kFitnessPage, collect);
+  });
 }
 
 void FitnessCheck::finish_survey(const Result<browsepb::FitnessResponse>& result) {
