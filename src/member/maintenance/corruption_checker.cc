@@ -228,50 +228,33 @@ CorruptionChecker::CorruptionChecker(const cluster::Config& config, const Enviro
       maintainer_(maintainer),
       consensus_(consensus) {}
 
-// A request for one revision's hash to all other members. The answers are in member order.
-struct CorruptionChecker::Question {
-  int64_t revision;
-  std::vector<PeerHash> peers;
-  size_t missing = 0;
-  Hashes done;
-};
-
-void CorruptionChecker::ask_peers(int64_t revision, Hashes done) {
-  auto question = std::make_shared<Question>();
-  question->revision = revision;
-  question->done = std::move(done);
-  for (const auto& [id, member] : membership_.members()) {
-    if (id == membership_.self() || member.peer_urls.empty()) continue;
-    question->peers.push_back({id, member.peer_urls, Status(Code::kUnavailable, "not asked")});
-  }
-  if (environment_.members == nullptr) question->peers.clear();
-  question->missing = question->peers.size();
-  if (question->peers.empty()) return question->done({});
-  for (size_t i = 0; i < question->peers.size(); ++i) ask_endpoint(question, i, 0);
+void CorruptionChecker::ask_peers(int64_t revision, base::Reply<std::vector<PeerHash>> done) {
+  if (environment_.members == nullptr) return done({});
+  std::vector<cluster::Member> peers = cluster::other_members(membership_);
+  std::erase_if(peers, [](const cluster::Member& member) { return member.peer_urls.empty(); });
+  const auto ask = [&](const cluster::Member& member, const auto& reply) { ask_endpoint(member, 0, revision, reply); };
+  base::gather<PeerHash>(peers, ask, std::move(done));
 }
 
 // Tries the member's URLs in turn until one returns a hash.
-void CorruptionChecker::ask_endpoint(std::shared_ptr<Question> question, size_t peer, size_t endpoint) {
-  PeerHash& hash = question->peers[peer];
-  cluster::Member member;
-  member.id = hash.id;
-  member.peer_urls = {hash.endpoints[endpoint]};
-  auto on_answer = [this, question, peer, endpoint](const Result<peer::Answer>& answer) {
+void CorruptionChecker::ask_endpoint(const cluster::Member& member, size_t endpoint, int64_t revision,
+                                     base::Reply<PeerHash> reply) {
+  const auto on_answer = [this, member, endpoint, revision, reply](const Result<peer::Answer>& answer) {
     if (stopped_) return;
-    PeerHash& asked = question->peers[peer];
-    asked.answer = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
-    if (!asked.answer.ok()) {
+    const Result<HashAnswer> hash = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
+    if (!hash.ok()) {
       base::log::warn("failed hash kv request", {{"local-member-id", base::hex(membership_.self().value())},
-                                                 {"requested-revision", question->revision},
-                                                 {"remote-peer-endpoint", asked.endpoints[endpoint]},
-                                                 {"error", asked.answer.status()}});
-      if (endpoint + 1 < asked.endpoints.size()) return ask_endpoint(question, peer, endpoint + 1);
+                                                 {"requested-revision", revision},
+                                                 {"remote-peer-endpoint", member.peer_urls[endpoint]},
+                                                 {"error", hash.status()}});
+      if (endpoint + 1 < member.peer_urls.size()) return ask_endpoint(member, endpoint + 1, revision, reply);
     }
-    if (--question->missing == 0) question->done(std::move(question->peers));
+    reply({member.id, member.peer_urls, hash});
   };
+  cluster::Member at_endpoint = member;
+  at_endpoint.peer_urls = {member.peer_urls[endpoint]};
   const base::Duration timeout = consensus_.request_timeout() + base::read_time_max(store_.row_bytes());
-  environment_.members->ask(member, hash_question(membership_.cluster_id(), question->revision), timeout,
-                            std::move(on_answer));
+  environment_.members->ask(at_endpoint, hash_question(membership_.cluster_id(), revision), timeout, on_answer);
 }
 
 // --- before the member serves ---

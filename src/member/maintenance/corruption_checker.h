@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/gather.h"
 #include "base/ids.h"
 #include "base/loop.h"
 #include "base/status.h"
@@ -65,10 +66,9 @@ class CorruptionChecker {
   void stop();
 
  private:
-  using Hashes = std::function<void(std::vector<PeerHash>)>;
-  struct Question;
-  void ask_peers(int64_t revision, Hashes done);
-  void ask_endpoint(std::shared_ptr<Question> question, size_t peer, size_t endpoint);
+  // Asks all other members. The answers are in member order.
+  void ask_peers(int64_t revision, base::Reply<std::vector<PeerHash>> done);
+  void ask_endpoint(const cluster::Member& member, size_t endpoint, int64_t revision, base::Reply<PeerHash> reply);
   void wait_periodic();
   void check_periodically(Done done);
   void wait_compact_hash();

@@ -182,64 +182,61 @@ void DivergenceMonitor::check_hashes() {
 
 // --- checksums of entries ---
 
-struct DivergenceMonitor::ChecksumRound {
-  Index from;
-  std::vector<VoterChecksums> others;
-  std::vector<size_t> of_version_1;  // positions in `others`
-  size_t pending = 0;
+struct DivergenceMonitor::ChecksumReply {
+  VoterChecksums checksums;
+  ChecksumsVersion version;
 };
 
 void DivergenceMonitor::request_checksums() {
-  const auto round = std::make_shared<ChecksumRound>();
+  std::vector<NodeId> voters;
   for (const auto& [id, member] : membership_.members()) {
-    if (id != membership_.self() && !member.is_learner) round->others.push_back({id, false, std::nullopt});
+    if (id != membership_.self() && !member.is_learner) voters.push_back(id);
   }
+  if (voters.empty()) return finish_checksums(checksums_.end(), {});
   // At least the last entry, so that each answer shows whether its sender agrees.
-  round->from = std::max({std::min(undecided_from_, last_index()), checksums_.first(), store_from_});
-  round->pending = round->others.size();
+  const Index from = std::max({std::min(undecided_from_, last_index()), checksums_.first(), store_from_});
   checksums_running_ = true;
-  if (round->pending == 0) {
-    round->from = checksums_.end();
-    return finish_checksums(*round);
-  }
-  for (size_t i = 0; i < round->others.size(); ++i) ask_for_checksums(round, i, ChecksumsVersion::kV2);
+  const auto ask = [&](NodeId id, const auto& reply) { ask_for_checksums(id, from, ChecksumsVersion::kV2, reply); };
+  base::gather<ChecksumReply>(voters, ask, [this, from](auto replies) { finish_checksums(from, std::move(replies)); });
 }
 
-void DivergenceMonitor::ask_for_checksums(const std::shared_ptr<ChecksumRound>& round, size_t voter, ChecksumsVersion version) {
-  const NodeId id = round->others[voter].id;
+void DivergenceMonitor::ask_for_checksums(NodeId id, Index from, ChecksumsVersion version, base::Reply<ChecksumReply> reply) {
   peer::Question question;
   question.target = std::string(version == ChecksumsVersion::kV2 ? kChecksumsPage : kChecksumsPageV1);
-  question.target += base::hex(round->from.value());
+  question.target += base::hex(from.value());
   if (opponents_.contains(id)) question.target += std::string(kDisputeQuery) + base::hex(state_.index.value());
-  const auto on_answer = [this, round, voter, version](const Result<peer::Answer>& answer) {
+  const auto on_answer = [this, id, from, version, reply](const Result<peer::Answer>& answer) {
     if (stopped_) return;
-    VoterChecksums& other = round->others[voter];
     const bool lacks_page = answer.ok() && answer->status == 404;
-    if (lacks_page && version == ChecksumsVersion::kV2 && membership_.find(other.id) != nullptr) {
-      return ask_for_checksums(round, voter, ChecksumsVersion::kV1);
+    if (lacks_page && version == ChecksumsVersion::kV2 && membership_.find(id) != nullptr) {
+      return ask_for_checksums(id, from, ChecksumsVersion::kV1, reply);
     }
+    VoterChecksums other{id, false, std::nullopt};
     if (answer.ok() && answer->status == 200) {
-      other.report = decode_checksums(version, membership_.cluster_id(), other.id, answer->body);
+      other.report = decode_checksums(version, membership_.cluster_id(), id, answer->body);
     }
-    if (other.report && version == ChecksumsVersion::kV1) round->of_version_1.push_back(voter);
     other.reachable = other.report.has_value() || lacks_page;
-    if (--round->pending == 0) finish_checksums(*round);
+    reply({std::move(other), version});
   };
   environment_.members->ask(*membership_.find(id), std::move(question), kChecksumsTimeout, on_answer);
 }
 
-void DivergenceMonitor::finish_checksums(ChecksumRound& round) {
+void DivergenceMonitor::finish_checksums(Index from, std::vector<ChecksumReply> replies) {
   checksums_running_ = false;
   has_asked_ = true;
-  // An earlier release says nothing about its membership, so it is taken to have ours.
-  for (const size_t voter : round.of_version_1) checksums_.add_membership_to(round.others[voter].report->run);
-  ChecksumRun own = checksums_.since(std::max(round.from, store_from_));
+  std::vector<VoterChecksums> others;
+  for (auto& [other, version] : replies) {
+    // An earlier release says nothing about its membership, so it is taken to have ours.
+    if (other.report && version == ChecksumsVersion::kV1) checksums_.add_membership_to(other.report->run);
+    others.push_back(std::move(other));
+  }
+  ChecksumRun own = checksums_.since(std::max(from, store_from_));
   checksums_.add_membership_to(own);
-  update_peers(own, round.others);
+  update_peers(own, others);
   // A new member that replays the log still has an old membership, whose majority proves nothing.
   const cluster::Member* self = membership_.find(membership_.self());
   if (self == nullptr || consensus_.leader() == base::kNoNode) return;
-  const ChecksumVerdict verdict = judge_checksums(own, !self->is_learner, is_copy(), round.others);
+  const ChecksumVerdict verdict = judge_checksums(own, !self->is_learner, is_copy(), others);
   undecided_from_ = verdict.undecided_from;
   if (verdict.outvoted_at) return set_state({Divergence::kDiverged, *verdict.outvoted_at}, "checksum of applied entry");
   if (verdict.disputed_at) {
@@ -249,9 +246,9 @@ void DivergenceMonitor::finish_checksums(ChecksumRound& round) {
     }
     dispute(*verdict.disputed_at, differing, "checksum of applied entry");
   }
-  drop_opponents([&round](NodeId id) {
-    const auto other = std::ranges::find(round.others, id, &VoterChecksums::id);
-    return other != round.others.end() && other->report && other->report->standing == Standing::kDiverged;
+  drop_opponents([&others](NodeId id) {
+    const auto other = std::ranges::find(others, id, &VoterChecksums::id);
+    return other != others.end() && other->report && other->report->standing == Standing::kDiverged;
   });
 }
 
@@ -282,16 +279,16 @@ void DivergenceMonitor::update_peers(const ChecksumRun& own, const std::vector<V
 // --- HashKV ---
 
 struct DivergenceMonitor::HashRound {
-  HashPoint point{};
-  HashStep step = HashStep::kOnePeer;
+  HashPoint point;
+  HashStep step;
   Index store_from;
-  std::optional<HashAnswer> own;
-  struct Other {
-    Standing standing;  // before it was asked
-    HashAnswer answer;
-  };
-  std::map<NodeId, Other> others;
-  size_t pending = 0;
+  bool is_finished = false;
+};
+
+struct DivergenceMonitor::HashReply {
+  NodeId id;
+  Standing standing;  // before it was asked
+  Result<HashAnswer> hash;
 };
 
 // One witness, in rotation, is enough for a member about which there is no doubt.
@@ -318,57 +315,66 @@ std::optional<int64_t> DivergenceMonitor::older_revision(int64_t below) const {
 }
 
 void DivergenceMonitor::request_hashes(HashPoint point) {
-  const std::vector<NodeId> targets = hash_targets();
+  std::vector<NodeId> members = hash_targets();
+  members.push_back(membership_.self());
   if (hash_step_ == HashStep::kOlderRevision) {
     point.revision = older_revision(point.revision).value_or(point.revision);
   }
-  const auto round = std::make_shared<HashRound>();
-  round->point = point;
-  round->step = hash_step_;
-  round->store_from = store_from_;
-  round->pending = targets.size() + 1;
+  const auto round = std::make_shared<HashRound>(HashRound{point, hash_step_, store_from_});
   hash_running_ = true;
   // For the compacted revision itself a member may answer with a cached hash from before that compaction; for 0 it never does.
   const int64_t revision = point.revision > store_.compact_revision() ? point.revision : 0;
-  for (const NodeId id : targets) ask_for_hash(round, id, revision);
-  parts_.maintainer.hash_kv(revision, [this, round, began = now()](const Result<HashAnswer>& hash) {
-    if (hash.ok() && hash->revision == round->point.revision) round->own = *hash;
+  const auto request = [&](NodeId id, const base::Reply<HashReply>& reply) {
+    id == membership_.self() ? hash_own_store(round, revision, reply) : ask_for_hash(id, round->step, revision, reply);
+  };
+  base::gather<HashReply>(members, request, [this, round](std::vector<HashReply> replies) {
+    round->is_finished = true;
+    finish_hashes(*round, std::move(replies));
+  });
+}
+
+void DivergenceMonitor::hash_own_store(const std::shared_ptr<HashRound>& round, int64_t revision,
+                                       base::Reply<HashReply> reply) {
+  parts_.maintainer.hash_kv(revision, [this, round, reply, began = now()](const Result<HashAnswer>& hash) {
     if (stopped_) return;
-    if (--round->pending == 0) return finish_hashes(*round);
+    reply({membership_.self(), Standing::kWitness, hash});
+    if (round->is_finished) return;
     environment_.loop.after(kHashGrace + 2 * (now() - began), [this, round] {
-      if (round->pending > 0) hash_stalled_ = true;
+      if (!round->is_finished) hash_stalled_ = true;
     });
   });
 }
 
-void DivergenceMonitor::ask_for_hash(const std::shared_ptr<HashRound>& round, NodeId id, int64_t revision) {
-  const auto on_answer = [this, round, id, revision, standing = peers_.at(id).standing](const Result<peer::Answer>& answer) {
+void DivergenceMonitor::ask_for_hash(NodeId id, HashStep step, int64_t revision, base::Reply<HashReply> reply) {
+  const Standing standing = peers_.at(id).standing;
+  const auto on_answer = [this, id, step, revision, standing, reply](const Result<peer::Answer>& answer) {
     if (stopped_) return;
     const Result<HashAnswer> hash = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
     if (const auto asked = peers_.find(id); asked != peers_.end() && !asked->second.reports_revision) {
       if (hash.ok()) asked->second.revision = hash->current_revision;
       // It may lag behind that revision. Its latest hash shows at which one it can be compared.
-      const bool may_lag = answer.ok() && !hash.ok() && revision != 0 && round->step == HashStep::kAllPeers;
-      if (may_lag && membership_.find(id) != nullptr) return ask_for_hash(round, id, 0);
+      const bool may_lag = answer.ok() && !hash.ok() && revision != 0 && step == HashStep::kAllPeers;
+      if (may_lag && membership_.find(id) != nullptr) return ask_for_hash(id, step, 0, reply);
     }
-    if (hash.ok()) round->others.emplace(id, HashRound::Other{standing, *hash});
-    if (--round->pending == 0) finish_hashes(*round);
+    reply({id, standing, hash});
   };
   const base::Duration timeout = kHashTimeout + base::read_time_max(store_.row_bytes());
   environment_.members->ask(*membership_.find(id), hash_question(membership_.cluster_id(), revision), timeout, on_answer);
 }
 
-void DivergenceMonitor::finish_hashes(const HashRound& round) {
+// The last reply is this member's.
+void DivergenceMonitor::finish_hashes(const HashRound& round, std::vector<HashReply> replies) {
   hash_running_ = hash_stalled_ = false;
   if (round.store_from != store_from_) return;
+  const Result<HashAnswer> own = replies.back().hash;
+  replies.pop_back();
   Votes votes(membership_.voter_count(), has_vote());
   std::set<NodeId> agreeing, differing;
-  for (const auto& [id, other] : round.others) {
-    const HashAnswer& answer = other.answer;
-    if (!round.own || answer.revision != round.own->revision || answer.compact_revision != round.own->compact_revision)
-      continue;
-    votes.add(other.standing, answer.hash, round.own->hash);
-    (answer.hash == round.own->hash ? agreeing : differing).insert(id);
+  for (const auto& [id, standing, theirs] : replies) {
+    if (!own.ok() || own->revision != round.point.revision || !theirs.ok()) continue;
+    if (theirs->revision != own->revision || theirs->compact_revision != own->compact_revision) continue;
+    votes.add(standing, theirs->hash, own->hash);
+    (theirs->hash == own->hash ? agreeing : differing).insert(id);
   }
   if (votes.is_outvoted()) return set_state({Divergence::kDiverged, round.point.index}, "HashKV");
   const bool is_contested = !differing.empty() && !votes.has_majority();

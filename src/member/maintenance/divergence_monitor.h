@@ -24,6 +24,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/gather.h"
 #include "cluster/membership.h"
 #include "datadir/verdict.h"
 #include "member/applied_checksums.h"
@@ -102,7 +103,8 @@ class DivergenceMonitor {
   std::optional<std::string> serve_checksums(ChecksumsVersion version, base::Index from) const;
 
  private:
-  struct ChecksumRound;
+  struct ChecksumReply;
+  struct HashReply;
   struct HashRound;
   // A voter that sent checksums in the last round, and has not diverged.
   struct Peer {
@@ -129,13 +131,14 @@ class DivergenceMonitor {
   void check();
   void check_hashes();
   void request_checksums();
-  void ask_for_checksums(const std::shared_ptr<ChecksumRound>& round, size_t voter, ChecksumsVersion version);
-  void finish_checksums(ChecksumRound& round);
+  void ask_for_checksums(base::NodeId id, base::Index from, ChecksumsVersion version, base::Reply<ChecksumReply> reply);
+  void finish_checksums(base::Index from, std::vector<ChecksumReply> replies);
   void update_peers(const ChecksumRun& own, const std::vector<VoterChecksums>& others);
   std::vector<base::NodeId> hash_targets();
   void request_hashes(HashPoint point);
-  void ask_for_hash(const std::shared_ptr<HashRound>& round, base::NodeId id, int64_t revision);
-  void finish_hashes(const HashRound& round);
+  void hash_own_store(const std::shared_ptr<HashRound>& round, int64_t revision, base::Reply<HashReply> reply);
+  void ask_for_hash(base::NodeId id, HashStep step, int64_t revision, base::Reply<HashReply> reply);
+  void finish_hashes(const HashRound& round, std::vector<HashReply> replies);
   std::optional<int64_t> older_revision(int64_t below) const;
   bool accept_agreement(const std::set<base::NodeId>& agreeing);
   bool has_vote() const { return !is_copy() && !membership_.is_learner(membership_.self()); }
