@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/gather.h"
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
 #include "datadir/auto_start/exclusion.h"
@@ -37,12 +38,6 @@ bool is_superseded(const RemovalParts& parts) {
   return exclusion && auto_start::parse_exclusion(*exclusion).volume == auto_start::VolumeState::kSuperseded;
 }
 
-struct RemovalInquiry {
-  std::set<base::NodeId> voters;
-  size_t pending = 0;
-  std::function<void(bool)> done;  // null once it has run
-};
-
 }  // namespace
 
 bool has_lost_quorum_of(const std::set<base::NodeId>& voters, const std::set<base::NodeId>& removed) {
@@ -59,23 +54,26 @@ void check_forced_out(const RemovalParts& parts, std::function<void(bool is_forc
   if (is_superseded(parts)) return done(true);
   const auto& members = parts.membership.members();
   if (log_removes_self(parts) || members.size() <= 1) return done(false);
-  const auto inquiry = std::make_shared<RemovalInquiry>(RemovalInquiry{{}, 0, std::move(done)});
+  std::set<base::NodeId> voters;
   for (const auto& [id, member] : members) {
-    if (!member.is_learner) inquiry->voters.insert(id);
-    if (id != parts.consensus.id()) ++inquiry->pending;
+    if (!member.is_learner) voters.insert(id);
   }
-  const auto on_answer = [inquiry, term = parts.consensus.term()](const base::Result<peer::Answer>& answer) {
-    const auto report = datadir::auto_start::parse_report(answer.ok() ? answer->body : std::string());
-    const bool is_forced_out =
-        report.ok() && (has_lost_quorum_of(inquiry->voters, report->removed) || has_term_of_forced_start(term, report->term));
-    if ((--inquiry->pending == 0 || is_forced_out) && inquiry->done) std::exchange(inquiry->done, nullptr)(is_forced_out);
+  // One report is proof, so the other members are not awaited then.
+  const auto decide = [pending = std::make_shared<base::Reply<bool>>(std::move(done))](bool is_forced_out) {
+    if (*pending) std::exchange(*pending, nullptr)(is_forced_out);
   };
   peer::Question question;
   question.target = datadir::auto_start::kReportPath;
-  for (const auto& [id, member] : members) {
-    if (id != parts.consensus.id())
-      parts.environment.members->ask(member, question, datadir::auto_start::kReportTimeout, on_answer);
-  }
+  const auto ask = [&](const cluster::Member& member, const base::Reply<bool>& reply) {
+    const auto on_answer = [voters, decide, reply, term = parts.consensus.term()](const base::Result<peer::Answer>& answer) {
+      const auto report = datadir::auto_start::parse_report(answer.ok() ? answer->body : std::string());
+      const bool is_forced_out =
+          report.ok() && (has_lost_quorum_of(voters, report->removed) || has_term_of_forced_start(term, report->term));
+      is_forced_out ? decide(true) : reply(false);
+    };
+    parts.environment.members->ask(member, question, datadir::auto_start::kReportTimeout, on_answer);
+  };
+  base::gather<bool>(cluster::other_members(parts.membership), ask, [decide](const std::vector<bool>&) { decide(false); });
 }
 
 }  // namespace lifecycle
