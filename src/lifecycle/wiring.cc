@@ -14,6 +14,7 @@ member::ReportParts report_parts(const member::Node& node) {
           .environment = all.environment,
           .consensus = all.consensus,
           .membership = all.membership,
+          .survey = all.survey,
           .alarms = all.alarms,
           .store = all.store,
           .access = all.access,

@@ -28,6 +28,7 @@
 #include "member/maintenance/maintainer.h"
 #include "member/maintenance/value_log_gc.h"
 #include "member/observe/health.h"
+#include "member/peer_survey.h"
 #include "member/read_pool.h"
 #include "member/read_queue.h"
 #include "member/read_slots.h"
@@ -83,6 +84,7 @@ struct Components {
   const Environment& environment;
   Consensus& consensus;
   const cluster::Membership& membership;
+  PeerSurvey& survey;
   const Alarms& alarms;
   storage::Backend& backend;
   mvcc::Store& store;
@@ -240,6 +242,7 @@ class Node final : public Consensus {
   std::unique_ptr<storage::Engine> engine_;
   storage::Backend backend_;
   cluster::Membership membership_;
+  PeerSurvey survey_{environment_, membership_};
   Alarms alarms_;
   std::unique_ptr<cluster::V2Store> v2_store_;
   std::unique_ptr<Access> access_;

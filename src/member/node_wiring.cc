@@ -70,7 +70,7 @@ Node::Node(const cluster::Config& config, Environment environment, datadir::Data
       lease_ids_(~environment.seed ^ data.self.value()),
       reads_(request_ids_),
       leader_guard_(std::make_unique<LeaderGuard>(std::chrono::milliseconds(config.election_ms))),
-      versions_(std::make_unique<VersionMonitor>(config_, environment_, backend_, membership_, *this)),
+      versions_(std::make_unique<VersionMonitor>(config_, environment_, backend_, membership_, *this, survey_)),
       turns_(environment.loop) {}
 
 // Clients' writes are delayed well before propose() would refuse them, which leaves room for revokes and compactions.
@@ -209,6 +209,7 @@ void Node::create_maintenance() {
       .membership = membership_,
       .alarms = alarms_,
       .consensus = *this,
+      .survey = survey_,
       .disk = {.config = config_,
                .environment = environment_,
                .store_used_bytes = in_use_bytes,
@@ -240,7 +241,7 @@ void Node::create_maintenance() {
       .on_same_origin = [this] { driver_->accept_low_terms(); },
       .on_outvoted = [this] { on_outvoted(); },
   });
-  releases_ = std::make_unique<ReleaseMonitor>(environment_, membership_, [this] {
+  releases_ = std::make_unique<ReleaseMonitor>(environment_, membership_, survey_, [this] {
     return cluster::ClusterUse{.auth = access_->enabled(), .alarm = !alarms_.all().empty()};
   });
   go_comparison_ = std::make_unique<GoComparison>(GoComparison::Parts{
@@ -323,6 +324,7 @@ void Node::list_components() {
                                  .environment = environment_,
                                  .consensus = *this,
                                  .membership = membership_,
+                                 .survey = survey_,
                                  .alarms = alarms_,
                                  .backend = backend_,
                                  .store = *store_,
@@ -387,6 +389,7 @@ bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared
   const Components& all = node.components();
   const DonorParts parts{.environment = all.environment,
                          .membership = all.membership,
+                         .survey = all.survey,
                          .alarms = all.alarms,
                          .health = all.health,
                          .divergence = all.divergence,

@@ -5,7 +5,6 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "cluster/member_client.h"
 #include "member/errors.h"
 #include "mvcc/request.h"
 #include "peer/transport.h"
@@ -132,12 +131,10 @@ void Quota::try_to_clear(NodeId member, base::Duration recovered_for) {
   }
   // A member that responds decides for itself: its quota may be smaller, or its store larger.
   if (environment_.members == nullptr) return;
-  peer::Question probe;
-  probe.target = "/version";
   ++attempts_running_;
-  environment_.members->ask(*other, std::move(probe), kProbeTimeout, [this, member](const base::Result<peer::Answer>& answer) {
+  parts_.survey.ask(*other, kProbeTimeout, [this, member](const VersionAnswer& answer) {
     --attempts_running_;
-    if (!answer.ok() && has_recovered()) clear(member);
+    if (answer.http_status == 0 && has_recovered()) clear(member);
   });
 }
 

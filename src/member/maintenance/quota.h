@@ -24,6 +24,7 @@
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/maintenance/disk_space.h"
+#include "member/peer_survey.h"
 #include "member/waiters.h"
 
 namespace member {
@@ -43,6 +44,7 @@ class Quota {
     const cluster::Membership& membership;
     const Alarms& alarms;
     Consensus& consensus;
+    PeerSurvey& survey;
     DiskSpace::Parts disk;            // The store's used bytes exclude what the engine reclaims by itself.
     std::function<bool()> leads;      // false during a transfer of the leadership
     std::function<void()> hand_over;  // transfers the leadership

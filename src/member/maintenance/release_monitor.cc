@@ -1,16 +1,16 @@
 #include "member/maintenance/release_monitor.h"
 
-#include <memory>
+#include <algorithm>
+#include <utility>
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "cluster/member_client.h"
 #include "datadir/bootstrap.h"
 
 namespace member {
 
 void ReleaseMonitor::start() {
-  poll([this] {
+  poll(kInterval, [this] {
     if (stopped_) return;
     report();
     timer_ = environment_.loop.after(kInterval, [this] { start(); });
@@ -22,37 +22,22 @@ void ReleaseMonitor::stop() {
   environment_.loop.cancel(timer_);
 }
 
-void ReleaseMonitor::poll(std::function<void()> done) {
+void ReleaseMonitor::poll(base::Duration age_max, std::function<void()> done) {
   const std::optional<datadir::MinorVersion> version = datadir::parse_minor_version(membership_.cluster_version());
   if (environment_.members == nullptr || !version || version >= datadir::parse_minor_version(cluster::kVersion)) {
-    releases_.clear();
+    tracking_since_.reset();
     return done();
   }
-  const auto pending = std::make_shared<size_t>(1);
-  const auto finish_one = [pending, finished = std::move(done)] {
-    if (--*pending == 0) finished();
-  };
-  peer::Question question;
-  question.target = "/version";
-  for (const auto& [id, member] : membership_.members()) {
-    if (id == membership_.self()) continue;
-    ++*pending;
-    const auto on_answer = [this, asked = id, finish_one](const base::Result<peer::Answer>& answer) {
-      if (answer.ok()) {
-        const base::Result<datadir::PeerVersions> versions = datadir::parse_version_response(*answer);
-        if (versions.ok()) releases_[asked] = versions->server;
-      }
-      finish_one();
-    };
-    environment_.members->ask(member, question, kTimeout, on_answer);
-  }
-  finish_one();
+  const base::Instant now = environment_.loop.clock().now();
+  if (!tracking_since_) tracking_since_ = now;
+  survey_.ask_all(std::min(age_max, now - *tracking_since_), kTimeout, [polled = std::move(done)](const auto&) { polled(); });
 }
 
 std::string ReleaseMonitor::problem_with(cluster::ClusterUse use) const {
-  for (const auto& [id, release] : releases_) {
-    if (membership_.find(id) == nullptr) continue;
-    if (const std::optional<cluster::ReleaseProblem> found = cluster::check_release(release, use)) {
+  if (!tracking_since_) return {};
+  for (const auto& [id, facts] : survey_.facts()) {
+    if (membership_.find(id) == nullptr || facts.as_of < *tracking_since_) continue;
+    if (const std::optional<cluster::ReleaseProblem> found = cluster::check_release(facts.versions.server, use)) {
       return "member " + base::hex(id.value()) + " runs " + found->text();
     }
   }
@@ -68,7 +53,7 @@ void ReleaseMonitor::report() {
 }
 
 void ReleaseMonitor::check_auth_enable(std::function<void(const base::Status&)> done) {
-  poll([this, checked = std::move(done)] {
+  poll(base::Duration(0), [this, checked = std::move(done)] {
     cluster::ClusterUse use = use_();
     const bool was_enabled = std::exchange(use.auth, true);
     const std::string found = was_enabled ? "" : problem_with(use);

@@ -31,12 +31,6 @@ std::string without_patch(const std::string& version) { return version.substr(0,
 
 }  // namespace
 
-struct VersionMonitor::Round {
-  size_t pending = 0;
-  bool is_held = false;
-  std::map<NodeId, std::optional<datadir::MinorVersion>> servers;
-};
-
 std::optional<datadir::MinorVersion> decide_cluster_version(
     std::optional<datadir::MinorVersion> current, const std::map<NodeId, std::optional<datadir::MinorVersion>>& servers,
     std::optional<datadir::MinorVersion> downgrade, bool is_held) {
@@ -109,7 +103,6 @@ void VersionMonitor::stop() {
   environment_.loop.cancel(timer_);
   environment_.loop.cancel(downgrade_timer_);
   environment_.loop.cancel(founders_timer_);
-  round_.reset();
 }
 
 void VersionMonitor::schedule_check() {
@@ -128,46 +121,39 @@ void VersionMonitor::schedule_downgrade_check() {
 }
 
 void VersionMonitor::check() {
-  if (stopped_ || proposing_ || round_ != nullptr || !consensus_.is_leader()) return;
-  round_ = std::make_shared<Round>();
+  if (stopped_ || proposing_ || polling_ || !consensus_.is_leader()) return;
+  polling_ = true;
   if (!first_check_) first_check_ = environment_.loop.clock().now();
-  round_->is_held = config_.hold_cluster_version;
-  const datadir::MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
-  cluster::MemberClient* client = environment_.members;
-  for (const auto& [id, member] : membership_.members()) {
-    round_->servers[id] = id == membership_.self() ? std::optional(own) : std::nullopt;
-    if (id != membership_.self() && client != nullptr) ++round_->pending;
-  }
-  if (round_->pending == 0) return finish(*std::exchange(round_, nullptr));
-  for (const auto& [id, member] : membership_.members()) {
-    if (id == membership_.self()) continue;
-    peer::Question question;
-    question.target = "/version";
-    const std::weak_ptr<Round> round = round_;
-    client->ask(member, std::move(question), consensus_.request_timeout(), [this, round, id](Result<peer::Answer> answer) {
-      const std::shared_ptr<Round> running = round.lock();
-      if (running == nullptr) return;
-      Result<datadir::PeerVersions> versions =
-          answer.ok() ? datadir::parse_version_response(*answer) : Result<datadir::PeerVersions>(answer.status());
-      if (versions.ok()) {
-        running->servers[id] = datadir::parse_minor_version(versions->server);
-        running->is_held |= versions->holds_cluster_version;
-      } else if (!waits_for_founders()) {
-        base::log::warn("failed to get version", {{"remote-member-id", base::hex(id.value())}, {"error", versions.status()}});
-      }
-      if (--running->pending == 0) finish(*std::exchange(round_, nullptr));
-    });
-  }
+  const bool is_settled =
+      membership_.downgrade_target().empty() &&
+      datadir::parse_minor_version(membership_.cluster_version()) == datadir::parse_minor_version(cluster::kVersion);
+  const auto on_answers = [this, members = cluster::all_members(membership_)](const std::vector<VersionAnswer>& answers) {
+    polling_ = false;
+    if (!stopped_) decide(members, answers);
+  };
+  survey_.ask_all(is_settled ? kSettledVersionAgeMax : base::Duration(0), consensus_.request_timeout(), on_answers);
 }
 
 bool VersionMonitor::waits_for_founders() const {
   return membership_.cluster_version().empty() && environment_.loop.clock().now() - *first_check_ < kFoundersWait;
 }
 
-void VersionMonitor::finish(const Round& round) {
-  if (!consensus_.is_leader()) return;
+void VersionMonitor::decide(const std::vector<cluster::Member>& members, const std::vector<VersionAnswer>& answers) {
   const datadir::MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
-  for (const auto& [id, version] : round.servers) {
+  std::map<NodeId, std::optional<datadir::MinorVersion>> servers;
+  for (const auto& member : members) servers[member.id] = member.id == membership_.self() ? std::optional(own) : std::nullopt;
+  bool is_held = config_.hold_cluster_version;
+  for (const VersionAnswer& answer : answers) {
+    if (answer.versions.ok()) {
+      servers[answer.member] = datadir::parse_minor_version(answer.versions->server);
+      is_held |= answer.versions->holds_cluster_version;
+    } else if (!waits_for_founders()) {
+      base::log::warn("failed to get version",
+                      {{"remote-member-id", base::hex(answer.member.value())}, {"error", answer.versions.status()}});
+    }
+  }
+  if (!consensus_.is_leader()) return;
+  for (const auto& [id, version] : servers) {
     if (!version || !(own < *version)) continue;
     base::log::warn("leader found higher-versioned member", {{"local-member-version", std::string(cluster::kVersion)},
                                                              {"remote-member-id", base::hex(id.value())},
@@ -175,7 +161,7 @@ void VersionMonitor::finish(const Round& round) {
   }
   const std::optional<datadir::MinorVersion> target = datadir::parse_minor_version(membership_.downgrade_target());
   const std::optional<datadir::MinorVersion> next =
-      decide_cluster_version(datadir::parse_minor_version(membership_.cluster_version()), round.servers, target, round.is_held);
+      decide_cluster_version(datadir::parse_minor_version(membership_.cluster_version()), servers, target, is_held);
   if (next == kUnknownClusterVersion && waits_for_founders()) {
     environment_.loop.cancel(founders_timer_);
     founders_timer_ = environment_.loop.after(kFoundersPollInterval, [this] { check(); });
@@ -183,7 +169,7 @@ void VersionMonitor::finish(const Round& round) {
   }
   if (next) return propose(*next);
   const bool may_end = config_.downgrade_check_time > base::Duration(0);
-  if (target && may_end && all_run_version(*target, round.servers)) end_downgrade(*target);
+  if (target && may_end && all_run_version(*target, servers)) end_downgrade(*target);
 }
 
 void VersionMonitor::propose(datadir::MinorVersion version) {

@@ -11,6 +11,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/ids.h"
 #include "base/loop.h"
@@ -20,10 +21,13 @@
 #include "datadir/bootstrap.h"
 #include "member/consensus.h"
 #include "member/environment.h"
+#include "member/peer_survey.h"
 
 namespace member {
 
 inline constexpr base::Duration kVersionCheckMargin = std::chrono::seconds(1);  // sooner than members' writes time out
+// While the cluster has our version and no downgrade runs, no answer can change that, so the survey's facts may be this old.
+inline constexpr base::Duration kSettledVersionAgeMax = std::chrono::minutes(1);
 
 // The cluster version to propose, if any, for these server versions (nullopt: the member did not respond). `downgrade`: the
 // target of a running downgrade, one minor version below the cluster and its lowest member. `is_held`: a version from
@@ -40,8 +44,13 @@ class VersionMonitor {
  public:
   // All arguments outlive this.
   VersionMonitor(const cluster::Config& config, const Environment& environment, storage::Backend& backend,
-                 cluster::Membership& membership, Consensus& consensus)
-      : config_(config), environment_(environment), backend_(backend), membership_(membership), consensus_(consensus) {}
+                 cluster::Membership& membership, Consensus& consensus, PeerSurvey& survey)
+      : config_(config),
+        environment_(environment),
+        backend_(backend),
+        membership_(membership),
+        consensus_(consensus),
+        survey_(survey) {}
 
   // Reads the storage version, at a start and after a snapshot. REQUIRES: the membership is recovered.
   base::Status recover();
@@ -62,9 +71,8 @@ class VersionMonitor {
   void cancel_downgrade(DowngradeDone done);
 
  private:
-  struct Round;
   bool waits_for_founders() const;
-  void finish(const Round& round);
+  void decide(const std::vector<cluster::Member>& members, const std::vector<VersionAnswer>& answers);
   void propose(datadir::MinorVersion version);
   void schedule_check();
   void schedule_downgrade_check();
@@ -79,11 +87,12 @@ class VersionMonitor {
   storage::Backend& backend_;
   cluster::Membership& membership_;
   Consensus& consensus_;
+  PeerSurvey& survey_;
   std::string storage_version_;
   base::TimerId timer_ = base::kNoTimer, downgrade_timer_ = base::kNoTimer;
   base::TimerId founders_timer_ = base::kNoTimer;
   std::optional<base::Instant> first_check_;
-  std::shared_ptr<Round> round_;
+  bool polling_ = false;
   bool proposing_ = false;
   bool stopped_ = false;
 };

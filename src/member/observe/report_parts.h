@@ -23,6 +23,7 @@ class LineageKeeper;
 struct Environment;
 class FitnessCheck;
 class Maintainer;
+class PeerSurvey;
 class Quota;
 class QuotaTable;
 class RaftDriver;
@@ -35,6 +36,7 @@ struct ReportParts {
   const Environment& environment;
   const Consensus& consensus;
   const cluster::Membership& membership;
+  PeerSurvey& survey;
   const Alarms& alarms;
   const mvcc::Store& store;
   Access& access;

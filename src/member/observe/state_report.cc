@@ -15,7 +15,6 @@
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
 #include "cluster/memory_plan.h"
-#include "datadir/bootstrap.h"
 #include "member/access/access.h"
 #include "member/alarms.h"
 #include "member/backup_service.h"
@@ -32,6 +31,7 @@
 #include "member/metrics.h"
 #include "member/observe/health_model.h"
 #include "member/operations/fitness_check.h"
+#include "member/peer_survey.h"
 #include "member/quota/quota_report.h"
 #include "member/quota/quota_table.h"
 #include "member/repair/self_repair.h"
@@ -309,11 +309,8 @@ void request_state(const ReportParts& parts, const cluster::Member& member, cons
   question.url_in_error = false;  // The URL is reported separately.
   const auto on_answer = [parts, member, reply, sent_ms = unix_ms_of(parts)](const base::Result<peer::Answer>& answer) {
     if (!answer.ok() || answer->status != 404) return reply(parse_state(parts, member, sent_ms, answer));
-    peer::Question version;
-    version.target = "/version";
-    ask_for_report(parts, member, version, kStateRequestTimeout, [member, reply](const base::Result<peer::Answer>& page) {
-      reply(go_state(member, page.ok() ? datadir::parse_version_response(*page) : page.status()));
-    });
+    parts.survey.ask(member, kStateRequestTimeout,
+                     [member, reply](const VersionAnswer& version) { reply(go_state(member, version.versions)); });
   };
   ask_for_report(parts, member, std::move(question), kStateRequestTimeout, on_answer);
 }

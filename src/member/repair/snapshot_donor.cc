@@ -5,7 +5,6 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "cluster/member_client.h"
 #include "datadir/repair/snapshot_fetch.h"
 #include "member/await_worker.h"
 #include "member/maintenance/database_export.h"
@@ -127,11 +126,9 @@ void check_requester(asio::io_context& loop, const DonorParts& parts, const std:
   const cluster::Member* const member = parts.membership.find(to);
   if (member == nullptr || !parts.environment.peers->active_since(to))
     return begin_donation(loop, parts, call, to, applied_min);
-  peer::Question question;
-  question.target = "/version";
-  parts.environment.members->ask(*member, question, kRequesterCheckTimeout, [=, &loop](const auto& answer) {
+  parts.survey.ask(*member, kRequesterCheckTimeout, [=, &loop](const VersionAnswer& answer) {
     if (call->closed()) return;
-    if (!answer.ok() || answer->status != 503) return refuse_donation(*call, 403, kRunning);
+    if (answer.http_status != 503) return refuse_donation(*call, 403, kRunning);
     begin_donation(loop, parts, call, to, applied_min);
   });
 }

@@ -13,6 +13,7 @@
 #include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
 #include "member/observe/health.h"
+#include "member/peer_survey.h"
 #include "rpc/server.h"
 
 namespace member {
@@ -20,6 +21,7 @@ namespace member {
 struct DonorParts {
   const Environment& environment;
   const cluster::Membership& membership;
+  PeerSurvey& survey;
   const Alarms& alarms;
   const Health& health;
   DivergenceMonitor& divergence;

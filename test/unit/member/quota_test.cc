@@ -37,11 +37,13 @@ TEST_CASE("quota: an alarm that commits after its proposal timed out is cleared,
   TimingOutConsensus consensus;
   uint64_t used_bytes = 1000;
   const auto no_bytes = [] { return uint64_t{0}; };
+  PeerSurvey survey(machine.environment, membership);
   Quota quota({.config = machine.config,
                .environment = machine.environment,
                .membership = membership,
                .alarms = alarms,
                .consensus = consensus,
+               .survey = survey,
                .disk = {machine.config, machine.environment, [&] { return used_bytes; }, no_bytes, no_bytes, [] {}}});
   const auto wait_clear_delay = [&] {
     quota.tick(time.clock.now());

@@ -31,7 +31,8 @@ struct MonitoredPeer : member::FakePeers {
   }
 
   cluster::ClusterUse use;
-  ReleaseMonitor monitor{machine.environment, membership, [this] { return use; }};
+  member::PeerSurvey survey{machine.environment, membership};
+  ReleaseMonitor monitor{machine.environment, membership, survey, [this] { return use; }};
 };
 
 TEST_CASE("release monitor: a problem begins with the use of a feature, and lasts until it is known to be solved") {
@@ -55,6 +56,18 @@ TEST_CASE("release monitor: a problem begins with the use of a feature, and last
   }
   peer.wait_for_poll();
   CHECK(peer.monitor.has_problem() == !is_solved);
+}
+
+TEST_CASE("release monitor: a release from before an upgrade is no problem after a downgrade") {
+  MonitoredPeer peer("3.6.0", "3.6.13");
+  peer.use.alarm = true;
+  REQUIRE(peer.monitor.has_problem());
+  peer.answers.clear();
+  for (const std::string_view version : {cluster::kVersion, std::string_view("3.6.0")}) {
+    peer.membership.set_cluster_version(std::string(version));
+    peer.wait_for_poll();
+    CHECK_FALSE(peer.monitor.has_problem());
+  }
 }
 
 TEST_CASE("release monitor: no member is asked at our cluster version, or after stop()") {
