@@ -410,7 +410,7 @@ Exit run_import(const Invocation& invocation, const ImportOptions& options) {
   Import import(connection, setup, options, invocation.terminal);
   std::istream& lines = path == "-" ? invocation.terminal.in : file;
   const Status status = path != "-" && is_snapshot(path) ? import.run_snapshot(path) : import.run(lines);
-  (void)import.revoke_fence_lease();  // It also expires.
+  (void)import.revoke_fence_lease();                                                        // It also expires.
   if (lines.bad()) return fail(kExitIo, "cannot read all of " + base::flags::quote(path));  // Its last line was cut off.
   if (!status.ok()) return failed(status);
   import.report();
