@@ -40,7 +40,6 @@ etcd's own JSON has keys and values in base64:
 
 constexpr size_t kInFlightMax = 8;      // transactions
 constexpr int kImportRetriesMax = 100;  // of a transaction whose outcome is unknown
-constexpr int64_t kFenceLeaseTtlSeconds = 60;
 constexpr size_t kImportBatchBytesMax = 1 << 20;
 constexpr uint64_t kKeysPerProgressUpdate = 1000;  // between updates of the progress line
 
@@ -54,8 +53,8 @@ struct ImportOptions {
 using ImportBatch = std::vector<mvccpb::KeyValue>;
 
 // A transaction is retried when its outcome is unknown, and the first attempt may still arrive after later writes. So it
-// requires that each key is as it was read, which is the pair's mod_revision, and one of the imported keys is its fence.
-// Both need the permission to read.
+// requires that each key is as it was read, which is the pair's mod_revision, and it has a fence as soon as one of the imported
+// keys exists. Both need the permission to read.
 struct ImportWrite {
   ImportBatch pairs;
   int conflicts = 0;  // how often those conditions have failed; at kWriteConflictsMax the write has none
@@ -134,16 +133,6 @@ class Import {
     return put.ok() ? read : put;
   }
 
-  // Deletes the key that was put as a fence, unless it has been imported since.
-  Status revoke_fence_lease() {
-    if (fence_lease_ == 0) return Status();
-    etcdserverpb::LeaseRevokeRequest request;
-    request.set_id(std::exchange(fence_lease_, 0));
-    etcdserverpb::LeaseRevokeResponse response;
-    const Status status = call("/etcdserverpb.Lease/LeaseRevoke", request, client::Retry::kRead, response);
-    return wire::etcd_errors::kLeaseNotFound.matches(status) ? Status() : status;
-  }
-
   void report() const {
     std::ostream& out = terminal_.out;
     if (is_json_) {
@@ -158,11 +147,6 @@ class Import {
   }
 
  private:
-  Status call(std::string_view method, const google::protobuf::MessageLite& request, client::Retry retry,
-              google::protobuf::MessageLite& response) {
-    return connection_.client->call(method, request, retry, connection_.deadline(setup_), response);
-  }
-
   Status finish() {
     if (Status status = flush(); !status.ok()) return status;
     return wait_for_writes(0);
@@ -196,59 +180,7 @@ class Import {
     if (Status status = select_changed(batch, changed); !status.ok()) return status;
     unchanged_ += batch.size() - changed.size();
     imported_ += changed.size();
-    return options_.dry_run ? Status() : fence_and_send({std::move(changed)});
-  }
-
-  Status fence_and_send(ImportWrite write) {
-    if (write.pairs.empty()) return Status();
-    if (may_read_ && !writes_->fence.is_set()) {
-      if (Status status = create_fence(write.pairs.front()); !status.ok()) return status;
-    }
-    send(std::move(write));
-    return Status();
-  }
-
-  // While none of the keys exists, no comparison can tell a late write from the first one. So one key is first put with a
-  // lease, whose revocation invalidates that put. The key's real write detaches it. If the cluster refuses any of this, the
-  // real write goes without a fence, and reports an error that also applies to it.
-  Status create_fence(mvccpb::KeyValue& pair) {
-    for (int retries = 0;; ++retries) {
-      const Status status = put_with_lease(pair);
-      if (status.code() == base::Code::kDeadlineExceeded) return status;
-      if (!is_worth_retrying(status) && !wire::etcd_errors::kLeaseNotFound.matches(status)) return Status();
-      if (Status revoked = revoke_fence_lease(); !revoked.ok()) return revoked;
-      if (retries == kImportRetriesMax) return status;
-    }
-  }
-
-  // Makes the key the fence, and updates the pair's mod_revision. A key that exists is left as it is.
-  Status put_with_lease(mvccpb::KeyValue& pair) {
-    if (fence_lease_ == 0) {
-      etcdserverpb::LeaseGrantRequest grant;
-      grant.set_ttl(kFenceLeaseTtlSeconds);
-      etcdserverpb::LeaseGrantResponse granted;
-      if (Status status = call("/etcdserverpb.Lease/LeaseGrant", grant, client::Retry::kRead, granted); !status.ok()) {
-        return status;
-      }
-      fence_lease_ = granted.id();
-    }
-    etcdserverpb::TxnRequest request;
-    require_mod_revision(pair.key(), etcdserverpb::Compare::EQUAL, 0, request);
-    etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
-    put.set_key(pair.key());
-    put.set_value(pair.value());
-    put.set_lease(fence_lease_);
-    etcdserverpb::RangeRequest& current = *request.add_failure()->mutable_request_range();
-    current.set_key(pair.key());
-    current.set_keys_only(true);
-    etcdserverpb::TxnResponse response;
-    if (Status status = call("/etcdserverpb.KV/Txn", request, client::Retry::kWrite, response); !status.ok()) return status;
-    if (response.succeeded()) {
-      pair.set_mod_revision(response.header().revision());
-    } else if (!response.responses().empty() && !response.responses(0).response_range().kvs().empty()) {
-      pair.set_mod_revision(response.responses(0).response_range().kvs(0).mod_revision());
-    }
-    writes_->fence = WriteFence(pair);
+    if (!options_.dry_run && !changed.empty()) send({std::move(changed)});
     return Status();
   }
 
@@ -302,13 +234,15 @@ class Import {
   Status compare_and_send(ImportWrite write) {
     ImportBatch pairs = std::exchange(write.pairs, {});
     const Status status = select_changed(pairs, write.pairs);
-    return status.ok() ? fence_and_send(std::move(write)) : status;
+    if (status.ok() && !write.pairs.empty()) send(std::move(write));
+    return status;
   }
 
   Status break_fence(const WriteFence& fence) {
     const etcdserverpb::TxnRequest request = fence.breaking_request();
     etcdserverpb::TxnResponse response;
-    const Status status = call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, response);
+    const Status status =
+        connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, connection_.deadline(setup_), response);
     if (status.ok()) writes_->fence.observe(request, response);
     return status;
   }
@@ -352,9 +286,11 @@ class Import {
     if (!status.ok()) return status;
     for (size_t i = 0; i < pairs.size(); ++i) {
       const auto& found = response.responses(static_cast<int>(i)).response_range().kvs();
-      if (!found.empty() && !writes_->fence.is_set()) writes_->fence = WriteFence(found[0]);
       // The put also detaches a lease, which would otherwise delete the key.
-      if (!found.empty() && found[0].value() == pairs[i].value() && found[0].lease() == 0) continue;
+      if (!found.empty() && found[0].value() == pairs[i].value() && found[0].lease() == 0) {
+        if (!writes_->fence.is_set()) writes_->fence = WriteFence(found[0]);
+        continue;
+      }
       if (options_.dry_run) show(pairs[i], found.empty() ? nullptr : &found[0].value());
       pairs[i].set_mod_revision(found.empty() ? 0 : found[0].mod_revision());
       changed.push_back(std::move(pairs[i]));
@@ -365,7 +301,8 @@ class Import {
   Status read_current(std::span<const mvccpb::KeyValue> pairs, etcdserverpb::TxnResponse& response) {
     etcdserverpb::TxnRequest request;
     for (const mvccpb::KeyValue& pair : pairs) request.add_success()->mutable_request_range()->set_key(pair.key());
-    const Status status = call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, response);
+    const Status status =
+        connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, connection_.deadline(setup_), response);
     if (!status.ok() || response.responses_size() == request.success_size()) return status;
     return Status(base::Code::kInternal, "the response to a transaction has the wrong number of results");
   }
@@ -387,7 +324,6 @@ class Import {
   std::shared_ptr<ImportWrites> writes_ = std::make_shared<ImportWrites>();
   bool keys_are_distinct_ = false;  // the source has no key twice
   std::string highest_in_flight_;   // no key in flight is greater
-  int64_t fence_lease_ = 0;
   bool may_read_ = true;
   uint64_t imported_ = 0, unchanged_ = 0, skipped_leased_ = 0;
 };
@@ -410,7 +346,6 @@ Exit run_import(const Invocation& invocation, const ImportOptions& options) {
   Import import(connection, setup, options, invocation.terminal);
   std::istream& lines = path == "-" ? invocation.terminal.in : file;
   const Status status = path != "-" && is_snapshot(path) ? import.run_snapshot(path) : import.run(lines);
-  (void)import.revoke_fence_lease();                                                        // It also expires.
   if (lines.bad()) return fail(kExitIo, "cannot read all of " + base::flags::quote(path));  // Its last line was cut off.
   if (!status.ok()) return failed(status);
   import.report();

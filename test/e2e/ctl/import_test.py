@@ -64,19 +64,6 @@ class Import(unittest.TestCase):
                     deliver()
                     self.assertEqual(contents(member), {"a": "first"})
 
-    def test_a_late_write_of_the_first_key_does_not_bring_it_back(self):
-        with harness.Member() as member, FaultyRelay(member) as relay:
-            for name, skip in ("the put with a lease", 0), ("the put without", 1):
-                with self.subTest(name):
-                    deliver = relay.delay_request(b"imported", skip)
-                    harness.ctl("import", "--command-timeout=30s", endpoint=relay.client_url,
-                                stdin=records([("k", "imported")]))
-                    self.assertEqual(contents(member), {"k": "imported"})
-                    self.assertEqual(member.ctl("lease", "list").stdout, "found 0 leases\n")
-                    member.ctl("del", "k")
-                    deliver()
-                    self.assertEqual(contents(member), {})
-
     def test_a_key_that_changes_between_the_read_and_the_write(self):
         with harness.Member() as member, FaultyRelay(member) as relay:
             values = ["second", "first"]
