@@ -147,7 +147,7 @@ class Check(unittest.TestCase):
                 with Running(member, "check", *words) as checking:
                     harness.wait_until("keys", lambda: member.ctl("get", "/etcdctl-check-", "--prefix", "--limit=1").stdout)
                     checking.process.send_signal(number)
-                    checking.process.wait(WAIT_S)
+                    checking.process.wait(harness.COMMAND_SECONDS_MAX)  # The puts in flight end first.
                 self.assertEqual(member.ctl("get", "/etcdctl-check-", "--prefix", "--keys-only").stdout, "")
 
 
