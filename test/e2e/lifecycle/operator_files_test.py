@@ -156,6 +156,10 @@ class Running(unittest.TestCase):
                 self.assertEqual(contents(member.start()), data, part)
 
     def test_the_only_member_outlives_its_files_so_that_no_supervisor_starts_an_empty_one(self):
+        def probes():
+            with contextlib.suppress(ConnectionRefusedError):  # The line is logged before the port opens again.
+                return [member.get(path)[0] for path in ("/livez", "/readyz")]
+
         for is_busy in (False, True):
             with Member(*SMALL_LOG) as member:
                 write(member, b"key")
@@ -163,7 +167,7 @@ class Running(unittest.TestCase):
                 if is_busy:
                     create_files(member)
                 wait_for_line(member, HALTED)
-                self.assertEqual([member.get(path)[0] for path in ("/livez", "/readyz")], [200, 503])
+                self.assertEqual(wait_until("the port is open", probes), [200, 503])
                 self.assertIsNone(contents(member))
                 self.assertEqual(member.stop(), -15)
                 self.assertFalse(member.data_dir.exists())
