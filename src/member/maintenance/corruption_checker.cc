@@ -43,7 +43,9 @@ peer::Question hash_question(uint64_t cluster_id, int64_t revision) {
   return question;
 }
 
-Result<HashAnswer> parse_hash_answer(const peer::Answer& answer) {
+Result<HashAnswer> parse_hash_answer(const Result<peer::Answer>& response) {
+  if (!response.ok()) return response.status();
+  const peer::Answer& answer = *response;
   const auto says = [&](const Status& status) {
     return answer.body.find(wire::without_server_prefix(status.text())) != std::string::npos;
   };
@@ -241,7 +243,7 @@ void CorruptionChecker::ask_endpoint(const cluster::Member& member, size_t endpo
                                      base::Reply<PeerHash> reply) {
   const auto on_answer = [this, member, endpoint, revision, reply](const Result<peer::Answer>& answer) {
     if (stopped_) return;
-    const Result<HashAnswer> hash = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
+    const Result<HashAnswer> hash = parse_hash_answer(answer);
     if (!hash.ok()) {
       base::log::warn("failed hash kv request", {{"local-member-id", base::hex(membership_.self().value())},
                                                  {"requested-revision", revision},

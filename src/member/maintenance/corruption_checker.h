@@ -33,8 +33,8 @@ struct PeerHash {
 // GET /members/hashkv. `revision` 0: the current one.
 peer::Question hash_question(uint64_t cluster_id, int64_t revision);
 // Parses the response to that request. Errors: compacted, future revision and cluster ID mismatch, with the texts that clients
-// get; otherwise the member's own text.
-base::Result<HashAnswer> parse_hash_answer(const peer::Answer& answer);
+// get; otherwise the member's own text, or the error of the request.
+base::Result<HashAnswer> parse_hash_answer(const base::Result<peer::Answer>& response);
 
 // Counts and logs the members that have a different hash at the same compact revision.
 int count_initial_mismatches(base::NodeId self, const HashAnswer& own, const std::vector<PeerHash>& peers);

@@ -349,7 +349,7 @@ void DivergenceMonitor::ask_for_hash(NodeId id, HashStep step, int64_t revision,
   const Standing standing = peers_.at(id).standing;
   const auto on_answer = [this, id, step, revision, standing, reply](const Result<peer::Answer>& answer) {
     if (stopped_) return;
-    const Result<HashAnswer> hash = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
+    const Result<HashAnswer> hash = parse_hash_answer(answer);
     if (const auto asked = peers_.find(id); asked != peers_.end() && !asked->second.reports_revision) {
       if (hash.ok()) asked->second.revision = hash->current_revision;
       // It may lag behind that revision. Its latest hash shows at which one it can be compared.

@@ -152,7 +152,7 @@ void GoComparison::request_hash(const RoundPtr& round, const cluster::Member& me
   const auto on_answer = [this, round, revision, sent = environment_.loop.clock().now()](const Result<peer::Answer>& answer) {
     if (stopped_) return;
     round->hash_time = std::max(round->hash_time, environment_.loop.clock().now() - sent);
-    Result<HashAnswer> theirs = answer.ok() ? parse_hash_answer(*answer) : Result<HashAnswer>(answer.status());
+    Result<HashAnswer> theirs = parse_hash_answer(answer);
     if (theirs.status() == mvcc::errors::future_revision()) return record(round, {Comparison::Kind::kBehind});
     if (!theirs.ok()) return record(round, {});
     round->has_hash = true;

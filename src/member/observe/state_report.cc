@@ -334,9 +334,7 @@ void request_hash(const ReportParts& parts, const cluster::Member& member, const
     reply(with_hash(state, revision, hash));
   };
   if (member.id == parts.consensus.id()) return parts.maintainer.hash_kv(revision, on_hash);
-  const auto on_answer = [on_hash](const base::Result<peer::Answer>& answer) {
-    on_hash(answer.ok() ? parse_hash_answer(*answer) : base::Result<HashAnswer>(answer.status()));
-  };
+  const auto on_answer = [on_hash](const base::Result<peer::Answer>& answer) { on_hash(parse_hash_answer(answer)); };
   const base::Duration timeout = kHashRequestTimeout + base::read_time_max(parts.store.row_bytes());
   ask_for_report(parts, member, hash_question(parts.membership.cluster_id(), revision), timeout, on_answer);
 }
