@@ -34,7 +34,6 @@ class FrameBacklog {
   // REQUIRES: the session has the stream's header block.
   void add_urgent_stream(StreamId id);
   void remove_urgent_stream(StreamId id) { urgent_streams_.erase(id); }
-  bool has_urgent_streams() const { return !urgent_streams_.empty(); }
 
  private:
   size_t follow(std::string_view bytes, size_t bytes_min);
