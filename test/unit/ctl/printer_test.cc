@@ -183,6 +183,10 @@ TEST_CASE("texts: sizes, escapes and literals as Go has them") {
                                                                                            {246000, "246 kB"},
                                                                                            {2147483648, "2.1 GB"},
                                                                                            {1000000, "1.0 MB"},
+                                                                                           {9960000, "10 MB"},
+                                                                                           {10485760, "10 MB"},
+                                                                                           {20000000, "20 MB"},
+                                                                                           {9000000000, "9.0 GB"},
                                                                                            {UINT64_MAX, "18 EB"}}) {
     CHECK(base::size_text(bytes) == text);
   }
