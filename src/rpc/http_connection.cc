@@ -53,7 +53,8 @@ void HttpConnection::abort() {
   has_room_.notify();
 }
 
-// Counts the input anew. A request that the handler has is freed without further input, until the answer is up to the client.
+// Updates the memory reserved for input, and wakes the reader if it has room again. A request counts as unanswered only while
+// its handler works on it. Once the response has begun, the client must read before the request is freed.
 void HttpConnection::resume_input() {
   if (!inflow_) return;
   const size_t before = input_memory_.bytes();

@@ -33,7 +33,7 @@ class Source {
   // Another source of the same bytes, or null if there can be none. It must be read to its end before this one is read.
   // REQUIRES: before next(), and only once.
   virtual std::unique_ptr<Source> preview() { return nullptr; }
-  // How many things the message tells of, for logs.
+  // The number of keys that the response reports, for the request log and the fair queue.
   virtual int64_t count() const { return 0; }
   // The message without its key-value pairs, for the audit log; may be empty.
   virtual std::string_view outline() const { return {}; }

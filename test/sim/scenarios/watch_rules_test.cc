@@ -21,7 +21,7 @@ using namespace std::chrono_literals;
 
 constexpr size_t kValueBytes = 200'000;
 
-// A client that is sent responses and reads them when it is told to.
+// A watch stream whose responses stay queued until the test calls read_all().
 class Unread final : public rpc::ServerStream {
  public:
   explicit Unread(std::string user = {}) { context_.tls_common_name = std::move(user); }
