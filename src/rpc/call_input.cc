@@ -14,7 +14,6 @@ using base::Status;
 namespace {
 
 constexpr size_t kPooledBufferBytesMax = 16 * 1024;  // what a pooled call keeps of its buffers
-constexpr size_t kGrowAtOnceDivisor = 8;             // a buffer that has this part of its message is grown to all of it
 
 void clear_buffer(std::string& buffer) {
   if (buffer.capacity() > kPooledBufferBytesMax) std::string().swap(buffer);
@@ -41,6 +40,7 @@ void CallInput::clear() {
   has_ended_ = false;
   uncredited_ = inbox_messages_ = 0;
   inbox_bytes_.store(0, std::memory_order_relaxed);
+  reader_.reset(0);
   clear_buffer(reader_.message());
   clear_buffer(unparsed_);
 }
@@ -104,7 +104,6 @@ void CallInput::read_messages() {
 
 void CallInput::await_rest() {
   if (!reader_.mid_message()) return;
-  if (reader_.buffered_bytes() >= reader_.size() / kGrowAtOnceDivisor) reader_.message().reserve(reader_.size());
   expect(reader_.size() - reader_.buffered_bytes(), std::exchange(uncredited_, 0));
 }
 

@@ -63,17 +63,18 @@ void Http2Request::data(std::string_view bytes) {
     return count_streamed_body();
   }
   if (answered_ || exchange_ != nullptr) return;  // Without credit, little more can come.
-  if (request_.body.size() + bytes.size() > connection_->options().http_body_bytes_max) {
+  if (body_.size() + bytes.size() > connection_->options().http_body_bytes_max) {
     return refuse(413, "the body is larger than " + std::to_string(connection_->options().http_body_bytes_max) + " bytes");
   }
-  request_.body.append(bytes);
-  upload_.hold(request_.body.size());
+  body_.append(bytes);
+  upload_.hold(body_.size());
   upload_.expect(kBodyRestBytesGuess, bytes.size());
 }
 
 void Http2Request::end_stream() {
   if (is_duplex_) return loop_->on_home([exchange = exchange_] { exchange->body_ended(); });
   if (answered_ || exchange_ != nullptr) return;
+  body_.move_to(request_.body);
   upload_.expect_nothing();
   upload_.complete();
   start_exchange();

@@ -9,6 +9,7 @@
 #include "http2/session.h"
 #include "rpc/flow/intake.h"
 #include "rpc/http_exchange.h"
+#include "rpc/segmented_buffer.h"
 
 namespace rpc {
 
@@ -52,7 +53,8 @@ class Http2Request final : public http2::Body, public HttpCarrier, public std::e
   GrpcConnection* connection_;  // null once the stream is closed
   const http2::StreamId id_;
   Upload& upload_;       // valid until then
-  HttpRequest request_;  // until it is handed over
+  HttpRequest request_;   // until it is handed over
+  SegmentedBuffer body_;  // until it is complete
   const bool head_only_;
   std::shared_ptr<HttpExchange> exchange_;
   std::string output_;

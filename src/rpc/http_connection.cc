@@ -6,6 +6,7 @@
 #include "base/verify.h"
 #include "net/spawn.h"
 #include "rpc/http_exchange.h"
+#include "rpc/segmented_buffer.h"
 
 namespace rpc {
 
@@ -140,6 +141,7 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
   loop_->timers().disarm(timer_);  // An idle connection stays open.
   bool has_head = false;
   size_t head_bytes = 0;
+  SegmentedBuffer body;
   for (;;) {
     const size_t unparsed_bytes = unparsed_.size();
     const http1::Event event = parser_.next(&unparsed_);
@@ -178,15 +180,16 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
         break;
       }
       case http1::Event::kBody:
-        if (request.body.size() + parser_.body().size() > options_->http_body_bytes_max) {
+        if (body.size() + parser_.body().size() > options_->http_body_bytes_max) {
           refuse(413, kHttpBodyTooLarge);
           co_return false;
         }
-        request.body.append(parser_.body());
-        request_bytes_ = head_bytes + request.body.size();
+        body.append(parser_.body());
+        request_bytes_ = head_bytes + body.size();
         loop_->timers().arm(timer_, loop_->clock().now() + kHttpBodyTimeout);
         break;
       case http1::Event::kEnd:
+        body.move_to(request.body);
         co_return take_request(request);
       case http1::Event::kError:
         refuse(parser_.error_status(), std::string(parser_.error().text()));

@@ -34,10 +34,13 @@ MessageReader::Got MessageReader::next(std::string_view* input) {
     size_ = base::load_be32(prefix_ + 1);
     return size_ > bytes_max_ ? Got::kTooLarge : Got::kPrefix;
   }
-  const size_t take = std::min<size_t>(size_ - message_.size(), input->size());
-  message_.append(input->substr(0, take));
-  input->remove_prefix(take);
-  if (message_.size() < size_) return Got::kMore;
+  const std::string_view part = input->substr(0, size_ - arrived_.size());
+  input->remove_prefix(part.size());
+  if (arrived_.size() + part.size() < size_) {
+    arrived_.append(part);
+    return Got::kMore;
+  }
+  arrived_.move_to(message_, part);
   complete_ = true;
   return Got::kMessage;
 }

@@ -5,9 +5,9 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <utility>
 
 #include "base/status.h"
+#include "rpc/segmented_buffer.h"
 
 namespace rpc {
 
@@ -28,6 +28,7 @@ class MessageReader {
   void reset(size_t bytes_max) {
     bytes_max_ = bytes_max;
     prefix_bytes_ = 0;
+    arrived_.clear();
     message_.clear();
   }
   // Takes bytes off the front of `input` up to the next thing to tell.
@@ -40,11 +41,13 @@ class MessageReader {
   const std::string& message() const { return message_; }
   // A prefix has arrived, but not all of its message. (grpc-go takes a cut prefix for a clean end.)
   bool mid_message() const { return prefix_bytes_ == kMessagePrefixBytes && !complete_; }
-  size_t buffered_bytes() const { return message_.size(); }
+  size_t buffered_bytes() const { return arrived_.size() + message_.size(); }
   // Removes what has arrived of the message. What follows is then read as a shorter message. REQUIRES: mid_message().
   std::string take_arrived() {
-    size_ -= static_cast<uint32_t>(message_.size());
-    return std::exchange(message_, std::string());
+    size_ -= static_cast<uint32_t>(arrived_.size());
+    std::string bytes;
+    arrived_.move_to(bytes);
+    return bytes;
   }
   // "grpc: received message larger than max (N vs. MAX)".
   std::string error_text() const;
@@ -55,6 +58,7 @@ class MessageReader {
   char prefix_[kMessagePrefixBytes] = {};
   size_t prefix_bytes_ = 0;
   bool complete_ = false;
+  SegmentedBuffer arrived_;  // of a message that is incomplete
   std::string message_;
 };
 
