@@ -172,7 +172,7 @@ class Locks(unittest.TestCase):
         held = json.loads(second.line("kvs"))["kvs"][0]
         self.assertTrue(from_base64(held["key"]).startswith(b"g/"))
         self.assertEqual(second.stop(), 0)
-        if harness.differs("etcdctl lock or elect is interrupted"):  # etcdctl leaves a waiter's key until its lease expires
+        if harness.differs("An interrupted command"):  # etcdctl leaves a waiter's key until its lease expires
             self.assertEqual(self.keys("g/"), [])
 
     def test_ctl_elect(self):
@@ -212,7 +212,7 @@ class OwnMembers(unittest.TestCase):
                     for series in ("started_total{", "msg_received_total{", "msg_sent_total{", 'handled_total{grpc_code="OK",'):
                         self.assertTrue(f"grpc_server_{series}{labels}" in page, series + labels)
 
-    @harness.only_ours("The leader's process dies")
+    @harness.only_ours("The leader's process exits")
     def test_a_lock_outlives_the_leader(self):
         # A stall must not cause an election. The one after the kill starts without waiting for the timeout.
         with harness.Cluster("--election-timeout=4000") as cluster:

@@ -210,7 +210,7 @@ class OneMember(unittest.TestCase):
             self.assertEqual(answer.read(), b"", "the expiry event would reveal the value")
             connection.close()
 
-    @harness.only_ours("JWT key files that change")
+    @harness.only_ours("JWT key and trusted CA files")
     def test_jwt_keys_are_reloaded_when_their_file_changes(self):
         member = Member(FAST_BCRYPT)
         self.addCleanup(member.remove)

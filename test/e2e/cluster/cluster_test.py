@@ -109,7 +109,7 @@ class ClusterTest(unittest.TestCase):
                 with self.subTest(path=path):
                     self.assertEqual(ask(path, {**new, **old}), 200)
                     self.assertNotEqual(ask(path, new, "300m"), 200)
-            if harness.differs("Malformed peer URL"):
+            if harness.differs("Malformed requests"):
                 update = {"ID": "1", "peerURLs": ["nonsense"]}  # Refused before anybody is asked.
                 self.assertEqual(ask("/v3/cluster/member/update", update), 400)
 
@@ -122,7 +122,7 @@ class ClusterTest(unittest.TestCase):
             cluster.ctl("del", "gone")
             for i in range(130):
                 leader.ctl("put", f"key{i % 7}", f"value{i}")
-            if harness.differs("Log kept after a snapshot"):
+            if harness.differs("Log kept for followers"):
                 harness.wait_until("a log that begins after what the member has", lambda: compacted_to(leader) > last)
             away.start()
             self.assertTrue(away.log.wait_for("applied snapshot", 20), away.log.text())
@@ -209,7 +209,7 @@ class PeerPortTest(unittest.TestCase):
                  b"failed to decode raft message (rafthttp: error limit exceeded)\n"),
             ]
             for method, path, given, body, status, text in rows:
-                if status == 421 and not harness.differs("A Raft message addressed to another member"):
+                if status == 421 and not harness.differs("A Raft message for another member"):
                     continue
                 with self.subTest(method=method, path=path, body=body):
                     got = harness.http_request(member.peer_url, path, method, body, given)
@@ -225,7 +225,7 @@ class PeerPortTest(unittest.TestCase):
             self.assertTrue(json.loads(got[2])["OK"])
             member.ctl("put", "still", "here")
 
-    @harness.only_ours("A Raft message posted by a removed member")
+    @harness.only_ours("A Raft message for another member")
     def test_a_removed_member_hears_that_it_is_to_stop(self):
         """For ever: also from members that started anew. What it sends by itself: a vote, and a database."""
         with harness.Cluster("--strict-reconfig-check=false") as cluster:

@@ -46,7 +46,7 @@ class Ctl(unittest.TestCase):
             ctl(*root, "auth", "disable")
             self.assertEqual(ctl("auth", "status").stdout.splitlines()[0], "Authentication Status: false")
 
-    @harness.only_ours("An interrupt at a password prompt")
+    @harness.only_ours("An interrupted command")
     def test_a_typed_password_is_not_echoed_and_an_interrupt_restores_the_terminal(self):
         with harness.Member(FAST_BCRYPT) as member:
             command = [harness.CTL, f"--endpoints={member.client_url}", "user", "add", "ann"]

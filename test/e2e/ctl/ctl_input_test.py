@@ -36,7 +36,7 @@ class Scripts(unittest.TestCase):
         self.member.ctl("txn", stdin='\nput b "two words" --prev-kv\n\n\n')
         self.assertEqual(self.member.ctl("get", "b").stdout, "b\ntwo words\n")
 
-    @harness.only_ours("etcdctl txn with input after")
+    @harness.only_ours("etcdctl txn with extra words")
     def test_input_after_a_transaction_is_refused(self):
         for text in ('value("t") = "x"\n\n\nput t success\n\nput t failure\n\n', "\nput t 1\n\n\n\n\nput t 2"):
             done = self.member.ctl("txn", stdin=text, check=False)

@@ -124,7 +124,7 @@ class Snapshot(unittest.TestCase):
             self.assertEqual(path.stat().st_mode & 0o777, 0o600)
             member.ctl("snapshot", "save", str(Path(folder, "none", "x.db")), check=False)
             self.assertEqual([entry.name for entry in Path(folder).iterdir()], ["saved.db"])
-            if not harness.differs("etcdctl snapshot save is interrupted"):
+            if not harness.differs("An interrupted command"):
                 return
             member.pause()
             with Running(member, "snapshot", "save", str(Path(folder, "half.db"))) as saving:
@@ -140,7 +140,7 @@ class Snapshot(unittest.TestCase):
 
 
 class Check(unittest.TestCase):
-    @harness.only_ours("etcdctl check gets SIGTERM")
+    @harness.only_ours("An interrupted command")
     def test_interrupted_it_leaves_no_keys(self):
         with harness.Member() as member:
             for words, number in (["perf"], signal.SIGTERM), (["datascale", "--load=xl"], signal.SIGINT):

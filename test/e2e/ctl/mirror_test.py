@@ -155,7 +155,7 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following("a/later", "b/later")
         self.stop(mirror)
 
-    @harness.only_ours("etcdctl make-mirror with an unreachable")
+    @harness.only_ours("etcdctl make-mirror after an error")
     def test_reports_an_unreachable_cluster_and_an_oversized_key(self):
         self.destination.stop()
         mirror = self.mirror()
@@ -166,7 +166,7 @@ class Mirrors(unittest.TestCase):
         self.assertIsNotNone(mirror[1].wait_for("key long: etcdserver: request is too large", 20))
         self.assertEqual(mirror[0].wait(20), 1)
 
-    @harness.only_ours("etcdctl make-mirror with an unreachable")
+    @harness.only_ours("etcdctl make-mirror after an error")
     def test_reports_each_unreachable_member_once(self):
         with socket.create_server(("127.0.0.1", 0)) as other:
             url = f"http://127.0.0.1:{other.getsockname()[1]}"
@@ -244,7 +244,7 @@ class Mirrors(unittest.TestCase):
         self.check_stops(mirror, "restored from an older snapshot")
         self.assertEqual(self.pairs(), {"a": "newest"})
 
-    @harness.only_ours("etcdctl make-mirror with a write")
+    @harness.only_ours("etcdctl make-mirror after an error")
     def test_a_write_that_arrives_late(self):
         with FaultyRelay(self.destination) as relay:
             self.mirror(to=relay)
@@ -260,7 +260,7 @@ class Mirrors(unittest.TestCase):
                 self.assertEqual(self.revision(), revision)
                 self.assertEqual(self.pairs(), {"later": "x", "changed": "new"})
 
-    @harness.only_ours("etcdctl make-mirror with a write")
+    @harness.only_ours("etcdctl make-mirror after an error")
     def test_a_late_write_to_an_empty_destination_is_undone(self):
         with FaultyRelay(self.destination) as relay:
             deliver = relay.delay_request(b"stale")
@@ -272,7 +272,7 @@ class Mirrors(unittest.TestCase):
             deliver()
             self.wait_for({})
 
-    @harness.only_ours("etcdctl make-mirror with a write")
+    @harness.only_ours("etcdctl make-mirror after an error")
     def test_streams_that_are_reset(self):
         with FaultyRelay(self.source) as source, FaultyRelay(self.destination) as destination:
             mirror = self.mirror(of=source, to=destination)
@@ -340,7 +340,7 @@ class Mirrors(unittest.TestCase):
         harness.wait_until("the changes", lambda: (root.get("a/1"), root.get("a/2")) == (None, "y"))
         self.stop(mirror)
 
-    @harness.only_ours("etcdctl make-mirror with an unreachable")
+    @harness.only_ours("etcdctl make-mirror after an error")
     def test_batches_shrink_to_the_limits_of_the_destination(self):
         self.destination.flags += ["--max-request-bytes=262144", "--max-txn-ops=10"]
         self.destination.restart()

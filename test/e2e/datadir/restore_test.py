@@ -196,7 +196,7 @@ class Restore(unittest.TestCase):
         done = self.restore("--skip-hash-check", file=self.altered(lambda data: data[:-32]))
         self.assertEqual(done.returncode, 0, done.stderr)
 
-    @harness.only_ours("etcdutl snapshot restore into a directory")
+    @harness.only_ours("etcdutl snapshot restore into an empty")
     def test_takes_a_new_file_system(self):
         (self.dir / "data/lost+found").mkdir(parents=True)
         done = self.restore()

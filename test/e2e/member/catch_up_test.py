@@ -66,7 +66,7 @@ def leave_behind(cluster, leader, lagging):
 
 
 class CatchUp(unittest.TestCase):
-    @harness.only_ours("Log kept during a snapshot")
+    @harness.only_ours("Log kept for followers")
     def test_one_snapshot_although_much_is_written_during_the_transfer(self):
         cluster = Cluster(*FLAGS, "--max-wals=1")
         leader, _, lagging = cluster.members

@@ -133,7 +133,7 @@ class PeerTls(unittest.TestCase):
         finally:
             cluster.__exit__()
 
-    @harness.only_ours("A trusted CA file")
+    @harness.only_ours("JWT key and trusted CA files")
     def test_rotation(self):
         """Leaf and authority change under load and members restart one by one; no request of a retrying client fails."""
         first, second = certificates.Authority(self.folder, "first"), certificates.Authority(self.folder, "second")

@@ -278,7 +278,7 @@ class Tls(unittest.TestCase):
                 self.assertIn(text, member.log.text())
                 self.assertIn("listener failed", member.log.text())
 
-    @harness.only_ours("A trusted CA file")
+    @harness.only_ours("JWT key and trusted CA files")
     def test_rotation(self):
         """Leaf and authority change under load; no request fails, and who was trusted before is not any more."""
         folder = tempfile.TemporaryDirectory(prefix="etcd-tls-")

@@ -194,7 +194,7 @@ class GrpcProxyTest(unittest.TestCase):
                 connection.call("/v3electionpb.Election/Resign", field(1, won))
             self.assertEqual(self.member.ctl("get", "--prefix", "room/", "--keys-only").stdout, "")
 
-    @harness.only_ours("grpc-proxy cache after")
+    @harness.only_ours("grpc-proxy cache")
     def test_answers_are_kept_until_something_changes(self):
         with harness.Member() as member, Proxy(member) as proxy:
             def read(*more):
