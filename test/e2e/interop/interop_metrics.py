@@ -28,7 +28,7 @@ MISSING = {
 }
 # Families that only ours has: pattern -> why.
 OWN = {r"etcd_debugging_core_loop_turn_.*": "one loop does all requests: how long it is away from the next",
-       r"etcd_debugging_mvcc_cold_reads_total": "reads that need the disk run on a pool",
+       r"etcd_debugging_mvcc_cold_reads(_total)?": "reads that need the disk run on a pool",
        r"etcd_server_prefix_quota.*": "quotas per prefix",
        r"etcd_server_(request_queue|memory_budget)_.*": "our members queue requests fairly and bound their memory",
        r"etcd_server_data_(diverged|disputed)": "our members compare what they apply",
