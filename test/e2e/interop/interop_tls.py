@@ -129,6 +129,8 @@ class Tls(unittest.TestCase):
             with member:
                 command = ["sslscan", "--no-colour", "--show-sigs", member.client_url[8:]]
                 text = subprocess.run(command, capture_output=True, text=True, timeout=120).stdout
+            # Of the curves that both sides have, Go takes the client's first in TLS 1.2, and OpenSSL the server's.
+            text = re.sub(r"(TLSv1\.2 .*) Curve .*", r"\1", text)
             views[name] = [line for line in text.splitlines() if not any(re.search(may, line) for may in SCAN_MAY_DIFFER)]
         self.assertIn("TLSv1.1   disabled", views["ours"])
         self.assertEqual(views["ours"], views["real"])
