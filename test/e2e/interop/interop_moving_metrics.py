@@ -10,16 +10,21 @@ from harness import twins, wait_until
 from harness.metrics_scenario import FLAGS, join_by_snapshot, moved
 from harness.watch_client import Watch, create
 
+DISCONNECTED = "etcd_network_disconnected_peers_total"
 # Families that may move in Go etcd alone: pattern -> why.
 EXCUSED = {
     r"go_.*|process_.*": "figures of the runtime and the process",
     r"etcd_server_(slow_apply|slow_read_indexes|heartbeat_send_failures|read_indexes_failed)_total": "the machine was busy",
     r"etcd_server_proposals_pending|etcd_debugging_mvcc_(pending_events|slow_watcher)_total": "what was queued at that moment",
+    r"etcd_debugging_store_(reads|writes)_total": "Go etcd copies its members into a v2 store for each snapshot",
+    DISCONNECTED: "Go etcd may lose a connection while a member joins",
 }
 
 
 def use_the_cluster(cluster, follower):
-    """Every service, through a follower."""
+    """Every service, through a follower. Auth comes first, because enabling it cancels our open watches."""
+    for command in ("user add root:root", "user grant-role root root", "auth enable", "--user=root:root auth disable"):
+        follower.ctl(*command.split())
     watch = Watch(follower.client_url, create(b"watched"))
     watch.next()
     lease = follower.ctl("lease", "grant", "100").stdout.split()[1]
@@ -38,8 +43,6 @@ def use_the_cluster(cluster, follower):
         follower.get(page)
     follower.get("/v3/maintenance/hash", "POST", "{}")
     wait_until("the short lease expires", lambda: "found 0 leases" in follower.ctl("lease", "list").stdout)
-    for command in ("user add root:root", "user grant-role root root", "auth enable", "--user=root:root auth disable"):
-        follower.ctl(*command.split())
     cluster.leader().ctl("move-leader", cluster.id_of(follower))
     return watch
 
@@ -66,6 +69,7 @@ def families_that_move(program):
 class MovingMetrics(unittest.TestCase):
     def test_what_moves_in_go_etcd_moves_here(self):
         ours, theirs = families_that_move(harness.SERVER), families_that_move(twins.REFERENCE / "etcd")
+        self.assertIn(DISCONNECTED, ours["the second member without a quorum"])
         for who, families in theirs.items():
             with self.subTest(who):
                 self.assertGreater(len(families), 60)
