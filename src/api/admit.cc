@@ -2,9 +2,9 @@
 // tracer.
 #include <utility>
 
+#include "api/consensus_wait.h"
 #include "api/prepared_request.h"
 #include "api/services.h"
-#include "api/signal.h"
 #include "api/stale_refusal.h"
 #include "base/text/utf8.h"
 #include "member/admission/admission.h"

@@ -1,5 +1,6 @@
 // v3electionpb.Election: Campaign, Proclaim, Leader, Observe, Resign. Source: feature map 3.13; etcd v3election/election.go,
 // client/v3/concurrency/election.go.
+#include "api/consensus_wait.h"
 #include "api/long_read.h"
 #include "api/proto_call.h"
 #include "api/range_source.h"
@@ -8,6 +9,7 @@
 #include "member/read_pool.h"
 #include "mvcc/deferred_reply.h"
 #include "mvcc/index/creation_order.h"
+#include "net/wake.h"
 #include "v3election.pb.h"
 #include "wire/watch.h"
 
@@ -195,18 +197,18 @@ void leader(const ElectionParts& parts, member::Caller caller, rpc::UnaryCall ca
 class Observer {
  public:
   Observer(const ElectionParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream, std::string name,
-           asio::any_io_executor executor)
+           const asio::any_io_executor& executor)
       : parts_(parts),
         caller_(std::move(caller)),
         stream_(std::move(stream)),
         name_(std::move(name)),
-        signal_(std::make_shared<Signal>(std::move(executor))),
-        watch_(parts.watchers, [signal = signal_] { signal->notify(); }),
-        on_change_(parts.access.on_change([signal = signal_] {
-          signal->notify();
+        wake_(std::make_shared<net::Wake>(executor)),
+        watch_(parts.watchers, [wake = wake_] { wake->notify(); }),
+        on_change_(parts.access.on_change([wake = wake_] {
+          wake->notify();
           return size_t{1};
         })) {
-    stream_->on_closed([signal = signal_] { signal->notify(); });
+    stream_->on_closed([wake = wake_] { wake->notify(); });
   }
 
   asio::awaitable<Status> run() {
@@ -239,7 +241,7 @@ class Observer {
   }
 
  private:
-  // Empty: the value needs the disk. The signal comes when it has been fetched.
+  // Empty: the value needs the disk. The observer is woken when it has been fetched.
   std::string try_leader_response(const mvcc::KeyRecord& first) {
     if (cold_ != nullptr && !cold_->is_fetched) return {};
     const mvcc::Store& store = parts_.store;
@@ -252,7 +254,7 @@ class Observer {
     cold_ = std::make_shared<mvcc::ColdRows>();
     cold_->rows.push_back({first.newest});
     cold_->view = store.backend().view();
-    parts_.kv.read_pool.fetch(client_of(caller_), cold_, [signal = signal_] { signal->notify(); });
+    parts_.kv.read_pool.fetch(client_of(caller_), cold_, [wake = wake_] { wake->notify(); });
     return {};
   }
 
@@ -268,7 +270,7 @@ class Observer {
 
   // An error means that the stream has ended.
   asio::awaitable<Status> wait_for_change() {
-    if (!stream_->closed()) co_await signal_->wait();
+    if (!stream_->closed()) co_await wake_->wait();
     if (!stream_->closed()) co_return Status();
     co_return co_await close_status(*stream_);
   }
@@ -299,7 +301,7 @@ class Observer {
   member::Caller caller_;
   const std::shared_ptr<rpc::ServerStream> stream_;
   const std::string name_;
-  const std::shared_ptr<Signal> signal_;
+  const std::shared_ptr<net::Wake> wake_;
   member::KeyWatch watch_;
   const member::Access::Subscription on_change_;
   std::shared_ptr<mvcc::ColdRows> cold_;  // the leader's pair, if it needs the disk

@@ -4,7 +4,7 @@
 #include "health.pb.h"
 #include "member/errors.h"
 #include "member/observe/health.h"
-#include "net/timer_wait.h"
+#include "net/wake.h"
 
 namespace api {
 namespace {
@@ -36,22 +36,18 @@ void answer_list(const HealthParts& parts, member::Caller, rpc::UnaryCall call) 
   call.finish(response.SerializeAsString());
 }
 
-// Wakes the stream's coroutine when the status changes or the stream dies.
+// Wakes the stream's coroutine when the status changes.
 class Subscription {
  public:
-  Subscription(member::Health& health, asio::any_io_executor executor)
-      : health_(health), timer_(std::move(executor), asio::steady_timer::time_point::max()) {
-    id_ = health_.subscribe([this] { timer_.cancel(); });
-  }
+  Subscription(member::Health& health, const std::shared_ptr<net::Wake>& wake)
+      : health_(health), id_(health.subscribe([wake] { wake->notify(); })) {}
   ~Subscription() { health_.unsubscribe(id_); }
   Subscription(const Subscription&) = delete;
   Subscription& operator=(const Subscription&) = delete;
-  asio::steady_timer& timer() { return timer_; }
 
  private:
   member::Health& health_;
-  asio::steady_timer timer_;
-  uint64_t id_;
+  const uint64_t id_;
 };
 
 asio::awaitable<Status> serve_health_watch(const HealthParts& parts, member::Caller,
@@ -59,11 +55,9 @@ asio::awaitable<Status> serve_health_watch(const HealthParts& parts, member::Cal
   HealthCheckRequest request;
   const Status read = co_await read_single_request(stream, &request);
   if (!read.ok()) co_return read;
-  asio::any_io_executor executor = co_await asio::this_coro::executor;
-  const auto subscription = std::make_shared<Subscription>(parts.health, std::move(executor));
-  stream->on_closed([weak = std::weak_ptr<Subscription>(subscription)] {
-    if (const auto alive = weak.lock()) alive->timer().cancel();
-  });
+  const auto wake = std::make_shared<net::Wake>(co_await asio::this_coro::executor);
+  const Subscription subscription(parts.health, wake);
+  stream->on_closed([wake] { wake->notify(); });
   // An unknown service might be registered later, so its stream stays open and silent.
   const bool known = request.service().empty();
   std::optional<HealthCheckResponse::ServingStatus> sent;
@@ -78,7 +72,7 @@ asio::awaitable<Status> serve_health_watch(const HealthParts& parts, member::Cal
       if (!written.ok()) break;
       continue;  // The status may have changed during the write.
     }
-    co_await net::await_expiry(subscription->timer());
+    co_await wake->wait();
   }
   co_return Status(Code::kCancelled, "Stream has ended.");
 }

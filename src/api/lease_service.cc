@@ -9,13 +9,13 @@
 #include "api/range_source.h"
 #include "api/request_spans.h"
 #include "api/services.h"
-#include "api/signal.h"
 #include "api/stale_refusal.h"
 #include "base/log.h"
 #include "base/varint.h"
 #include "member/errors.h"
 #include "member/leases.h"
 #include "member/metrics.h"
+#include "net/wake.h"
 
 namespace api {
 namespace {
@@ -282,7 +282,7 @@ class RenewalPipeline : public std::enable_shared_from_this<RenewalPipeline> {
 
   const std::shared_ptr<rpc::ServerStream> stream_;
   std::list<Renewal> renewals_;  // a renewal stays in place until it has its result
-  Signal changed_;
+  net::Wake changed_;
   Status failure_;
 };
 

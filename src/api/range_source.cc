@@ -7,7 +7,6 @@
 #include "api/request_spans.h"
 #include "api/response_producer.h"
 #include "api/services.h"
-#include "api/signal.h"
 #include "api/stale_refusal.h"
 #include "base/fiber.h"
 #include "member/admission/admission.h"
@@ -17,6 +16,7 @@
 #include "mvcc/deferred_reply.h"
 #include "mvcc/range_stream.h"
 #include "mvcc/request.h"
+#include "net/wake.h"
 
 namespace api {
 namespace {
@@ -70,7 +70,7 @@ class RangeSource final : public rpc::Source {
 // One message of a RangeStream. Its end is the time to begin the next.
 class StreamChunk final : public rpc::Source {
  public:
-  StreamChunk(std::shared_ptr<ResponseProducer> producer, std::shared_ptr<Signal> ended)
+  StreamChunk(std::shared_ptr<ResponseProducer> producer, std::shared_ptr<net::Wake> ended)
       : producer_(std::move(producer)), ended_(std::move(ended)), size_(producer_->begin({})) {}
   ~StreamChunk() override { ended_->notify(); }
   StreamChunk(const StreamChunk&) = delete;
@@ -81,7 +81,7 @@ class StreamChunk final : public rpc::Source {
 
  private:
   const std::shared_ptr<ResponseProducer> producer_;
-  const std::shared_ptr<Signal> ended_;
+  const std::shared_ptr<net::Wake> ended_;
   const uint64_t size_;
 };
 
@@ -282,7 +282,7 @@ asio::awaitable<Result<bool>> begin_chunk(const KvParts& parts, std::shared_ptr<
                                           std::shared_ptr<mvcc::RangeStream> range, std::function<bool()> still_needed) {
   struct Outcome {
     explicit Outcome(const asio::any_io_executor& executor) : known(executor) {}
-    Signal known;
+    net::Wake known;
     Result<bool> has_more = false;
   };
   const auto outcome = std::make_shared<Outcome>(co_await asio::this_coro::executor);
@@ -354,7 +354,7 @@ asio::awaitable<Status> serve_range_stream(const KvParts& parts, member::Caller 
   checked = co_await confirm(parts.consensus, check);
   if (!checked.ok()) co_return checked;
   const auto producer = std::make_shared<ResponseProducer>(parts, client_of(caller), range);
-  const auto chunk_ended = std::make_shared<Signal>(co_await asio::this_coro::executor);
+  const auto chunk_ended = std::make_shared<net::Wake>(co_await asio::this_coro::executor);
   stream->on_closed([chunk_ended] { chunk_ended->notify(); });
   for (bool more = true; more && !stream->closed();) {
     const base::Instant before = parts.environment.loop.clock().now();

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "api/signal.h"
+#include "api/consensus_wait.h"
 #include "auth/errors.h"
 #include "member/errors.h"
 

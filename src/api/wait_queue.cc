@@ -1,5 +1,6 @@
 #include "api/wait_queue.h"
 
+#include "api/consensus_wait.h"
 #include "api/stale_refusal.h"
 #include "base/bytes.h"
 #include "member/errors.h"
@@ -83,12 +84,12 @@ WaitQueueEntry::WaitQueueEntry(const QueueParts& parts, const member::Caller& ca
       end_(queue_range_end(name)),
       kind_(kind),
       executor_(std::move(executor)),
-      signal_(std::make_shared<Signal>(executor_)),
-      on_change_(parts.access.on_change([signal = signal_] {
-        signal->notify();
+      wake_(std::make_shared<net::Wake>(executor_)),
+      on_change_(parts.access.on_change([wake = wake_] {
+        wake->notify();
         return size_t{1};
       })) {
-  stream_->on_closed([signal = signal_] { signal->notify(); });
+  stream_->on_closed([wake = wake_] { wake->notify(); });
 }
 
 Status WaitQueueEntry::check_read_permission() {
@@ -176,7 +177,8 @@ asio::awaitable<Status> WaitQueueEntry::try_enter(int64_t lease, std::string val
 // --- waiting ---
 
 asio::awaitable<Status> WaitQueueEntry::wait_until_first() {
-  member::KeyWatch watch(parts_.watchers, [signal = signal_] { signal->notify(); });
+  const auto notify = [wake = wake_] { wake->notify(); };
+  member::KeyWatch watch(parts_.watchers, notify);
   mvcc::WatchRequest deletion;
   deletion.no_put = true;
   mvcc::QueuePosition position(prefix_, created_);
@@ -198,9 +200,10 @@ asio::awaitable<Status> WaitQueueEntry::wait_until_first() {
     deletion.range = {blocker->key(), {}};
     const base::Result<int64_t> id = watch.add(deletion);
     if (!id.ok()) co_return id.status();
-    std::optional<base::Duration> timeout;
-    if (granted_lease_) timeout = kRenewInterval;
-    co_await signal_->wait(timeout);
+    base::Loop& loop = parts_.environment.loop;
+    const base::TimerId renewal = granted_lease_ ? loop.after(kRenewInterval, notify) : base::kNoTimer;
+    co_await wake_->wait();
+    loop.cancel(renewal);
     while (watch.take()) continue;
     watch.remove(*id);
     if (granted_lease_) parts_.leases.renew(LeaseId(lease_), [](const base::Result<int64_t>&) {});

@@ -13,10 +13,11 @@
 #include <string>
 #include <string_view>
 
+#include "api/proto_call.h"
 #include "api/services.h"
-#include "api/signal.h"
 #include "member/access/access.h"
 #include "member/watch/key_watch.h"
+#include "net/wake.h"
 #include "rpc.pb.h"
 
 namespace api {
@@ -66,7 +67,7 @@ class WaitQueueEntry {
   const std::string prefix_, end_;
   const char* const kind_;
   const asio::any_io_executor executor_;
-  const std::shared_ptr<Signal> signal_;
+  const std::shared_ptr<net::Wake> wake_;
   const member::Access::Subscription on_change_;
   std::string key_, value_;
   int64_t lease_ = 0, created_ = 0, revision_ = 0;

@@ -7,7 +7,7 @@
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "member/watch/watch_session.h"
-#include "net/timer_wait.h"
+#include "net/wake.h"
 
 namespace api {
 namespace {
@@ -18,9 +18,9 @@ using base::Status;
 
 // The client has sent its last request; its watchers continue until the stream closes.
 asio::awaitable<void> wait_for_end(std::shared_ptr<rpc::ServerStream> stream) {
-  auto end = std::make_shared<asio::steady_timer>(co_await asio::this_coro::executor, asio::steady_timer::time_point::max());
-  stream->on_closed([end] { end->cancel(); });
-  if (!stream->closed()) co_await net::await_expiry(*end);
+  const auto closed = std::make_shared<net::Wake>(co_await asio::this_coro::executor);
+  stream->on_closed([closed] { closed->notify(); });
+  co_await closed->wait();
 }
 
 // Handles requests in order until the stream ends, and returns why it ended.

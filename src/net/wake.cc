@@ -15,6 +15,9 @@ struct Wake::WaiterOf final : Waiter {
   Handler handler;
 };
 
+Wake::Wake(const asio::any_io_executor& executor)
+    : Wake(static_cast<asio::io_context&>(asio::query(executor, asio::execution::context))) {}
+
 template <class Token>
 auto Wake::suspend(Token&& token) {
   return asio::async_initiate<Token, void()>(

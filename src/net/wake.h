@@ -9,6 +9,8 @@ namespace net {
 class Wake {
  public:
   explicit Wake(asio::io_context& loop) : loop_(loop) {}
+  // For a coroutine, which knows only its executor. REQUIRES: that is the executor of an io_context.
+  explicit Wake(const asio::any_io_executor& executor);
   Wake(const Wake&) = delete;
   Wake& operator=(const Wake&) = delete;
 

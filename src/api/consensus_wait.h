@@ -1,5 +1,5 @@
-// Suspends a call's coroutine until a callback wakes it or a timeout passes. Shared with the callbacks, which may run after the
-// coroutine has ended. Owner: core loop.
+// Lets the coroutine of a call wait for a barrier or a proposal. Their callbacks share its state, because they may run after it
+// has ended. Owner: core loop.
 #pragma once
 
 #include <asio.hpp>
@@ -8,47 +8,20 @@
 #include <utility>
 
 #include "api/proto_call.h"
-#include "base/clock.h"
-#include "net/timer_wait.h"
+#include "net/wake.h"
 
 namespace api {
-
-class Signal {
- public:
-  explicit Signal(const asio::any_io_executor& executor) : timer_(executor) {}
-
-  void notify() {
-    notified_ = true;
-    timer_.cancel();
-  }
-  // Returns after the next notify(), at once if one came since the last wait, or after `timeout`.
-  asio::awaitable<void> wait(std::optional<base::Duration> timeout = std::nullopt) {
-    if (!notified_) {
-      if (timeout) {
-        timer_.expires_after(*timeout);
-      } else {
-        timer_.expires_at(asio::steady_timer::time_point::max());
-      }
-      co_await net::await_expiry(timer_);
-    }
-    notified_ = false;
-  }
-
- private:
-  asio::steady_timer timer_;
-  bool notified_ = false;
-};
 
 // Starts one of the barriers of `consensus`, and waits for its result.
 inline asio::awaitable<base::Status> await_barrier(member::Consensus& consensus,
                                                    void (member::Consensus::*start)(member::Consensus::Done)) {
-  const auto signal = std::make_shared<Signal>(co_await asio::this_coro::executor);
+  const auto wake = std::make_shared<net::Wake>(co_await asio::this_coro::executor);
   const auto result = std::make_shared<std::optional<base::Status>>();
-  (consensus.*start)([signal, result](const base::Status& status) {
+  (consensus.*start)([wake, result](const base::Status& status) {
     *result = status;
-    signal->notify();
+    wake->notify();
   });
-  while (!*result) co_await signal->wait();
+  while (!*result) co_await wake->wait();
   co_return **result;
 }
 
@@ -56,21 +29,21 @@ inline asio::awaitable<base::Status> await_barrier(member::Consensus& consensus,
 class Proposal {
  public:
   Proposal(member::Consensus& consensus, const member::Caller& caller, wire::Op op, std::string_view body,
-           std::shared_ptr<const rpc::ServerStream> stream, asio::any_io_executor executor)
-      : state_(std::make_shared<State>(std::move(executor))) {
+           std::shared_ptr<const rpc::ServerStream> stream, const asio::any_io_executor& executor)
+      : state_(std::make_shared<State>(executor)) {
     propose_for(consensus, caller, op, body, std::make_unique<Waiter>(state_, std::move(stream)));
   }
 
   asio::awaitable<member::Outcome> outcome() {
     const std::shared_ptr<State> state = state_;
-    while (!state->outcome) co_await state->signal.wait();
+    while (!state->outcome) co_await state->wake.wait();
     co_return std::move(*state->outcome);
   }
 
  private:
   struct State {
-    explicit State(const asio::any_io_executor& executor) : signal(executor) {}
-    Signal signal;
+    explicit State(const asio::any_io_executor& executor) : wake(executor) {}
+    net::Wake wake;
     std::optional<member::Outcome> outcome;
   };
   struct Waiter final : member::Waiter {
@@ -79,7 +52,7 @@ class Proposal {
     bool abandoned() const override { return stream->closed(); }
     void done(member::Outcome outcome) override {
       state->outcome = std::move(outcome);
-      state->signal.notify();
+      state->wake.notify();
     }
     const std::shared_ptr<State> state;
     const std::shared_ptr<const rpc::ServerStream> stream;
