@@ -106,20 +106,22 @@ std::string base64_encode(std::string_view bytes) {
 std::optional<std::string> base64_decode(std::string_view text) {
   for (int i = 0; i < 2 && !text.empty() && text.back() == '='; ++i) text.remove_suffix(1);
   if (text.size() % 4 == 1) return std::nullopt;
-  std::string out;
-  out.reserve(text.size() * 3 / 4);
+  std::string out(text.size() * 3 / 4, '\0');
+  char* to = out.data();
   uint32_t bits = 0;
-  int count = 0;
-  for (char c : text) {
+  int count = 0;  // of the digits in `bits`
+  for (const char c : text) {
     const int8_t value = kBase64Values[static_cast<uint8_t>(c)];
     if (value < 0) return std::nullopt;
     bits = bits << 6 | static_cast<uint32_t>(value);
-    count += 6;
-    if (count >= 8) {
-      count -= 8;
-      out += static_cast<char>(bits >> count & 255);
-    }
+    if (++count < 4) continue;
+    *to++ = static_cast<char>(bits >> 16);
+    *to++ = static_cast<char>(bits >> 8);
+    *to++ = static_cast<char>(bits);
+    count = 0;
   }
+  if (count >= 2) *to++ = static_cast<char>(bits >> (count == 2 ? 4 : 10));
+  if (count == 3) *to = static_cast<char>(bits >> 2);
   return out;
 }
 

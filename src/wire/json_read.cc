@@ -1,9 +1,10 @@
 // JSON as messages. A document is parsed once more after the scanner let it through: syntax is right here, so commas and
 // colons are stepped over like white space, and what can still be wrong is text, types and repetition. Nothing recurses.
-#include <array>
 #include <bitset>
 #include <charconv>
+#include <optional>
 
+#include "base/bytes.h"
 #include "base/text/quote.h"
 #include "base/text/utf8.h"
 #include "base/varint.h"
@@ -116,64 +117,20 @@ bool has_outer_space(std::string_view text) {
   return false;
 }
 
-constexpr std::array<uint8_t, 256> make_base64_values(std::string_view last_two) {
-  std::array<uint8_t, 256> values{};
-  values.fill(0xff);
-  uint8_t n = 0;
-  for (char c = 'A'; c <= 'Z'; ++c) values[static_cast<uint8_t>(c)] = n++;
-  for (char c = 'a'; c <= 'z'; ++c) values[static_cast<uint8_t>(c)] = n++;
-  for (char c = '0'; c <= '9'; ++c) values[static_cast<uint8_t>(c)] = n++;
-  for (const char c : last_two) values[static_cast<uint8_t>(c)] = n++;
-  return values;
-}
-constexpr auto kStandardBase64 = make_base64_values("+/");
-constexpr auto kUrlBase64 = make_base64_values("-_");
-
-// As protojson chooses and Go's encoding/base64 decodes: either alphabet, padded if the length is a multiple of 4, line ends
-// skipped, unused bits not looked at.
-bool append_base64_decoded(std::string_view text, std::string* out) {
-  const auto& values = text.find_first_of("-_") == std::string_view::npos ? kStandardBase64 : kUrlBase64;
-  const bool padded = text.size() % 4 == 0;
-  out->reserve(out->size() + text.size() / 4 * 3 + 3);
-  size_t i = 0;
-  for (; i + 4 <= text.size(); i += 4) {
-    const uint8_t a = values[static_cast<uint8_t>(text[i])], b = values[static_cast<uint8_t>(text[i + 1])],
-                  c = values[static_cast<uint8_t>(text[i + 2])], d = values[static_cast<uint8_t>(text[i + 3])];
-    if ((a | b | c | d) & 0x80) break;
-    const uint32_t bits = uint32_t{a} << 18 | uint32_t{b} << 12 | uint32_t{c} << 6 | d;
-    const char three[3] = {static_cast<char>(bits >> 16), static_cast<char>(bits >> 8), static_cast<char>(bits)};
-    out->append(three, 3);
+// Accepts what protojson does: either alphabet but no mixture, line ends anywhere, and padding if and only if the length,
+// line ends included, is a multiple of 4.
+std::optional<std::string> decode_bytes(std::string_view text) {
+  const auto has = [&text](char c) { return text.find(c) != std::string_view::npos; };
+  if ((has('-') || has('_')) && (has('+') || has('/'))) return std::nullopt;
+  const bool is_padded = text.size() % 4 == 0;
+  std::string one_line;
+  if (has('\n') || has('\r')) {
+    one_line = text;
+    std::erase_if(one_line, [](char c) { return c == '\n' || c == '\r'; });
+    text = one_line;
   }
-  const auto next_char = [&]() -> int {  // -1 at the end
-    while (i < text.size() && (text[i] == '\n' || text[i] == '\r')) ++i;
-    return i < text.size() ? static_cast<uint8_t>(text[i++]) : -1;
-  };
-  uint32_t bits = 0;
-  int count = 0;
-  for (;;) {
-    const int c = next_char();
-    if (c < 0) {
-      if (count == 1 || (padded && count > 0)) return false;
-      break;
-    }
-    if (values[static_cast<size_t>(c)] != 0xff) {
-      bits = bits << 6 | values[static_cast<size_t>(c)];
-      if (++count < 4) continue;
-      out->push_back(static_cast<char>(bits >> 16));
-      out->push_back(static_cast<char>(bits >> 8));
-      out->push_back(static_cast<char>(bits));
-      bits = 0;
-      count = 0;
-      continue;
-    }
-    if (c != '=' || !padded || count < 2) return false;
-    if (count == 2 && next_char() != '=') return false;
-    if (next_char() >= 0) return false;
-    break;
-  }
-  if (count >= 2) out->push_back(static_cast<char>(bits >> (count == 2 ? 4 : 10)));
-  if (count == 3) out->push_back(static_cast<char>(bits >> 2));
-  return true;
+  if (is_padded ? text.size() % 4 != 0 : text.ends_with('=')) return std::nullopt;
+  return base::base64_decode(text);
 }
 
 struct Token {
@@ -493,11 +450,11 @@ class JsonParser {
         if (token.kind != Token::Kind::kString) return false;
         put_bytes(field, token.text);
         return true;
-      case JsonKind::kBytes:
-        decoded_.clear();
-        if (token.kind != Token::Kind::kString || !append_base64_decoded(token.text, &decoded_)) return false;
-        put_bytes(field, decoded_);
-        return true;
+      case JsonKind::kBytes: {
+        const std::optional<std::string> bytes = token.kind == Token::Kind::kString ? decode_bytes(token.text) : std::nullopt;
+        if (bytes) put_bytes(field, *bytes);
+        return bytes.has_value();
+      }
       case JsonKind::kEnum:
         return put_enum(field, token);
       case JsonKind::kMessage:
@@ -553,7 +510,7 @@ class JsonParser {
   std::vector<Frame> frames_;
   std::vector<Slot> slots_;  // in order of `from`
   std::string flat_;         // the message without the lengths of those inside
-  std::string unescaped_, decoded_;
+  std::string unescaped_;
   Status error_;
 };
 
