@@ -31,6 +31,7 @@
 #include "base/log_time.h"
 #include "base/side_log.h"
 #include "base/text/quote.h"
+#include "base/text/scheme.h"
 
 namespace base::log {
 namespace {
@@ -345,11 +346,11 @@ Result<std::vector<SinkGroup>> open_outputs(const Options& options, FileAccess a
       }
       sinks.emplace_back().push_back(rotating_sink(path, *options.rotation));
     } else {
-      const size_t scheme = path.find("://");
+      const std::optional<SchemeCut> url = cut_scheme(path);
       const bool is_file_url = path.starts_with("file://");
       std::string why;
-      if (scheme != std::string::npos && !is_file_url && path[0] != '/') {
-        why = "no sink found for scheme " + flags::quote(path.substr(0, scheme));
+      if (url && !is_file_url && path[0] != '/') {
+        why = "no sink found for scheme " + flags::quote(url->scheme);
       } else if (Result<std::unique_ptr<Sink>> sink = open_file(is_file_url ? path.substr(7) : path); sink.ok()) {
         sinks.emplace_back().push_back(std::move(sink).value());
       } else {

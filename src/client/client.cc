@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/rng.h"
+#include "base/text/scheme.h"
 #include "base/verify.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
@@ -105,7 +106,7 @@ std::string peer_text(const rpc::CallPeer& peer) {
 }
 
 std::string_view authority_of(std::string_view endpoint) {
-  if (const size_t scheme = endpoint.find("://"); scheme != std::string_view::npos) return endpoint.substr(scheme + 3);
+  if (const std::optional<base::SchemeCut> url = base::cut_scheme(endpoint)) return url->rest;
   return net::split_scheme(endpoint).rest;
 }
 

@@ -1,5 +1,6 @@
 #include "client/client_tls.h"
 
+#include "base/text/scheme.h"
 #include "net/tls/tls_policy.h"
 #include "net/url.h"
 
@@ -32,7 +33,7 @@ std::vector<std::string> with_scheme(const std::vector<std::string>& endpoints, 
     const net::SchemeAndRest split = net::split_scheme(endpoint);
     if (split.is_unix()) {
       out.push_back((tls ? "unixs" : "unix") + endpoint.substr(split.scheme.size()));
-    } else if (split.rest.find("://") != std::string_view::npos) {  // an unknown scheme
+    } else if (base::has_scheme(split.rest)) {  // an unknown scheme
       out.emplace_back(split.rest);
     } else {
       out.push_back((tls ? "https://" : split.scheme.empty() ? "" : "http://") + std::string(split.rest));

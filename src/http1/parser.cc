@@ -13,6 +13,7 @@
 #include <algorithm>
 
 #include "base/bytes.h"
+#include "base/text/scheme.h"
 #include "base/text/trimmed.h"
 #include "base/verify.h"
 
@@ -73,9 +74,9 @@ bool has_control_char(std::string_view s) {
 // "GET http://host/path": the host in the target counts, whatever the field says (RFC 9112 3.2.2).
 void take_host_from_target(Head& head) {
   std::string& target = head.target;
-  const size_t scheme_end = target.find("://");
-  if (target.starts_with('/') || scheme_end == target.npos || head.method == "CONNECT") return;
-  const size_t begin = scheme_end + 3, end = std::min(target.find_first_of("/?", begin), target.size());
+  const std::optional<base::SchemeCut> url = base::cut_scheme(target);
+  if (target.starts_with('/') || !url || head.method == "CONNECT") return;
+  const size_t begin = target.size() - url->rest.size(), end = std::min(target.find_first_of("/?", begin), target.size());
   std::string host = target.substr(begin, end - begin);
   host.erase(0, host.rfind('@') + 1);
   target.erase(0, end);

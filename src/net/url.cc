@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/text/percent.h"
 #include "base/text/quote.h"
+#include "base/text/scheme.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 
@@ -343,7 +344,7 @@ SchemeAndRest split_scheme(std::string_view endpoint) {
 }
 
 std::string with_default_scheme(std::string_view text) {
-  return (text.find("://") == std::string_view::npos ? "http://" : "") + std::string(text);
+  return (base::has_scheme(text) ? "" : "http://") + std::string(text);
 }
 
 std::string proxy_authorization(std::string_view userinfo) {

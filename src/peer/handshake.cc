@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "base/bytes.h"
+#include "base/text/scheme.h"
 
 namespace peer {
 namespace {
@@ -131,9 +132,8 @@ std::optional<PeerUrl> http_address(const net::Url& url) {
 
 std::optional<PeerUrl> parse_peer_url(std::string_view url) {
   // The name of a socket file is taken as it is written.
-  for (const std::string scheme : {"unix", "unixs"}) {
-    if (!url.starts_with(scheme + "://")) continue;
-    const std::string path(url.substr(scheme.size() + 3));
+  if (const auto cut = base::cut_scheme(url); cut && (cut->scheme == "unix" || cut->scheme == "unixs")) {
+    const std::string scheme(cut->scheme), path(cut->rest);
     return path.empty() ? std::nullopt : std::optional(PeerUrl{scheme, path.substr(0, path.rfind(':')), 0, path});
   }
   const base::Result<net::Url> parsed = net::parse_url(url);

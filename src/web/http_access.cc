@@ -8,6 +8,7 @@
 #include "base/text/clean_path.h"
 #include "base/text/percent.h"
 #include "base/text/quote.h"
+#include "base/text/scheme.h"
 
 namespace web {
 
@@ -146,11 +147,9 @@ bool is_cross_origin(const rpc::Metadata& headers) {
     const std::string_view site = headers.find("sec-fetch-site");
     return (site == "cross-site" || site == "same-site") && headers.find("sec-fetch-mode") != "navigate";
   }
-  constexpr std::string_view kAfterScheme = "://";
-  const size_t at = origin.find(kAfterScheme);
+  const std::optional<base::SchemeCut> url = base::cut_scheme(origin);
   const std::string_view host = headers.find("host");
-  return at == std::string_view::npos || host.empty() ||
-         !std::ranges::equal(origin.substr(at + kAfterScheme.size()), host, {}, absl::ascii_tolower, absl::ascii_tolower);
+  return !url || host.empty() || !std::ranges::equal(url->rest, host, {}, absl::ascii_tolower, absl::ascii_tolower);
 }
 
 bool may_use_certificate(const rpc::Metadata& headers, const std::set<std::string>& allowed) {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/text/scheme.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "net/url.h"
@@ -41,7 +42,8 @@ std::optional<HttpUrl> parse_http_url(std::string_view text) {
   out.address = *address;
   out.userinfo = url->userinfo;
   text = text.substr(0, text.find('#'));
-  if (const size_t path = text.find_first_of("/?", text.find("://") + 3); path != std::string_view::npos) {
+  if (const std::optional<base::SchemeCut> cut = base::cut_scheme(text)) text = cut->rest;
+  if (const size_t path = text.find_first_of("/?"); path != std::string_view::npos) {
     out.target = (text[path] == '?' ? "/" : "") + std::string(text.substr(path));
   }
   return out;

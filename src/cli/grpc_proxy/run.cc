@@ -145,8 +145,7 @@ Status Process::configure_members(proxy::grpc::Config& config) {
   dial_options_.tls = std::move(*policy);
   const std::vector<std::string> urls = client::with_scheme(endpoints, *tls != nullptr);
   metrics_url_ = urls[static_cast<uint64_t>(clock_.unix_ns()) / 1000 % urls.size()];  // spreads proxies over the members
-  if (metrics_url_.find("://") == std::string::npos && !metrics_url_.starts_with("unix"))
-    metrics_url_ = "http://" + metrics_url_;
+  if (!metrics_url_.starts_with("unix")) metrics_url_ = net::with_default_scheme(metrics_url_);
 
   config.members.endpoints = urls;
   config.members.tls = std::move(*tls);

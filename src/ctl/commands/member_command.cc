@@ -5,6 +5,7 @@
 #include <ostream>
 
 #include "base/flags.h"
+#include "base/text/scheme.h"
 #include "base/text/split.h"
 #include "cli/text.h"
 #include "ctl/commands/commands.h"
@@ -64,7 +65,7 @@ struct ChangeOptions {
 
 // The peer URLs may also follow the name or id, without the flag.
 void take_urls_argument(std::vector<std::string>& arguments, ChangeOptions& options) {
-  if (arguments.size() != 2 || !options.peer_urls.empty() || arguments[1].find("://") == std::string::npos) return;
+  if (arguments.size() != 2 || !options.peer_urls.empty() || !base::has_scheme(arguments[1])) return;
   options.peer_urls = std::move(arguments.back());
   arguments.pop_back();
 }

@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "base/text/scheme.h"
 #include "net/url.h"
 
 namespace rpc {
@@ -24,7 +25,7 @@ Result<Endpoint> parse_endpoint(std::string_view text) {
     return out;
   }
   // Another scheme, "tcp://a:1", is told whole.
-  if (rest.find("://") == rest.npos) rest = rest.substr(0, rest.find('/'));
+  if (!base::has_scheme(rest)) rest = rest.substr(0, rest.find('/'));
   if (rest.empty()) return Status(Code::kInvalidArgument, "missing address");  // e.g. of a variable that is not set
   const bool in_brackets = rest.front() == '[' && rest.back() == ']';
   const bool has_port = in_brackets ? !net::is_ip(rest.substr(1, rest.find_first_of("%]") - 1)) : rest.find(':') != rest.npos;
