@@ -96,7 +96,7 @@ base::Result<int64_t> Lessor::grant(LeaseId id, int64_t ttl_s, Instant now) {
   Lease& granted = *lease;
   leases_.emplace(id, std::move(lease));
   id_checksum_ += checksum_term(id);
-  if (primary_) start(id, granted, to_lease_time(now), Instant::min());
+  if (primary_) start(id, granted, to_lease_time(now));
   write(id, granted);
   return granted.ttl_s;
 }
@@ -243,8 +243,7 @@ base::Result<int64_t> Lessor::renew(LeaseId id, Instant now) {
   now = to_lease_time(now);
   if (lease.expiry <= now) return Status(Code::kAborted, "lease has expired and is being revoked");
   lease.remaining_ttl_s = 0;
-  const Instant extended = lease.expiry;  // The previous leader may still acknowledge renewals, which promote() allows for.
-  start(id, lease, now, extended);
+  start(id, lease, now);
   return lease.ttl_s;
 }
 
@@ -342,8 +341,9 @@ Instant Lessor::end_of(const Lease& lease, Instant now, Duration extend) {
   return now + std::min(seconds(std::min<int64_t>(ttl_s, room.count() / 1'000'000'000)) + extend, room);
 }
 
-void Lessor::start(LeaseId id, Lease& lease, Instant now, Instant expiry_min) {
-  lease.expiry = std::max(end_of(lease, now, Duration(0)), expiry_min);
+// Never shortens a lease: the previous leader may still acknowledge renewals, which promote() allows for.
+void Lessor::start(LeaseId id, Lease& lease, Instant now) {
+  lease.expiry = std::max(end_of(lease, now, Duration(0)), lease.expiry);
   push(deadlines_, {lease.expiry, id});
   schedule_checkpoint(id, lease, now);
 }

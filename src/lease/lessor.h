@@ -123,7 +123,7 @@ class Lessor {
   struct Lease {
     int64_t ttl_s = 0;
     int64_t remaining_ttl_s = 0;      // of the last checkpoint; 0: none
-    Instant expiry = Instant::max();  // of the primary only
+    Instant expiry = Instant::min();  // of the primary only
     Instant checkpoint_at = Instant::max();
     absl::btree_set<std::string> keys;
   };
@@ -143,7 +143,7 @@ class Lessor {
 
   static void attach_in(LeaseMap& leases, LeaseId id, std::string_view key);
   static Instant end_of(const Lease& lease, Instant now, Duration extend);
-  void start(LeaseId id, Lease& lease, Instant now, Instant expiry_min);
+  void start(LeaseId id, Lease& lease, Instant now);
   void schedule_checkpoint(LeaseId id, Lease& lease, Instant now);
   Duration remaining(const Lease& lease, Instant now) const;
   static void spread_pile_ups(const std::vector<Lease*>& leases, std::vector<Mark>& deadlines, Pace& pace);
