@@ -362,7 +362,7 @@ std::string check_rights(const std::vector<Denial>& denials, const std::vector<O
   return {};
 }
 
-std::string check_lease(const Oracle& oracle, const LeaseRecord& lease, double drift, base::Duration grace) {
+std::string check_lease(const Oracle& oracle, const LeaseRecord& lease, double drift) {
   if (lease.let_go > 0) {
     if (oracle.model().get(lease.key, oracle.revision())) return {};
     return "key " + lease.key + " went with lease " + to_string(lease.id) + " though it was written again without it";
@@ -373,7 +373,7 @@ std::string check_lease(const Oracle& oracle, const LeaseRecord& lease, double d
       if (!change.is_delete || change.pair.key != lease.key) continue;
       const base::Instant start = std::max(lease.granted, lease.renewed);
       const double seconds = static_cast<double>(lease.ttl_s) * (1 - drift);
-      const base::Instant least = start + base::Duration(static_cast<int64_t>(seconds * 1e9)) - grace;
+      const base::Instant least = start + base::Duration(static_cast<int64_t>(seconds * 1e9));
       if (transaction.first_applied >= least) return {};
       const auto early = std::chrono::duration<double>(least - transaction.first_applied).count();
       return "lease " + to_string(lease.id) + " of " + to_string(lease.ttl_s) + " s ended " + to_string(early) + " s early";

@@ -28,7 +28,7 @@ std::string check_rights(const std::vector<Denial>& denials, const std::vector<O
                          const std::vector<std::unique_ptr<WatchRecord>>& watches);
 
 // A lease that nobody revoked took its key along no earlier than promised. `drift`: how much faster than the world's a
-// member's clock may run, as a part of 1; `grace`: of renewals that a leader answers which is none any more.
-std::string check_lease(const Oracle& oracle, const LeaseRecord& lease, double drift, base::Duration grace);
+// member's clock may run, as a part of 1.
+std::string check_lease(const Oracle& oracle, const LeaseRecord& lease, double drift);
 
 }  // namespace sim

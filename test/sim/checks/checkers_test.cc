@@ -313,11 +313,11 @@ TEST_CASE("leases: an early end is found") {
     lease.granted = at(900);
     lease.renewed = at(5000);
     lease.revoked = revoked;
-    return sim::check_lease(oracle, lease, 0.01, 100ms);
+    return sim::check_lease(oracle, lease, 0.01);
   };
   CHECK(verdict(15001, false) == "");
-  CHECK(verdict(14850, false) == "");  // a clock that runs fast, a renewal that was late
-  CHECK(verdict(14700, false).find("early") != std::string::npos);
+  CHECK(verdict(14950, false) == "");  // a clock that runs fast
+  CHECK(verdict(14850, false).find("early") != std::string::npos);
   CHECK(verdict(11000, false).find("early") != std::string::npos);
   CHECK(verdict(11000, true) == "");
 
@@ -328,9 +328,9 @@ TEST_CASE("leases: an early end is found") {
   lease.key = "l";
   lease.key_lost = true;
   lease.let_go = 3;
-  CHECK(sim::check_lease(oracle, lease, 0.01, 100ms) == "");
+  CHECK(sim::check_lease(oracle, lease, 0.01) == "");
   CHECK(oracle.record(4, {erase("l", 4)}, at(60000)) == "");
-  CHECK(sim::check_lease(oracle, lease, 0.01, 100ms).find("written again without it") != std::string::npos);
+  CHECK(sim::check_lease(oracle, lease, 0.01).find("written again without it") != std::string::npos);
 }
 
 TEST_CASE("rights: an answer and an event after their end are found") {

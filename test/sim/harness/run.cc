@@ -327,7 +327,7 @@ class Story {
       if (!wrong.empty()) return cluster_.fail("a watch of " + watch->request.ShortDebugString() + ": " + wrong);
     }
     for (const LeaseRecord& lease : history_.leases) {
-      const std::string wrong = check_lease(oracle, lease, kDriftMax, Duration(0));
+      const std::string wrong = check_lease(oracle, lease, kDriftMax);
       if (!wrong.empty()) return cluster_.fail(wrong);
       if (lease.key.empty() || lease.key_lost) continue;
       if (oracle.model().get(lease.key, oracle.revision())) {

@@ -174,7 +174,7 @@ class ProgramRun {
         const std::string violation = check_watch(oracle, *watch, era.history.compaction_asked, 0);
         if (!violation.empty()) deployment_.fail("a watch of " + watch->request.ShortDebugString() + ": " + violation);
       }
-      for (const LeaseRecord& lease : era.history.leases) check(check_lease(oracle, lease, kMemberDriftMax, 0s));
+      for (const LeaseRecord& lease : era.history.leases) check(check_lease(oracle, lease, kMemberDriftMax));
       check(check_lock_holds(era.lock_holds));
     }
     const Oracle* restored = plan_.restore_bump ? &last_era().cluster.oracle() : nullptr;
