@@ -11,8 +11,6 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-constexpr size_t kBodySliceBytes = 64u << 10;  // the stall timeout applies to each slice of a request body
-
 void add_proxy_authorization(const Proxy& proxy, http1::Fields& fields) {
   if (!proxy.authorization.empty()) fields.emplace_back("Proxy-Authorization", proxy.authorization);
 }
@@ -101,9 +99,9 @@ Status HttpClient::why(Status status) { return timed_out_ ? Status(Code::kDeadli
 
 asio::awaitable<Status> HttpClient::write(std::string bytes, base::Duration stall) {
   Status written;
-  for (size_t at = 0; written.ok() && at < bytes.size(); at += kBodySliceBytes) {
+  for (size_t at = 0; written.ok() && at < bytes.size(); at += kWriteSliceBytes) {
     arm(stall);
-    written = co_await stream_->write_all(std::string_view(bytes).substr(at, kBodySliceBytes));
+    written = co_await stream_->write_all(std::string_view(bytes).substr(at, kWriteSliceBytes));
   }
   timers_.disarm(timer_);
   if (!written.ok()) co_return why(std::move(written));
@@ -175,8 +173,8 @@ asio::awaitable<Status> HttpClient::send(const Question* question) {
   }
   const base::Duration stall = question->stall_timeout;
   Status sent = co_await request(question->method, std::move(target), std::move(fields), question->body.size(), stall);
-  for (size_t at = 0; sent.ok() && at < question->body.size(); at += kBodySliceBytes) {
-    std::string slice = question->body.substr(at, kBodySliceBytes);
+  for (size_t at = 0; sent.ok() && at < question->body.size(); at += kWriteSliceBytes) {
+    std::string slice = question->body.substr(at, kWriteSliceBytes);
     sent = co_await write(std::move(slice), stall);
   }
   co_return sent;

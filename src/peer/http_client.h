@@ -21,6 +21,8 @@ namespace peer {
 
 inline constexpr size_t kClientReadBytes = 64 * 1024;    // one read
 inline constexpr size_t kAnswerBodyBytesMax = 64 << 10;  // default bound of a buffered response body
+// A write timeout applies to each slice, so a large message or body may take any time on a link that still moves.
+inline constexpr size_t kWriteSliceBytes = 64 * 1024;
 
 class HttpClient {
  public:

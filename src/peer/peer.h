@@ -35,8 +35,6 @@ inline constexpr int kSnapshotsToMemberMax = 2;                       // databas
 inline constexpr size_t kWriteBytes = 256 * 1024;                     // frames made before the socket is asked again
 inline constexpr size_t kAtOnceBytesMax = 16 * 1024;                  // messages that are sent by who brings them
 inline constexpr auto kRetryStream = std::chrono::milliseconds(100);  // from one attempt to the next
-// The write timeout applies to each slice, so a large message may take any time on a link that still moves.
-inline constexpr size_t kWriteSliceBytes = 64 * 1024;
 inline constexpr auto kPipelineTimeout = std::chrono::seconds(10);  // a POST's answer: applying may hold it up
 inline constexpr auto kSnapshotStall = std::chrono::seconds(30);    // one write of a database
 inline constexpr auto kSnapshotAnswerTimeout = std::chrono::minutes(30);
