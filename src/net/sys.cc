@@ -41,18 +41,13 @@ std::string address_text(const sockaddr* address, socklen_t size) {
   return "@";
 }
 
-void set_keepalive(int fd, int idle_seconds, int interval_seconds, int probes) {
-  const int on = 1;
+void tune_tcp(int fd) {
+  const int on = 1, idle_seconds = 15, interval_seconds = 15, probes = 9;
+  (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
   (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_seconds, sizeof idle_seconds);
   (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_seconds, sizeof interval_seconds);
   (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
-}
-
-void tune_tcp(int fd) {
-  const int on = 1;
-  (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-  set_keepalive(fd, 15, 15, 9);
 }
 
 void raise_descriptor_limit() {
