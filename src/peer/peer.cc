@@ -104,14 +104,15 @@ struct Peer::Writer {
   bool idle() const { return queue.empty() && out.empty(); }
 
   // A leader repeats a probe with every heartbeat. On a slow link the copies would queue up behind the first.
-  bool is_still_sending(const raft::Message& append) {
-    if (append.entries.empty()) return false;
-    const std::pair first(append.term, append.entries.front().index);
-    const bool repeats = first == first_entry && append.entries.back().index <= last_entry && (writing || !idle());
-    if (repeats) return true;
-    first_entry = first;
+  bool is_still_sending(const raft::Message& append) const {
+    return !append.entries.empty() && std::pair(append.term, append.entries.front().index) == first_entry &&
+           append.entries.back().index <= last_entry && (writing || !idle());
+  }
+
+  void record_append(const raft::Message& append) {
+    if (append.entries.empty()) return;
+    first_entry = {append.term, append.entries.front().index};
     last_entry = append.entries.back().index;
-    return false;
   }
 
   void make_frames() {
@@ -295,6 +296,7 @@ void Peer::enqueue(Writer& writer, raft::Message message) {
   if (full && !writer.queue.empty()) return drop(message);
   if (message.type == raft::MessageType::kApp) {
     if (writer.is_still_sending(message)) return;
+    writer.record_append(message);
     const base::Instant now = shared_->now();
     if (may_wait(writer, message)) {
       if (!writer.commit) shared_->timers.arm(writer.commit_due, now + kCommitWait);
