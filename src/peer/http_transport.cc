@@ -131,9 +131,9 @@ bool HttpTransport::is_dialed_by(NodeId id) const {
   return peer != peers_.end() && peer->second->has_writer();
 }
 
-bool HttpTransport::takes_promises(NodeId id) const {
+bool HttpTransport::understands_promises(NodeId id) const {
   const auto peer = peers_.find(id);
-  return peer != peers_.end() && peer->second->takes_promises();
+  return peer != peers_.end() && peer->second->understands_promises();
 }
 
 base::Duration HttpTransport::round_trip(NodeId id) const {
@@ -226,7 +226,7 @@ std::optional<Refusal> HttpTransport::admit_stream(const Request& request, Chann
                      {"cluster-id", base::hex(shared_->us.cluster_id)}});
     return Refusal{412, "to field mismatch", {}, "to"};
   }
-  if (*channel == Channel::kMessage) peers_.at(*from)->set_takes_promises(request.header(kPromisesField) == "1");
+  if (*channel == Channel::kMessage) peers_.at(*from)->set_understands_promises(request.header(kPromisesField) == "1");
   return std::nullopt;
 }
 

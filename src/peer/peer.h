@@ -123,8 +123,10 @@ class Peer : public std::enable_shared_from_this<Peer> {
   // Of the last probe or request for a stream.
   base::Duration round_trip() const { return round_trip_; }
   // As announced for its current message stream. Without that stream, another release may be running at its address.
-  void set_takes_promises(bool takes) { takes_promises_ = takes; }
-  bool takes_promises() const { return takes_promises_ && writers_[static_cast<size_t>(Channel::kMessage)] != nullptr; }
+  void set_understands_promises(bool understands) { understands_promises_ = understands; }
+  bool understands_promises() const {
+    return understands_promises_ && writers_[static_cast<size_t>(Channel::kMessage)] != nullptr;
+  }
 
   void count_received(size_t bytes) { received_bytes_.add(bytes); }
   void count_received_failure();
@@ -169,7 +171,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   size_t url_at_ = 0;
   const bool full_;
   bool closed_ = false;
-  bool takes_promises_ = false;
+  bool understands_promises_ = false;
   std::array<std::shared_ptr<Writer>, 2> writers_;  // by Channel; null: it has no such stream open
   std::deque<raft::Message> pipeline_;
   size_t pipeline_bytes_ = 0;

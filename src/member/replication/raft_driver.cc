@@ -156,7 +156,7 @@ raft::Config RaftDriver::raft_config() const {
   if (environment_.peers != nullptr) {
     // A promise saves a write one round trip, but reads may then wait for a follower's sync. So slow disks get none.
     options.takes_promises = [this](NodeId id) {
-      return environment_.peers->takes_promises(id) && wal_->batch_time() <= 2 * environment_.peers->round_trip(id);
+      return environment_.peers->understands_promises(id) && wal_->batch_time() <= 2 * environment_.peers->round_trip(id);
     };
   }
   options.may_promise = may_precede_leader;

@@ -105,7 +105,7 @@ class SimTransport final : public peer::Transport {
   void send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) override;
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
-  bool takes_promises(base::NodeId) const override { return true; }
+  bool understands_promises(base::NodeId) const override { return true; }
   base::Duration round_trip(base::NodeId) const override { return network_.nominal_round_trip(); }
   void stop(std::function<void()> done) override;
 
