@@ -28,6 +28,8 @@ enum class Severity : uint8_t { kCritical, kWarning, kNote };
 struct HealthCheck {
   std::string_view name;
   Severity severity;
+  // After a restore the other members join one by one, each as a learner first. Meanwhile the check finds a fault.
+  bool fires_while_rejoining = false;
 };
 
 constexpr HealthCheck kHealthChecks[] = {
@@ -44,13 +46,13 @@ constexpr HealthCheck kHealthChecks[] = {
     {"behind_backup", Severity::kCritical},
     {"certificate_expired", Severity::kCritical},
     {"other_cluster", Severity::kCritical},
-    {"member_down", Severity::kCritical},
-    {"member_not_started", Severity::kWarning},
-    {"member_isolated", Severity::kWarning},
+    {"member_down", Severity::kCritical, true},
+    {"member_not_started", Severity::kWarning, true},
+    {"member_isolated", Severity::kWarning, true},
     {"not_serving", Severity::kWarning},
-    {"peer_link_down", Severity::kWarning},
+    {"peer_link_down", Severity::kWarning, true},
     {"leader_disagreement", Severity::kWarning},
-    {"even_voters", Severity::kWarning},
+    {"even_voters", Severity::kWarning, true},
     {"mixed_versions", Severity::kWarning},
     {"incompatible_release", Severity::kWarning},
     {"downgrade_enabled", Severity::kWarning},
@@ -72,9 +74,9 @@ constexpr HealthCheck kHealthChecks[] = {
     {"settings_differ", Severity::kWarning},
     {"settings_ignored", Severity::kWarning},
     {"audit_incomplete", Severity::kWarning},
-    {"wrong_address", Severity::kWarning},
+    {"wrong_address", Severity::kWarning, true},
     {"advertised_url", Severity::kNote},
-    {"learner", Severity::kNote},
+    {"learner", Severity::kNote, true},
     {"repaired", Severity::kNote},
     {"mixed_patch_versions", Severity::kNote},
     {"version_held", Severity::kNote},
@@ -83,9 +85,6 @@ constexpr HealthCheck kHealthChecks[] = {
     {"unchecked", Severity::kNote},
 };
 
-// After a restore the other members join one by one, each as a learner first. Meanwhile these checks find faults.
-constexpr std::string_view kRejoinChecks[] = {
-    "even_voters", "member_down", "member_not_started", "member_isolated", "peer_link_down", "wrong_address", "learner"};
 constexpr int64_t kRejoinSecondsMax = 3600;
 
 constexpr int64_t kClockSkewMsMax = 2000;
@@ -213,7 +212,7 @@ class Assessment {
     finding.set_severity(is_critical ? "critical" : is_note ? "note" : "warning");
     finding.set_where(std::move(where));
     finding.set_what(std::move(what));
-    if (is_recently_restored() && std::ranges::count(kRejoinChecks, check) > 0) {
+    if (is_recently_restored() && known->fires_while_rejoining) {
       advice = "if members are still joining after the recent restore, check again in a minute; otherwise " + advice;
     }
     finding.set_advice(std::move(advice));

@@ -160,7 +160,7 @@ class Health(HealthCase):
             self.assertNotRegex(public, r"127\.0\.0\.1|dbSize|revision")
 
     def test_every_check_in_the_metrics_has_an_alert_rule(self):
-        table = re.findall(r'\{"(\w+)", Severity::k(?:Critical|Warning)\}',
+        table = re.findall(r'\{"(\w+)", Severity::k(?:Critical|Warning)\b',
                            (harness.TOP / "src/member/observe/health_model.cc").read_text())
         rules = (harness.TOP / "packaging/monitoring/alerts.yml").read_text()
         alerted = {name for names in re.findall(r'check=~"([\w|]+)"', rules) for name in names.split("|")}
