@@ -39,6 +39,9 @@ constexpr uint64_t kRecoveredBytesMax = 256u << 20;  // of values recovered from
 
 std::string bucket_begin(Bucket bucket) { return std::string(1, static_cast<char>(bucket)); }
 
+// A restore raises the revision with an empty row.
+bool is_revision_bump(const wire::KeyValue& pair) { return pair.key.empty(); }
+
 // Whether the lost rows may include rows of the buckets `first` to `last`.
 bool may_include(const storage::LostRows& rows, Bucket first, Bucket last) {
   return rows.from < storage::bucket_end(last) && rows.to >= bucket_begin(first);
@@ -125,7 +128,7 @@ class Salvage::Rows final : public storage::bolt::Rows {
     if (keep_older_ && salvage_.unreadable_values_.contains(parsed->revision)) return false;
     wire::KeyValue pair;
     if (!with_values_ && salvage_.cutoffs_.empty()) return true;
-    if (!wire::parse(row_->value(), pair) || pair.key.empty()) return true;  // no key: a restore raised the revision
+    if (!wire::parse(row_->value(), pair) || is_revision_bump(pair)) return true;
     const auto cutoff = salvage_.cutoffs_.find(pair.key);
     if (cutoff != salvage_.cutoffs_.end() && parsed->revision <= cutoff->second.last) {
       if (parsed->revision < cutoff->second.last || !cutoff->second.ends_in_tombstone) return false;
@@ -288,7 +291,7 @@ void Salvage::add_rows(const KnownRows& known) {
                                    [&key](const storage::LostRows& one) { return key >= one.from && key <= one.to; });
     wire::KeyValue pair;
     if (present.contains(key) || rows == lost.end() || !wire::parse(value, pair)) continue;
-    if (pair.key.empty()) {  // A restore raised the revision, with an empty row.
+    if (is_revision_bump(pair)) {
       remains_->add_row(key, std::string());
       continue;
     }
@@ -425,7 +428,7 @@ void Salvage::list_lost_keys(bool keep_older) {
     const auto unreadable = unreadable_values_.find(parsed->revision);
     newest = parsed->revision.main;
     if (unreadable == unreadable_values_.end()) newest_kept = newest;
-    if (pair.key.empty()) continue;  // A restore raised the revision.
+    if (is_revision_bump(pair)) continue;
     if (pair.lease != 0) leases.insert(pair.lease);
     const std::string key(pair.key);
     const bool is_affected = needs_all || names.contains(key) || outdated_.has(key, pair.lease);
