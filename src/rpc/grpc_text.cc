@@ -91,8 +91,6 @@ std::string encode_message(std::string_view text) {
   return out;
 }
 
-std::string decode_message(std::string_view text) { return base::percent_decoded(text); }
-
 std::optional<std::string> content_subtype(std::string_view content_type) {
   if (!content_type.starts_with(kGrpcType)) return std::nullopt;
   if (content_type.size() == kGrpcType.size()) return std::string();

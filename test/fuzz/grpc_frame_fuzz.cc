@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/text/percent.h"
 #include "rpc/grpc_text.h"
 #include "rpc/message_reader.h"
 
@@ -47,8 +48,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   for (char c : encoded) {
     if (c < ' ' || c > '~') std::abort();
   }
-  const std::string decoded = rpc::decode_message(encoded);  // Valid UTF-8 now, so stable.
-  if (rpc::decode_message(rpc::encode_message(decoded)) != decoded) std::abort();
+  const std::string decoded = base::percent_decoded(encoded);  // Valid UTF-8 now, so stable.
+  if (base::percent_decoded(rpc::encode_message(decoded)) != decoded) std::abort();
   (void)rpc::quote(bytes);
   (void)rpc::content_subtype(bytes);
   size_t bad_at = 0;

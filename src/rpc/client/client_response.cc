@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "base/text/percent.h"
 #include "rpc/grpc_text.h"
 
 namespace rpc {
@@ -101,7 +102,7 @@ void ClientResponse::on_header(std::string_view name, std::string_view value) {
     block_.grpc_status = std::string(value);
     block_.has_grpc_status = true;
   } else if (name == "grpc-message") {
-    block_.grpc_message = decode_message(value);
+    block_.grpc_message = base::percent_decoded(value);
   } else if (name == "grpc-encoding") {
     encoding_ = std::string(value);
   }

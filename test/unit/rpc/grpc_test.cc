@@ -1,6 +1,7 @@
 // gRPC on the server: calls, refusals, framing, deadlines, streams, limits, the end. Each runs on one loop and on two.
 #include <doctest/doctest.h>
 
+#include "base/text/percent.h"
 #include "net/spawn.h"
 #include "net/wake.h"
 #include "rpc/grpc_text.h"
@@ -1005,7 +1006,7 @@ TEST_CASE("rpc: texts of timeouts and messages survive both ways") {
     CHECK(back->count() <= ns + ns / 1000000);
   }
   for (const std::string text : {"", "plain", "50%", "caf\xc3\xa9", "a\nb", "\xf0\x9f\x98\x80"}) {
-    CHECK(rpc::decode_message(rpc::encode_message(text)) == text);
+    CHECK(base::percent_decoded(rpc::encode_message(text)) == text);
   }
-  CHECK(rpc::decode_message("%zz%4") == "%zz%4");
+  CHECK(base::percent_decoded("%zz%4") == "%zz%4");
 }
