@@ -13,9 +13,12 @@ namespace sim {
 
 class SimClock final : public base::Clock {
  public:
+  SimClock() = default;
+  explicit SimClock(base::Instant start) : now_(start) {}
   base::Instant now() const override { return now_; }
   int64_t unix_ns() const override { return 1'700'000'000'000'000'000 + now_.time_since_epoch().count(); }
   void set(base::Instant now) { now_ = now; }
+  void advance(base::Duration time) { now_ += time; }
 
  private:
   base::Instant now_{std::chrono::seconds(1)};

@@ -5,20 +5,15 @@
 #include <cstdlib>
 #include <map>
 
+#include "sim/harness/sim_loop.h"
 #include "wire/codec.h"
 
 namespace {
 
 using namespace std::chrono_literals;
 
-struct ManualClock final : base::Clock {
-  base::Instant at{1000s};
-  base::Instant now() const override { return at; }
-  int64_t unix_ns() const override { return 0; }
-};
-
 struct TrafficRig {
-  ManualClock clock;
+  sim::SimClock clock{base::Instant(1000s)};
   member::Traffic traffic{clock};
 
   TrafficRig() { start_polling(); }
@@ -26,7 +21,7 @@ struct TrafficRig {
     traffic.poll([] {});
   }
   void end_window() {
-    clock.at += 2s;
+    clock.advance(2s);
     traffic.end_window();
   }
   void call(std::string_view method, const std::string& request, std::string_view client = "a:1", base::Duration took = 1ms) {
@@ -83,7 +78,7 @@ TEST_CASE("traffic: calls are counted by the folder of their first key, a window
 }
 
 TEST_CASE("traffic: folders are counted only while a client polls") {
-  ManualClock clock;
+  sim::SimClock clock{base::Instant(1000s)};
   member::Traffic traffic(clock);
   const rpc::CallContext context{"/etcdserverpb.KV/Range"};
   wire::RangeRequest request;
@@ -91,7 +86,7 @@ TEST_CASE("traffic: folders are counted only while a client polls") {
   const std::string range = wire::encode(request);
   const auto counted = [&] {
     for (int i = 0; i < 3; ++i) traffic.count({context, range, "", nullptr, base::Status(), 1ms});
-    clock.at += 2s;
+    clock.advance(2s);
     traffic.end_window();
     browsepb::TrafficResponse response;
     traffic.report(response);
@@ -168,7 +163,7 @@ TEST_CASE("traffic: the slowest calls are kept for a minute") {
   for (int i = 1; i <= 100; ++i) rig.call("/etcdserverpb.Maintenance/Hash", "", "c:" + std::to_string(i), i * 1ms);
   CHECK(rig.report().slowest_size() == static_cast<int>(member::Traffic::kSlowMax));
   CHECK(rig.report().slowest(0).client() == "c:100");
-  rig.clock.at += 61s;
+  rig.clock.advance(61s);
   rig.end_window();
   CHECK(rig.report().slowest_size() == 0);
 }

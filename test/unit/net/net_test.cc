@@ -23,6 +23,7 @@
 #include "net/tls/tls.h"
 #include "net/tls/tls_files.h"
 #include "net/wake.h"
+#include "sim/harness/sim_loop.h"
 
 namespace {
 
@@ -107,12 +108,6 @@ void make_certificate(asio::ssl::context& server, asio::ssl::context& client, co
   X509_free(certificate);
   EVP_PKEY_free(key);
 }
-
-struct TestClock final : base::Clock {
-  base::Instant now() const override { return at; }
-  int64_t unix_ns() const override { return 0; }
-  base::Instant at{};
-};
 
 }  // namespace
 
@@ -473,7 +468,7 @@ TEST_CASE("net: closing a stream ends its waits") {
 
 TEST_CASE("net: timers fire in order, can be moved and taken back") {
   asio::io_context io;
-  TestClock clock;
+  sim::SimClock clock;
   net::TimerQueue queue(io, clock);
   static std::vector<int> fired;
   fired.clear();
@@ -495,7 +490,7 @@ TEST_CASE("net: timers fire in order, can be moved and taken back") {
       const int when = i % 5 == 0 ? 300 + i : 1 + (i * 7919) % 211;
       if (when == second && (i % 5 == 0 || i % 3 != 0)) expected.push_back(i);
     }
-    clock.at = base::Instant(std::chrono::seconds(second));
+    clock.set(base::Instant(std::chrono::seconds(second)));
     queue.run_due();
     CHECK(fired.size() == expected.size());
   }

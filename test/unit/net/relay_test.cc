@@ -9,14 +9,9 @@
 #include "base/rng.h"
 #include "net/dns.h"
 #include "net/relay.h"
+#include "sim/harness/sim_loop.h"
 
 namespace {
-
-struct Clock final : base::Clock {
-  base::Instant now() const override { return at; }
-  int64_t unix_ns() const override { return 0; }
-  base::Instant at{std::chrono::hours(1)};
-};
 
 // Both ends of a TCP connection.
 std::pair<net::Socket, net::Socket> connection() {
@@ -48,7 +43,7 @@ struct Setup {
     loop.poll();
   }
 
-  Clock clock;
+  sim::SimClock clock{base::Instant(std::chrono::hours(1))};
   asio::io_context loop{1};
   net::Relay relay{loop, clock};
   net::Socket client, backend;
@@ -134,13 +129,13 @@ TEST_CASE("relay: a reset on one side ends the other") {
 TEST_CASE("relay: the silent ones end when asked for") {
   Setup setup;
   setup.turn();
-  setup.clock.at += std::chrono::seconds(10);
+  setup.clock.advance(std::chrono::seconds(10));
   REQUIRE(::send(setup.client.fd(), "x", 1, 0) == 1);
   setup.turn();
-  setup.relay.close_quiet(setup.clock.at - std::chrono::seconds(1));
+  setup.relay.close_quiet(setup.clock.now() - std::chrono::seconds(1));
   CHECK(setup.relay.pairs() == 1);
-  setup.clock.at += std::chrono::seconds(10);
-  setup.relay.close_quiet(setup.clock.at - std::chrono::seconds(1));
+  setup.clock.advance(std::chrono::seconds(10));
+  setup.relay.close_quiet(setup.clock.now() - std::chrono::seconds(1));
   CHECK(setup.relay.pairs() == 0);
   CHECK(ended(setup.client.fd()));
   char byte = 0;

@@ -5,6 +5,7 @@
 #include "net/spawn.h"
 #include "net/wake.h"
 #include "rpc/grpc_text.h"
+#include "sim/harness/sim_loop.h"
 #include "unit/rpc/test_client.h"
 
 using rpc::gzip;
@@ -138,19 +139,14 @@ TEST_CASE("rpc: many calls on one connection are answered each with its own, wha
 
 TEST_CASE("rpc: who reads does not stand behind all who write") {
   // Each write takes 50 us, and nothing else takes any time.
-  struct HandClock final : base::Clock {
-    base::Instant now() const override { return at; }
-    int64_t unix_ns() const override { return 0; }
-    base::Instant at = base::RealClock().now();
-  };
   constexpr int kWriters = 100;
   World world;
-  HandClock clock;
+  sim::SimClock clock(base::RealClock().now());
   auto server = world.make_server(rpc::ServerOptions(), &clock);
   int written = 0, written_before = 0;
   std::function<void()> on_write;
   const auto put = [&](rpc::UnaryCall call) {
-    clock.at += std::chrono::microseconds(50);
+    clock.advance(std::chrono::microseconds(50));
     ++written;
     if (on_write) on_write();
     call.finish("");

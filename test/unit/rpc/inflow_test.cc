@@ -10,19 +10,13 @@
 #include <string>
 #include <vector>
 
+#include "sim/harness/sim_loop.h"
 #include "unit/rpc/test_client.h"
 
 namespace inflow_test {
 namespace {
 
 using namespace std::chrono_literals;
-
-// It is behind the real time, so that timers fire as soon as they are due.
-struct SteppedClock final : base::Clock {
-  base::Instant now() const override { return at; }
-  int64_t unix_ns() const override { return 0; }
-  base::Instant at = base::RealClock().now() - 1min;
-};
 
 struct Sender {
   std::unique_ptr<rpc_test::Client> client;
@@ -60,8 +54,8 @@ struct InflowRig {
     while (!has_fired) world.turn();
   }
   void run_for(base::Duration time, base::Duration step = 100ms) {
-    for (const base::Instant end = clock.at + time; clock.at < end;) {
-      clock.at += step;
+    for (const base::Instant end = clock.now() + time; clock.now() < end;) {
+      clock.advance(step);
       fire_due_timers();
       for (Sender& sender : senders) {
         if (sender.bytes_per_step > 0) sender.client->send(sender.id, std::string(sender.bytes_per_step, 'q'));
@@ -70,7 +64,7 @@ struct InflowRig {
     }
   }
 
-  SteppedClock clock;
+  sim::SimClock clock{base::RealClock().now() - 1min};  // behind the real time, so that timers fire as soon as they are due
   rpc_test::World world;
   rpc::ServerOptions options;
   const std::shared_ptr<rpc::MemoryBudget> budget = std::make_shared<rpc::MemoryBudget>(size_t{16} << 20);
@@ -118,7 +112,7 @@ TEST_CASE("inflow: a stalled client is not closed if its memory would help nobod
   rig.upload(kAboveReserveBytes, 100'000);
   const Sender& stalled = rig.upload(200'000, 100'000);
   rig.run_for(2 * rpc::kStallTime);
-  CHECK(rig.budget->starved_at().load() > rig.clock.at - 1s);
+  CHECK(rig.budget->starved_at().load() > rig.clock.now() - 1s);
   CHECK_FALSE(stalled.client->ended);
 }
 
