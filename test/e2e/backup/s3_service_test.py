@@ -5,7 +5,6 @@ endpoint, also those of STS, the container agent and instance metadata, is a moc
 import base64
 import json
 import os
-import select
 import socket
 import tempfile
 import threading
@@ -20,6 +19,7 @@ from harness.certificates import Authority
 from harness.etcdutl import utl
 from harness.object_store_driver import Store
 from harness.s3_mock import KEY_ID, SECRET, Bucket
+from harness.splice import splice
 
 LARGE = os.urandom(17 << 20)  # three parts
 NO_KEYS = {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""}
@@ -233,12 +233,8 @@ class Routes(BucketCase):
             return 407, ""
         with socket.create_connection(self.bucket.server.server_address) as service:
             request.wfile.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
-            other = {service: request.connection, request.connection: service}
-            while True:
-                for ready in select.select(list(other), [], [])[0]:
-                    if not (data := ready.recv(1 << 16)):
-                        return None
-                    other[ready].sendall(data)
+            splice(request.connection, service)
+        return None
 
     def test_https_proxy(self):
         ca_file, proxy = self.use_tls(), self.enter(Server(self.tunnel))

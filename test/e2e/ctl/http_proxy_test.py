@@ -8,8 +8,7 @@ import threading
 import unittest
 
 import harness
-
-SECONDS_MAX = 20
+from harness.splice import splice
 
 
 class Proxy:
@@ -38,17 +37,7 @@ class Proxy:
             if not self.answer.startswith(b"HTTP/1.1 200"):
                 return
             with socket.create_connection(self.target) as server:
-                back = threading.Thread(target=self.forward, args=[server, client], daemon=True)
-                back.start()
-                self.forward(client, server)
-                back.join(SECONDS_MAX)
-
-    @staticmethod
-    def forward(source, sink):
-        with contextlib.suppress(OSError):
-            while data := source.recv(1 << 16):
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_WR)
+                splice(client, server)
 
 
 class BehindAProxy(unittest.TestCase):

@@ -7,18 +7,7 @@ import socketserver
 import threading
 
 import harness
-
-
-def copy(source, target):
-    try:
-        while data := source.recv(65536):
-            target.sendall(data)
-    except OSError:
-        pass
-    try:
-        target.shutdown(socket.SHUT_RDWR)
-    except OSError:
-        pass
+from harness.splice import splice
 
 
 class Relay(socketserver.BaseRequestHandler):
@@ -38,8 +27,7 @@ class Relay(socketserver.BaseRequestHandler):
                 if b" /raft" not in first.split(b"\r\n")[0]:  # Only the first request of a connection is examined.
                     first = first.replace(b"\r\n", b"\r\nConnection: close\r\n", 1)
                 member.sendall(first)
-                threading.Thread(target=copy, args=(self.request, member), daemon=True).start()
-                copy(member, self.request)
+                splice(self.request, member)
         except OSError:
             pass
 

@@ -7,15 +7,9 @@ import struct
 import threading
 
 from harness.raw_grpc import DATA, END_STREAM, GOAWAY, HEADERS, PREFACE, RST_STREAM, frame
+from harness.splice import shut
 
 INTERNAL_ERROR, CANCEL = 2, 8
-
-
-def shut(one):
-    try:
-        one.shutdown(socket.SHUT_RDWR)
-    except OSError:
-        pass
 
 
 class Direction:

@@ -11,6 +11,7 @@ import unittest
 
 import harness
 from harness import Cluster, wait_until
+from harness.splice import splice
 
 # These depend on the machine that runs the tests.
 MACHINE_DEPENDENT = {"slow_disk", "disk_nearly_full"}
@@ -52,19 +53,15 @@ class Forwarder(socketserver.ThreadingTCPServer):
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def finish_request(self, request, _):
-        def pump(source, sink, data):
-            with contextlib.suppress(OSError):
-                while (data := data or source.recv(65536)) and (self.blocked is None or self.blocked not in head):
-                    while (held := self.held) is not None and held in head:
-                        time.sleep(0.05)
-                    sink.sendall(data)
-                    data = b""
-            with contextlib.suppress(OSError):
-                sink.shutdown(socket.SHUT_RDWR)
+        def may_pass():
+            if (blocked := self.blocked) is not None and blocked in head:
+                return False
+            while (held := self.held) is not None and held in head:
+                time.sleep(0.05)
+            return True
         with contextlib.suppress(OSError), socket.create_connection(self.target) as server:
-            head = request.recv(65536)
-            threading.Thread(target=pump, args=(request, server, head), daemon=True).start()
-            pump(server, request, b"")
+            head = request.recv(65536, socket.MSG_PEEK)
+            splice(request, server, may_pass)
 
     def __exit__(self, *_):
         self.held = None

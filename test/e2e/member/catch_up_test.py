@@ -10,6 +10,7 @@ from pathlib import Path
 import harness
 from harness import Cluster, wait_until
 from harness.lagging_member import FLAGS, Writer, compacted_to
+from harness.splice import splice
 
 
 class SnapshotGate:
@@ -33,19 +34,9 @@ class SnapshotGate:
                     self.holding.set()
                     self.opened.wait()
                 with socket.create_connection(("127.0.0.1", self.target)) as server:
-                    threading.Thread(target=self.copy, args=(client, server), daemon=True).start()
-                    self.copy(server, client)
+                    splice(client, server)
             except OSError:
                 pass
-
-    @staticmethod
-    def copy(source, sink):
-        try:
-            while data := source.recv(1 << 20):
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_WR)
-        except OSError:
-            pass
 
 
 def make_leader(cluster, member):
