@@ -65,7 +65,7 @@ STATIC_SAMPLE = "$(ON_STATIC) test/e2e/api/kv_test.py KeyValue" "$(ON_STATIC) te
 SAN_ENV = $(if $(SAN),SANITIZER=$(SAN) UBSAN_OPTIONS=print_stacktrace=1 \
   ASAN_OPTIONS=detect_stack_use_after_return=1:strict_string_checks=1:check_initialization_order=1 \
   TSAN_OPTIONS=suppressions=$(abspath test/tsan.txt):history_size=4:second_deadlock_stack=1)
-E2E_ENV = $(SAN_ENV) ETCD_BIN=$(abspath $(OUT)/bin) \
+E2E_ENV = $(SAN_ENV) PYTHONPATH=$(abspath test/e2e) ETCD_BIN=$(abspath $(OUT)/bin) \
   ETCD_TEST_PROGRAMS=$(abspath $(OUT)/test) ETCD_REFERENCE=$(abspath $(REFERENCE)/bin)
 
 .PHONY: test test-programs check tidy lint unit script e2e e2e-zones e2e-static
@@ -194,7 +194,7 @@ rewriting: all  ## overwrite values of 10 KB while the member is killed: SECONDS
 	  $(if $(SEED),--seed $(SEED)) $(ARGS)
 failpoints:  ## a build with etcd's failpoints in build/failpoints, and their tests
 	@$(MAKE) --no-print-directory FAILPOINTS=1 all
-	@ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/storage/failpoints.py
+	@$(E2E_ENV) ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/storage/failpoints.py
 
 # --- comparison with real etcd ---
 .PHONY: reference test-acceptance interop interop-quick twins raft-scripts fresh-machine
@@ -229,6 +229,6 @@ bench-instructions: deps-bench  ## instructions per Range and per Put, counted b
 	@$(MAKE) --no-print-directory all
 	@$(E2E_ENV) test/bench/instructions
 fresh-machine: deps-interop  ## the README's commands in a bare Debian, the package in a booted one (debootstrap; needs root)
-	@test/e2e/interop/interop_fresh_machine.py
+	@PYTHONPATH=$(abspath test/e2e) test/e2e/interop/interop_fresh_machine.py
 	@$(MAKE) --no-print-directory deb
 	@$(E2E_ENV) test/e2e/interop/interop_service.py

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures the speed of self-repair on three members. Not a test.
 
-usage: test/e2e/lifecycle/repair_speed.py [heal|wipe|replace|scrub] [MEGABYTES [VALUE_BYTES]]   heal, 1000 and 10000 by default
+usage: PYTHONPATH=test/e2e test/e2e/lifecycle/repair_speed.py [heal|wipe|replace|scrub] [MEGABYTES [VALUE_BYTES]]
+       heal, 1000 and 10000 by default
 
   heal     a follower's store is damaged: the time until it serves again
   wipe     a follower with --initial-cluster-state auto loses its volume: the time until it has all data, and until it votes
