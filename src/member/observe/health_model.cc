@@ -121,6 +121,7 @@ constexpr const char* kOnlyCopyAdvice =
 constexpr const char* kDisputeAdvice =
     "no majority agrees: start any member that is down; otherwise see recovery.md#no-majority-agrees in the manual";
 
+// Unlike base::size_text, it keeps the tenths and rounds down, so that a store just below its quota does not look full.
 std::string size_text(int64_t bytes) {
   int64_t tenths = std::max<int64_t>(bytes, 0) / 100;
   for (const char* unit : {" kB", " MB", " GB"}) {
