@@ -35,8 +35,6 @@ inline constexpr int kSnapshotsToMemberMax = 2;                       // databas
 inline constexpr size_t kWriteBytes = 256 * 1024;                     // frames made before the socket is asked again
 inline constexpr size_t kAtOnceBytesMax = 16 * 1024;                  // messages that are sent by who brings them
 inline constexpr auto kRetryStream = std::chrono::milliseconds(100);  // from one attempt to the next
-// The write timeout applies to each slice, so a large message may take any time on a link that still moves.
-inline constexpr size_t kWriteSliceBytes = 64 * 1024;
 inline constexpr auto kPipelineTimeout = std::chrono::seconds(10);  // a POST's answer: applying may hold it up
 inline constexpr auto kSnapshotStall = std::chrono::seconds(30);    // one write of a database
 inline constexpr auto kSnapshotAnswerTimeout = std::chrono::minutes(30);
@@ -125,8 +123,10 @@ class Peer : public std::enable_shared_from_this<Peer> {
   // Of the last probe or request for a stream.
   base::Duration round_trip() const { return round_trip_; }
   // As announced for its current message stream. Without that stream, another release may be running at its address.
-  void set_takes_promises(bool takes) { takes_promises_ = takes; }
-  bool takes_promises() const { return takes_promises_ && writers_[static_cast<size_t>(Channel::kMessage)] != nullptr; }
+  void set_understands_promises(bool understands) { understands_promises_ = understands; }
+  bool understands_promises() const {
+    return understands_promises_ && writers_[static_cast<size_t>(Channel::kMessage)] != nullptr;
+  }
 
   void count_received(size_t bytes) { received_bytes_.add(bytes); }
   void count_received_failure();
@@ -171,7 +171,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   size_t url_at_ = 0;
   const bool full_;
   bool closed_ = false;
-  bool takes_promises_ = false;
+  bool understands_promises_ = false;
   std::array<std::shared_ptr<Writer>, 2> writers_;  // by Channel; null: it has no such stream open
   std::deque<raft::Message> pipeline_;
   size_t pipeline_bytes_ = 0;

@@ -1,9 +1,11 @@
 // gRPC on the server: calls, refusals, framing, deadlines, streams, limits, the end. Each runs on one loop and on two.
 #include <doctest/doctest.h>
 
+#include "base/text/percent.h"
 #include "net/spawn.h"
 #include "net/wake.h"
 #include "rpc/grpc_text.h"
+#include "sim/harness/sim_loop.h"
 #include "unit/rpc/test_client.h"
 
 using rpc::gzip;
@@ -137,19 +139,14 @@ TEST_CASE("rpc: many calls on one connection are answered each with its own, wha
 
 TEST_CASE("rpc: who reads does not stand behind all who write") {
   // Each write takes 50 us, and nothing else takes any time.
-  struct HandClock final : base::Clock {
-    base::Instant now() const override { return at; }
-    int64_t unix_ns() const override { return 0; }
-    base::Instant at = base::RealClock().now();
-  };
   constexpr int kWriters = 100;
   World world;
-  HandClock clock;
+  sim::SimClock clock(base::RealClock().now());
   auto server = world.make_server(rpc::ServerOptions(), &clock);
   int written = 0, written_before = 0;
   std::function<void()> on_write;
   const auto put = [&](rpc::UnaryCall call) {
-    clock.at += std::chrono::microseconds(50);
+    clock.advance(std::chrono::microseconds(50));
     ++written;
     if (on_write) on_write();
     call.finish("");
@@ -1005,7 +1002,7 @@ TEST_CASE("rpc: texts of timeouts and messages survive both ways") {
     CHECK(back->count() <= ns + ns / 1000000);
   }
   for (const std::string text : {"", "plain", "50%", "caf\xc3\xa9", "a\nb", "\xf0\x9f\x98\x80"}) {
-    CHECK(rpc::decode_message(rpc::encode_message(text)) == text);
+    CHECK(base::percent_decoded(rpc::encode_message(text)) == text);
   }
-  CHECK(rpc::decode_message("%zz%4") == "%zz%4");
+  CHECK(base::percent_decoded("%zz%4") == "%zz%4");
 }
