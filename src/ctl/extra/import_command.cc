@@ -14,6 +14,7 @@
 #include "ctl/extra/readable.h"
 #include "ctl/extra/records.h"
 #include "ctl/extra/snapshot_pairs.h"
+#include "ctl/interrupts.h"
 #include "net/run_until.h"
 #include "rpc/client/client_response.h"
 #include "wire/etcd_errors.h"
@@ -52,9 +53,9 @@ struct ImportOptions {
 // The writes of one transaction. No key occurs twice.
 using ImportBatch = std::vector<mvccpb::KeyValue>;
 
-// A transaction is retried when its outcome is unknown, and the first attempt may still arrive after later writes. So it
-// requires that each key is as it was read, which is the pair's mod_revision, and it has a fence as soon as one of the imported
-// keys exists. Both need the permission to read.
+// A transaction whose outcome is unknown may still arrive after later writes. So it requires that each key is as it was read,
+// which is the pair's mod_revision, and it has a fence as soon as one of the imported keys exists. Both need the permission to
+// read. Only a transaction with a fence is retried.
 struct ImportWrite {
   ImportBatch pairs;
   int conflicts = 0;  // how often those conditions have failed; at kWriteConflictsMax the write has none
@@ -67,7 +68,7 @@ struct ImportWrites {
   size_t in_flight = 0;
   std::vector<ImportWrite> too_large;   // refused for their size; to be split and sent again
   std::vector<ImportWrite> conflicted;  // to be compared and sent again
-  std::vector<ImportWrite> unanswered;  // the same, once their fence is broken
+  std::vector<ImportWrite> unanswered;  // the same, if they have a fence and once it is broken
   WriteFence fence;
   Status failure;  // the first other error
 
@@ -83,6 +84,12 @@ bool exceeds_request_limits(const Status& status) {
 
 bool is_worth_retrying(const Status& status) {
   return status.code() == base::Code::kUnavailable || rpc::is_stream_reset(status);
+}
+
+// The fence of earlier writes if there is one, or else a key of the batch that existed when it was read.
+WriteFence choose_fence(const WriteFence& earlier, const ImportBatch& pairs) {
+  const auto existing = std::ranges::find_if(pairs, [](const mvccpb::KeyValue& pair) { return pair.mod_revision() != 0; });
+  return earlier.is_set() || existing == pairs.end() ? earlier : WriteFence(*existing);
 }
 
 class Import {
@@ -193,9 +200,8 @@ class Import {
       put.set_key(pair.key());
       put.set_value(pair.value());
     }
-    write.fence = is_guarded ? writes_->fence : WriteFence();
+    write.fence = is_guarded ? choose_fence(writes_->fence, write.pairs) : WriteFence();
     write.fence.guard(request);
-    const client::Retry retry = write.fence.is_set() ? client::Retry::kWrite : client::Retry::kRead;
     std::string bytes = request.SerializeAsString();
     auto done = [writes = writes_, write = std::move(write), request = std::move(request),
                  is_guarded](const Result<std::string>& result) {
@@ -206,14 +212,14 @@ class Import {
         writes->too_large.push_back(write);
       } else if (result.ok() && !response.succeeded() && is_guarded) {
         writes->conflicted.push_back(write);
-      } else if (write.fence.is_set() && is_worth_retrying(result.status()) && write.retries < kImportRetriesMax) {
+      } else if (is_worth_retrying(result.status()) && write.retries < kImportRetriesMax) {
         writes->unanswered.push_back(write);
       } else if (writes->failure.ok()) {
         writes->failure = with_key_in_error(result.status(), write.pairs.size() == 1 ? write.pairs[0].key() : std::string());
       }
     };
     ++writes_->in_flight;
-    connection_.client->unary("/etcdserverpb.KV/Txn", std::move(bytes), retry, std::nullopt, std::move(done));
+    connection_.client->unary("/etcdserverpb.KV/Txn", std::move(bytes), client::Retry::kWrite, std::nullopt, std::move(done));
     if (connection_.loop.stopped()) connection_.loop.restart();
     connection_.loop.poll();
   }
@@ -238,13 +244,24 @@ class Import {
     return status;
   }
 
-  Status break_fence(const WriteFence& fence) {
-    const etcdserverpb::TxnRequest request = fence.breaking_request();
+  Status invalidate_and_retry(ImportWrite write) {
+    const etcdserverpb::TxnRequest request = write.fence.breaking_request();
     etcdserverpb::TxnResponse response;
-    const Status status =
-        connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, connection_.deadline(setup_), response);
-    if (status.ok()) writes_->fence.observe(request, response);
-    return status;
+    const Status status = call_repeatable(request, response);
+    if (!status.ok()) return status;
+    writes_->fence.observe(request, response);
+    ++write.retries;
+    return compare_and_send(std::move(write));
+  }
+
+  // For an unanswered write without a fence. If only its response was lost, nothing is left that could arrive late.
+  Status confirm_applied(ImportBatch& pairs) {
+    ImportBatch missing;
+    if (Status status = select_changed(pairs, missing); !status.ok() || missing.empty()) return status;
+    return Status(base::Code::kUnavailable,
+                  "the write of key " + escape_name(missing[0].key()) +
+                      " got no response and may still be applied. It was not repeated, because it cannot be invalidated and "
+                      "could undo later changes. Run the import again once the connection is stable");
   }
 
   // Waits until at most `count` transactions are in flight, one has failed, or none completes within --command-timeout.
@@ -252,9 +269,8 @@ class Import {
     while (writes_->failure.ok() && (writes_->in_flight > count || writes_->has_writes_to_repeat())) {
       for (ImportWrite& write : std::exchange(writes_->too_large, {})) split_and_send(std::move(write));
       for (ImportWrite& write : std::exchange(writes_->unanswered, {})) {
-        if (Status status = break_fence(write.fence); !status.ok()) return status;
-        ++write.retries;
-        if (Status status = compare_and_send(std::move(write)); !status.ok()) return status;
+        const Status status = write.fence.is_set() ? invalidate_and_retry(std::move(write)) : confirm_applied(write.pairs);
+        if (!status.ok()) return status;
       }
       for (ImportWrite& write : std::exchange(writes_->conflicted, {})) {
         ++write.conflicts;
@@ -301,10 +317,19 @@ class Import {
   Status read_current(std::span<const mvccpb::KeyValue> pairs, etcdserverpb::TxnResponse& response) {
     etcdserverpb::TxnRequest request;
     for (const mvccpb::KeyValue& pair : pairs) request.add_success()->mutable_request_range()->set_key(pair.key());
-    const Status status =
-        connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, connection_.deadline(setup_), response);
+    const Status status = call_repeatable(request, response);
     if (!status.ok() || response.responses_size() == request.success_size()) return status;
     return Status(base::Code::kInternal, "the response to a transaction has the wrong number of results");
+  }
+
+  // Also retries after a stream reset, within --command-timeout.
+  Status call_repeatable(const etcdserverpb::TxnRequest& request, etcdserverpb::TxnResponse& response) {
+    const client::Client::Deadline deadline = connection_.deadline(setup_);
+    for (;;) {
+      const Status status = connection_.client->call("/etcdserverpb.KV/Txn", request, client::Retry::kRead, deadline, response);
+      if (!is_worth_retrying(status) || connection_.clock.now() + kOutageRetryPause >= *deadline) return status;
+      (void)net::run_until(connection_.loop, [] { return false; }, kOutageRetryPause);
+    }
   }
 
   void show(const mvccpb::KeyValue& pair, const std::string* before) const {

@@ -5,7 +5,7 @@ import json
 import unittest
 
 import harness
-from harness.faulty_relay import FaultyRelay
+from harness.faulty_relay import INTERNAL_ERROR, FaultyRelay, shut
 
 
 def records(pairs):
@@ -45,6 +45,7 @@ class Import(unittest.TestCase):
 
     def test_a_write_that_arrives_after_its_retry_changes_nothing(self):
         with harness.Member() as member, FaultyRelay(member) as relay:
+            member.ctl("put", "k", "earlier")
             deliver = relay.delay_request(b"imported")
             harness.ctl("import", "--command-timeout=30s", endpoint=relay.client_url, stdin=records([("k", "imported")]))
             self.assertEqual(contents(member), {"k": "imported"})
@@ -63,6 +64,37 @@ class Import(unittest.TestCase):
                     member.ctl("del", "k")
                     deliver()
                     self.assertEqual(contents(member), {"a": "first"})
+
+    def assert_not_repeated(self, relay, *flags):
+        deliver = relay.delay_request(b"imported")
+        done = harness.ctl("import", "--command-timeout=30s", *flags, endpoint=relay.client_url, check=False,
+                           stdin=records([("k", "imported")]))
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("key k got no response and may still be applied", done.stderr)
+        return deliver
+
+    def test_an_unanswered_write_to_an_empty_destination_is_not_repeated(self):
+        with harness.Member() as member, FaultyRelay(member) as relay:
+            deliver = self.assert_not_repeated(relay)
+            self.assertEqual(contents(member), {})
+            deliver()
+            self.assertEqual(contents(member), {"k": "imported"})
+
+    def test_a_first_write_that_loses_only_its_response(self):
+        with harness.Member() as member, FaultyRelay(member) as relay:
+            def lose_response(link, stream, payload):
+                if b"imported" in payload and link is relay.links[0]:
+                    link.responses.hold()
+                    relay.on_response_end = lambda answered, _: answered is link and shut(link.client)
+            relay.on_request_data = lose_response
+            harness.ctl("import", "--command-timeout=30s", endpoint=relay.client_url, stdin=records([("k", "imported")]))
+            self.assertEqual(json.loads(member.ctl("get", "k", "-w", "json").stdout)["kvs"][0]["version"], 1)
+
+    def test_a_read_whose_stream_is_reset(self):
+        with harness.Member() as member, FaultyRelay(member) as relay:
+            relay.on_request_data = lambda link, stream, payload: stream == 1 and link.reset_stream(stream, INTERNAL_ERROR)
+            harness.ctl("import", "--command-timeout=30s", endpoint=relay.client_url, stdin=records([("k", "imported")]))
+            self.assertEqual(contents(member), {"k": "imported"})
 
     def test_a_key_that_changes_between_the_read_and_the_write(self):
         with harness.Member() as member, FaultyRelay(member) as relay:
@@ -86,6 +118,8 @@ class Import(unittest.TestCase):
             self.assertEqual(contents(member, "--user=root:p"), pairs)
             self.assertIn("permission denied", member.ctl("--user=writer:p", "import", "--dry-run", check=False,
                                                           stdin=records([("k", "v")])).stderr)
+            with FaultyRelay(member) as relay:
+                self.assert_not_repeated(relay, "--user=writer:p")
 
 
 if __name__ == "__main__":
