@@ -20,14 +20,20 @@ namespace {
 constexpr std::string_view kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 constexpr std::chrono::milliseconds kCheckInterval(500);  // between checks for a due renewal, and between its repetitions
 constexpr int kKeepAlivesPerTtl = 3;
-constexpr size_t kLinesMax = 8;
+constexpr int kUsableTtlDivisorMax = 10;
+constexpr size_t kLinesMax = kKeepAlivesPerTtl * kUsableTtlDivisorMax;  // one TTL of renewals at the highest rate
 constexpr int64_t kTtlSecondsMax = 9'000'000'000;  // etcd's maximum; fits into nanoseconds
 
 }  // namespace
 
+base::Duration usable_ttl(base::Duration ttl, base::Duration round_trip) {
+  return std::max(ttl - round_trip, ttl / kUsableTtlDivisorMax);
+}
+
 void LeaseKeeper::start(std::optional<base::Duration> first_response_timeout, OnRenewed on_renewed) {
   on_renewed_ = std::move(on_renewed);
   next_renewal_ = clock_.now();
+  repeat_interval_ = kCheckInterval;
   if (first_response_timeout) deadline_ = next_renewal_ + *first_response_timeout;
   renew_if_due();
 }
@@ -44,6 +50,8 @@ void LeaseKeeper::renew_if_due() {
 }
 
 void LeaseKeeper::request_renewal(base::Instant now) {
+  last_asked_at_ = now;
+  next_renewal_ = now + repeat_interval_;
   if (!lines_.empty() && !lines_.back()->asked_at) {
     lines_.back()->asked_at = now;
     net::spawn(loop_.get_executor(), "keep-alive request", send(lines_.back()->stream));
@@ -116,12 +124,14 @@ void LeaseKeeper::on_response(const std::shared_ptr<Line>& line, const LeaseKeep
   const base::Duration ttl = std::chrono::seconds(std::min<int64_t>(response.ttl(), kTtlSecondsMax));
   renewed_at_ = *std::exchange(line->asked_at, std::nullopt);
   while (lines_.front() != line) close(lines_.front());
-  const bool awaits_later_renewal = lines_.size() > 1;
-  if (awaits_later_renewal) close(line);
-  next_renewal_ = renewed_at_ + ttl / kKeepAlivesPerTtl;
+  if (lines_.size() > 1) close(line);
+  round_trip_ = now - renewed_at_;
+  const base::Duration interval = usable_ttl(ttl, round_trip_) / kKeepAlivesPerTtl;
+  repeat_interval_ = std::min<base::Duration>(interval, kCheckInterval);
+  next_renewal_ = std::max(renewed_at_ + interval, last_asked_at_ + repeat_interval_);
   if (deadline_) deadline_ = now + ttl;
   if (!on_renewed_(response)) stopped_ = true;
-  if (!stopped_ && !awaits_later_renewal) renew_if_due();
+  if (!stopped_) renew_if_due();
 }
 
 }  // namespace client

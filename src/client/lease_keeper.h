@@ -1,5 +1,6 @@
-// Keeps one lease alive: renews it after a third of its TTL, and repeats that twice a second until there is a response. Each
-// repetition gets a stream of its own, so it reaches another endpoint if one hangs, and earlier ones may still be answered.
+// Keeps one lease alive: renews it after a third of its usable TTL, and repeats that at least twice a second until there is a
+// response. Each repetition gets a stream of its own, so it reaches another endpoint if one hangs, and earlier ones may still
+// be answered. On a slow link, several renewals are therefore in flight all the time.
 // Owner: the client's loop. Source of behaviour: etcd client/v3 lease.go, which stays on one stream.
 #pragma once
 
@@ -23,6 +24,9 @@ namespace client {
 
 class Client;
 
+// What is left of the TTL when the response to a renewal arrives, but at least a tenth of it.
+base::Duration usable_ttl(base::Duration ttl, base::Duration round_trip);
+
 class LeaseKeeper {
  public:
   // Returns false to stop renewing.
@@ -38,6 +42,8 @@ class LeaseKeeper {
   void start(std::optional<base::Duration> first_response_timeout, OnRenewed on_renewed);
   // When the last renewal that succeeded was sent. The lease cannot expire until one TTL after that.
   base::Instant renewed_at() const { return renewed_at_; }
+  // How long that renewal took; 0 before the first response.
+  base::Duration round_trip() const { return round_trip_; }
   void stop() { stopped_ = true; }
   // Whether renewing has ended: it was stopped, or the lease is lost.
   bool stopped() const { return stopped_; }
@@ -63,7 +69,8 @@ class LeaseKeeper {
   const base::Clock& clock_;
   const int64_t id_;
   OnRenewed on_renewed_;
-  base::Instant next_renewal_{}, renewed_at_{};
+  base::Instant next_renewal_{}, last_asked_at_{}, renewed_at_{};
+  base::Duration round_trip_{0}, repeat_interval_{0};
   std::optional<base::Instant> deadline_;
   std::deque<std::shared_ptr<Line>> lines_;  // the oldest renewal first; a line without one is alone
   asio::steady_timer timer_;

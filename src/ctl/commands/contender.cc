@@ -21,6 +21,7 @@ namespace {
 constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn", kRange = "/etcdserverpb.KV/Range";
 
 constexpr int64_t kReliedTtlSecondsMax = 4'000'000'000;  // above a third of etcd's maximum; deadlines cannot overflow
+constexpr base::Duration kKillMarginMax = std::chrono::seconds(1);
 
 Status interrupted() { return Status(Code::kCancelled, "context canceled"); }
 
@@ -66,6 +67,17 @@ Status Contender::wait_for_fresh_lease() {
   net::run_until(connection_.loop, [&] { return lease_ends() > fresh_until || interrupts_.interrupted() || lost(); });
   if (interrupts_.interrupted()) return interrupted();
   return lost() ? Status(Code::kUnknown, kind_ + ": session is expired") : Status();
+}
+
+// The command must be gone before its lease can end. With a TTL of 10 s:
+//
+//   0 ............ 3.3 ............ 8 ....... 9.5 ....... 10
+//   renewal sent   next one due     SIGTERM   SIGKILL     the lease can end
+//
+// A slow link shortens the time to the next renewal and the grace period, but never the margin after SIGKILL.
+cli::GuardedChild::Deadlines Contender::command_deadlines() const {
+  const base::Instant kill_at = lease_ends() - std::min(ttl_ / 20, kKillMarginMax);
+  return {kill_at - std::min(client::usable_ttl(ttl_, round_trip()) / 20 * 3, kGraceMax), kill_at};
 }
 
 bool Contender::hold_until_interrupted() {

@@ -13,6 +13,7 @@
 #include <memory>
 #include <string>
 
+#include "cli/guarded_child.h"
 #include "client/lease_keeper.h"
 #include "client/watch_client.h"
 #include "ctl/interrupts.h"
@@ -23,6 +24,7 @@ namespace ctl {
 class Contender {
  public:
   static constexpr int64_t kTtlSecondsDefault = 60;
+  static constexpr base::Duration kGraceMax = std::chrono::seconds(10);  // between SIGTERM and SIGKILL for a holder's command
 
   // `kind` is "mutex" or "election", for error messages.
   Contender(Setup& setup, Connection& connection, Interrupts& interrupts, std::string kind)
@@ -47,6 +49,10 @@ class Contender {
   base::Duration ttl() const { return ttl_; }
   // The lease cannot expire before this time. REQUIRES: acquire() succeeded.
   base::Instant lease_ends() const { return std::max(granted_at_, keeper_->renewed_at()) + ttl_; }
+  // Of the last renewal that succeeded. REQUIRES: acquire() succeeded.
+  base::Duration round_trip() const { return keeper_->round_trip(); }
+  // When a holder's command is ended unless another renewal succeeds. REQUIRES: acquire() succeeded.
+  cli::GuardedChild::Deadlines command_deadlines() const;
   // Whether the cluster has said that the lease or the key is gone.
   bool lost() const { return keeper_ == nullptr || keeper_->stopped() || key_deleted_; }
   // Returns true after an interrupt, and false as soon as the key may be gone. REQUIRES: acquire() succeeded.

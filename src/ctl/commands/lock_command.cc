@@ -4,6 +4,7 @@
 #include <csignal>
 #include <ostream>
 
+#include "base/log.h"
 #include "cli/guarded_child.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/contender.h"
@@ -30,35 +31,31 @@ SIGKILL after at most 10 seconds and before the lock can expire; the exit code i
 
 $ etcdctl lock backup -- sh -c 'upload --fence $ETCD_LOCK_REV')";
 
-constexpr base::Duration kLostLockGraceMax = std::chrono::seconds(10);
-constexpr base::Duration kKillMarginMax = std::chrono::seconds(1);
-
 struct LockOptions {
   int64_t ttl = 10;
 };
 
-// The command must be gone before its lease can end. With a TTL of 10 s:
-//
-//   0 ............ 3.3 ............ 8 ....... 9.5 ....... 10
-//   renewal sent   next one due     SIGTERM   SIGKILL     the lease can end
-GuardedChild::Deadlines command_deadlines(const Contender& lock) {
-  const base::Instant kill_at = lock.lease_ends() - std::min(lock.ttl() / 20, kKillMarginMax);
-  return {kill_at - std::min(lock.ttl() / 20 * 3, kLostLockGraceMax), kill_at};
+void explain_late_renewal(const Contender& lock, std::ostream& err) {
+  const base::Duration round_trip = std::chrono::ceil<std::chrono::milliseconds>(lock.round_trip());
+  err << "no renewal was answered in time for the TTL of " << base::log::duration_text(lock.ttl().count())
+      << " (the last answered one took " << base::log::duration_text(round_trip.count())
+      << "); use a longer --ttl for a slow link or to outlast an outage\n";
 }
 
 // Extends the command's deadlines with each renewal, until the command has ended. Returns whether it had to be terminated.
 bool supervise_command(Connection& connection, const Contender& lock, GuardedChild& child, std::ostream& err) {
   const auto has_ended = [&child] { return child.end().has_value(); };
-  GuardedChild::Deadlines deadlines = command_deadlines(lock);
+  GuardedChild::Deadlines deadlines = lock.command_deadlines();
   while (!has_ended() && !lock.lost() && connection.clock.now() < deadlines.terminate_at) {
     const auto has_news = [&, known = lock.lease_ends()] { return has_ended() || lock.lost() || lock.lease_ends() != known; };
     net::run_until(connection.loop, has_news, deadlines.terminate_at);
-    deadlines = command_deadlines(lock);
+    deadlines = lock.command_deadlines();
     child.set_deadlines(deadlines);
   }
   if (has_ended() && !child.was_terminated()) return false;
   const base::Instant now = connection.clock.now();
-  child.set_deadlines({now, std::min(deadlines.kill_at, now + kLostLockGraceMax)});
+  child.set_deadlines({now, std::min(deadlines.kill_at, now + Contender::kGraceMax)});
+  if (!lock.lost()) explain_late_renewal(lock, err);
   err << "the lock was lost; terminating the command\n" << std::flush;
   net::run_until(connection.loop, has_ended);
   return true;
@@ -72,7 +69,7 @@ Exit hold_for_program(Connection& connection, Contender& lock, std::vector<std::
     lock.abandon();
     return failed(program.status());
   }
-  GuardedChild child(connection.loop, std::move(*program), command_deadlines(lock));
+  GuardedChild child(connection.loop, std::move(*program), lock.command_deadlines());
   // A terminal sends SIGINT to the command directly.
   lock.interrupts().on_signal([&child](int number) {
     if (number == SIGTERM) child.send_signal(number);

@@ -106,6 +106,7 @@ class LockFaults(unittest.TestCase):
             holder = self.stubborn_holder(relay, member.root / "used", SHORT_TTL)
             relay.links[0].responses.hold()
             self.assertTrue(holder.output.wait_for("the lock was lost", harness.COMMAND_SECONDS_MAX))
+            self.assertIn("use a longer --ttl", holder.output.text())
             relay.cut()
             member.ctl("lock", "l", "true")
             self.assertTrue(is_free(member.root / "used"))

@@ -113,7 +113,8 @@ class Link : public std::enable_shared_from_this<Link> {
   }
 
   void arrive_at(Side& to, std::function<void()> arrival) {
-    to.last_arrival = std::max(to.last_arrival, world_.now() + kLinkLatencyMin + world_.random(2 * kLinkLatencyMin));
+    const base::Duration latency = links_.faults_.latency + kLinkLatencyMin + world_.random(2 * kLinkLatencyMin);
+    to.last_arrival = std::max(to.last_arrival, world_.now() + latency);
     (void)world_.at(to.last_arrival, nullptr, [self = weak_from_this().lock(), arrival = std::move(arrival)] { arrival(); });
   }
 

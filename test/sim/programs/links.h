@@ -32,6 +32,7 @@ struct LinkFaults {
   uint64_t late_request_one_in = 0;   // of DATA frames; 0: never
   uint64_t late_response_one_in = 0;  // the same
   base::Duration delay_max = kLinkDelayMax;
+  base::Duration latency{0};  // added to every message
 };
 
 class Link;

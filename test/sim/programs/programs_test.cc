@@ -11,6 +11,7 @@
 #include <set>
 #include <string>
 
+#include "ctl/commands/contender.h"
 #include "sim/checks/checkers.h"
 #include "sim/harness/seeds.h"
 
@@ -220,7 +221,38 @@ ProgramPlan plan_without_faults(Duration storm) {
   return plan;
 }
 
+// Returns whether a command could run for five TTLs without getting SIGTERM.
+bool keeps_lock(Process& process, int64_t ttl_seconds) {
+  ctl::Setup setup;
+  process.connection().client = process.open_client(Deployment::source_endpoints());
+  ctl::Contender lock(setup, process.connection(), process.interrupts(), "mutex");
+  bool is_held = lock.acquire("lock", "", ttl_seconds).ok();
+  for (const base::Instant end = process.clock().now() + 5 * lock.ttl(); is_held && process.clock().now() < end;) {
+    is_held = !lock.lost() && process.clock().now() < lock.command_deadlines().terminate_at && process.run_for(1ms);
+  }
+  lock.abandon();
+  process.close_client(*process.connection().client);
+  return is_held;
+}
+
 }  // namespace
+
+TEST_CASE("programs: a lock is kept over a link whose round trip takes most of the TTL") {
+  struct Row {
+    int64_t ttl_seconds;
+    Duration round_trip;
+  };
+  for (const Row& row : {Row{2, 1200ms}, Row{2, 1700ms}, Row{10, 8500ms}}) {
+    CAPTURE(row.round_trip.count());
+    std::optional<bool> was_kept;
+    Deployment deployment(1, 0);
+    REQUIRE(deployment.run_until(kRecoveryWithin, [&] { return deployment.era()->cluster.leader() != nullptr; }));
+    deployment.links().start_faults({.latency = row.round_trip / 2});
+    deployment.start([&](Process& process) { was_kept = keeps_lock(process, row.ttl_seconds); });
+    REQUIRE(deployment.run_until(2 * kRecoveryWithin, [&] { return was_kept.has_value(); }));
+    CHECK(*was_kept);
+  }
+}
 
 TEST_CASE("programs: clients, proxies, locks and the mirror keep their guarantees under faults") {
   const std::map<std::string, uint64_t> faults = run_seeds(4, plan_with_all_faults);
