@@ -289,11 +289,23 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
   return OldCluster{options.store_revision, known ? Term(base::load_be64((*term)->data())) : Term()};
 }
 
-Status write_database_of(storage::Engine& engine, io::Disk& disk, const std::string& snap_dir) {
+// Only Go etcd needs the database, so it must not take the room that the restore or the first start needs.
+Status write_database_if_room(io::Disk& disk, const std::string& member_dir) {
+  const Result<std::unique_ptr<storage::LevelDbEngine>> opened = storage::LevelDbEngine::open(disk, member_dir + "/store");
+  if (!opened.ok()) return opened.status();
+  storage::Engine& engine = **opened;
   const storage::View view({}, engine, engine.snapshot());
   storage::bolt::Writer writer(view);
-  const std::string path = io::join(snap_dir, kDatabaseName);
-  return write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), nullptr);
+  const std::string path = io::join(member_dir + "/snap", kDatabaseName);
+  const Status written = write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), nullptr);
+  if (!written.ok() && written.code() != Code::kResourceExhausted) return written;
+  if (written.ok()) {
+    const Result<uint64_t> free_bytes = disk.free_bytes(member_dir);
+    if (!free_bytes.ok() || *free_bytes >= storage::kWalSegmentBytes) return {};
+    if (Status removed = disk.unlink(path); !removed.ok()) return removed;
+  }
+  base::log::warn("the disk has no room for member/snap/db, so Go etcd cannot start on the restored data");
+  return {};
 }
 
 // Members that were each restored alone recognize each other by this (auto_start/decision.h).
@@ -361,9 +373,8 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
   storage::put_row(backend, Bucket::kMeta, "confState", cluster::conf_state_json(conf_state));
   // Before the cluster version is read: Go's etcdutl leaves it out too, and etcd 3.5 would refuse a later one.
   *v2_json = cluster::v2_store_json(membership);
-  Status status = membership.recover();
-  if (status.ok()) status = backend.commit_now(cluster.members.size());
-  return status.ok() && options.leaves_database ? write_database_of(**engine, disk, io::parent(dir) + "/snap") : status;
+  const Status status = membership.recover();
+  return status.ok() ? backend.commit_now(cluster.members.size()) : status;
 }
 
 // The first term of the new cluster. No member has used a later one, so entries of a member that still has its old data cannot
@@ -484,6 +495,7 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   if (status.ok()) {
     status = write_log(disk, *wal_dir, *member_dir + "/snap", *cluster, unused_term(old.term), std::move(v2_json));
   }
+  if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir);
   if (status.ok()) status = unfinished.finish(options.is_staged);
   if (status.ok()) tell("restored snapshot");
   return status;

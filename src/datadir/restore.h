@@ -41,7 +41,7 @@ struct RestoreOptions {
   std::function<uint64_t(int64_t revision)> choose_bump;
   // The directory holds a member, which stays as it is: finish_staged_restore() then swaps the result in.
   bool is_staged = false;
-  bool leaves_database = false;  // also writes member/snap/db, so that Go etcd can start on the result
+  bool leaves_database = false;  // also writes member/snap/db, if there is room, so that Go etcd can start on the result
   WaitForLock wait;              // the file may be the database of a running member
 };
 

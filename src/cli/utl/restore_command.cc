@@ -147,7 +147,6 @@ RestoreFlags flags_for(const cluster::Config& config, RestoreFlags flags, bool f
   if (flags.from.empty() && !from_file) flags.from = config.backup_url;
   if (flags.key_file.empty()) flags.key_file = config.backup_key_file;
   flags.replaces_member = true;
-  flags.leaves_database = false;
   return flags;
 }
 

@@ -30,7 +30,6 @@ struct RestoreFlags {
   // --- set by `etcdutl restore` ---
   bool replaces_member = false;  // the data directory may hold one
   bool is_staged = false;        // these as in datadir::RestoreOptions
-  bool leaves_database = true;
   std::function<uint64_t(int64_t revision)> choose_bump;
 };
 

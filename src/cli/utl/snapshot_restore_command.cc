@@ -117,7 +117,7 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
   options.mark_compacted = flags.mark_compacted;
   options.choose_bump = flags.choose_bump;
   options.is_staged = flags.is_staged;
-  options.leaves_database = flags.leaves_database;
+  options.leaves_database = true;
   options.wait = wait_for_lock(lock_timeout(invocation.command));
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);

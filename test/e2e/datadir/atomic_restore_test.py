@@ -141,6 +141,13 @@ class AtomicRestore(unittest.TestCase):
         answer = json.loads(member.start().ctl("get", "key", "-w", "json").stdout)
         self.assertEqual((answer["header"]["revision"], contents(member)), (12, SAVED))
 
+    def test_restore_leaves_a_database_for_go_etcd(self):
+        with Member() as member:
+            member.stop()
+            self.assertEqual(self.restore(member).returncode, 0)
+            shutil.rmtree(member.data_dir / "member/store")
+            self.assertEqual(contents(member.start()), SAVED)
+
 
 if __name__ == "__main__":
     harness.main(at_a_time=3)

@@ -9,6 +9,8 @@ import unittest
 from pathlib import Path
 
 import harness
+from harness.backup_load import backup_lag
+from harness.etcdutl import config_file_flag, utl
 from harness.faulty_disk import SLOW_TABLES, FaultyDisk
 from harness.go_snapshots import REFERENCE, Real, call, hash_kv, write_history
 from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, shorten_log
@@ -69,6 +71,25 @@ class Snapshot(unittest.TestCase):
                 real.stop()
                 real.program = harness.SERVER
                 self.assertEqual(real.start().ctl("get", "written").stdout, "written\nby Go\n")
+
+    def test_real_etcd_starts_on_a_member_that_was_restored_from_its_backup(self):
+        for has_wal_dir in (False, True):
+            member = harness.Member()
+            plain = [f"--wal-dir={member.root}/wal"] * has_wal_dir
+            member.flags = [*plain, "--initial-cluster-state=auto", f"--backup-url=file://{member.root}/kept"]
+            with self.subTest(has_wal_dir=has_wal_dir), member:
+                write_history(member)
+                pairs = json.loads(member.ctl("get", "", "--prefix", "-w", "json").stdout)["kvs"]
+                harness.wait_until("the backup", lambda: backup_lag(member) == 0)
+                member.stop()
+                done = utl("restore", config_file_flag(member, member.root))
+                self.assertEqual(done.returncode, 0, done.stderr)
+                own, member.flags, member.program = member.flags, plain, REFERENCE / "etcd"
+                self.assertEqual(json.loads(member.start().ctl("get", "", "--prefix", "-w", "json").stdout)["kvs"], pairs)
+                member.ctl("put", "written", "by Go")
+                member.stop()
+                member.flags, member.program = own, harness.SERVER
+                self.assertEqual(member.start().ctl("get", "written").stdout, "written\nby Go\n")
 
     def test_etcd_3_5_starts_on_what_we_restored(self):
         scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))

@@ -58,6 +58,22 @@ TEST_CASE("restore: a full disk, however full, leaves no target behind") {
   CHECK(room > 60'000'000);  // the log's first segment is reserved
 }
 
+TEST_CASE("restore: the database for Go etcd takes only spare room") {
+  const SilentLog quiet;
+  const auto without = disk_with_snapshot();
+  REQUIRE(datadir::restore_snapshot(*without, options()).ok());
+  const uint64_t needed = io::MemDisk::kDefaultCapacityBytes - *without->free_bytes("/");
+  datadir::RestoreOptions for_go = options();
+  for_go.leaves_database = true;
+  for (const uint64_t spare : {uint64_t{16'000}, storage::kWalSegmentBytes, 2 * storage::kWalSegmentBytes}) {
+    CAPTURE(spare);
+    const auto disk = disk_with_snapshot();
+    disk->set_capacity(needed + spare);
+    REQUIRE(datadir::restore_snapshot(*disk, for_go).ok());
+    CHECK(*io::exists(*disk, "/data/member/snap/db") == (spare > storage::kWalSegmentBytes));
+  }
+}
+
 TEST_CASE("restore: an error of the disk at any step leaves no target behind, or one that is whole") {
   const SilentLog quiet;
   uint64_t step = 0, refused = 0;
