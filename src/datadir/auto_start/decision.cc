@@ -259,8 +259,12 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     if (report.state == State::kRunning && has_our_source(report) && !lists_address(report, local)) {
       return exclude(VolumeState::kDamaged, label(contact) + " runs a cluster that was restored from the same state");
     }
-    if (report.state == State::kRunning && report.lineage.source != 0 && report.members.size() == 1)
+    // A cluster that does not list this address would never learn that this restore is to replace it.
+    const bool would_serve_on =
+        has_leader(&contact) && are_related(report.lineage, local.lineage) && !lists_address(report, local);
+    if (report.state == State::kRunning && report.lineage.source != 0 && (report.members.size() == 1 || would_serve_on)) {
       return other_state(contact);
+    }
     if (report.state == State::kHasData && has_our_source(report) && report.lineage.has_begun() &&
         !lists_address(report, local)) {
       return wait_for("waiting for " + label(contact) + ", which has run on the same restored state, to start",
@@ -281,11 +285,13 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
   return wait_for("listening for other restored members", "");
 }
 
-// The same rule for members that have started because they could not reach each other: a cluster of one gives way to a larger
-// one, or to the lower name.
-bool gives_way_to_twin(const LocalState& local, const Report& report) {
+// The same rule for siblings that have started because they could not reach each other: a cluster of one gives way to a larger
+// one, or to the lower name. A cluster that has grown never gives way, so the two cannot both stop. One that was restored from
+// another state gives way only to a sibling that takes writes.
+bool gives_way_to_sibling(const LocalState& local, const Report& report) {
   const bool is_alone = std::ranges::all_of(local.peers, [&](const cluster::Member& peer) { return peer.id == local.id; });
-  return is_alone && report.state == State::kRunning && have_same_source(report.lineage, local.lineage) &&
+  const bool both_serve = local.lineage.has_begun() && report.leader != base::kNoNode;
+  return is_alone && report.state == State::kRunning && (both_serve || have_same_source(report.lineage, local.lineage)) &&
          are_siblings(report.lineage, local.lineage) && !lists_address(report, local) &&
          (report.members.size() > 1 || report.name < local.name);
 }
@@ -574,9 +580,13 @@ std::optional<std::string> find_later_incarnation(const LocalState& local, const
   // A founding does not give way to a restored volume that has no leader and needs this address for a quorum.
   const bool have_both_run = local.term >= raft::kRestoredTermMin && report.lineage.has_begun();
   const bool is_viable = have_both_run || report.leader != base::kNoNode || !lists_address(report, local);
+  if (report.cluster_id != local.cluster_id && gives_way_to_sibling(local, report)) {
+    return "this data directory is superseded: " + label(contact) + " runs cluster " + base::hex(report.cluster_id) +
+           ", another restore of the same history; only one may take writes, and those that this member took are only here";
+  }
   const bool is_later = report.cluster_id == local.cluster_id
                             ? report.applied_term > local.term && !knows_us && !are_unrelated(report.lineage, local.lineage)
-                            : (is_viable && descends_from(report.lineage, local.lineage)) || gives_way_to_twin(local, report);
+                            : is_viable && descends_from(report.lineage, local.lineage);
   if (!is_later) return std::nullopt;
   return "this data directory is superseded: " + label(contact) + " belongs to cluster " + base::hex(report.cluster_id) +
          ", which was restored or forced without " + member_text(local.id);
@@ -596,6 +606,17 @@ std::optional<std::string> find_sibling(const LocalState& local, const Contact& 
   }
   return label(contact) + " belongs to cluster " + base::hex(report.cluster_id) + ", another restore or forced start of the " +
          "history of cluster " + base::hex(local.cluster_id) + ", and nothing shows which is the later one";
+}
+
+std::optional<std::string> find_serving_relative(const LocalState& local, const Contact& contact) {
+  if (std::optional<std::string> sibling = find_sibling(local, contact)) return sibling;
+  if (!may_be_incarnation(local, contact) || !has_leader(&contact)) return std::nullopt;
+  const Report& report = *contact.answer;
+  const bool is_later = descends_from(report.lineage, local.lineage);
+  if (report.cluster_id == local.cluster_id || (!is_later && !descends_from(local.lineage, report.lineage)))
+    return std::nullopt;
+  return label(contact) + " belongs to cluster " + base::hex(report.cluster_id) + (is_later ? ", a later" : ", an earlier") +
+         " incarnation of cluster " + base::hex(local.cluster_id);
 }
 
 // All members rank the ids alike, so they converge. A cluster in which this member id has run is from an earlier restore.

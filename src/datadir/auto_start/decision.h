@@ -92,6 +92,8 @@ inline constexpr std::string_view kSiblingRemedy =
 std::optional<std::string> find_later_incarnation(const LocalState& local, const Contact& contact);
 // The same for an incarnation that may be the later or the earlier one.
 std::optional<std::string> find_sibling(const LocalState& local, const Contact& contact);
+// The same for a sibling, or for an earlier or later incarnation that takes writes.
+std::optional<std::string> find_serving_relative(const LocalState& local, const Contact& contact);
 
 // The cluster id that a member which was restored with others should take instead of its own. Uses only the id, cluster id,
 // token, last index and restored voters of `local`. `runs`: this member runs.

@@ -124,6 +124,7 @@ std::string to_json(const Report& report) {
   out["lastTerm"] = base::hex(report.last_term.value());
   out["lastIndex"] = base::hex(report.last_index.value());
   out["lineage"] = to_text(report.lineage);
+  out["superseded"] = report.superseded;
   out["appliedTerm"] = base::hex(report.applied_term.value());
   out["acknowledged"] = json::object();
   for (const auto& [id, index] : report.acknowledged) out["acknowledged"][base::hex(id.value())] = base::hex(index.value());
@@ -151,6 +152,7 @@ Result<Report> parse_report(std::string_view text) {
   out.last_term = base::Term(fields.hex_or_zero("lastTerm"));
   out.last_index = base::Index(fields.hex_or_zero("lastIndex"));
   out.lineage = parse_lineage(fields.text_or_empty("lineage"));
+  out.superseded = fields.text_or_empty("superseded");
   out.applied_term = base::Term(fields.hex_or_zero("appliedTerm"));
   out.acknowledged = fields.indexes("acknowledged");
   if (!fields.status().ok()) return fields.status();

@@ -48,6 +48,8 @@ struct Report {
   base::Index last_index;
   Lineage lineage;
 
+  std::string superseded;  // kHasData only: why its data must not run again; empty if it may
+
   // kEmpty only
   std::string founders_digest;
   // Of the cluster that it agrees to found; of a member that was restored alone, the cluster that it will join. 0: none.

@@ -157,6 +157,7 @@ Report Starter::report() const {
     out.members = local_.peers;
     out.lineage = local_.lineage;
   }
+  if (local_.volume == VolumeState::kSuperseded) out.superseded = local_.damage;
   out.founders_digest = founders_digest(local_.founders);
   out.proposed_cluster_id = proposed_cluster_id_;
   return out;

@@ -31,6 +31,7 @@ constexpr base::Duration kCatchUpLagMax = std::chrono::seconds(2);
 constexpr int kElectionsBeforeWarning = 3;
 constexpr base::Duration kQuorumWarningPause = std::chrono::seconds(10);
 constexpr base::Duration kSiblingWarningPause = std::chrono::seconds(10);
+constexpr size_t kSupersededReportsMax = 64;
 
 // Gives up at a deadline, so that a change which was held for lack of a leader is not proposed on outdated facts.
 class PromotionWaiter final : public Waiter {
@@ -241,12 +242,15 @@ void AutoMember::look_for_later_incarnation() {
     });
   }
   // Another founder may have been restored alone too, and have started while it could not reach this one.
-  if (parts_.lineage.source == 0 || parts_.membership.members().size() > 1) return;
+  if (parts_.lineage.source == 0) return;
   const Result<net::UrlsMap> founders = net::parse_urls_map(parts_.config.initial_cluster);
   if (!founders.ok()) return;
   for (const auto& [name, urls] : *founders) {
-    if (name == parts_.config.name) continue;
     const cluster::Member founder{base::kNoNode, name, net::texts(urls), {}, false};
+    const auto is_founder = [&](const auto& member) {
+      return auto_start::share_url(member.second.peer_urls, founder.peer_urls);
+    };
+    if (name == parts_.config.name || std::ranges::any_of(parts_.membership.members(), is_founder)) continue;
     request_report(founder, [this, founder](const Result<peer::Answer>& answer) {
       if (!parts_.consensus.stopping()) leave_if_superseded(founder.name, founder.peer_urls, answer);
     });
@@ -257,6 +261,7 @@ void AutoMember::leave_if_superseded(const std::string& founder_name, const std:
                                      const Result<peer::Answer>& answer) {
   if (!answer.ok()) return;
   const auto_start::Contact contact{founder_name, urls, auto_start::parse_report(answer->body)};
+  if (contact.answer.ok()) warn_of_superseded(*contact.answer);
   // A member that replays the log has an outdated list.
   const bool has_current_list = parts_.membership.find(self()) != nullptr;
   if (!has_current_list || !contact.answer.ok() || contact.answer->state != auto_start::Report::State::kRunning) return;
@@ -279,12 +284,22 @@ void AutoMember::leave_if_superseded(const std::string& founder_name, const std:
       return std::exchange(start_over_, nullptr)();
     }
   }
-  const std::optional<std::string> reason = auto_start::find_later_incarnation(local, contact);
-  if (!reason) return warn_of_sibling(auto_start::find_sibling(local, contact));
+  // An outdated --initial-cluster must not stop a cluster that has grown.
+  const bool may_leave = founder_name.empty() || local.peers.size() == 1;
+  const std::optional<std::string> reason = may_leave ? auto_start::find_later_incarnation(local, contact) : std::nullopt;
+  if (!reason) return warn_of_sibling(auto_start::find_serving_relative(local, contact));
   auto_start::exclude_running_member(parts_.config, parts_.environment.files, parts_.environment.loop,
                                      {auto_start::VolumeState::kSuperseded, *reason});
   base::log::error("stopping, so that only one cluster takes writes", {{"reason", *reason}});
   parts_.leave();
+}
+
+void AutoMember::warn_of_superseded(const auto_start::Report& report) {
+  const bool is_ours = report.token_digest == auto_start::token_digest(parts_.config.initial_cluster_token);
+  if (report.superseded.empty() || !is_ours || reported_superseded_.size() >= kSupersededReportsMax) return;
+  if (!reported_superseded_.insert(report.id).second) return;
+  base::log::warn("a member of another incarnation has stopped serving; its data may have writes that this cluster lacks",
+                  {{"name", report.name}, {"its-reason", report.superseded}});
 }
 
 void AutoMember::warn_of_sibling(const std::optional<std::string>& reason) {

@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -72,6 +73,7 @@ class AutoMember {
   void look_for_later_incarnation();
   void leave_if_superseded(const std::string& founder_name, const std::vector<std::string>& urls,
                            const base::Result<peer::Answer>& answer);
+  void warn_of_superseded(const datadir::auto_start::Report& report);
   void warn_of_sibling(const std::optional<std::string>& reason);
   base::Instant now() const;
   base::NodeId self() const { return parts_.membership.self(); }
@@ -85,6 +87,7 @@ class AutoMember {
   base::Instant next_quorum_warning_{};
   base::Instant next_sibling_warning_{};
   base::Instant next_look_{};
+  std::set<base::NodeId> reported_superseded_;
 };
 
 }  // namespace member

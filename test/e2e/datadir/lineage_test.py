@@ -10,6 +10,7 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import config_file_flag, utl
 from harness.store_damage import contents, fill, put, stop, wait_for_line, wait_until_repaired
+from harness.zones import Relay
 
 AUTO = "--initial-cluster-state=auto"
 OTHER_HISTORY = "another member has the same cluster id but another history"
@@ -174,6 +175,43 @@ class Auto(LineageCase):
             first.start()
             wait_for_line(second.launch(), "was restored too, and not from the same state")
             self.assertEqual(contents(first), {b"key": b"earlier"})
+
+    def check_restores_meet(self, is_same_state, has_grown):
+        """Two members are restored and take writes while they cannot reach each other. `has_grown`: m1 is joined by m2."""
+        relay = Relay(0)
+        self.addCleanup(relay.close)
+        cluster = Cluster(AUTO, size=2 + has_grown)
+        for member in cluster.members[:2]:
+            relay.put_before(member)
+        with cluster:
+            first, second, *others = cluster.members
+            for member, value in ((first, "earlier"), (second, "later")):
+                cluster.put("key", value)
+                self.save(member)
+            wipe(*cluster.members)
+            self.restore_alone(first, first.root / "saved.db")
+            self.restore_alone(second, (first if is_same_state else second).root / "saved.db")
+            relay.on_request_bytes = lambda data: False
+            start_together(first, second)
+            for member in (first, second):
+                cluster.put("taken by", member.name, at=member)
+            if has_grown:
+                second.ctl("member", "add", "m2", "--learner", f"--peer-urls={others[0].peer_url}")
+            kept, stopped = (second, first) if has_grown else (first, second)
+            data = contents(stopped)
+            relay.on_request_bytes = lambda data: True
+            wait_for_line(stopped, "those that this member took are only here")
+            self.assertEqual(json.loads(wait_for_line(kept, "may have writes that this cluster lacks"))["name"], stopped.name)
+            self.assertIsNone(contents(stopped))
+            self.assertEqual(contents(kept)[b"taken by"], kept.name.encode())
+            kept.kill()
+            self.check_data_is_in_place(stopped, data)
+
+    def test_of_two_restores_that_meet_the_lower_name_goes_on(self):
+        self.check_restores_meet(is_same_state=False, has_grown=False)
+
+    def test_of_two_restores_that_meet_the_larger_goes_on(self):
+        self.check_restores_meet(is_same_state=True, has_grown=True)
 
     def test_a_running_restore_gives_way_only_to_one_that_has_replaced_its_member(self):
         for is_replaced in (True, False):

@@ -297,7 +297,25 @@ TEST_CASE("auto start: the clocks do not decide between two restores of one back
     CHECK_FALSE(find_later_incarnation(round.local, round.contacts[1]));
     twin.name = "m0";
     CHECK(find_later_incarnation(round.local, round.contacts[1]));
+    twin.lineage.source = 5;
+    CHECK(find_later_incarnation(round.local, round.contacts[1]));
+    twin.leader = base::kNoNode;
+    CHECK_FALSE(find_later_incarnation(round.local, round.contacts[1]));
   }
+}
+
+TEST_CASE("auto start: a restore of a restored cluster does not serve unnoticed beside it") {
+  Round round;
+  Report& parent = round.has_twin(2, 0);
+  parent.members.push_back({NodeId(3), "m3", {peer_url(3)}, {}, false});
+  round.local.lineage = {4, false, 8, 9, {1, 2, 4}};
+  CHECK(find_serving_relative(round.local, round.contacts[1]).value_or("").find("an earlier incarnation") != std::string::npos);
+  round.local.lineage = {0, true, 8, 9, {1, 2}};
+  round.local.is_restored_alone = true;
+  CHECK(decide(round.local, round.contacts).action == Action::kWait);
+  parent.leader = base::kNoNode;
+  CHECK(decide(round.local, round.contacts).action == Action::kRun);
+  CHECK_FALSE(find_serving_relative(round.local, round.contacts[1]));
 }
 
 TEST_CASE("auto start: a late founder writes the same first entries as the first one") {
@@ -315,6 +333,7 @@ TEST_CASE("auto start: messages survive encoding, and malformed ones are errors"
   Round round;
   Report& report = round.runs(2, NodeId(1));
   report.removed = {kOldSelf};
+  report.superseded = "why";
   round.leader_has_acknowledgement(5, 100);
   round.has_entries(2, 4, 99).applied_term = base::Term(3);
   CHECK(*parse_report(to_json(report)) == report);
