@@ -21,6 +21,7 @@ using base::Term;
 constexpr size_t kDigits = 16;
 constexpr std::string_view kCopySuffix = ".base", kChunkSuffix = ".piece", kMergedSuffix = ".merged";
 constexpr std::string_view kHeartbeatName = "heartbeat";
+constexpr size_t kCachedProvenancesMax = 1024;
 
 std::optional<uint64_t> parse_padded_hex(std::string_view text) {
   return text.size() == kDigits ? base::parse_hex(text) : std::nullopt;
@@ -139,10 +140,11 @@ Result<std::vector<Cluster>> Archive::clusters(const Names& excluded) {
     if (parts.size() != 3 || excluded.contains(file.name)) continue;
     const std::optional<uint64_t> cluster = parse_padded_hex(parts[0]);
     const std::optional<TimelineId> id = parse_timeline(parts[1]);
-    const bool is_heartbeat = parts[2] == kHeartbeatName;
+    const bool is_heartbeat = parts[2] == kHeartbeatName, is_provenance = parts[2] == kProvenanceName;
     const bool is_marker = parts[2] == kUnrelatedMarker || parts[2] == kDismissedMarker;
     bool is_copy = false;
-    std::optional<ArchiveFile> parsed = is_heartbeat || is_marker ? ArchiveFile() : parse_file_name(parts[2], &is_copy);
+    std::optional<ArchiveFile> parsed =
+        is_heartbeat || is_provenance || is_marker ? ArchiveFile() : parse_file_name(parts[2], &is_copy);
     if (!cluster || !id || !parsed) continue;
     parsed->name = std::move(file.name);
     parsed->size_bytes = file.size_bytes;
@@ -152,8 +154,8 @@ Result<std::vector<Cluster>> Archive::clusters(const Names& excluded) {
     timeline.id = *id;
     if (is_marker) {
       (parts[2] == kUnrelatedMarker ? timeline.is_unrelated : timeline.is_dismissed) = true;
-    } else if (is_heartbeat) {
-      timeline.heartbeat = std::move(parsed);
+    } else if (is_heartbeat || is_provenance) {
+      (is_heartbeat ? timeline.heartbeat : timeline.provenance) = std::move(parsed);
     } else {
       (is_copy ? timeline.copies : timeline.chunks).push_back(std::move(*parsed));
     }
@@ -243,6 +245,19 @@ Result<Header> Archive::peek(const std::string& name, uint32_t* key_id) {
   Result<Header> header = Reader::peek(std::move(*source), name, key_id);
   if (Status matches = header.ok() ? check_name(name, *header) : header.status(); !matches.ok()) return matches;
   return header;
+}
+
+Result<std::optional<Provenance>> Archive::provenance(const Timeline& timeline) {
+  if (!timeline.provenance) return std::optional<Provenance>();
+  const ArchiveFile& file = *timeline.provenance;
+  const auto cached = provenances_.find(file.name);
+  if (cached != provenances_.end() && cached->second.first == file.version) return cached->second.second;
+  const Result<std::unique_ptr<Source>> source = store_->open(file.name);
+  const Result<std::string> text = source.ok() ? (*source)->read(kProvenanceBytesMax) : source.status();
+  if (text.status().code() == Code::kNotFound) return std::optional<Provenance>();
+  if (!text.ok()) return text.status();
+  if (provenances_.size() >= kCachedProvenancesMax) provenances_.clear();
+  return (provenances_[file.name] = {file.version, parse_provenance(*text)}).second;
 }
 
 bool is_unreadable(const Status& status) {

@@ -5,6 +5,7 @@
 //   CLUSTER/TERM-INDEX/FIRST.piece          log chunk: the entries from FIRST up to the next chunk
 //   CLUSTER/TERM-INDEX/FIRST-LAST.merged1   many chunks in one file; merged2 holds many merged1 (live/merger.h)
 //   CLUSTER/TERM-INDEX/heartbeat            until when the timeline is known to be complete (coverage.h)
+//   CLUSTER/TERM-INDEX/provenance           who started the timeline, and after which others (provenance.h)
 //   CLUSTER/TERM-INDEX/unrelated, dismissed markers, of which only the name counts (lineage.h)
 //
 // A folder is a timeline. Each of its chunks contains the digest of the previous one, whichever member wrote it. A new timeline
@@ -13,6 +14,7 @@
 // one cluster, an index and its term identify an entry and all entries before it.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -21,6 +23,7 @@
 
 #include "backup/keys.h"
 #include "backup/object_store.h"
+#include "backup/provenance.h"
 #include "backup/sealed_file.h"
 #include "base/clock.h"
 
@@ -36,6 +39,7 @@ struct ArchiveFile {
 };
 
 inline constexpr std::string_view kUnrelatedMarker = "unrelated", kDismissedMarker = "dismissed";
+inline constexpr std::string_view kProvenanceName = "provenance";
 
 // Has at least one full copy or chunk, except in Cluster::emptied.
 struct Timeline {
@@ -45,6 +49,7 @@ struct Timeline {
   std::vector<ArchiveFile> superseded;      // chunks whose entries are also in a merged chunk
   std::optional<ArchiveFile> heartbeat;
   bool is_unrelated = false, is_dismissed = false;  // it has that marker
+  std::optional<ArchiveFile> provenance = {};
 
   // The position in `chunks` where a replay continues after entry `index`: the last chunk that starts by the next entry, or 0.
   size_t chunk_after(base::Index index) const;
@@ -96,12 +101,15 @@ class Archive {
   base::Result<Header> header(const std::string& name);
   // See Reader::peek().
   base::Result<Header> peek(const std::string& name, uint32_t* key_id = nullptr);
+  // nullopt if it has none, or a damaged one. Each is read once. Errors: the store's.
+  base::Result<std::optional<Provenance>> provenance(const Timeline& timeline);
 
  private:
   std::unique_ptr<ObjectStore> store_;
   Keys keys_;
   const std::string key_file_;
   base::Status key_file_status_;
+  std::map<std::string, std::pair<std::string, std::optional<Provenance>>> provenances_;  // by name, with the file's version
 };
 
 // True if a read failed because of the file (damage, or a missing key) and not because of the store, so that a retry is

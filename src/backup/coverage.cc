@@ -65,6 +65,18 @@ Result<std::optional<Header>> end_header(Archive& archive, const std::vector<Arc
   return std::optional<Header>();
 }
 
+// Where `older` ended when `newer` started, if they have different writers. Null if that is unknown.
+const TimelineEnd* recorded_end(const Span& older, const Span& newer) {
+  if (!newer.provenance) return nullptr;
+  const bool is_other_incarnation =
+      older.provenance && older.provenance->writer.incarnation != newer.provenance->writer.incarnation;
+  if (older.cluster_id == newer.cluster_id && !is_other_incarnation) return nullptr;
+  for (const TimelineEnd& end : newer.provenance->ends) {
+    if (end.cluster_id == older.cluster_id && end.id == older.id) return &end;
+  }
+  return nullptr;
+}
+
 }  // namespace
 
 std::string span_text(const Span& span) {
@@ -96,6 +108,9 @@ Result<Span> read_span(Archive& archive, const Timeline& timeline) {
   span.id = timeline.id;
   span.is_unrelated = timeline.is_unrelated;
   span.is_dismissed = timeline.is_dismissed;
+  Result<std::optional<Provenance>> provenance = archive.provenance(timeline);
+  if (!provenance.ok()) return provenance.status();
+  span.provenance = std::move(*provenance);
   Result<std::optional<Header>> first = end_header(archive, timeline.copies, false, &span.encrypted);
   span.has_copy = first.ok() && first->has_value();
   if (first.ok() && !span.has_copy) first = end_header(archive, timeline.chunks, false, &span.encrypted);
@@ -126,8 +141,9 @@ Result<Span> read_span(Archive& archive, const Timeline& timeline) {
   return span;
 }
 
-// previous_end_ms keeps a restored cluster whose clock is behind from looking like a second writer.
 bool were_concurrent(const Span& older, const Span& newer) {
+  if (const TimelineEnd* end = recorded_end(older, newer)) return older.last_index > end->index || older.end_ms > end->unix_ms;
+  // previous_end_ms keeps a restored cluster whose clock is behind from looking like a second writer.
   return newer.start_ms != 0 && older.end_ms > std::max(newer.start_ms, newer.previous_end_ms) + kHandOverMs;
 }
 

@@ -41,6 +41,7 @@ struct Span {
   bool encrypted = false;  // any of the files that were read
   bool is_unrelated = false, is_dismissed = false;
   int64_t previous_end_ms = 0;
+  std::optional<Provenance> provenance;
 };
 // "TIMELINE from revision 1 (TIME) to revision 7 (TIME)".
 std::string span_text(const Span& span);
@@ -49,7 +50,7 @@ bool has_ended(const Span& span, int64_t now_ms);
 
 // Needs no key, and skips damaged files. About four requests. Errors: the store's.
 base::Result<Span> read_span(Archive& archive, const Timeline& timeline);
-// True if `older` grew after `newer` had started: two clusters with the same id used this URL at the same time.
+// True if `older` grew after `newer` had started: two clusters used this URL at the same time.
 bool were_concurrent(const Span& older, const Span& newer);
 // Describes both timelines and asks for --timeline.
 base::Status two_writers_error(const Span& older, const Span& newer);

@@ -22,8 +22,36 @@ bool has_imported_data(int64_t revision, base::Index index) {
   return revision > kEmptyRevision && static_cast<uint64_t>(revision - kEmptyRevision) > index.value();
 }
 
-// Our restores set the term to the time in seconds. Go's etcdutl does not, and is recognized by the data that it imported.
+bool has_lineage(const Span& span) { return span.provenance && span.provenance->writer.incarnation != 0; }
+
+uint64_t sequence_of(const Span& span) { return span.provenance ? span.provenance->sequence : 0; }
+
+bool overlap(std::span<const uint64_t> a, std::span<const uint64_t> b) { return std::ranges::find_first_of(a, b) != a.end(); }
+
+bool has_any_url(const Span& span, std::span<const uint64_t> urls) {
+  return span.provenance &&
+         (overlap(span.provenance->writer.member_urls, urls) || overlap(span.provenance->writer.founder_urls, urls));
+}
+
+// The first timeline whose data counts, if the cluster of `newer` is known to have no member at an address of its cluster.
+const Span* find_original_elsewhere(std::span<const Span> spans, const Span& newer) {
+  const auto original = std::ranges::find(spans, false, &Span::is_dismissed);
+  if (original == spans.end() || original->cluster_id == newer.cluster_id || !newer.provenance) return nullptr;
+  bool is_known = false;
+  for (const Span& span : spans) {
+    if (span.cluster_id != original->cluster_id) continue;
+    if (has_any_url(span, newer.provenance->writer.member_urls)) return nullptr;
+    is_known = is_known || span.provenance.has_value();
+  }
+  return is_known ? &*original : nullptr;
+}
+
 bool is_restored(const Span& older, const Span& newer) {
+  if (has_lineage(older) && has_lineage(newer)) {
+    const ClusterIdentity& writer = newer.provenance->writer;
+    return writer.is_restored && std::ranges::count(older.provenance->incarnations, writer.incarnation) == 0;
+  }
+  // Our restores set the term to the time in seconds. Go's etcdutl does not, and is recognized by the data that it imported.
   if (newer.first_term >= raft::kRestoredTermMin) {
     return newer.first_term > older.last_term && newer.first_term.value() >= static_cast<uint64_t>(older.start_ms / 1000);
   }
@@ -69,7 +97,11 @@ std::string describe_clusters(std::span<const Span> spans) {
     }
     text += "\n  " + base::hex(first.cluster_id) + ": from " + revision_text(first.first_revision, first.start_ms);
     text += " to " + revision_text(last->last_revision, last->end_ms);
-    if (beside != nullptr) text += "; it began while " + base::hex(beside->cluster_id) + " was running, as a drill does";
+    if (beside != nullptr) {
+      text += "; it began while " + base::hex(beside->cluster_id) + " was running, as a drill does";
+    } else if (const Span* original = find_original_elsewhere(spans, first)) {
+      text += "; it ran at other addresses than " + base::hex(original->cluster_id) + ", as a drill does";
+    }
   }
   return text;
 }
@@ -88,25 +120,44 @@ Result<std::vector<Span>> read_ancestry(Archive& archive, uint64_t cluster_id) {
 
 Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const SpanReader& span_of) {
   // Within a cluster the ids give the order, whatever the clocks said.
-  std::vector<std::pair<int64_t, Span>> by_start;
+  using Start = std::pair<uint64_t, int64_t>;  // the sequence, and for timelines without one the time
+  std::vector<std::pair<Start, Span>> by_start;
   for (const Cluster& cluster : clusters) {
-    int64_t start_ms = 0;
+    Start start;
     for (const Timeline& timeline : cluster.timelines) {
       const Result<Span> span = span_of(timeline);
       if (!span.ok()) return span.status();
-      start_ms = std::max(start_ms, span->start_ms);
-      by_start.emplace_back(start_ms, *span);
+      start = std::max(start, Start(sequence_of(*span), span->start_ms));
+      by_start.emplace_back(start, *span);
     }
   }
-  std::ranges::stable_sort(by_start, {}, &std::pair<int64_t, Span>::first);
+  std::ranges::stable_sort(by_start, {}, &std::pair<Start, Span>::first);
   std::vector<Span> spans;
   spans.reserve(by_start.size());
-  for (const auto& [start_ms, span] : by_start) spans.push_back(span);
+  for (const auto& [start, span] : by_start) spans.push_back(span);
   return spans;
 }
 
 Result<std::vector<Span>> read_spans(Archive& archive, std::span<const Cluster> clusters) {
   return read_spans(clusters, [&archive](const Timeline& timeline) { return read_span(archive, timeline); });
+}
+
+bool starts_before(const Span& a, const Span& b) {
+  return a.provenance && b.provenance ? sequence_of(a) < sequence_of(b) : a.start_ms < b.start_ms;
+}
+
+Provenance next_provenance(const ClusterIdentity& writer, std::span<const Span> spans) {
+  Provenance out{writer, 1};
+  const auto add = [&out](uint64_t incarnation) {
+    if (std::ranges::count(out.incarnations, incarnation) == 0) out.incarnations.push_back(incarnation);
+  };
+  for (const Span& span : spans) {
+    out.sequence = std::max(out.sequence, sequence_of(span) + 1);
+    out.ends.push_back({span.cluster_id, span.id, span.last_index, span.end_ms});
+    if (span.provenance) std::ranges::for_each(span.provenance->incarnations, add);
+  }
+  add(writer.incarnation);
+  return out;
 }
 
 bool loses_data(const Span& older, const Span& newer) {
@@ -119,7 +170,7 @@ const Span* find_replacement(const Span& older, std::span<const Span> spans) {
     if (span.is_dismissed || !is_restored(older, span)) continue;
     const bool has_same_id = span.cluster_id == older.cluster_id;
     const Span& first = has_same_id ? span : *std::ranges::find(spans, span.cluster_id, &Span::cluster_id);
-    if (first.start_ms > older.start_ms && !were_concurrent(older, first)) found = &span;
+    if (starts_before(older, first) && !were_concurrent(older, first)) found = &span;
   }
   return found;
 }
@@ -184,7 +235,7 @@ Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t clus
   return dismissed;
 }
 
-bool has_one_successor(std::span<const Span> spans) {
+bool has_one_successor(std::span<const Span> spans, bool is_ours) {
   size_t first = spans.size();  // of the last cluster's timelines at the end
   while (first > 0 && spans[first - 1].cluster_id == spans.back().cluster_id) --first;
   if (first == 0) return true;
@@ -192,13 +243,26 @@ bool has_one_successor(std::span<const Span> spans) {
   const auto is_rival = [&newer](const Span& span) {
     return span.cluster_id != newer.cluster_id && were_concurrent(span, newer);
   };
-  // Only the clocks order two restored clusters, so their revisions must agree: a restore raises it above all in the backup.
+  // Where only the clocks order two restored clusters, their revisions must agree: a restore raises it above all in the backup.
   const auto may_be_later = [&newer](const Span& span) {
+    if (span.provenance && newer.provenance) return span.cluster_id != newer.cluster_id && !starts_before(span, newer);
     return span.cluster_id != newer.cluster_id && !span.is_dismissed && span.first_term >= raft::kRestoredTermMin &&
            span.first_revision > newer.first_revision;
   };
-  return (older.is_dismissed || is_restored(older, newer)) && std::ranges::none_of(spans, is_rival) &&
+  const bool takes_place = is_restored(older, newer) && (is_ours || find_original_elsewhere(spans, newer) == nullptr);
+  return (older.is_dismissed || takes_place) && std::ranges::none_of(spans, is_rival) &&
          std::ranges::none_of(spans, may_be_later);
+}
+
+bool is_member_of_last(std::span<const Span> spans, const std::vector<std::string>& peer_urls) {
+  if (spans.empty() || !spans.back().provenance) return false;
+  const Span& last = spans.back();
+  std::vector<uint64_t> urls(peer_urls.size());
+  std::ranges::transform(peer_urls, urls.begin(), url_digest);
+  // A drill may have kept the --initial-cluster of the original.
+  const auto claims_too = [&](const Span& span) { return span.cluster_id != last.cluster_id && has_any_url(span, urls); };
+  return overlap(last.provenance->writer.member_urls, urls) ||
+         (has_any_url(last, urls) && std::ranges::none_of(spans, claims_too));
 }
 
 Result<Cluster> current_cluster(Archive& archive, const std::string& id) {

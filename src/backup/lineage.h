@@ -9,6 +9,8 @@
 // A rewind lasts until the cluster is restored or an operator dismisses the lost data. Meanwhile the members report it, nothing
 // is pruned, and a restore asks which timeline to use.
 //
+// The provenance of the timelines shows their order and which were restored. Only where it is missing do times decide.
+//
 // Two markers record what the headers cannot show. `unrelated`: the writer found that the previous timeline was not part of its
 // log, so it is a rewind even if clients had already raised the revision. `dismissed`: this timeline's data is not missed.
 #pragma once
@@ -28,6 +30,11 @@ using SpanReader = std::function<base::Result<Span>(const Timeline&)>;
 base::Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const SpanReader& span_of);
 // Blocking. Errors: the store's.
 base::Result<std::vector<Span>> read_spans(Archive& archive, std::span<const Cluster> clusters);
+
+// True if `a` started before `b`.
+bool starts_before(const Span& a, const Span& b);
+// For a timeline that `writer` starts after `spans`, which are all at the URL.
+Provenance next_provenance(const ClusterIdentity& writer, std::span<const Span> spans);
 
 // True if `newer`, which follows `older`, lacks data of it although nobody restored it or dismissed that data.
 bool loses_data(const Span& older, const Span& newer);
@@ -52,8 +59,11 @@ std::string rewind_text(const Rewind& rewind);
 base::Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t cluster_id);
 
 // True if the last of `spans` is the only candidate for "the cluster at this URL": all other clusters preceded it, and it was
-// restored after them, or their data was dismissed.
-bool has_one_successor(std::span<const Span> spans);
+// restored in their place, or their data was dismissed. A drill is restored too, and may be the last to write. So the cluster
+// must also have taken over an address of the first one, unless `is_ours`: the caller belongs to it.
+bool has_one_successor(std::span<const Span> spans, bool is_ours = false);
+// True if a member with one of these peer URLs belongs to the cluster of the last of `spans`.
+bool is_member_of_last(std::span<const Span> spans, const std::vector<std::string>& peer_urls);
 // As Archive::cluster(), but without an `id` it also gives that successor. Blocking.
 base::Result<Cluster> current_cluster(Archive& archive, const std::string& id);
 

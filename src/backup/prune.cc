@@ -55,6 +55,7 @@ void add_all_files(const Timeline& timeline, std::vector<std::string>* names) {
   for (const ArchiveFile& copy : timeline.copies) names->push_back(copy.name);
   for (const ArchiveFile& file : timeline.superseded) names->push_back(file.name);
   for (const ArchiveFile& chunk : timeline.chunks) names->push_back(chunk.name);
+  if (timeline.provenance) names->push_back(timeline.provenance->name);
   if (timeline.is_unrelated) names->push_back(file_name(timeline.cluster_id, timeline.id, kUnrelatedMarker));
   if (timeline.is_dismissed) names->push_back(file_name(timeline.cluster_id, timeline.id, kDismissedMarker));
 }

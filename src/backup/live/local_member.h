@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "backup/provenance.h"
 #include "base/ids.h"
 #include "base/loop.h"
 #include "base/status.h"
@@ -39,6 +40,7 @@ class LocalMember {
   virtual base::Loop& loop() = 0;
   virtual base::NodeId id() const = 0;
   virtual uint64_t cluster_id() const = 0;
+  virtual ClusterIdentity identity() const = 0;
   virtual LocalMemberState state() const = 0;
   // Routes status requests and the messages of other members to `service`; null ends that.
   virtual void attach(member::BackupService* service) = 0;

@@ -10,6 +10,7 @@
 #include "member/replication/raft_driver.h"
 #include "member/replication/snapshot_sender.h"
 #include "mvcc/store.h"
+#include "raft/raft.h"
 
 namespace backup {
 namespace {
@@ -30,6 +31,23 @@ class RunningMember final : public LocalMember {
   NodeId id() const override { return parts_.consensus.id(); }
   uint64_t cluster_id() const override { return parts_.membership.cluster_id(); }
   void attach(member::BackupService* service) override { parts_.maintainer.set_backup(service); }
+
+  ClusterIdentity identity() const override {
+    const datadir::Lineage& lineage = parts_.lineage;
+    ClusterIdentity identity;
+    if (lineage.has_begun() && !lineage.chain.empty()) identity.incarnation = lineage.chain.back();
+    // The term also shows a forced start, and the restore of an empty store.
+    identity.is_restored = lineage.origin != 0 || parts_.consensus.term() >= raft::kRestoredTermMin;
+    for (const auto& [id, member] : parts_.membership.members()) {
+      for (const std::string& url : member.peer_urls) identity.member_urls.push_back(url_digest(url));
+    }
+    const Result<net::UrlsMap> founders = net::parse_urls_map(parts_.config.initial_cluster);
+    if (!founders.ok()) return identity;
+    for (const auto& [name, urls] : *founders) {
+      for (const net::Url& url : urls) identity.founder_urls.push_back(url_digest(url.text));
+    }
+    return identity;
+  }
 
   LocalMemberState state() const override {
     const member::RaftDriver& driver = parts_.driver;

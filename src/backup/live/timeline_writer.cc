@@ -17,18 +17,27 @@ constexpr auto kFailureLogInterval = std::chrono::minutes(1);
 constexpr size_t kOwnTimelineAgeMax = 3;  // how many foreign timelines may lie on top of the one that is continued
 constexpr int kCollisionsMax = 5, kFlushFailuresMax = 3;
 
-// Gives `position` a timeline id above all others, and creates that timeline's heartbeat.
-Status create_timeline(Archive& archive, Position& position, bool is_unrelated) {
+// Gives `position` a timeline id above all others, and creates that timeline's provenance and heartbeat.
+Status create_timeline(Archive& archive, Position& position, const ClusterIdentity& identity, bool is_unrelated) {
   Header& last = position.last;
-  const Result<Cluster> cluster = archive.list_cluster(last.cluster_id);
-  if (!cluster.ok()) return cluster.status();
-  for (const Timeline& timeline : cluster->timelines) {
-    const Result<Span> span = read_span(archive, timeline);
-    if (!span.ok()) return span.status();
-    position.previous_end_ms = std::max(position.previous_end_ms, span->end_ms);
-    if (last.timeline <= timeline.id) last.timeline.term = timeline.id.term + 1;
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  const Result<std::vector<Span>> spans = read_spans(*clusters, [&](const Timeline& timeline) {
+    Result<Span> span = read_span(archive, timeline);
+    // Another cluster's files must not keep this one from writing its backup.
+    const bool is_private = span.status().code() == Code::kPermissionDenied && timeline.cluster_id != last.cluster_id;
+    return is_private ? Result<Span>(Span()) : span;
+  });
+  if (!spans.ok()) return spans.status();
+  for (const Span& span : *spans) {
+    if (span.cluster_id != last.cluster_id) continue;
+    position.previous_end_ms = std::max(position.previous_end_ms, span.end_ms);
+    if (last.timeline <= span.id) last.timeline.term = span.id.term + 1;
+    VERIFY(span.id < last.timeline);  // invariant 4
   }
-  VERIFY(cluster->timelines.empty() || cluster->timelines.back().id < last.timeline);  // invariant 4
+  const std::string provenance = to_text(next_provenance(identity, *spans));
+  Status written = archive.store().replace(file_name(last.cluster_id, last.timeline, kProvenanceName), provenance);
+  if (!written.ok()) return written;
   if (is_unrelated) {
     Status marked = archive.store().replace(file_name(last.cluster_id, last.timeline, kUnrelatedMarker), "\n");
     if (!marked.ok()) return marked;
@@ -219,6 +228,7 @@ void TimelineWriter::check_for_rewind(const Tail& tail) {
   own.first_index = state.applied;
   own.first_term = state.term;
   own.is_unrelated = true;
+  own.provenance = Provenance{member_.identity()};
   if (loses_data(tail.span, own)) rewind_ = Rewind{tail.span, own};
 }
 
@@ -235,8 +245,8 @@ void TimelineWriter::start_timeline() {
   position->last.timeline = {state.term, state.applied};
   move_to_applied(*position);
   const auto created = std::make_shared<Status>();
-  run([position, created,
-       is_unrelated = rewind_.has_value()](Archive& archive) { *created = create_timeline(archive, *position, is_unrelated); },
+  run([position, created, identity = member_.identity(), is_unrelated = rewind_.has_value()](
+          Archive& archive) { *created = create_timeline(archive, *position, identity, is_unrelated); },
       [this, position, created] {
         if (!created->ok()) return record_failure(*created);
         needs_new_timeline_ = false;

@@ -73,18 +73,19 @@ Result<size_t> choose_span(const std::vector<Span>& spans, const Moment& moment)
 // Whether the last timeline is of a cluster that ran again after a restored one had taken its place.
 bool ends_on_old_volumes(std::span<const Span> spans) {
   const std::optional<Rewind> rewind = find_rewind(spans);
-  return rewind && std::ranges::find(spans, spans.back().cluster_id, &Span::cluster_id)->start_ms < rewind->lost.start_ms;
+  return rewind && starts_before(*std::ranges::find(spans, spans.back().cluster_id, &Span::cluster_id), rewind->lost);
 }
 
 // The id of the cluster that has the moment, if the timelines at the URL decide that.
 Result<std::optional<uint64_t>> cluster_by_lineage(Archive& archive, std::span<const Cluster> clusters, const Moment& moment,
-                                                   uint64_t expected_id) {
+                                                   const Destination& destination) {
   const std::optional<uint64_t> undecided;
   if (clusters.size() < 2) return undecided;
   const Result<std::vector<Span>> spans = read_spans(archive, clusters);
   if (!spans.ok()) return spans.status();
-  const bool has_successor = has_one_successor(*spans);
-  if (expected_id != 0 && (!has_successor || spans->back().cluster_id != expected_id)) return undecided;
+  const bool is_last = spans->back().cluster_id == destination.cluster_id;
+  const bool has_successor = has_one_successor(*spans, is_last || is_member_of_last(*spans, destination.peer_urls));
+  if (destination.cluster_id != 0 && (!has_successor || !is_last)) return undecided;
   if (moment.timeline) {
     const bool is_unique = std::ranges::count(*spans, *moment.timeline, &Span::id) == 1;
     return is_unique ? std::optional(std::ranges::find(*spans, *moment.timeline, &Span::id)->cluster_id) : undecided;
@@ -117,14 +118,14 @@ Result<Moment> Moment::parse(const MomentFlags& flags, int64_t now_ms) {
   return invalid("--at is a time like 2026-12-18T03:00:00Z, 2026-12-18T08:30:00+0530 or -10m, not \"" + flags.at + "\"");
 }
 
-Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, uint64_t expected_id) {
+Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, const Destination& destination) {
   if (!id.empty()) return archive.cluster(id);
   const Result<std::vector<Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return clusters.status();
-  const Result<std::optional<uint64_t>> found = cluster_by_lineage(archive, *clusters, moment, expected_id);
+  const Result<std::optional<uint64_t>> found = cluster_by_lineage(archive, *clusters, moment, destination);
   if (!found.ok()) return found.status();
   if (found->has_value()) return archive.cluster(base::hex(**found));
-  if (expected_id != 0) return archive.cluster(base::hex(expected_id));
+  if (destination.cluster_id != 0) return archive.cluster(base::hex(destination.cluster_id));
   return moment.timeline ? archive.cluster("") : current_cluster(archive, "");  // Its error describes the clusters.
 }
 

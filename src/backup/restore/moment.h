@@ -29,10 +29,17 @@ struct Moment {
   bool is_newest() const { return !revision && !unix_ms && !index; }
 };
 
+// What a restore is for; either field may be unknown.
+struct Destination {
+  uint64_t cluster_id = 0;                  // a running cluster
+  std::vector<std::string> peer_urls = {};  // a member
+};
+
 // The cluster to restore from: the one with the hexadecimal `id`, if that is given. A restore may have changed the id, so
-// otherwise it is the current cluster (lineage.h) or, if the moment is before its start, a predecessor. `expected_id`, unless
-// 0, must be that current cluster; if it is not, only its own backup is used. Errors: those of Archive::cluster().
-base::Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, uint64_t expected_id = 0);
+// otherwise it is the current cluster (lineage.h) or, if the moment is before its start, a predecessor. If `destination` is
+// another running cluster than the current one, only its own backup is used. Errors: those of Archive::cluster().
+base::Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment,
+                                     const Destination& destination);
 
 // The timeline to restore from. It may not reach the moment. kInvalidArgument, with the timelines to choose from, if two
 // clusters wrote the backup at that moment, if several histories have that revision, or if the moment is after a rewind.

@@ -213,6 +213,28 @@ class OldVolumes(RecoveryCase):
             self.assertNotIn("has lost data", member.log.text())
 
 
+class Drill(RecoveryCase):
+    def test_a_drill_that_wrote_last_is_not_restored_in_place_of_the_cluster(self):
+        with Member(AUTO, self.flag) as real:
+            real.ctl("put", "key", "real")
+            wait_until_backed_up(real)
+            real_id = f"{int(real.status()['header']['cluster_id']):x}"
+            real.kill()
+            drill = Member(AUTO, self.flag, name="drill")
+            self.addCleanup(drill.remove)
+            for expected in ("real", "drill"):  # On its own host, it continues its own history.
+                self.succeeds("restore", self.config_of(drill))
+                self.assertEqual(value_at(drill.start()), expected)
+                drill.ctl("put", "key", "drill")
+                wait_until_backed_up(drill)
+                drill.kill()
+                self.assertIn(f"other addresses than {real_id}, as a drill does", self.refusal("restore", self.config_of(real)))
+            self.succeeds("restore", self.config_of(real), f"--cluster-id={real_id}")
+            self.assertEqual(value_at(real.start()), "real")
+            wait_until_backed_up(real)
+            self.succeeds("backup", "verify", self.url)
+
+
 class RisingRevision(RecoveryCase):
     def save(self, member):
         member.ctl("put", "key", "value")

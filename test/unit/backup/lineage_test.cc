@@ -49,7 +49,57 @@ Span other_id(Span span) {
   return span;
 }
 
+// Appends a timeline of the cluster with the id `id`, which has the one member `url`. Cluster 5 is the only one not restored.
+void start_at(const char* url, uint64_t id, Span span, std::vector<Span>& spans) {
+  span.cluster_id = id;
+  span.provenance = next_provenance({id, id != 5, {url_digest(url)}, {url_digest(url), url_digest("original")}}, spans);
+  spans.push_back(std::move(span));
+}
+
 }  // namespace
+
+TEST_CASE("lineage: no clock decides whether a restored cluster is a drill") {
+  for (const int64_t clock : {-9000, 0, 9000}) {
+    CAPTURE(clock);
+    std::vector<Span> original;
+    start_at("original", 5, timeline(0, 100, 1, 500), original);
+    const Span restored = restored_at(110 + clock, timeline(120 + clock, 150 + clock, 40, 50));
+
+    std::vector<Span> replaced = original;
+    start_at("original", 6, restored, replaced);
+    CHECK(has_one_successor(replaced));
+    CHECK_FALSE(find_rewind(replaced));
+    std::vector<Span> outlived = replaced;
+    outlived[0].end_ms += 1;
+    CHECK_FALSE(has_one_successor(outlived, true));
+    start_at("original", 5, timeline(200, 300, 500, 600), replaced);  // on its old volumes
+    CHECK(find_rewind(replaced).value_or(Rewind()).lost.cluster_id == 6);
+
+    std::vector<Span> drills = original;
+    for (const uint64_t id : {6u, 7u}) {
+      start_at("elsewhere", id, restored, drills);
+      CHECK_FALSE(has_one_successor(drills));
+      CHECK_FALSE(is_member_of_last(drills, {"original"}));
+      CHECK(is_member_of_last(drills, {"elsewhere"}));
+      CHECK(has_one_successor(drills, true));
+    }
+    start_at("original", 8, restored_at(200, timeline(200, 300, 30, 35)), drills);
+    CHECK(has_one_successor(drills));
+  }
+}
+
+TEST_CASE("lineage: a provenance survives encoding, and a damaged one is none") {
+  std::vector<Span> spans;
+  for (const uint64_t id : {5u, 6u, 7u}) start_at("url", id, timeline(0, 100, 1, 500), spans);
+  const std::string text = to_text(*spans.back().provenance);
+  CHECK(parse_provenance(text) == spans.back().provenance);
+  for (size_t i = 0; i < text.size(); ++i) {
+    std::string damaged = text;
+    damaged[i] ^= 1;
+    CHECK_FALSE(parse_provenance(damaged));
+    CHECK_FALSE(parse_provenance(text.substr(0, i)));
+  }
+}
 
 TEST_CASE("lineage: a rewind lasts until a restore or a dismissal") {
   struct Row {

@@ -218,6 +218,7 @@ class SimCluster {
     base::Loop& loop() override { return cluster_.time_.loop; }
     base::NodeId id() const override { return member_.id; }
     uint64_t cluster_id() const override { return kId; }
+    ClusterIdentity identity() const override { return {}; }
     LocalMemberState state() const override {
       LocalMemberState state;
       state.term = cluster_.term_;
