@@ -40,7 +40,8 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
   const base::Result<std::unique_ptr<backup::Archive>> opened = backup::Archive::open(flags.from, flags.key_file);
   if (!opened.ok()) return opened.status();
   backup::Archive& archive = **opened;
-  base::Result<backup::Cluster> cluster = backup::choose_cluster(archive, flags.cluster_id, moment);
+  const backup::Destination destination{0, base::split(flags.peer_urls, ',')};
+  base::Result<backup::Cluster> cluster = backup::choose_cluster(archive, flags.cluster_id, moment, destination);
   if (!cluster.ok()) return cluster.status();
   const net::Interruption interruption([&] {
     disk.stop();
@@ -117,7 +118,7 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
   options.mark_compacted = flags.mark_compacted;
   options.choose_bump = flags.choose_bump;
   options.is_staged = flags.is_staged;
-  options.leaves_database = flags.leaves_database;
+  options.leaves_database = true;
   options.wait = wait_for_lock(lock_timeout(invocation.command));
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
