@@ -120,6 +120,11 @@ Status set_version(datadir::StoppedMember& member, MinorVersion version, const d
 Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target,
                const datadir::Progress& progress) {
   Result<MinorVersion> current = detect(member);
+  if (current.status().code() == Code::kNotFound && !member.is_database()) {
+    if (const Result<uint64_t> unapplied = member.entries_not_applied(); unapplied.ok() && *unapplied > 0) {
+      return Status(Code::kFailedPrecondition, "the data is only in the WAL so far: start the member again and stop it cleanly");
+    }
+  }
   if (!current.ok()) {
     base::log::error("failed to detect storage version. Please make sure you are using data dir from etcd v3.5 and older");
     return current.status();

@@ -144,6 +144,17 @@ class StoppedMember(unittest.TestCase):
         self.assertIn("forcefully set storage version", forced.stderr)
 
     @harness.only_ours("Store")
+    def test_migrate_after_a_crash_before_the_first_commit(self):
+        with harness.Member("--backend-batch-interval=1h") as member:
+            member.ctl("put", "a", "b")
+            member.kill()
+            migrate = ("migrate", "--data-dir", member.data_dir, "--target-version", "3.7")
+            self.assertIn("start the member again", self.utl(*migrate, code=1).stderr)
+            member.start().stop()
+            self.utl(*migrate)
+            self.assertEqual(member.start().ctl("get", "a").stdout, "a\nb\n")
+
+    @harness.only_ours("Store")
     def test_the_way_back_to_an_older_etcd(self):
         with harness.Member() as member:
             member.ctl("downgrade", "enable", "3.6")
