@@ -7,7 +7,6 @@ enforces it. SCALE multiplies the load."""
 
 import json
 import os
-import subprocess
 import tempfile
 import threading
 import unittest
@@ -17,9 +16,8 @@ import harness
 from harness.backup_load import backup_lag
 from harness.etcdutl import utl
 from harness.health_reports import doctor
-from harness.raw_grpc import Connection
+from harness.large_store import overwrite, put_keys
 from harness.stalled_clients import MB, anonymous_bytes
-from harness.watch_client import TXN, txn_of
 
 LIMIT = 128 * MB
 CODE_BYTES = 12 * MB  # of the limit, for the pages of the program
@@ -27,14 +25,6 @@ KEYS = 100_000
 CGROUP, SCALE = os.environ.get("CGROUP"), int(os.environ.get("SCALE", "1"))
 WARNING = "the memory limit is too small for the keys"
 NEW_TIMELINE = "starting a new one with a full copy"
-
-
-def put_keys(member: harness.Member, count: int, key_bytes: int = 64) -> None:
-    """Each transaction fits into one HTTP/2 frame."""
-    step = max(10_000 // (key_bytes + 36), 1)
-    with Connection(member.client_url, window=1 << 30, seconds=120) as client:
-        for start in range(0, count, step):
-            assert client.call(TXN, txn_of([(b"%0*d" % (key_bytes, i), b"v" * 32) for i in range(start, start + step)]))
 
 
 def revision_of(member: harness.Member) -> int:
@@ -74,25 +64,17 @@ class Limited(unittest.TestCase):
     def flood(self, members: list[harness.Member], writers: int, value_bytes: int, total_bytes: int) -> None:
         """Overwrites a few keys, and checks that no put was refused."""
         before, count = revision_of(members[0]), SCALE * total_bytes // value_bytes
-        command = [harness.BIN / "benchmark", "--endpoints=" + ",".join(member.client_url for member in members), "put",
-                   f"--conns={writers}", f"--clients={writers}", f"--total={count}", "--key-space-size=20",
-                   f"--val-size={value_bytes}"]
-        with tempfile.TemporaryFile("w+") as output, \
-                subprocess.Popen(command, stdout=output, stderr=subprocess.DEVNULL) as load:
-            try:  # The benchmark would wait for a killed member forever.
-                harness.wait_until("the load has ended", lambda: load.poll() is not None or not all(
-                    member.runs() for member in members), 300 * SCALE)
-            finally:
-                load.kill()
-            output.seek(0)
-            report = output.read()
+        report = overwrite(members, writers, value_bytes, count, self.check_all_run, 300 * SCALE)
         self.check_memory()
         members[0].ctl("get", "x", "--command-timeout=60s")  # linearizable: it has applied them all
         self.assertEqual(revision_of(members[0]), before + count, report[-1000:])
 
+    def check_all_run(self) -> None:
+        self.assertEqual([member.name for member in self.cluster.members if not member.runs()], [], "no member was killed")
+
     def check_memory(self) -> None:
         print(self.id(), {name: f"{peak // MB} MiB" for name, peak in self.peaks.items()}, flush=True)
-        self.assertEqual([member.name for member in self.cluster.members if not member.runs()], [], "no member was killed")
+        self.check_all_run()
         if not harness.SANITIZED:
             self.assertLess(max(self.peaks.values()), LIMIT - CODE_BYTES)
 
