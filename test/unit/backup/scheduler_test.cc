@@ -25,6 +25,12 @@ struct SimWorld : SimTime {
     for (const char digit : keys) file << std::string(64, digit) << "\n";
     return folder.path + "/" + name;
   }
+  // All that can hold keys and values.
+  std::vector<std::string> sealed_files() {
+    std::vector<std::string> names = storage.names("");
+    std::erase_if(names, [](const std::string& name) { return name.ends_with(kProvenanceName); });
+    return names;
+  }
   uint32_t key_id_of(const std::string& name) {
     uint32_t id = 0;
     REQUIRE(Reader::peek(*storage.memory.open(name), name, &id).ok());
@@ -254,7 +260,7 @@ TEST_CASE("scheduler: nothing is written in clear text while any member has a ke
     check_unhealthy(cluster, 1, "no --backup-key-file");
     cluster.put();
     cluster.stop_all();
-    for (const std::string& name : world.storage.names("")) CHECK_MESSAGE(world.key_id_of(name) != 0, name);
+    for (const std::string& name : world.sealed_files()) CHECK_MESSAGE(world.key_id_of(name) != 0, name);
   }
 }
 
@@ -272,7 +278,7 @@ TEST_CASE("scheduler: a member without a key does not write before a slow member
     cluster.run_with_load(30);
     world.run(2s);
     check_healthy(cluster, 1);
-    for (const std::string& name : world.storage.names("")) CHECK_MESSAGE((world.key_id_of(name) != 0) == has_key, name);
+    for (const std::string& name : world.sealed_files()) CHECK_MESSAGE((world.key_id_of(name) != 0) == has_key, name);
   }
 }
 
