@@ -46,6 +46,30 @@ const Span* find_original_elsewhere(std::span<const Span> spans, const Span& new
   return is_known ? &*original : nullptr;
 }
 
+// A drill and a cluster that has moved to other addresses leave the same files. The restore of a member of an earlier cluster
+// shows that it has not moved. Otherwise it has moved only if the earlier clusters had ended when `newer` started.
+bool may_be_drill(std::span<const Span> spans, const Span& newer, const Destination& destination) {
+  if (destination.cluster_id == newer.cluster_id || find_original_elsewhere(spans, newer) == nullptr) return false;
+  std::vector<uint64_t> urls(destination.peer_urls.size());
+  std::ranges::transform(destination.peer_urls, urls.begin(), url_digest);
+  return std::ranges::any_of(spans, [&](const Span& span) {
+    if (span.is_dismissed || !span.provenance || has_any_url(span, newer.provenance->writer.member_urls)) return false;
+    return span.cluster_id != newer.cluster_id && (has_any_url(span, urls) || !has_ended(span, newer.start_ms));
+  });
+}
+
+// A timeline of an earlier release has no sequence. It follows the last timeline that had not seen it.
+uint64_t place_of(const Span& span, std::span<const Span> spans) {
+  if (span.provenance) return span.provenance->sequence;
+  const auto is_span = [&span](const TimelineEnd& end) { return end.cluster_id == span.cluster_id && end.id == span.id; };
+  uint64_t place = 0;
+  for (const Span& other : spans) {
+    const bool lists_all = other.provenance && other.provenance->ends.size() < kProvenanceItemsMax;
+    if (lists_all && std::ranges::none_of(other.provenance->ends, is_span)) place = std::max(place, sequence_of(other));
+  }
+  return place;
+}
+
 bool is_restored(const Span& older, const Span& newer) {
   if (has_lineage(older) && has_lineage(newer)) {
     const ClusterIdentity& writer = newer.provenance->writer;
@@ -119,21 +143,25 @@ Result<std::vector<Span>> read_ancestry(Archive& archive, uint64_t cluster_id) {
 }  // namespace
 
 Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const SpanReader& span_of) {
-  // Within a cluster the ids give the order, whatever the clocks said.
-  using Start = std::pair<uint64_t, int64_t>;  // the sequence, and for timelines without one the time
-  std::vector<std::pair<Start, Span>> by_start;
+  std::vector<Span> spans;
   for (const Cluster& cluster : clusters) {
-    Start start;
     for (const Timeline& timeline : cluster.timelines) {
-      const Result<Span> span = span_of(timeline);
+      Result<Span> span = span_of(timeline);
       if (!span.ok()) return span.status();
-      start = std::max(start, Start(sequence_of(*span), span->start_ms));
-      by_start.emplace_back(start, *span);
+      spans.push_back(std::move(*span));
     }
   }
+  // Within a cluster the ids give the order, whatever the clocks said.
+  using Start = std::pair<uint64_t, int64_t>;  // the place, and the time for timelines of the same place
+  std::vector<std::pair<Start, Span>> by_start;
+  Start latest;
+  for (const Span& span : spans) {
+    if (!by_start.empty() && by_start.back().second.cluster_id != span.cluster_id) latest = {};
+    latest = std::max(latest, Start(place_of(span, spans), span.start_ms));
+    by_start.emplace_back(latest, span);
+  }
   std::ranges::stable_sort(by_start, {}, &std::pair<Start, Span>::first);
-  std::vector<Span> spans;
-  spans.reserve(by_start.size());
+  spans.clear();
   for (const auto& [start, span] : by_start) spans.push_back(span);
   return spans;
 }
@@ -235,7 +263,7 @@ Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t clus
   return dismissed;
 }
 
-bool has_one_successor(std::span<const Span> spans, bool is_ours) {
+bool has_one_successor(std::span<const Span> spans, const Destination& destination) {
   size_t first = spans.size();  // of the last cluster's timelines at the end
   while (first > 0 && spans[first - 1].cluster_id == spans.back().cluster_id) --first;
   if (first == 0) return true;
@@ -249,20 +277,9 @@ bool has_one_successor(std::span<const Span> spans, bool is_ours) {
     return span.cluster_id != newer.cluster_id && !span.is_dismissed && span.first_term >= raft::kRestoredTermMin &&
            span.first_revision > newer.first_revision;
   };
-  const bool takes_place = is_restored(older, newer) && (is_ours || find_original_elsewhere(spans, newer) == nullptr);
+  const bool takes_place = is_restored(older, newer) && !may_be_drill(spans, newer, destination);
   return (older.is_dismissed || takes_place) && std::ranges::none_of(spans, is_rival) &&
          std::ranges::none_of(spans, may_be_later);
-}
-
-bool is_member_of_last(std::span<const Span> spans, const std::vector<std::string>& peer_urls) {
-  if (spans.empty() || !spans.back().provenance) return false;
-  const Span& last = spans.back();
-  std::vector<uint64_t> urls(peer_urls.size());
-  std::ranges::transform(peer_urls, urls.begin(), url_digest);
-  // A drill may have kept the --initial-cluster of the original.
-  const auto claims_too = [&](const Span& span) { return span.cluster_id != last.cluster_id && has_any_url(span, urls); };
-  return overlap(last.provenance->writer.member_urls, urls) ||
-         (has_any_url(last, urls) && std::ranges::none_of(spans, claims_too));
 }
 
 Result<Cluster> current_cluster(Archive& archive, const std::string& id) {

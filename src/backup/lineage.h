@@ -58,12 +58,15 @@ std::string rewind_text(const Rewind& rewind);
 // Ends the rewinds of a cluster by dismissing the timelines before them, which it returns. Blocking. Errors: the store's.
 base::Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t cluster_id);
 
+// What a restore is for; either field may be unknown.
+struct Destination {
+  uint64_t cluster_id = 0;                  // a running cluster
+  std::vector<std::string> peer_urls = {};  // a member
+};
+
 // True if the last of `spans` is the only candidate for "the cluster at this URL": all other clusters preceded it, and it was
-// restored in their place, or their data was dismissed. A drill is restored too, and may be the last to write. So the cluster
-// must also have taken over an address of the first one, unless `is_ours`: the caller belongs to it.
-bool has_one_successor(std::span<const Span> spans, bool is_ours = false);
-// True if a member with one of these peer URLs belongs to the cluster of the last of `spans`.
-bool is_member_of_last(std::span<const Span> spans, const std::vector<std::string>& peer_urls);
+// restored in their place, or their data was dismissed. False also if it may be a drill that was the last to write.
+bool has_one_successor(std::span<const Span> spans, const Destination& destination = {});
 // As Archive::cluster(), but without an `id` it also gives that successor. Blocking.
 base::Result<Cluster> current_cluster(Archive& archive, const std::string& id);
 

@@ -84,7 +84,7 @@ Result<std::optional<uint64_t>> cluster_by_lineage(Archive& archive, std::span<c
   const Result<std::vector<Span>> spans = read_spans(archive, clusters);
   if (!spans.ok()) return spans.status();
   const bool is_last = spans->back().cluster_id == destination.cluster_id;
-  const bool has_successor = has_one_successor(*spans, is_last || is_member_of_last(*spans, destination.peer_urls));
+  const bool has_successor = has_one_successor(*spans, destination);
   if (destination.cluster_id != 0 && (!has_successor || !is_last)) return undecided;
   if (moment.timeline) {
     const bool is_unique = std::ranges::count(*spans, *moment.timeline, &Span::id) == 1;

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "backup/archive.h"
+#include "backup/lineage.h"
 #include "base/clock.h"
 
 namespace backup {
@@ -27,12 +28,6 @@ struct Moment {
   // Errors: kInvalidArgument, naming the flag.
   static base::Result<Moment> parse(const MomentFlags& flags, int64_t now_ms);
   bool is_newest() const { return !revision && !unix_ms && !index; }
-};
-
-// What a restore is for; either field may be unknown.
-struct Destination {
-  uint64_t cluster_id = 0;                  // a running cluster
-  std::vector<std::string> peer_urls = {};  // a member
 };
 
 // The cluster to restore from: the one with the hexadecimal `id`, if that is given. A restore may have changed the id, so

@@ -58,7 +58,7 @@ void start_at(const char* url, uint64_t id, Span span, std::vector<Span>& spans)
 
 }  // namespace
 
-TEST_CASE("lineage: no clock decides whether a restored cluster is a drill") {
+TEST_CASE("lineage: whatever the clocks say, a member is not restored from a drill") {
   for (const int64_t clock : {-9000, 0, 9000}) {
     CAPTURE(clock);
     std::vector<Span> original;
@@ -71,21 +71,50 @@ TEST_CASE("lineage: no clock decides whether a restored cluster is a drill") {
     CHECK_FALSE(find_rewind(replaced));
     std::vector<Span> outlived = replaced;
     outlived[0].end_ms += 1;
-    CHECK_FALSE(has_one_successor(outlived, true));
+    CHECK_FALSE(has_one_successor(outlived, {6}));
     start_at("original", 5, timeline(200, 300, 500, 600), replaced);  // on its old volumes
     CHECK(find_rewind(replaced).value_or(Rewind()).lost.cluster_id == 6);
 
     std::vector<Span> drills = original;
     for (const uint64_t id : {6u, 7u}) {
       start_at("elsewhere", id, restored, drills);
-      CHECK_FALSE(has_one_successor(drills));
-      CHECK_FALSE(is_member_of_last(drills, {"original"}));
-      CHECK(is_member_of_last(drills, {"elsewhere"}));
-      CHECK(has_one_successor(drills, true));
+      CHECK_FALSE(has_one_successor(drills, {0, {"original"}}));
+      CHECK(has_one_successor(drills, {id}));
     }
     start_at("original", 8, restored_at(200, timeline(200, 300, 30, 35)), drills);
     CHECK(has_one_successor(drills));
   }
+}
+
+TEST_CASE("lineage: a cluster at other addresses has moved only if the earlier ones had ended") {
+  const auto has_moved = [](int64_t start, bool was_stopped) {
+    std::vector<Span> spans;
+    start_at("original", 5, timeline(0, 100, 1, 500), spans);
+    start_at("second", 6, restored_at(200, timeline(200, 300, 600, 700)), spans);
+    spans.back().stopped = was_stopped;
+    start_at("third", 7, restored_at(start, timeline(start, 900, 800, 900)), spans);
+    CHECK(has_one_successor(spans, {0, {"third"}}) == has_one_successor(spans));
+    CHECK_FALSE(has_one_successor(spans, {0, {"second"}}));
+    return has_one_successor(spans);
+  };
+  CHECK_FALSE(has_moved(305, false));
+  CHECK(has_moved(305, true));
+  CHECK(has_moved(400, false));
+}
+
+TEST_CASE("lineage: timelines of an earlier release keep their place among ours") {
+  std::vector<Span> started;
+  for (const uint64_t id : {8u, 7u, 6u, 5u}) {
+    start_at("url", id, timeline(static_cast<int64_t>(started.size()) * 100, 400, 1, 500), started);
+    if (id % 2 == 0) started.back().provenance.reset();
+  }
+  std::vector<Cluster> clusters(started.size());
+  for (size_t i = 0; i < clusters.size(); ++i) clusters[i].timelines.emplace_back().cluster_id = 5 + i;
+  const auto spans = read_spans(clusters, [&started](const Timeline& listed) -> base::Result<Span> {
+    return *std::ranges::find(started, listed.cluster_id, &Span::cluster_id);
+  });
+  REQUIRE(spans.ok());
+  CHECK(std::ranges::equal(*spans, started, {}, &Span::cluster_id, &Span::cluster_id));
 }
 
 TEST_CASE("lineage: a provenance survives encoding, and a damaged one is none") {
