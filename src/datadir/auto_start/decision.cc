@@ -490,8 +490,9 @@ std::optional<Decision> founding_blocker(const LocalState& local, const Contact&
                           std::string(kSeenClusterFile) + " in its data directory");
     }
     return wait_for(reason,
-                    "start that member, and check its address, its certificate and the network; a cluster is founded only when "
-                    "every member has answered that it is empty");
+                    "start that member, and check its address, its certificate and the network; if it closes the connection, "
+                    "this member's certificate may be revoked; a cluster is founded only when every member has answered that "
+                    "it is empty");
   }
   const Report& report = *contact.answer;
   if (report.state != State::kEmpty) {

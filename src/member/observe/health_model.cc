@@ -598,7 +598,10 @@ class Assessment {
                  "check that it runs and is reachable, and read its log; if its data is lost, start it with an empty data "
                  "directory, and unless it has --initial-cluster-state auto, remove it and add it again first");
     }
-    if (listed.islearner()) add("learner", name, "is a learner and does not vote", "`etcdctl member promote` makes it a voter");
+    if (listed.islearner()) {
+      add("learner", name, "is a learner and does not vote",
+          "`etcdctl member promote` makes it a voter; with --initial-cluster-state auto, it promotes itself");
+    }
     if (!has_details(state)) {
       return add("unchecked", name, "runs, but its state is unknown: " + state.error(),
                  "run `etcdctl doctor` with this member's client URL among the endpoints");
