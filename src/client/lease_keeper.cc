@@ -22,7 +22,7 @@ constexpr std::chrono::milliseconds kCheckInterval(500);  // between checks for 
 constexpr int kKeepAlivesPerTtl = 3;
 constexpr int kUsableTtlDivisorMax = 10;
 constexpr size_t kLinesMax = kKeepAlivesPerTtl * kUsableTtlDivisorMax;  // one TTL of renewals at the highest rate
-constexpr int64_t kTtlSecondsMax = 9'000'000'000;  // etcd's maximum; fits into nanoseconds
+constexpr int64_t kTtlSecondsMax = 9'000'000'000;                       // etcd's maximum; fits into nanoseconds
 
 }  // namespace
 

@@ -122,7 +122,7 @@ Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlag
   Result<MinorVersion> current = detect(member);
   if (current.status().code() == Code::kNotFound && !member.is_database()) {
     if (const Result<uint64_t> unapplied = member.entries_not_applied(); unapplied.ok() && *unapplied > 0) {
-      return Status(Code::kFailedPrecondition, "the data is only in the WAL so far: start the member again and stop it cleanly");
+      return Status(Code::kFailedPrecondition, "the data is only in the WAL: start the member again and stop it cleanly");
     }
   }
   if (!current.ok()) {
