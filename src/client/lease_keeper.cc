@@ -84,6 +84,7 @@ asio::awaitable<void> LeaseKeeper::send(std::shared_ptr<rpc::ClientStream> strea
 asio::awaitable<void> LeaseKeeper::run(std::shared_ptr<Line> line) {
   rpc::CallOptions options = client_.stream_options(true);
   options.wait_for_ready = false;
+  options.rotation = rotation_;
   options.is_wanted = [weak = std::weak_ptr<Line>(line)] { return !weak.expired() && !weak.lock()->is_closed; };
   Result<std::unique_ptr<rpc::ClientStream>> opened = co_await client_.channel().stream(kKeepAlive, std::move(options));
   if (line->is_closed) co_return;

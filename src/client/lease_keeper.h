@@ -15,10 +15,7 @@
 #include "base/status.h"
 #include "net/lifetime.h"
 #include "rpc.pb.h"
-
-namespace rpc {
-class ClientStream;
-}
+#include "rpc/client/channel.h"
 
 namespace client {
 
@@ -73,6 +70,7 @@ class LeaseKeeper {
   base::Duration round_trip_{0}, repeat_interval_{0};
   std::optional<base::Instant> deadline_;
   std::deque<std::shared_ptr<Line>> lines_;  // the oldest renewal first; a line without one is alone
+  const std::shared_ptr<rpc::Rotation> rotation_ = std::make_shared<rpc::Rotation>();
   asio::steady_timer timer_;
   net::Lifetime lifetime_;
   bool is_logging_in_ = false, stopped_ = false;

@@ -36,6 +36,7 @@ asio::awaitable<Status> LeaseRenewals::serve(std::shared_ptr<rpc::ServerStream> 
   if (known == nullptr || known->over) {
     rpc::CallOptions options = Members::options_for(stream->context());
     options.deadline.reset();
+    options.rotation = std::make_shared<rpc::Rotation>();
     known = std::make_shared<SharedStream>(loop_, std::move(options));
     net::spawn(loop_.get_executor(), "lease renewals", run(known));
   }

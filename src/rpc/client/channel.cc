@@ -102,7 +102,7 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
   void slot_ended(Slot& slot, const Status& why);
   void release(Slot& slot);
   Slot* slot_of(ClientConnection& connection);
-  std::shared_ptr<ClientConnection> pick();
+  std::shared_ptr<ClientConnection> pick(Rotation* rotation = nullptr);
   bool any_dialing() const;
   Status why_failed() const;
   void retry_pending();
@@ -153,7 +153,7 @@ void Channel::Impl::start(std::shared_ptr<ClientCall> call) {
   dial_idle();
   call->set_waiting_because(Status());
   for (size_t tries = slots_.size(); tries > 0; --tries) {
-    const std::shared_ptr<ClientConnection> connection = pick();
+    const std::shared_ptr<ClientConnection> connection = pick(call->options().rotation.get());
     if (connection == nullptr) break;
     if (connection->start_call(call)) return;
   }
@@ -251,9 +251,11 @@ Channel::Impl::Slot* Channel::Impl::slot_of(ClientConnection& connection) {
   return nullptr;
 }
 
-std::shared_ptr<ClientConnection> Channel::Impl::pick() {
+std::shared_ptr<ClientConnection> Channel::Impl::pick(Rotation* rotation) {
+  if (rotation != nullptr && !rotation->next) rotation->next = next_slot_++;
+  size_t& next = rotation != nullptr ? *rotation->next : next_slot_;
   for (size_t i = 0; i < slots_.size(); ++i) {
-    const Slot& slot = *slots_[next_slot_++ % slots_.size()];
+    const Slot& slot = *slots_[next++ % slots_.size()];
     if (slot.connection != nullptr && slot.connection->ready()) return slot.connection;
   }
   return nullptr;

@@ -58,6 +58,11 @@ struct CallPeer {
   bool tls = false;
 };
 
+// A position in the list of endpoints. Calls that share one take the endpoints in turn, whatever other calls lie between them.
+struct Rotation {
+  std::optional<size_t> next;
+};
+
 struct CallOptions {
   // Sent as grpc-timeout and kept here too: kDeadlineExceeded "context deadline exceeded". While no connection could be had
   // the text is "latest balancer error: ..." with what went wrong.
@@ -71,6 +76,7 @@ struct CallOptions {
   // Of a unary call; may be null. Gets a long response instead of `done`, as soon as it begins. The server can then send only
   // as fast as the source is read. An error of the call comes from the source, and destroying the source cancels the call.
   std::function<void(std::unique_ptr<Source>)> on_long_response = nullptr;
+  std::shared_ptr<Rotation> rotation = nullptr;  // null: the channel's
 };
 
 // A streaming call. Destroying it resets the stream.
