@@ -263,7 +263,10 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     const bool would_serve_on =
         has_leader(&contact) && are_related(report.lineage, local.lineage) && !lists_address(report, local);
     if (report.state == State::kRunning && report.lineage.source != 0 && (report.members.size() == 1 || would_serve_on)) {
-      return other_state(contact);
+      if (!has_leader(&contact)) return other_state(contact);
+      // If this log only waited, it would take over, without the other's writes, as soon as that cluster restarts.
+      return exclude(VolumeState::kSuperseded,
+                     "this data directory is superseded, or a running cluster is: " + other_state(contact).reason);
     }
     if (report.state == State::kHasData && has_our_source(report) && report.lineage.has_begun() &&
         !lists_address(report, local)) {

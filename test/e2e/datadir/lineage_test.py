@@ -175,6 +175,11 @@ class Auto(LineageCase):
             first.start()
             wait_for_line(second.launch(), "was restored too, and not from the same state")
             self.assertEqual(contents(first), {b"key": b"earlier"})
+            cluster.put("key", "acknowledged", at=first)
+            first.stop()
+            second.stop()
+            wait_for_line(second.launch(), "waiting to start")
+            self.assertEqual(contents(first.start()), {b"key": b"acknowledged"})
 
     def check_restores_meet(self, is_same_state, has_grown):
         """Two members are restored and take writes while they cannot reach each other. `has_grown`: m1 is joined by m2."""

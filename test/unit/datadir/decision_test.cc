@@ -312,7 +312,7 @@ TEST_CASE("auto start: a restore of a restored cluster does not serve unnoticed 
   CHECK(find_serving_relative(round.local, round.contacts[1]).value_or("").find("an earlier incarnation") != std::string::npos);
   round.local.lineage = {0, true, 8, 9, {1, 2}};
   round.local.is_restored_alone = true;
-  CHECK(decide(round.local, round.contacts).action == Action::kWait);
+  CHECK(decide(round.local, round.contacts).action == Action::kExclude);
   parent.leader = base::kNoNode;
   CHECK(decide(round.local, round.contacts).action == Action::kRun);
   CHECK_FALSE(find_serving_relative(round.local, round.contacts[1]));
