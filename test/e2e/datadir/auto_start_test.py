@@ -11,6 +11,7 @@ from pathlib import Path
 
 import harness
 from harness import Cluster, Member, certificates, wait_until
+from harness.lineages import save_with_lineage
 
 AUTO = "--initial-cluster-state=auto"
 LONG_TIMEOUT = "--election-timeout=30000"  # also how long a starting member waits for answers, and half of how long it listens
@@ -266,7 +267,7 @@ class AutoStart(unittest.TestCase):
         with Cluster(AUTO, "--max-learners=2", f"--backup-url=file://{backup}/live") as cluster:
             cluster.put("key", "value")
             self.wait_for_key(cluster.members[0])
-            cluster.members[0].ctl("snapshot", "save", str(backup / "saved.db"))
+            save_with_lineage(cluster.members[0], backup / "saved.db")
             wait_until("a full copy", lambda: list(backup.rglob("*.base")), SECONDS_MAX)
             for member in cluster.members:
                 wipe(member)
@@ -283,7 +284,7 @@ class AutoStart(unittest.TestCase):
         with Cluster(AUTO, "--max-learners=2") as cluster:
             first, *missing = cluster.members
             cluster.put("key", "value", at=first)
-            first.ctl("snapshot", "save", str(first.root / "saved.db"))
+            save_with_lineage(first, first.root / "saved.db")
             cluster_ids = {first.status()["header"]["cluster_id"]}
             for restores in (1, 2):
                 for member in cluster.members:
@@ -315,7 +316,7 @@ class AutoStart(unittest.TestCase):
             first, second, late = cluster.members
             saved = first.root / "saved.db"
             cluster.put("key", "value", at=first)
-            first.ctl("snapshot", "save", str(saved))
+            save_with_lineage(first, saved)
             cluster_ids = set()
 
             def restore(member):
@@ -349,7 +350,7 @@ class AutoStart(unittest.TestCase):
         with Cluster(AUTO) as cluster:
             first, second, third = cluster.members
             saved = first.root / "saved.db"
-            first.ctl("snapshot", "save", str(saved))
+            save_with_lineage(first, saved)
             for member in cluster.members:
                 member.kill()
             first.flags.append("--force-new-cluster")
@@ -386,7 +387,7 @@ class AutoStart(unittest.TestCase):
     def test_old_members_stop_when_the_restored_one_comes_into_reach(self):
         with Cluster(AUTO) as cluster:
             first, *missing = cluster.members
-            first.ctl("snapshot", "save", str(first.root / "saved.db"))
+            save_with_lineage(first, first.root / "saved.db")
             for member in cluster.members:
                 member.kill()
             wipe(first)

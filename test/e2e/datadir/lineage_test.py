@@ -9,21 +9,13 @@ import unittest
 import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import config_file_flag, utl
+from harness.lineages import lineage_of, save_with_lineage, wait_for_one_lineage
 from harness.store_damage import contents, fill, put, stop, wait_for_line, wait_until_repaired
 from harness.zones import Relay
 
 AUTO = "--initial-cluster-state=auto"
 OTHER_HISTORY = "another member has the same cluster id but another history"
 KEPT = "keeping the store, which may be the only copy of its data"
-
-
-def lineage_of(member):
-    path = member.data_dir / "member/LINEAGE"
-    return path.read_text().split()[1] if path.exists() else None
-
-
-def wait_for_one_lineage(members):
-    wait_until("one lineage", lambda: len(found := {lineage_of(member) for member in members}) == 1 and None not in found, 60)
 
 
 def wipe(*members):
@@ -49,7 +41,7 @@ def alter(member, key, value):
 class LineageCase(unittest.TestCase):
     def save(self, member):
         saved = member.root / "saved.db"
-        member.ctl("snapshot", "save", saved)
+        save_with_lineage(member, saved)
         return saved
 
     def restore_as_founder(self, cluster, member, saved):

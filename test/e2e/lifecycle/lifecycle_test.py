@@ -13,6 +13,7 @@ from pathlib import Path
 import harness
 from harness import Cluster, certificates, wait_until
 from harness.faulty_disk import FaultyDisk
+from harness.lineages import save_with_lineage
 from harness.store_damage import (
     DAMAGES,
     WAITING,
@@ -233,7 +234,7 @@ class Lifecycle(unittest.TestCase):
         with Cluster(AUTO, "--snapshot-count=10", "--snapshot-catchup-entries=5") as cluster:
             data = fill(cluster)
             member, damaged, lost = cluster.members
-            member.ctl("snapshot", "save", saved)
+            save_with_lineage(member, saved)
             stop(damaged)
             lost.kill()
             member.kill()
@@ -249,7 +250,7 @@ class Lifecycle(unittest.TestCase):
         saved = self.folder() / "saved.db"
         with Cluster(AUTO) as cluster:
             cluster.put("key", "value", at=cluster.members[0])
-            cluster.members[0].ctl("snapshot", "save", saved)
+            save_with_lineage(cluster.members[0], saved)
             for member in cluster.members:
                 member.kill()
             member = cluster.members[0]
