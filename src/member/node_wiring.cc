@@ -18,6 +18,7 @@
 #include "member/maintenance/quota.h"
 #include "member/maintenance/release_monitor.h"
 #include "member/maintenance/version_monitor.h"
+#include "member/metrics.h"
 #include "member/node.h"
 #include "member/operations/fitness_check.h"
 #include "member/operations/leader_priority.h"
@@ -277,7 +278,11 @@ void Node::create_replication() {
   };
   const auto open_snapshot = [this]() -> base::Result<std::unique_ptr<peer::SnapshotBody>> {
     if (base::Status source = divergence_->check_source(); !source.ok()) return source;
-    return open_snapshot_body(*maintainer_, *divergence_, environment_.helper);
+    const base::Clock& clock = environment_.loop.clock();
+    const auto observe = [&metrics = environment_.metrics, &clock, began = clock.now()] {
+      metrics.backend_snapshot_duration.observe_ns((clock.now() - began).count());
+    };
+    return open_snapshot_body(*maintainer_, *divergence_, environment_.helper, observe);
   };
   driver_ = std::make_unique<RaftDriver>(RaftDriver::Parts{
       .config = config_,

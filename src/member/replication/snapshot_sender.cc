@@ -16,11 +16,18 @@ using base::Status;
 // The export runs on the worker, one step at a time. Each closure shares it, so a step may outlive the body.
 class ExportBody final : public peer::SnapshotBody {
  public:
-  ExportBody(base::Worker& helper, std::shared_ptr<DatabaseExport> database)
-      : helper_(helper), database_(std::move(database)) {}
+  ExportBody(base::Worker& helper, std::shared_ptr<DatabaseExport> database, std::function<void()> on_read)
+      : helper_(helper),
+        database_(std::move(database)),
+        on_read_(std::make_shared<std::function<void()>>(std::move(on_read))) {}
 
   void open(std::function<void(Result<uint64_t>)> done) override { measure(helper_, database_, std::move(done)); }
-  void next(Done done) override { produce(helper_, database_, std::move(done)); }
+  void next(Done done) override {
+    produce(helper_, database_, [database = database_, on_read = on_read_, done = std::move(done)](Result<std::string> piece) {
+      if (*on_read && piece.ok() && !database->more()) std::exchange(*on_read, nullptr)();
+      done(std::move(piece));
+    });
+  }
 
  private:
   using Database = std::shared_ptr<DatabaseExport>;
@@ -44,17 +51,18 @@ class ExportBody final : public peer::SnapshotBody {
 
   base::Worker& helper_;
   const Database database_;
+  const std::shared_ptr<std::function<void()>> on_read_;
 };
 
 }  // namespace
 
 Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Maintainer& maintainer, const DivergenceMonitor& divergence,
-                                                               base::Worker& worker) {
+                                                               base::Worker& worker, std::function<void()> on_read) {
   // Neither a follower nor the backup may receive data that another member contradicts.
   if (Status verdict = divergence.check_verdict(); !verdict.ok()) return verdict;
   Result<std::shared_ptr<DatabaseExport>> database = maintainer.open_export();
   if (!database.ok()) return database.status();
-  return std::unique_ptr<peer::SnapshotBody>(std::make_unique<ExportBody>(worker, std::move(*database)));
+  return std::unique_ptr<peer::SnapshotBody>(std::make_unique<ExportBody>(worker, std::move(*database), std::move(on_read)));
 }
 
 }  // namespace member

@@ -2,6 +2,7 @@
 // by piece as the socket drains. Owner: core loop.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "base/loop.h"
@@ -14,8 +15,9 @@ class DivergenceMonitor;
 class Maintainer;
 
 // Errors: too many exports are open; the server has stopped; this member's data is diverged or disputed. The body may
-// outlive `maintainer`.
+// outlive `maintainer`. `on_read` may be null; it is called when the last piece is handed out.
 base::Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Maintainer& maintainer,
-                                                                     const DivergenceMonitor& divergence, base::Worker& worker);
+                                                                     const DivergenceMonitor& divergence, base::Worker& worker,
+                                                                     std::function<void()> on_read = nullptr);
 
 }  // namespace member

@@ -21,6 +21,7 @@ class Metrics(unittest.TestCase):
 
     def test_snapshots_and_promotions_are_counted(self):
         self.assertEqual((SNAP_FILE | PROMOTIONS) - moved(self.leader), set())
+        self.assertIn("etcd_disk_backend_snapshot_duration_seconds", moved(self.leader))
         self.assertEqual((SNAP_FILE | RECEIVED_DATABASE) - moved(self.joined), set())
 
     @harness.only_ours("Metrics of a removed member")
