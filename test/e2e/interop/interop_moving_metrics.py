@@ -11,6 +11,8 @@ from harness.metrics_scenario import FLAGS, join_by_snapshot, moved
 from harness.watch_client import Watch, create
 
 DISCONNECTED = "etcd_network_disconnected_peers_total"
+FAILED_PROPOSALS = "etcd_server_proposals_failed_total"  # with a quorum, only if a request meets a change of leader
+WITHOUT_QUORUM = "the second member without a quorum"
 # Families that may move in Go etcd alone: pattern -> why.
 EXCUSED = {
     r"go_.*|process_.*": "figures of the runtime and the process",
@@ -63,17 +65,18 @@ def families_that_move(program):
         found = {"the first member": moved(first), "the second member": moved(second)}
         watch.close()
         lose_the_quorum(second, first)
-        return found | {"the second member without a quorum": moved(second)}
+        return found | {WITHOUT_QUORUM: moved(second)}
 
 
 class MovingMetrics(unittest.TestCase):
     def test_what_moves_in_go_etcd_moves_here(self):
         ours, theirs = families_that_move(harness.SERVER), families_that_move(twins.REFERENCE / "etcd")
-        self.assertIn(DISCONNECTED, ours["the second member without a quorum"])
+        self.assertIn(DISCONNECTED, ours[WITHOUT_QUORUM])
         for who, families in theirs.items():
             with self.subTest(who):
                 self.assertGreater(len(families), 60)
-                still = [name for name in families - ours[who] if not any(re.fullmatch(one, name) for one in EXCUSED)]
+                expected = families if who == WITHOUT_QUORUM else families - {FAILED_PROPOSALS}
+                still = [name for name in expected - ours[who] if not any(re.fullmatch(one, name) for one in EXCUSED)]
                 self.assertEqual(sorted(still), [])
 
 
