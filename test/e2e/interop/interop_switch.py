@@ -234,9 +234,9 @@ class Divergence(unittest.TestCase):
             User(other, "writer", "writer").call("kv/txn", success=[{"request_put": put}])
             store_damage.wait_for_line(ours, DIVERGED)
             self.assertNotIn("comparing only hashes", ours.log.text())
-            fill(other, "--user=root:root")  # The leader sends a snapshot only once it has trimmed its log.
-            store_damage.wait_until_repaired(ours)
-            self.assertEqual(User(ours, "root", "root").get("key"), "v")
+            store_damage.wait_for_line(ours, "keeping the store, which may be the only copy")  # Go members have no lineage.
+            self.assertEqual(store_damage.set_aside(ours), [])
+            self.assertEqual(User(other, "root", "root").get("key"), "v")
 
     def test_beside_3_6_8(self):
         self.diverge("3.6.8")
