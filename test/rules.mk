@@ -1,6 +1,7 @@
 # Test programs and the targets that run them. Included by the Makefile.
 #
 #   REFERENCE=dir  real etcd's programs, for interop and bench (default build/reference; `make reference` builds them with Go)
+#   UNSANITIZED=modules     leave their unit tests out of `make sanitize`
 
 # --- programs ---
 $(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private CXXFLAGS += -Itest
@@ -101,11 +102,12 @@ test-browser: deps-browser  ## the console in Chromium, with TLS and authenticat
 
 # Members that start, stop and crash find the bugs of object lifetimes.
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process datadir/restart lifecycle/shutdown storage/crash lifecycle/embed)
+SANITIZED_MODULE_TESTS := $(filter-out $(UNSANITIZED:%=$(OUT)/test/unit_%),$(MODULE_TESTS))
 .PHONY: sanitize sanitized-tests
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory DEV=1 UNITY=module SAN=address,undefined sanitized-tests
-sanitized-tests: all $(SIM) $(MODULE_TESTS) $(CLIENTS)
-	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(MODULE_TESTS) $(SANITIZED_E2E)
+sanitized-tests: all $(SIM) $(SANITIZED_MODULE_TESTS) $(CLIENTS)
+	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(SANITIZED_MODULE_TESTS) $(SANITIZED_E2E)
 
 ARM64_ROOT := build/arm64/sysroot
 $(ARM64_ROOT)/complete: packaging/sysroot packaging/rules.mk
