@@ -9,7 +9,8 @@
 // A rewind lasts until the cluster is restored or an operator dismisses the lost data. Meanwhile the members report it, nothing
 // is pruned, and a restore asks which timeline to use.
 //
-// The provenance of the timelines shows their order and which were restored. Only where it is missing do times decide.
+// The provenance of the timelines shows their order and which were restored. Times decide where it is missing, and whether a
+// cluster at other addresses began after the earlier one had ended.
 //
 // Two markers record what the headers cannot show. `unrelated`: the writer found that the previous timeline was not part of its
 // log, so it is a rewind even if clients had already raised the revision. `dismissed`: this timeline's data is not missed.

@@ -1,5 +1,5 @@
-// Who started a timeline, and what the URL held at that moment. It orders the clusters at one URL without comparing their
-// clocks (lineage.h). Timelines of earlier releases have none. Pure.
+// The provenance file of a timeline: the cluster that started it, and the timelines that existed then. lineage.h uses it to
+// order the clusters at one backup URL without comparing their clocks. Timelines of earlier releases have none. Pure.
 //
 //   SEQUENCE INCARNATION RESTORED              hexadecimal numbers, and a CRC-32C of all before the last line
 //   MEMBER-URL ...
