@@ -257,6 +257,7 @@ void Admission::schedule() {
 void Admission::dispatch(LaneState& state) {
   state.spent = {};
   if (std::exchange(state.may_resume, false)) state.queue.resume_all();
+  if (state.queue.size() == 0) return;
   base::Duration spent{};
   for (base::Instant began = clock_.now(); state.queue.ready() && has_room(state);) {
     if (spent >= kLaneSlice) {

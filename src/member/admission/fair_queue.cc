@@ -38,7 +38,7 @@ struct FairQueue::Flow {
   // Moves the flow behind the others of its rank, or out of the order.
   void requeue() {
     const bool was_ready = position.has_value();
-    if (was_ready) parent->order.erase(*position);
+    if (was_ready) node = parent->order.extract(*position);
     position.reset();
     if (!is_ready()) return;
     if (!was_ready) {
@@ -46,7 +46,9 @@ struct FairQueue::Flow {
       sparse_until = parent->virtual_time + kBurst;
     }
     sparse = served <= sparse_until;
-    position = parent->order.emplace(sparse ? kSparseRank : served + 1, this);
+    const uint64_t rank = sparse ? kSparseRank : served + 1;
+    if (node) node.key() = rank;
+    position = node ? parent->order.insert(std::move(node)) : parent->order.emplace(rank, this);
     served_at_requeue = served;
   }
 
@@ -104,6 +106,7 @@ struct FairQueue::Flow {
   Flow* parent = nullptr;
   uint64_t served = 0, served_at_requeue = 0;
   std::optional<Order::iterator> position;
+  Order::node_type node;  // kept while the flow is out of the order, so that returning allocates nothing
   uint64_t sparse_until = 0;
   bool sparse = false;
   bool used = false;  // since the last forget_idle()
