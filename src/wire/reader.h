@@ -80,19 +80,10 @@ class Reader {
       *value = static_cast<uint8_t>(*at_++);
       return true;
     }
-    uint64_t result = 0;
-    for (int i = 0; i < bytes_max && at_ != end_; ++i) {
-      const auto byte = static_cast<uint8_t>(*at_++);
-      result |= static_cast<uint64_t>(byte & 0x7f) << (7 * i);
-      if (byte < 0x80) {
-        *value = result;
-        return true;
-      }
-    }
-    ok_ = false;
-    return false;
+    return long_varint(bytes_max, value);
   }
 
+  bool long_varint(int bytes_max, uint64_t* value);
   size_t take_size();
   void skip_at(uint32_t tag, int depth_left);
   void skip_group(uint32_t field, int depth_left);
