@@ -61,6 +61,7 @@ void ReadQueue::confirm(std::string_view context, base::Index index) {
 
 // A read waits for its own round only. A member that is always a little behind never reaches the index of the latest one.
 void ReadQueue::run(base::Index applied) {
+  if (confirmed_.empty()) return;
   const auto end = std::ranges::find_if(confirmed_, [applied](const Waiting& waiting) { return waiting.index > applied; });
   const std::vector<Waiting> ready(std::make_move_iterator(confirmed_.begin()), std::make_move_iterator(end));
   confirmed_.erase(confirmed_.begin(), end);

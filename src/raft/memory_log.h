@@ -39,6 +39,7 @@ class MemoryLog : public LogStorage {
 
   // Encoded size of what is kept: for bounds on memory.
   uint64_t size_bytes() const { return size_bytes_; }
+  uint64_t entry_count() const { return entries_.size(); }
 
  private:
   HardState hard_state_;

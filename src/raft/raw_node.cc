@@ -167,6 +167,7 @@ std::optional<Message> RawNode::storage_append_response(const Ready& ready) cons
 void RawNode::add_storage_messages(Ready& ready) {
   const bool save =
       !ready.entries.empty() || ready.hard_state.has_value() || ready.snapshot != nullptr || !raft_.messages_after_save.empty();
+  if (save || !ready.committed.empty()) ready.messages.reserve(ready.messages.size() + 2);
   if (save) {
     Message m;
     m.type = MessageType::kStorageAppend;
