@@ -83,23 +83,22 @@ class Unfinished {
     if (!missing.empty()) made_.push_back(missing);
     return io::make_dirs(disk_, dir);
   }
-  // Creates a directory that will be renamed to `final_name`, after removing what an interrupted restore left there.
+  // Creates `path`, after removing what an interrupted restore left there.
+  Result<std::string> make_in_place(const std::string& path) {
+    Status status = io::remove_tree(disk_, path);
+    if (status.ok()) status = make_parents(path);
+    if (!status.ok()) return status;
+    return path;
+  }
+  // Creates a directory that will be renamed to `final_name`.
   Result<std::string> make(const std::string& final_name) {
     const Result<bool> exists = io::exists(disk_, final_name);
     if (!exists.ok()) return exists.status();
-    const std::string path = (*exists ? final_name + "/member" : final_name) + std::string(kUnfinishedSuffix);
-    Status status = io::remove_tree(disk_, path);
-    if (status.ok()) status = make_parents(io::parent(final_name));
-    if (!status.ok()) return status;
-    made_.push_back(path);
-    status = disk_.make_dir(path);
-    if (!status.ok()) return status;
-    renames_.emplace_back(path, final_name);
+    Result<std::string> path = make_in_place((*exists ? final_name + "/member" : final_name) + std::string(kUnfinishedSuffix));
+    if (path.ok()) renames_.emplace_back(*path, final_name);
     return path;
   }
-  // `is_reversed`: the first directory is renamed last, so it never appears without the others.
-  Status finish(bool is_reversed) {
-    if (is_reversed) std::ranges::reverse(renames_);
+  Status finish() {
     for (const auto& [from, to] : renames_) {
       if (Status moved = io::parent(from) == to ? move_up(from) : move(from, to); !moved.ok()) return moved;
     }
@@ -430,8 +429,7 @@ bool is_empty_or_missing(io::Disk& disk, const std::string& dir, const std::stri
 
 // The WAL's path relative to `member`, usually "wal". Empty: it is elsewhere, or its directory exists and stays.
 std::string place_of_log(io::Disk& disk, const RestoreOptions& options) {
-  const std::string member = whole_path(options.data_dir + "/member") + "/", log = whole_path(options.wal_dir);
-  return log.starts_with(member) && (options.is_staged || !disk.stat(options.wal_dir).ok()) ? log.substr(member.size()) : "";
+  return options.is_staged || !disk.stat(options.wal_dir).ok() ? place_in_member(options.data_dir, options.wal_dir) : "";
 }
 
 Status check_target(io::Disk& disk, const RestoreOptions& options) {
@@ -476,15 +474,16 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
     if (Result<std::string> aside = set_aside(disk, options.data_dir + "/member"); !aside.ok()) return aside.status();
   }
   Unfinished unfinished(disk);
+  const std::string member = io::join(options.data_dir, "member");
   Result<std::string> member_dir =
-      unfinished.make(io::join(options.data_dir, options.is_staged ? kStagedMemberName : "member"));
+      options.is_staged ? unfinished.make_in_place(member + std::string(kUnfinishedSuffix)) : unfinished.make(member);
   if (!member_dir.ok()) return member_dir.status();
   const std::string place = place_of_log(disk, options);
-  const std::string separate_log = options.is_staged ? io::join(options.wal_dir, kStagedLogName) : options.wal_dir;
-  if (options.is_staged && place.empty()) {
-    if (Status removed = io::remove_tree(disk, separate_log); !removed.ok()) return removed;
+  Result<std::string> wal_dir = *member_dir + "/" + place;
+  if (place.empty()) {
+    wal_dir = options.is_staged ? unfinished.make_in_place(io::join(options.wal_dir, kStagedLogName))
+                                : unfinished.make(options.wal_dir);
   }
-  Result<std::string> wal_dir = place.empty() ? unfinished.make(separate_log) : *member_dir + "/" + place;
   if (!wal_dir.ok()) return wal_dir.status();
   std::string v2_json;
   const std::string store = *member_dir + "/store";
@@ -496,9 +495,14 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
     status = write_log(disk, *wal_dir, *member_dir + "/snap", *cluster, unused_term(old.term), std::move(v2_json));
   }
   if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir);
-  if (status.ok()) status = unfinished.finish(options.is_staged);
+  if (status.ok()) status = unfinished.finish();
   if (status.ok()) tell("restored snapshot");
   return status;
+}
+
+std::string place_in_member(const std::string& data_dir, const std::string& wal_dir) {
+  const std::string member = whole_path(data_dir + "/member") + "/", log = whole_path(wal_dir);
+  return log.starts_with(member) ? log.substr(member.size()) : "";
 }
 
 bool has_several_members(const RestoreOptions& options) {

@@ -39,7 +39,7 @@ struct RestoreOptions {
   bool mark_compacted = false;
   // If set, it replaces those two: it gets the snapshot's revision, and returns a bump that is marked compacted, or 0.
   std::function<uint64_t(int64_t revision)> choose_bump;
-  // The directory holds a member, which stays as it is: finish_staged_restore() then swaps the result in.
+  // The directory holds a member, which stays as it is: swap_in_staged_restore() then replaces it.
   bool is_staged = false;
   bool leaves_database = false;  // also writes member/snap/db, if there is room, so that Go etcd can start on the result
   WaitForLock wait;              // the file may be the database of a running member
@@ -48,6 +48,9 @@ struct RestoreOptions {
 // Errors have etcdutl's texts; a corrupt file gives kDataLoss with the position. The file is read twice: for its digest, then
 // for its rows.
 base::Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Progress& progress = nullptr);
+
+// The path of `wal_dir` relative to the member directory, usually "wal". Empty if it is elsewhere.
+std::string place_in_member(const std::string& data_dir, const std::string& wal_dir);
 
 bool has_several_members(const RestoreOptions& options);
 

@@ -3,56 +3,161 @@
 #include "base/log.h"
 #include "datadir/auto_start/volume.h"
 #include "datadir/repair/set_aside.h"
+#include "datadir/restore.h"
 #include "io/tree.h"
-#include "storage/wal/wal.h"
 
 namespace datadir {
 namespace {
 
+using base::Code;
 using base::Result;
 using base::Status;
 
-// A restored log has one segment, so it moves in one step.
-Status replace_separate_log(const cluster::Config& config, io::Disk& disk) {
-  const std::string staged = io::join(config.wal_dir, kStagedLogName);
-  const Result<bool> is_staged = storage::Wal::exists(disk, staged);
-  if (!is_staged.ok()) return is_staged.status();
-  if (*is_staged) {
-    if (Status moved = auto_start::set_member_aside(config, disk); !moved.ok()) return moved;
-    const Result<std::vector<std::string>> names = disk.list(staged);
-    if (!names.ok()) return names.status();
-    for (const std::string& name : *names) {
-      if (!name.ends_with(".wal")) continue;
-      Status moved = disk.rename(io::join(staged, name), io::join(config.wal_dir, name));
-      if (moved.ok()) moved = disk.sync_dir(config.wal_dir);
-      if (!moved.ok()) return moved;
-    }
-  }
-  return io::remove_tree(disk, staged);
+Status with_outcome(const Status& failure, const char* outcome) {
+  return Status(failure.code(), "cannot put the restored data in place: " + std::string(failure.text()) + "; " + outcome);
 }
 
-Status swap_in(const cluster::Config& config, io::Disk& disk, const std::string& staged) {
-  if (Status moved = config.wal_dir.empty() ? Status() : replace_separate_log(config, disk); !moved.ok()) return moved;
-  const Result<bool> has_old = io::exists(disk, config.member_dir());
-  if (!has_old.ok()) return has_old.status();
-  if (*has_old) {
-    const Result<std::string> aside = set_aside(disk, config.member_dir());
-    if (!aside.ok()) return aside.status();
+class Swap {
+ public:
+  Swap(const cluster::Config& config, io::Disk& disk)
+      : disk_(disk),
+        data_dir_(config.data_dir),
+        member_(config.member_dir()),
+        place_of_log_(place_in_member(config.data_dir, config.effective_wal_dir())),
+        log_(has_separate_log() ? config.wal_dir : io::join(member_, place_of_log_)) {}
+
+  bool has_separate_log() const { return place_of_log_.empty(); }
+
+  // kUnimplemented: the file system cannot exchange, and nothing has changed. The restore first takes the name that the old
+  // member is to have, because the next restore deletes what it finds under the staging name.
+  Status exchange(io::RealDisk& disk) {
+    const Result<std::string> aside = set_aside(disk, staged_, member_);
+    if (!aside.ok()) return withdraw(aside.status());
+    if (const Status exchanged = disk.exchange(*aside, member_); !exchanged.ok()) {
+      const Status back = disk.rename(*aside, staged_);
+      return back.ok() && exchanged.code() == Code::kUnimplemented ? exchanged : withdraw(back.ok() ? exchanged : back);
+    }
     base::log::warn("set the old data aside", {{"path", *aside}});
+    return disk.sync_dir(data_dir_);
   }
-  const Status moved = disk.rename(staged, config.member_dir());
-  return moved.ok() ? disk.sync_dir(config.data_dir) : moved;
-}
+
+  Status run_behind_barrier() {
+    // What an earlier swap has left, if its barrier was deleted, must not pass for part of this one.
+    Status done = io::remove_tree(disk_, restored_);
+    if (done.ok()) done = set_replaced_aside();
+    if (!done.ok()) return withdraw(done);
+    done = io::make_dirs(disk_, barrier_);
+    if (done.ok()) done = io::make_dirs(disk_, member_);  // a separate log is set aside under its number
+    if (done.ok()) done = move(member_, replaced_);
+    if (done.ok()) done = disk_.stat(barrier_).status();  // a link may have hidden that the log is in the member directory
+    if (done.ok()) done = disk_.rename(staged_, restored_);
+    if (!done.ok()) return undo().ok() ? withdraw(done) : with_outcome(done, "the member's next start puts the old data back");
+    done = finish();
+    return done.ok() ? done : with_outcome(done, "the member's next start finishes the restore");
+  }
+
+  Status settle() {
+    // Opening the data directory reports why it cannot be examined.
+    if (!disk_.stat(barrier_).ok()) return {};
+    const Result<bool> is_decided = io::exists(disk_, restored_);
+    if (!is_decided.ok()) return is_decided.status();
+    base::log::warn("cleaning up after an interrupted restore", {{"data-dir", data_dir_}});
+    return *is_decided ? finish() : undo();
+  }
+
+ private:
+  // Also right after step 5, when there is nothing to move back.
+  Status undo() {
+    const Result<bool> has_moved = io::exists(disk_, replaced_);
+    if (!has_moved.ok()) return has_moved.status();
+    const Status moved = *has_moved ? move(replaced_, member_) : Status();
+    return moved.ok() ? remove_barrier() : moved;
+  }
+
+  Status finish() {
+    Status done = disk_.sync_dir(data_dir_);
+    if (done.ok()) done = set_replaced_aside();
+    if (done.ok() && has_separate_log()) done = replace_separate_log();
+    if (done.ok()) done = move(restored_, member_);
+    return done.ok() ? remove_barrier() : done;
+  }
+
+  Status withdraw(const Status& failure) {
+    (void)io::remove_tree(disk_, staged_);
+    if (has_separate_log()) (void)io::remove_tree(disk_, staged_log_);
+    return with_outcome(failure, "the old data stays");
+  }
+
+  Status remove_barrier() {
+    const Status removed = io::remove_tree(disk_, barrier_);
+    return removed.ok() ? disk_.sync_dir(log_) : removed;
+  }
+
+  Status set_replaced_aside() {
+    const Result<bool> is_there = io::exists(disk_, replaced_);
+    if (!is_there.ok() || !*is_there) return is_there.status();
+    const Result<std::string> aside = set_aside(disk_, replaced_, member_);
+    if (aside.ok()) base::log::warn("set the old data aside", {{"path", *aside}});
+    return aside.status();
+  }
+
+  // A restored log has one segment. Until that has moved up, all segments beside the barrier are old.
+  Status replace_separate_log() {
+    const Result<std::vector<std::string>> names = disk_.list(staged_log_);
+    if (!names.ok()) return names.status().code() == Code::kNotFound ? Status() : names.status();
+    for (const std::string& name : *names) {
+      if (!name.ends_with(".wal")) continue;
+      Status moved = auto_start::set_log_aside(disk_, log_, newest_set_aside(disk_, member_));
+      if (moved.ok()) moved = move(io::join(staged_log_, name), io::join(log_, name));
+      if (!moved.ok()) return moved;
+    }
+    return io::remove_tree(disk_, staged_log_);
+  }
+
+  bool holds_barrier(const std::string& dir) const { return !has_separate_log() && barrier_.starts_with(dir + "/"); }
+
+  // A durable rename, except that the directories around the barrier stay, and their contents move.
+  Status move(const std::string& from, const std::string& to) {
+    if (holds_barrier(from) || holds_barrier(to)) return move_contents(from, to);
+    // A program that fails at the barrier may have created its directories first.
+    Status done = disk_.stat(to).ok() ? set_aside(disk_, to).status() : Status();
+    if (done.ok()) done = disk_.rename(from, to);
+    if (done.ok()) done = disk_.sync_dir(io::parent(to));
+    return done.ok() ? disk_.sync_dir(io::parent(from)) : done;
+  }
+
+  Status move_contents(const std::string& from, const std::string& to) {
+    const Result<std::vector<std::string>> names = disk_.list(from);
+    if (!names.ok()) return names.status();
+    Status done = io::make_dirs(disk_, to);
+    for (const std::string& name : *names) {
+      if (done.ok() && name != kLogBarrierName) done = move(io::join(from, name), io::join(to, name));
+    }
+    if (!done.ok() || holds_barrier(from)) return done;
+    done = disk_.remove_dir(from);
+    return done.ok() ? disk_.sync_dir(io::parent(from)) : done;
+  }
+
+  io::Disk& disk_;
+  const std::string data_dir_, member_, place_of_log_, log_;
+  const std::string staged_ = member_ + std::string(kUnfinishedSuffix), staged_log_ = io::join(log_, kStagedLogName);
+  const std::string replaced_ = member_ + ".replaced", restored_ = member_ + ".restored";
+  const std::string barrier_ = io::join(log_, kLogBarrierName);
+};
 
 }  // namespace
 
-Status finish_staged_restore(const cluster::Config& config, io::Disk& disk) {
-  const std::string staged = io::join(config.data_dir, kStagedMemberName);
-  // Opening the data directory reports why it cannot be examined.
-  if (!disk.stat(staged).ok()) return {};
-  base::log::info("putting the restored data in place", {{"path", staged}});
-  const Status done = swap_in(config, disk, staged);
-  return done.ok() ? done : done.with_context("cannot put " + staged + " in place");
+Status swap_in_staged_restore(const cluster::Config& config, io::RealDisk& disk) {
+  Swap swap(config, disk);
+  if (!swap.has_separate_log()) {
+    if (Status exchanged = swap.exchange(disk); exchanged.code() != Code::kUnimplemented) return exchanged;
+  }
+  return swap.run_behind_barrier();
+}
+
+Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk) {
+  const Status settled = Swap(config, disk).settle();
+  return settled.ok() ? settled : settled.with_context("cannot clean up after an interrupted restore");
 }
 
 }  // namespace datadir

@@ -1,26 +1,39 @@
-// A restore in the place of an existing member. It is built beside the member, and swapped in only when it is complete:
+// Swaps a restore for an existing member. The restore is built in <data-dir>/member.restoring, and its log in
+// <wal-dir>/restored.tmp if --wal-dir is outside the member directory. A start never adopts those. Blocking.
 //
-//   1. the log is built in <wal-dir>/restored.tmp, if --wal-dir is outside the member directory
-//   2. the rest is built, and renamed to <data-dir>/member.restored       from here on, the restore counts as done
-//   3. the old member and its log are set aside
-//   4. the log is moved up, and member.restored becomes member
+// Invariant: wherever a swap is interrupted, a start of Go etcd or of any release finds the whole old member, finds the whole
+// restored one, or fails.
 //
-// Invariant: whenever a restore is interrupted, the next start finds the old member, or finishes steps 3 and 4. Blocking.
+// Usually the swap is one exchange of two directories. With a separate log, or on a file system without that call, it takes
+// several renames, and a barrier keeps every program from starting meanwhile:
+//
+//   1. the barrier is created in the log's directory
+//   2. the old member moves to member.replaced
+//   3. member.restoring becomes member.restored           before this a start moves the old member back, afterwards it goes on
+//   4. member.replaced and a separate log are set aside
+//   5. the restored log and member move in
+//   6. the barrier is removed
+//
+// A start acts only if the barrier is there, which proves that no member has run since step 1.
 #pragma once
 
+#include <string>
 #include <string_view>
 
 #include "base/status.h"
 #include "cluster/config.h"
-#include "io/disk.h"
+#include "io/real_disk.h"
 
 namespace datadir {
 
-inline constexpr std::string_view kStagedMemberName = "member.restored";
 // Both implementations ignore such a name beside a log.
 inline constexpr std::string_view kStagedLogName = "restored.tmp";
+// A directory with the name of the last possible segment. Both implementations then find a log, and cannot open it.
+inline constexpr std::string_view kLogBarrierName = "ffffffffffffffff-ffffffffffffffff.wal";
 
-// Steps 3 and 4, if step 2 was done. Uses the directories of `config`. REQUIRES: no member has them open.
-base::Status finish_staged_restore(const cluster::Config& config, io::Disk& disk);
+// The error says whether the old data stays. REQUIRES, for both: no member has the directories of `config` open.
+base::Status swap_in_staged_restore(const cluster::Config& config, io::RealDisk& disk);
+// Undoes or finishes a swap that has left its barrier.
+base::Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk);
 
 }  // namespace datadir

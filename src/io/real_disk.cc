@@ -334,6 +334,14 @@ Status RealDisk::rename_new(const std::string& from, const std::string& to) {
   return error == 0 ? Status() : trouble("rename", from + " " + to, error);
 }
 
+Status RealDisk::exchange(const std::string& a, const std::string& b) {
+  VERIFY(held_ == nullptr);
+  if (::renameat2(AT_FDCWD, a.c_str(), AT_FDCWD, b.c_str(), RENAME_EXCHANGE) == 0) return {};
+  const int error = errno;
+  const Status failure = trouble("rename", a + " " + b, error);
+  return is_unsupported(error) ? Status(Code::kUnimplemented, std::string(failure.text())) : failure;
+}
+
 Status RealDisk::unlink(const std::string& path) {
   const int error = change_name(held_, path, [](const Place& old) { return ::unlinkat(old.fd(), old.name(), 0); });
   return error == 0 ? Status() : trouble("remove", path, error);

@@ -25,6 +25,8 @@ class RealDisk final : public Disk {
   // As rename, but never in the place of another: kAlreadyExists when there is anything of the name `to`.
   // kUnimplemented if the file system has neither such a rename nor hard links. REQUIRES: no held directories.
   base::Status rename_new(const std::string& from, const std::string& to);
+  // Swaps two names in one step. kUnimplemented if the file system cannot. REQUIRES: no held directories.
+  base::Status exchange(const std::string& a, const std::string& b);
 
  private:
   std::shared_ptr<HeldDirectories> held_;

@@ -13,9 +13,9 @@ base::Status DirectoryClaim::take(const datadir::WaitForLock& wait) {
         io::DirectoryLock::take(config_.data_dir, io::DirectoryLock::Mode::kShared);
     if (taken.ok()) {
       io::RealDisk disk;
-      base::Status finished = datadir::finish_staged_restore(config_, disk);
-      if (finished.ok()) lock_ = std::move(*taken);
-      return finished;
+      base::Status settled = datadir::settle_interrupted_restore(config_, disk);
+      if (settled.ok()) lock_ = std::move(*taken);
+      return settled;
     }
     if (wait && is_first) base::log::info("waiting for a restore to end", {{"data-dir", config_.data_dir}});
     if (!wait || !wait()) return {base::Code::kUnavailable, "a restore is running in " + config_.data_dir};

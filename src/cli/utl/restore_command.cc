@@ -173,19 +173,6 @@ Result<bool> holds_member(const cluster::Config& config, io::Disk& disk) {
   return has_files.ok() && !*has_files ? datadir::has_log(config, disk) : has_files;
 }
 
-// If the old member cannot be moved, as when it is a mount point, no start could finish the restore.
-Status swap_or_withdraw(const cluster::Config& config, io::Disk& disk) {
-  Status swapped = datadir::finish_staged_restore(config, disk);
-  const std::string staged = io::join(config.data_dir, datadir::kStagedMemberName);
-  if (swapped.ok() || !disk.stat(staged).ok()) return swapped;
-  const std::string scratch = staged + std::string(datadir::kUnfinishedSuffix);
-  const bool is_withdrawn =
-      disk.stat(config.member_dir()).ok() && disk.rename(staged, scratch).ok() && disk.sync_dir(config.data_dir).ok();
-  if (is_withdrawn) (void)io::remove_tree(disk, scratch);
-  const char* const outcome = is_withdrawn ? "; the old data stays" : "; the member's next start finishes the restore";
-  return Status(swapped.code(), std::string(swapped.text()) + outcome);
-}
-
 std::function<uint64_t(int64_t)> bump_chooser(const cluster::Config& config, const std::string& from,
                                               std::optional<uint64_t> given) {
   return [&config, from, given](int64_t revision) {
@@ -217,7 +204,7 @@ Exit restore_member(const Invocation& invocation, const MemberSettings& settings
   const Result<bool> is_other_user = become_owner_of(settings.config.data_dir);
   if (!is_other_user.ok()) return refuse(is_other_user.status());
   adopt_storage_variables(settings.variables);
-  if (const Status earlier = datadir::finish_staged_restore(config, disk); !earlier.ok()) return refuse(earlier);
+  if (const Status earlier = datadir::settle_interrupted_restore(config, disk); !earlier.ok()) return refuse(earlier);
   const Result<bool> has_member = holds_member(config, disk);
   if (!has_member.ok()) return refuse(has_member.status());
   flags.is_staged = *has_member;
@@ -225,7 +212,7 @@ Exit restore_member(const Invocation& invocation, const MemberSettings& settings
   std::istream* opened = *is_other_user && file.is_open() ? &file : nullptr;
   Exit exit = from_file ? restore_file(invocation, flags, from_input ? &invocation.terminal.in : opened)
                         : run_snapshot_restore(invocation, flags);
-  const Status swapped = exit.code == kExitOk ? swap_or_withdraw(config, disk) : Status();
+  const Status swapped = exit.code == kExitOk && flags.is_staged ? datadir::swap_in_staged_restore(config, disk) : Status();
   return swapped.ok() ? exit : refuse(swapped);
 }
 

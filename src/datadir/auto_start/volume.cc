@@ -8,6 +8,7 @@
 #include "datadir/directory_state.h"
 #include "datadir/member_log.h"
 #include "datadir/repair/set_aside.h"
+#include "datadir/staged_restore.h"
 #include "storage/recovery_advice.h"
 
 namespace datadir::auto_start {
@@ -45,7 +46,7 @@ Status rename_log_files(io::Disk& disk, const std::string& dir, const std::strin
   const Result<Names> names = list_if_present(disk, dir);
   if (!names.ok()) return names.status();
   for (const std::string& name : *names) {
-    if (!name.ends_with(".wal")) continue;
+    if (!name.ends_with(".wal") || name == kLogBarrierName) continue;
     Status done = disk.rename(io::join(dir, name), io::join(dir, name + suffix));
     if (done.ok()) done = disk.sync_dir(dir);
     if (!done.ok()) return done;
@@ -81,7 +82,13 @@ Status set_member_aside(const cluster::Config& config, io::Disk& disk) {
   if (!aside.ok()) return aside.status();
   base::log::warn("set the old data aside", {{"path", *aside}});
   if (config.wal_dir.empty()) return {};
-  return rename_log_files(disk, config.wal_dir, set_aside_suffix(*aside));
+  return set_log_aside(disk, config.wal_dir, *aside);
+}
+
+Status set_log_aside(io::Disk& disk, const std::string& wal_dir, const std::string& member_copy) {
+  const std::string suffix = set_aside_suffix(member_copy);
+  if (suffix.empty()) return Status(Code::kNotFound, "the member directory of the log in " + wal_dir + " is gone");
+  return rename_log_files(disk, wal_dir, suffix);
 }
 
 Status inspect_volume(const cluster::Config& config, io::Disk& disk, const WaitForLock& wait, LocalState* local) {

@@ -30,6 +30,8 @@ base::Status discard_next_member_id(const cluster::Config& config, io::Disk& dis
 
 // Renames the member directory and the files of a separate --wal-dir, if there are any.
 base::Status set_member_aside(const cluster::Config& config, io::Disk& disk);
+// Gives the segments in `wal_dir` the suffix of `member_copy`, a member directory that was set aside.
+base::Status set_log_aside(io::Disk& disk, const std::string& wal_dir, const std::string& member_copy);
 // Renames what is left of an earlier member, and creates an empty log for `bootstrap`.
 // REQUIRES: the volume is empty, or a cluster has admitted this member.
 base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const Bootstrap& bootstrap);

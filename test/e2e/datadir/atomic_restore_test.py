@@ -15,7 +15,8 @@ from harness import Cluster, Member
 from harness.etcdutl import UTL, config_file_flag, utl
 from harness.store_damage import DAMAGES, SMALL_LOG, WAITING, contents, fill, put, stop, wait_for_line
 
-# The rename number AT from the first one whose path has FROM raises SIGNAL, or fails without one.
+# Counts renames and removals of directories, from the first one whose path has FROM. Number AT raises SIGNAL, or fails without
+# one. NO_EXCHANGE imitates NFS.
 SHIM = """
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -23,19 +24,31 @@ SHIM = """
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-int renameat(int from_dir, const char* from, int to_dir, const char* to) {
+#define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+static int fails(const char* path) {
   static int seen;
-  if ((seen > 0 || strstr(from, getenv("FROM"))) && ++seen == atoi(getenv("AT"))) {
-    if (!getenv("SIGNAL")) { errno = EIO; return -1; }
-    raise(atoi(getenv("SIGNAL")));
-  }
-  return ((int (*)(int, const char*, int, const char*))dlsym(RTLD_NEXT, "renameat"))(from_dir, from, to_dir, to);
+  if ((seen == 0 && !strstr(path, getenv("FROM"))) || ++seen != atoi(getenv("AT"))) return 0;
+  if (getenv("SIGNAL")) return raise(atoi(getenv("SIGNAL")));
+  return errno = EIO;
 }
+int renameat(int from_dir, const char* from, int to_dir, const char* to) {
+  return fails(from) ? -1 : REAL(renameat)(from_dir, from, to_dir, to);
+}
+int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) {
+  if (getenv("NO_EXCHANGE")) { errno = EINVAL; return -1; }
+  return fails(from) ? -1 : REAL(renameat2)(from_dir, from, to_dir, to, flags);
+}
+int unlinkat(int dir, const char* path, int flags) { return flags && fails(path) ? -1 : REAL(unlinkat)(dir, path, flags); }
 """
+BARRIER = "ffffffffffffffff-ffffffffffffffff.wal"
 SAVED, OLD = {b"key": b"saved"}, {b"key": b"old"}
 
 
-class AtomicRestore(unittest.TestCase):
+def files_in(folder):
+    return {path.relative_to(folder): path.stat().st_size for path in folder.rglob("*") if path.is_file()}
+
+
+class Restores(unittest.TestCase):
     def setUp(self):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
         self.shim, self.saved = folder / "shim.so", folder / "saved.db"
@@ -53,33 +66,80 @@ class AtomicRestore(unittest.TestCase):
     def restore(self, member, *arguments, **options):
         return utl("restore", config_file_flag(member, member.root), self.saved, *arguments, **options)
 
-    def check_each_rename(self, number, has_wal_dir):
+
+class InterruptedSwap(Restores):
+    def run_other_program(self, member, log):
+        """Acts as a program that knows nothing of restores. Returns what it serves, and then writes; None if it refuses."""
+        if (log / BARRIER).is_dir():
+            (member.data_dir / "member/snap").mkdir(parents=True, exist_ok=True)
+            (member.data_dir / "member/snap/db").touch()
+            return None
+        unknown = [path for path in member.data_dir.iterdir() if path.name != "member"]
+        for path in unknown:
+            path.rename(member.root / path.name)
+        found = contents(member.start())
+        put(member, b"later", b"1")
+        member.kill()
+        for path in unknown:
+            (member.root / path.name).rename(path)
+        return found
+
+    def check_each_step(self, number, has_wal_dir=False, can_exchange=True):
         member = Member()
+        log = member.root / "wal" if has_wal_dir else member.data_dir / "member/wal"
         if has_wal_dir:
-            member.flags.append(f"--wal-dir={member.root}/wal")
+            member.flags.append(f"--wal-dir={log}")
+        folders = [member.data_dir] + [log] * has_wal_dir
         with member:
+            put(member, b"key", b"old")
+            member.kill()
+            for folder in folders:
+                folder.rename(f"{folder}.original")
             outcomes, done = [], None
             while done is None or done.returncode != 0:
-                put(member, b"key", b"old")
-                member.kill()
-                done = self.restore(member, environment=self.fault(len(outcomes) + 1, number))
+                for folder in folders:
+                    shutil.rmtree(folder, ignore_errors=True)
+                    subprocess.run(["cp", "-a", "--sparse=always", f"{folder}.original", folder], check=True)
+                fault = self.fault(len(outcomes) + 1, number) | ({} if can_exchange else {"NO_EXCHANGE": "1"})
+                done = self.restore(member, environment=fault)
+                found = self.run_other_program(member, log)
                 outcomes.append(contents(member.start()))
-                if "the old data stays" in done.stderr:
-                    self.assertEqual(outcomes[-1], OLD)
+                member.kill()
+                if found is not None:
+                    self.assertEqual(outcomes[-1], found | {b"later": b"1"})
+                    outcomes[-1] = found
+                self.assertIn(outcomes[-1], [OLD] if "the old data stays" in done.stderr else [OLD, SAVED])
+                if outcomes[-1] == SAVED:
+                    self.check_old_data_is_kept(member, log)
             old = outcomes.count(OLD)
             self.assertEqual(outcomes, [OLD] * old + [SAVED] * (len(outcomes) - old))
-            self.assertTrue(1 < old < len(outcomes) - 1, outcomes)
-            self.assertEqual(len(list(member.data_dir.glob("member.set-aside-*/store/CURRENT"))), len(outcomes) - old)
+            self.assertTrue(1 < old < len(outcomes), outcomes)
+            self.assertEqual(sorted(os.listdir(member.data_dir)), ["member", "member.set-aside-1"])
+            original = Path(f"{member.data_dir}.original/member")
+            self.assertEqual(files_in(member.data_dir / "member.set-aside-1"), files_in(original))
+
+    def check_old_data_is_kept(self, member, log):
+        self.assertTrue((member.data_dir / "member.set-aside-1/store/CURRENT").exists())
+        segments = [*member.data_dir.glob("member.set-aside-1/wal/*.wal"), *log.glob("*.wal.set-aside-1")]
+        self.assertEqual(len(segments), 1)
 
     def test_killed(self):
-        self.check_each_rename(signal.SIGKILL, False)
+        self.check_each_step(signal.SIGKILL)
 
     def test_killed_with_a_wal_directory(self):
-        self.check_each_rename(signal.SIGKILL, True)
+        self.check_each_step(signal.SIGKILL, has_wal_dir=True)
+
+    def test_killed_without_an_exchange(self):
+        self.check_each_step(signal.SIGKILL, can_exchange=False)
 
     def test_failing(self):
-        self.check_each_rename(None, False)
+        self.check_each_step(None)
 
+    def test_failing_without_an_exchange(self):
+        self.check_each_step(None, can_exchange=False)
+
+
+class AtomicRestore(Restores):
     def test_a_flag_that_is_refused_late_changes_nothing(self):
         with Member() as member:
             put(member, b"key", b"old")
