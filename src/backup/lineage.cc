@@ -33,17 +33,19 @@ bool has_any_url(const Span& span, std::span<const uint64_t> urls) {
          (overlap(span.provenance->writer.member_urls, urls) || overlap(span.provenance->writer.founder_urls, urls));
 }
 
-// The first timeline whose data counts, if the cluster of `newer` is known to have no member at an address of its cluster.
+// Whether `span` is of another cluster, and known to have had no member at an address of the cluster of `newer`.
+bool ran_elsewhere(const Span& span, const Span& newer) {
+  return span.cluster_id != newer.cluster_id && span.provenance && newer.provenance &&
+         !has_any_url(span, newer.provenance->writer.member_urls);
+}
+
+// The first timeline whose data counts, if its cluster ran elsewhere in all timelines that tell, and there is one.
 const Span* find_original_elsewhere(std::span<const Span> spans, const Span& newer) {
   const auto original = std::ranges::find(spans, false, &Span::is_dismissed);
-  if (original == spans.end() || original->cluster_id == newer.cluster_id || !newer.provenance) return nullptr;
-  bool is_known = false;
-  for (const Span& span : spans) {
-    if (span.cluster_id != original->cluster_id) continue;
-    if (has_any_url(span, newer.provenance->writer.member_urls)) return nullptr;
-    is_known = is_known || span.provenance.has_value();
-  }
-  return is_known ? &*original : nullptr;
+  if (original == spans.end()) return nullptr;
+  const auto tells = [&original](const Span& span) { return span.cluster_id == original->cluster_id && span.provenance; };
+  const auto agrees = [&](const Span& span) { return !tells(span) || ran_elsewhere(span, newer); };
+  return std::ranges::any_of(spans, tells) && std::ranges::all_of(spans, agrees) ? &*original : nullptr;
 }
 
 // A drill and a cluster that has moved to other addresses leave the same files. The restore of a member of an earlier cluster
@@ -53,8 +55,7 @@ bool may_be_drill(std::span<const Span> spans, const Span& newer, const Destinat
   std::vector<uint64_t> urls(destination.peer_urls.size());
   std::ranges::transform(destination.peer_urls, urls.begin(), url_digest);
   return std::ranges::any_of(spans, [&](const Span& span) {
-    if (span.is_dismissed || !span.provenance || has_any_url(span, newer.provenance->writer.member_urls)) return false;
-    return span.cluster_id != newer.cluster_id && (has_any_url(span, urls) || !has_ended(span, newer.start_ms));
+    return !span.is_dismissed && ran_elsewhere(span, newer) && (has_any_url(span, urls) || !has_ended(span, newer.start_ms));
   });
 }
 
