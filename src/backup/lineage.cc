@@ -59,18 +59,6 @@ bool may_be_drill(std::span<const Span> spans, const Span& newer, const Destinat
   });
 }
 
-// A timeline of an earlier release has no sequence. It follows the last timeline that had not seen it.
-uint64_t place_of(const Span& span, std::span<const Span> spans) {
-  if (span.provenance) return span.provenance->sequence;
-  const auto is_span = [&span](const TimelineEnd& end) { return end.cluster_id == span.cluster_id && end.id == span.id; };
-  uint64_t place = 0;
-  for (const Span& other : spans) {
-    const bool lists_all = other.provenance && other.provenance->ends.size() < kProvenanceItemsMax;
-    if (lists_all && std::ranges::none_of(other.provenance->ends, is_span)) place = std::max(place, sequence_of(other));
-  }
-  return place;
-}
-
 bool is_restored(const Span& older, const Span& newer) {
   if (has_lineage(older) && has_lineage(newer)) {
     const ClusterIdentity& writer = newer.provenance->writer;
@@ -143,6 +131,27 @@ Result<std::vector<Span>> read_ancestry(Archive& archive, uint64_t cluster_id) {
 
 }  // namespace
 
+StartOrder::StartOrder(std::span<const Span> spans) {
+  for (const Span& span : spans) {
+    if (span.provenance && span.provenance->ends.size() < kProvenanceItemsMax) complete_.push_back(&*span.provenance);
+  }
+  std::ranges::sort(complete_, std::greater<>(), &Provenance::sequence);
+}
+
+// A provenance lists a bounded number of timelines, so the searches for all timelines together are linear.
+StartOrder::Start StartOrder::start_of(const Span& span) const {
+  if (span.provenance) return {span.provenance->sequence, span.start_ms};
+  const auto is_span = [&span](const TimelineEnd& end) { return end.cluster_id == span.cluster_id && end.id == span.id; };
+  const auto had_not_seen = [&is_span](const Provenance* other) { return std::ranges::none_of(other->ends, is_span); };
+  const auto last = std::ranges::find_if(complete_, had_not_seen);
+  return {last == complete_.end() ? 0 : (*last)->sequence, span.start_ms};
+}
+
+bool StartOrder::is_before(const Span& a, const Span& b) const {
+  const bool began_together = a.provenance && b.provenance && sequence_of(a) == sequence_of(b);
+  return !began_together && start_of(a) < start_of(b);
+}
+
 Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const SpanReader& span_of) {
   std::vector<Span> spans;
   for (const Cluster& cluster : clusters) {
@@ -153,12 +162,13 @@ Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const Sp
     }
   }
   // Within a cluster the ids give the order, whatever the clocks said.
-  using Start = std::pair<uint64_t, int64_t>;  // the place, and the time for timelines of the same place
+  using Start = StartOrder::Start;
+  const StartOrder order(spans);
   std::vector<std::pair<Start, Span>> by_start;
   Start latest;
   for (const Span& span : spans) {
     if (!by_start.empty() && by_start.back().second.cluster_id != span.cluster_id) latest = {};
-    latest = std::max(latest, Start(place_of(span, spans), span.start_ms));
+    latest = std::max(latest, order.start_of(span));
     by_start.emplace_back(latest, span);
   }
   std::ranges::stable_sort(by_start, {}, &std::pair<Start, Span>::first);
@@ -169,10 +179,6 @@ Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const Sp
 
 Result<std::vector<Span>> read_spans(Archive& archive, std::span<const Cluster> clusters) {
   return read_spans(clusters, [&archive](const Timeline& timeline) { return read_span(archive, timeline); });
-}
-
-bool starts_before(const Span& a, const Span& b) {
-  return a.provenance && b.provenance ? sequence_of(a) < sequence_of(b) : a.start_ms < b.start_ms;
 }
 
 Provenance next_provenance(const ClusterIdentity& writer, std::span<const Span> spans) {
@@ -194,12 +200,13 @@ bool loses_data(const Span& older, const Span& newer) {
 }
 
 const Span* find_replacement(const Span& older, std::span<const Span> spans) {
+  const StartOrder order(spans);
   const Span* found = nullptr;
   for (const Span& span : spans) {
     if (span.is_dismissed || !is_restored(older, span)) continue;
     const bool has_same_id = span.cluster_id == older.cluster_id;
     const Span& first = has_same_id ? span : *std::ranges::find(spans, span.cluster_id, &Span::cluster_id);
-    if (starts_before(older, first) && !were_concurrent(older, first)) found = &span;
+    if (order.is_before(older, first) && !were_concurrent(older, first)) found = &span;
   }
   return found;
 }
@@ -272,9 +279,10 @@ bool has_one_successor(std::span<const Span> spans, const Destination& destinati
   const auto is_rival = [&newer](const Span& span) {
     return span.cluster_id != newer.cluster_id && were_concurrent(span, newer);
   };
+  const StartOrder order(spans);
   // Where only the clocks order two restored clusters, their revisions must agree: a restore raises it above all in the backup.
-  const auto may_be_later = [&newer](const Span& span) {
-    if (span.provenance && newer.provenance) return span.cluster_id != newer.cluster_id && !starts_before(span, newer);
+  const auto may_be_later = [&](const Span& span) {
+    if (span.provenance && newer.provenance) return span.cluster_id != newer.cluster_id && !order.is_before(span, newer);
     return span.cluster_id != newer.cluster_id && !span.is_dismissed && span.first_term >= raft::kRestoredTermMin &&
            span.first_revision > newer.first_revision;
   };

@@ -20,11 +20,28 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "backup/coverage.h"
 
 namespace backup {
+
+// The order in which timelines started. Those of earlier releases have no sequence: each follows the last timeline that had not
+// seen it.
+class StartOrder {
+ public:
+  using Start = std::pair<uint64_t, int64_t>;  // a sequence, and the time for timelines of the same one
+
+  // `spans` outlives this.
+  explicit StartOrder(std::span<const Span> spans);
+  Start start_of(const Span& span) const;
+  // False both ways for two that took the same sequence, whatever their clocks said.
+  bool is_before(const Span& a, const Span& b) const;
+
+ private:
+  std::vector<const Provenance*> complete_;  // those that list all earlier timelines, newest first
+};
 
 // The timelines of `clusters`, oldest first. Errors: those of `span_of`.
 using SpanReader = std::function<base::Result<Span>(const Timeline&)>;
@@ -32,8 +49,6 @@ base::Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, co
 // Blocking. Errors: the store's.
 base::Result<std::vector<Span>> read_spans(Archive& archive, std::span<const Cluster> clusters);
 
-// True if `a` started before `b`.
-bool starts_before(const Span& a, const Span& b);
 // For a timeline that `writer` starts after `spans`, which are all at the URL.
 Provenance next_provenance(const ClusterIdentity& writer, std::span<const Span> spans);
 

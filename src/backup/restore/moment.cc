@@ -73,7 +73,8 @@ Result<size_t> choose_span(const std::vector<Span>& spans, const Moment& moment)
 // Whether the last timeline is of a cluster that ran again after a restored one had taken its place.
 bool ends_on_old_volumes(std::span<const Span> spans) {
   const std::optional<Rewind> rewind = find_rewind(spans);
-  return rewind && starts_before(*std::ranges::find(spans, spans.back().cluster_id, &Span::cluster_id), rewind->lost);
+  if (!rewind) return false;
+  return StartOrder(spans).is_before(*std::ranges::find(spans, spans.back().cluster_id, &Span::cluster_id), rewind->lost);
 }
 
 // The id of the cluster that has the moment, if the timelines at the URL decide that.

@@ -117,6 +117,21 @@ TEST_CASE("lineage: timelines of an earlier release keep their place among ours"
   CHECK(std::ranges::equal(*spans, started, {}, &Span::cluster_id, &Span::cluster_id));
 }
 
+TEST_CASE("lineage: a restore replaces a timeline of an earlier release whose clock was ahead") {
+  std::vector<Span> spans = {timeline(9000, 9100, 1, 500)};
+  start_at("url", 6, restored_by_go(timeline(200, 300, 400, 450)), spans);
+  CHECK(find_replacement(spans[0], spans) == &spans[1]);
+}
+
+TEST_CASE("lineage: the clocks do not order two timelines that had not seen each other") {
+  std::vector<Span> first, second;
+  start_at("url", 6, timeline(0, 100, 1, 500), first);
+  start_at("url", 7, timeline(200, 300, 1, 500), second);
+  first.push_back(second[0]);
+  CHECK_FALSE(StartOrder(first).is_before(first[0], first[1]));
+  CHECK_FALSE(StartOrder(first).is_before(first[1], first[0]));
+}
+
 TEST_CASE("lineage: a provenance survives encoding, and a damaged one is none") {
   std::vector<Span> spans;
   for (const uint64_t id : {5u, 6u, 7u}) start_at("url", id, timeline(0, 100, 1, 500), spans);
