@@ -32,6 +32,10 @@ Decision exclude(VolumeState volume, std::string reason) {
   return out;
 }
 
+Decision yield_to_running_cluster(const std::string& reason) {
+  return exclude(VolumeState::kSuperseded, "this data directory is superseded, or a running cluster is: " + reason);
+}
+
 std::string label(const Contact& contact) {
   return contact.founder_name.empty() ? contact.urls.front() : contact.founder_name + " (" + contact.urls.front() + ")";
 }
@@ -198,7 +202,7 @@ std::optional<Decision> avoid_sibling(const LocalState& local, const Contacts& c
     if (!reason) continue;
     const Report& report = *contact->answer;
     if (has_leader(contact) && !has_running_peer && local.lineage.has_begun()) {
-      return exclude(VolumeState::kSuperseded, "this data directory is superseded, or a running cluster is: " + *reason);
+      return yield_to_running_cluster(*reason);
     }
     const size_t present =
         responders_where(local, contacts, [&](const Report& r) { return r.cluster_id == report.cluster_id; }).size();
@@ -265,8 +269,7 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     if (report.state == State::kRunning && report.lineage.source != 0 && (report.members.size() == 1 || would_serve_on)) {
       if (!has_leader(&contact)) return other_state(contact);
       // If this log only waited, it would take over, without the other's writes, as soon as that cluster restarts.
-      return exclude(VolumeState::kSuperseded,
-                     "this data directory is superseded, or a running cluster is: " + other_state(contact).reason);
+      return yield_to_running_cluster(other_state(contact).reason);
     }
     if (report.state == State::kHasData && has_our_source(report) && report.lineage.has_begun() &&
         !lists_address(report, local)) {
