@@ -11,6 +11,7 @@
 #include "cli/page_reader.h"
 #include "ctl/endpoint_connection.h"
 #include "ctl/extra/metrics_facts.h"
+#include "ctl/extra/readable.h"
 #include "net/tls/certificate.h"
 #include "net/tls/tls_files.h"
 #include "wire/json.h"
@@ -122,6 +123,15 @@ class MemberProbe {
       }
     }
     return states;
+  }
+
+  // A member that is starting holds its clients, as Go etcd does, but on a port without TLS it tells a probe why.
+  void explain_silence() {
+    if (connection_.dial_status().cause() != base::Cause::kNoResponse) return;
+    const Result<std::string> page = read("/readyz", setup_.command_timeout, nullptr);
+    if (!page.ok() || !page->starts_with("etcdserver: ")) return;
+    failure_.error = escape_name(page->substr(0, page->find('\n')));
+    if (setup_.config.on_dialed) setup_.config.on_dialed(url_, Status());  // withdraws the advice for a silent server
   }
 
  private:
@@ -242,6 +252,7 @@ class ClusterSurvey {
     if (probes_.empty()) return cli::fail(cli::kExitBadConnection, "etcdclient: no available endpoints");
     const auto failing = std::ranges::find_if(probes_, [](const MemberProbe& probe) { return !probe.responds(); });
     if (failing == probes_.end()) return cli::fail(cli::kExitError, "no endpoint lists the members; name a voting member");
+    failing->explain_silence();
     return cli::fail(failing->failure().code, failing->url() + ": " + failing->failure().error);
   }
 

@@ -134,6 +134,17 @@ class Health(HealthCase):
             hung.pause()
             self.expect(lambda: doctor(observer, "--command-timeout=2s", "--skip-hash"), {("member_down", hung.name)}, 0)
 
+    def test_a_member_that_started_without_a_quorum(self):
+        member = Member()
+        self.addCleanup(member.remove)
+        member.flags.append(f"--initial-cluster=default={member.peer_url},absent=http://127.0.0.1:{harness.free_port()}")
+        member.launch()
+
+        def explanation():
+            said = member.ctl("doctor", check=False).stderr
+            return "this member is starting; it waits for a quorum" in said and said
+        self.assertNotIn("hung", wait_until("doctor names the cause", explanation))
+
     def test_authentication_without_a_quorum(self):
         with Cluster("--bcrypt-cost=4") as cluster:
             survivor = cluster.members[0]
