@@ -21,6 +21,7 @@ constexpr std::string_view kWatchMethod = "/etcdserverpb.Watch/Watch";
 const std::string kRevoke = "REVOKE";  // this value asks an owner to release its key
 constexpr base::Duration kLeasingTimeout = std::chrono::seconds(5);
 constexpr base::Duration kLeasingRetryPause = std::chrono::seconds(1);
+constexpr base::Duration kBrokenWatchPause = std::chrono::milliseconds(100);
 constexpr base::Duration kTakenFor = std::chrono::seconds(2);  // how long a contended key is not acquired again
 constexpr base::Duration kTtl = std::chrono::seconds(Leasing::kTtlSeconds);
 constexpr base::Duration kOwnerTimeout = kTtl + std::chrono::seconds(5);  // a dead owner's key expires with its lease
@@ -439,8 +440,15 @@ asio::awaitable<Result<pb::TxnResponse>> Leasing::write_all(std::vector<KeyRange
   }
 }
 
-// Returns when the leasing key is or may be gone. The caller checks again.
+// Returns when the leasing key is or may be gone. The caller checks again, which is safe because it has written nothing yet.
 asio::awaitable<Status> Leasing::wait_for_owner(std::string leasing_key, int64_t revision, const rpc::CallOptions& client) {
+  const Status status = co_await watch_release(std::move(leasing_key), revision, client);
+  if (status.ok() || is_final(status)) co_return status;
+  const bool running = co_await members_.pause(kBrokenWatchPause);
+  co_return running && client.is_wanted() ? Status() : status;
+}
+
+asio::awaitable<Status> Leasing::watch_release(std::string leasing_key, int64_t revision, const rpc::CallOptions& client) {
   rpc::CallOptions options = client;
   const base::Instant patience = clock_.now() + kOwnerTimeout;
   options.deadline = std::min(client.deadline.value_or(patience), patience);

@@ -81,6 +81,7 @@ class Leasing {
                                        const rpc::CallOptions& client);
   static void gather_writes(const etcdserverpb::TxnRequest& txn, std::vector<KeyRange>& ranges);
   asio::awaitable<base::Status> wait_for_owner(std::string leasing_key, int64_t revision, const rpc::CallOptions& client);
+  asio::awaitable<base::Status> watch_release(std::string leasing_key, int64_t revision, const rpc::CallOptions& client);
 
   asio::io_context& loop_;
   const base::Clock& clock_;

@@ -98,6 +98,16 @@ class Leasing(unittest.TestCase):
             connection.finish(stream)
             self.assertEqual(read(owner, "k"), "new")
 
+    def test_a_write_keeps_waiting_for_the_owner_when_its_stream_is_reset(self):
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(member, self.FLAG) as owner, \
+                Proxy(relay, self.FLAG) as writer:
+            self.acquire(member, owner, "k")
+            codes = [INTERNAL_ERROR]
+            relay.on_request_data = lambda link, stream, payload: (
+                b"own/k" in payload and b"REVOKE" not in payload and codes and link.reset_stream(stream, codes.pop()))
+            writer.ctl("put", "k", "new")
+            self.assertEqual((codes, read(owner, "k")), ([], "new"))
+
     def test_a_write_of_the_owner_arrives_after_it_has_failed(self):
         with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay, self.FLAG) as owner:
             member.ctl("put", "k", "old")
