@@ -19,11 +19,11 @@ using base::Status;
 namespace {
 constexpr base::Duration kMemberListTimeout = std::chrono::seconds(5);
 constexpr base::Duration kRoleProbeInterval = std::chrono::seconds(1), kRoleProbeTimeout = std::chrono::seconds(1);
+constexpr int kCutOffProbesMin = 3;  // members learn of a new leader at slightly different times
 constexpr std::string_view kMemberListMethod = "/etcdserverpb.Cluster/MemberList";
 }  // namespace
 
 bool is_final(const Status& status) {
-  if (wire::etcd_errors::kNoLeader.matches(status)) return true;
   if (wire::etcd_errors::kNotForLearner.matches(status) || rpc::is_stream_reset(status)) return false;
   return !status.ok() && status.code() != Code::kUnavailable && status.code() != Code::kInternal;
 }
@@ -35,7 +35,7 @@ rpc::CallOptions Members::options_for(const rpc::CallContext& client) {
   rpc::CallOptions options;
   options.deadline = client.deadline;
   for (const auto& [name, value] : client.metadata->fields()) {
-    if (name != "user-agent" && name != "accept-encoding") options.metadata.add(name, value);
+    if (name != "user-agent" && name != "accept-encoding" && name != "hasleader") options.metadata.add(name, value);
   }
   return options;
 }
@@ -94,35 +94,54 @@ asio::awaitable<Result<int64_t>> Members::renew(int64_t lease, rpc::CallOptions 
   co_return renewed.ttl();
 }
 
-void Members::avoid_learners() {
-  const size_t count = config_.members.endpoints.size();
-  if (count < 2) return;
-  roles_.assign(count, Role::kUnknown);
-  for (size_t i = 0; i < count; ++i) net::spawn(loop_.get_executor(), "role probe", probe_role(i));
-  const base::Instant deadline = clock_.now() + kRoleProbeTimeout;
-  net::run_until(loop_, [this] { return std::ranges::count(roles_, Role::kVoter) > 0; }, deadline);
+void Members::start_probes() {
+  if (config_.members.endpoints.size() < 2) return;
+  probe_all(config_.members.endpoints, Role::kUnknown);
+  const auto is_voter = [](const auto& member) { return member->role == Role::kVoter; };
+  net::run_until(loop_, [&] { return std::ranges::any_of(probed_, is_voter); }, clock_.now() + kRoleProbeTimeout);
 }
 
-// A learner refuses MemberList before it checks the caller's login, so any other answer comes from a voter. An endpoint that is
-// unreachable may come back as a learner; one that is merely slow keeps its role.
-asio::awaitable<void> Members::probe_role(size_t index) {
+void Members::probe_all(const std::vector<std::string>& endpoints, Role assumed) {
+  probed_.clear();
+  for (const std::string& endpoint : endpoints) {
+    probed_.push_back(std::make_shared<Probed>(Probed{endpoint, assumed}));
+    if (endpoints.size() > 1) net::spawn(loop_.get_executor(), "member probe", probe(probed_.back()));
+  }
+}
+
+asio::awaitable<void> Members::probe(std::shared_ptr<Probed> member) {
   rpc::ChannelOptions alone = config_.members;
-  alone.endpoints.assign(1, config_.members.endpoints[index]);
+  alone.endpoints.assign(1, member->endpoint);
   rpc::Channel channel(loop_, clock_, std::move(alone));
-  for (bool running = true; running && !roles_.empty();) {
+  for (bool running = true; running;) {
     rpc::CallOptions options;
     options.deadline = clock_.now() + kRoleProbeTimeout;
+    options.metadata.add("hasleader", "true");
     const Result<std::string> answer = co_await channel.unary(kMemberListMethod, std::string(), std::move(options));
-    if (roles_.empty()) break;
-    if (wire::etcd_errors::kNotForLearner.matches(answer.status())) {
-      roles_[index] = Role::kLearner;
-    } else if (answer.status().code() == Code::kUnavailable) {
-      roles_[index] = Role::kUnknown;
-    } else if (answer.status().code() != Code::kDeadlineExceeded) {
-      roles_[index] = Role::kVoter;
-    }
+    if (std::ranges::count(probed_, member) == 0) break;
+    on_probed(*member, answer.status());
     use_voters();
     running = co_await pause(kRoleProbeInterval);
+  }
+}
+
+// A learner refuses MemberList before it checks for a leader or the caller's login, so any other answer comes from a voter. An
+// endpoint that is unreachable may come back as a learner; one that is merely slow keeps its role.
+void Members::on_probed(Probed& member, const Status& answer) {
+  const auto has_leader = [](const auto& one) { return one->has_leader; };
+  const int cut_off_before = std::exchange(member.cut_off_probes, 0);
+  member.has_leader = false;
+  if (wire::etcd_errors::kNotForLearner.matches(answer)) {
+    member.role = Role::kLearner;
+  } else if (wire::etcd_errors::kNoLeader.matches(answer)) {
+    if (std::ranges::any_of(probed_, has_leader)) member.cut_off_probes = std::min(cut_off_before + 1, kCutOffProbesMin);
+    member.role = member.cut_off_probes < kCutOffProbesMin ? Role::kVoter : Role::kUnknown;
+    if (member.role == Role::kUnknown) channel_.disconnect(member.endpoint, answer);  // Its watches resume elsewhere.
+  } else if (answer.code() == Code::kUnavailable) {
+    member.role = Role::kUnknown;
+  } else if (answer.code() != Code::kDeadlineExceeded) {
+    member.role = Role::kVoter;
+    member.has_leader = true;
   }
 }
 
@@ -130,8 +149,8 @@ asio::awaitable<void> Members::probe_role(size_t index) {
 void Members::use_voters() {
   std::vector<std::string> best;
   for (const Role role : {Role::kVoter, Role::kUnknown, Role::kLearner}) {
-    for (size_t i = 0; i < roles_.size(); ++i) {
-      if (roles_[i] == role) best.push_back(config_.members.endpoints[i]);
+    for (const std::shared_ptr<Probed>& member : probed_) {
+      if (member->role == role) best.push_back(member->endpoint);
     }
     if (!best.empty()) break;
   }
@@ -159,8 +178,8 @@ asio::awaitable<void> Members::follow_addresses() {
     if (endpoints.empty() || endpoints == known) continue;
     base::log::info("endpoints changed", {{"endpoints", endpoints}});
     known = endpoints;
-    roles_.clear();
-    channel_.set_endpoints(std::move(endpoints));
+    probe_all(endpoints, Role::kVoter);
+    use_voters();
   }
 }
 

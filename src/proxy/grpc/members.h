@@ -21,7 +21,8 @@ class Members {
   Members(asio::io_context& loop, const base::Clock& clock, const Config& config);
 
   rpc::Channel& channel() { return channel_; }
-  // Copies the deadline and metadata of a client's call, so that the member checks the client's own token.
+  // Copies the deadline and metadata of a client's call, so that the member checks the client's own token. As in Go's
+  // proxy, a client's demand for a leader is left out: its calls outlast an election, and the probes avoid a member that is cut off.
   static rpc::CallOptions options_for(const rpc::CallContext& client);
   // The same for a forwarded call, which waits for a connection until its deadline, until stop(), or until its client has gone.
   rpc::CallOptions waiting_options_for(const rpc::CallContext& client, std::function<bool()> has_client) const;
@@ -34,9 +35,9 @@ class Members {
   asio::awaitable<base::Result<int64_t>> renew(int64_t lease, rpc::CallOptions options);
   // Periodically replaces the endpoints with those in the member list, until stop().
   asio::awaitable<void> follow_addresses();
-  // Keeps calls away from learners, which refuse nearly all of them, by probing each endpoint until stop(). Runs the loop until
-  // a voter is found, for at most a second. REQUIRES: the loop is not running.
-  void avoid_learners();
+  // Probes each endpoint until stop(), to keep calls away from learners, which refuse nearly all of them, and from members that
+  // are cut off from the leader. Runs the loop until a voter is found, for at most a second. REQUIRES: the loop is not running.
+  void start_probes();
   void stop();
   bool stopped() const { return stopped_; }
   // Returns false if stop() ended the pause.
@@ -44,7 +45,15 @@ class Members {
 
  private:
   enum class Role { kUnknown, kVoter, kLearner };
-  asio::awaitable<void> probe_role(size_t index);
+  struct Probed {
+    std::string endpoint;
+    Role role = Role::kUnknown;
+    bool has_leader = false;
+    int cut_off_probes = 0;  // in a row, in which it had no leader and another member had one
+  };
+  void probe_all(const std::vector<std::string>& endpoints, Role assumed);
+  asio::awaitable<void> probe(std::shared_ptr<Probed> member);
+  void on_probed(Probed& member, const base::Status& answer);
   void use_voters();
 
   asio::io_context& loop_;
@@ -52,7 +61,7 @@ class Members {
   const Config& config_;
   rpc::Channel channel_;
   std::vector<asio::steady_timer*> pauses_;
-  std::vector<Role> roles_;          // of the configured endpoints; empty once the member list has replaced them
+  std::vector<std::shared_ptr<Probed>> probed_;  // the configured endpoints, or those of the member list
   std::vector<std::string> in_use_;  // the channel's endpoints
   bool stopped_ = false;
 };

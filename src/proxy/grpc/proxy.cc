@@ -67,7 +67,7 @@ Proxy::Proxy(asio::io_context& loop, const base::Clock& clock, Config config)
 }
 
 void Proxy::add_services(rpc::Server& server) {
-  members_.avoid_learners();
+  members_.start_probes();
   const auto forward = [this](std::shared_ptr<rpc::ServerStream> client) { return forwarder_.stream(std::move(client)); };
   std::vector<const google::protobuf::FileDescriptor*> files = {pb::RangeRequest::descriptor()->file(),
                                                                 v3lockpb::LockRequest::descriptor()->file(),

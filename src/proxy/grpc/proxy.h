@@ -21,7 +21,7 @@ class Proxy {
   // `loop` and `clock` outlive the proxy, and the proxy outlives the server and the loop's run.
   Proxy(asio::io_context& loop, const base::Clock& clock, Config config);
 
-  // Registers every service that a member has, after finding out which endpoints can serve them (Members::avoid_learners).
+  // Registers every service that a member has, after finding out which endpoints can serve them (Members::start_probes).
   // REQUIRES: the server does not listen yet.
   void add_services(rpc::Server& server);
   // Serves /health, /proxy/health, /metrics and /proxy/metrics. False for any other path.

@@ -30,7 +30,7 @@ std::string feed_key(pb::WatchCreateRequest request, const rpc::CallContext& con
   request.clear_progress_notify();
   request.clear_watch_id();
   std::string out = request.SerializeAsString();
-  for (const std::string_view name : {"hasleader", "token", "authorization"}) {
+  for (const std::string_view name : {"token", "authorization"}) {
     out.append(1, '\0').append(context.metadata->find(name));
   }
   return out;

@@ -51,6 +51,7 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
                                                                             CallOptions options);
   static asio::awaitable<Status> connect(std::shared_ptr<Impl> self);
   void set_endpoints(std::vector<std::string> endpoints);
+  void disconnect(std::string_view endpoint, const Status& why);
   void close();
 
   // Events of the connections.
@@ -233,6 +234,12 @@ void Channel::Impl::set_endpoints(std::vector<std::string> endpoints) {
   authority_ = slots_.empty() ? std::string() : slots_.front()->endpoint.authority;
   next_slot_ = 0;
   if (!pending_.empty()) retry_pending();
+}
+
+void Channel::Impl::disconnect(std::string_view endpoint, const Status& why) {
+  const auto slot = std::ranges::find_if(slots_, [endpoint](const auto& one) { return one->text == endpoint; });
+  if (slot == slots_.end()) return;
+  if (const std::shared_ptr<ClientConnection> connection = (*slot)->connection) connection->close(why);
 }
 
 void Channel::Impl::release(Slot& slot) {
@@ -423,6 +430,8 @@ asio::awaitable<Result<std::unique_ptr<ClientStream>>> Channel::stream(std::stri
 asio::awaitable<Status> Channel::connect() { return Impl::connect(impl_); }
 
 void Channel::set_endpoints(std::vector<std::string> endpoints) { impl_->set_endpoints(std::move(endpoints)); }
+
+void Channel::disconnect(std::string_view endpoint, const Status& why) { impl_->disconnect(endpoint, why); }
 
 void Channel::close() { impl_->close(); }
 

@@ -106,6 +106,8 @@ class Channel {
   // Opens the first connection now. kDeadlineExceeded after dial_timeout.
   asio::awaitable<base::Status> connect();
   void set_endpoints(std::vector<std::string> endpoints);
+  // Ends the connection to one endpoint, and its calls with `why`.
+  void disconnect(std::string_view endpoint, const base::Status& why);
   void close();
 
  private:

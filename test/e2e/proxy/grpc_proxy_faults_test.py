@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""etcd grpc-proxy when its connection to the member ends or is delayed, and when a client lags."""
+"""etcd grpc-proxy when its connection to the member ends or is delayed, when a member has no leader, and when a client lags."""
 
 import unittest
 
 import harness
 from harness.faulty_relay import CANCEL, INTERNAL_ERROR, FaultyRelay
 from harness.grpc_proxy import Proxy
+from harness.health_reports import partitionable_cluster
 from harness.raw_grpc import Connection, call_at_once, field
 from harness.watch_client import PUT, Watch, create, put_op
 
 RANGE = "/etcdserverpb.KV/Range"
+REQUIRE_LEADER = [(b"hasleader", b"true")]
 
 
 class Connections(unittest.TestCase):
@@ -38,6 +40,38 @@ class Connections(unittest.TestCase):
             relay.delay_request(b"interrupted")
             with Connection(proxy.url) as connection:
                 self.assertIn(b"value", connection.call(RANGE, field(1, b"interrupted")))
+
+
+class NoLeader(unittest.TestCase):
+    def test_calls_that_require_a_leader_outlast_its_loss(self):
+        with harness.Cluster("--heartbeat-interval=20", "--election-timeout=200", size=2) as cluster:
+            member, other = cluster.members
+            cluster.put("k", "old", at=member)
+            with Proxy(member) as proxy, Watch(proxy.url, create(b"k"), extra=REQUIRE_LEADER) as early, \
+                    Watch(member.client_url, create(b"k"), extra=REQUIRE_LEADER) as direct:
+                self.assertTrue(early.next().created)
+                other.kill()
+                self.assertIsNotNone(direct.end(60))
+                with Watch(proxy.url, create(b"k", revision=1), extra=REQUIRE_LEADER) as late, Connection(proxy.url) as reader:
+                    self.assertTrue(late.next().created)
+                    self.assertEqual(late.next().events[0][1][1], b"old")
+                    self.assertIn(b"old", reader.finish(reader.start(RANGE, field(1, b"k") + field(7, 1), REQUIRE_LEADER)))
+                    other.start()
+                    cluster.put("k", "new")
+                    self.assertEqual([watch.next().events[0][1][1] for watch in (early, late)], [b"new", b"new"])
+
+    @harness.only_ours("grpc-proxy with a member that is cut off")
+    def test_watches_leave_a_member_that_is_cut_off(self):
+        with partitionable_cluster() as (cluster, cut_off):
+            victim, healthy = cluster.followers()
+            with FaultyRelay(healthy) as relay:
+                relay.cut()  # The watch has to start at the victim.
+                with Proxy(victim, f"--endpoints={relay.client_url}") as proxy, Watch(proxy.url, create(b"k")) as watch:
+                    self.assertTrue(watch.next().created)
+                    relay.heal()
+                    cut_off(victim)
+                    cluster.put("k", "new", at=healthy)
+                    self.assertEqual(watch.next(60).events[0][1][1], b"new")
 
 
 class Watches(unittest.TestCase):

@@ -259,14 +259,14 @@ TEST_CASE("proxy: clients get the reason why a member ends their watches, even a
     world.member.add_stream(kWatch, [opens](Stream stream) -> asio::awaitable<Status> {
       (void)co_await stream->read();
       if (opens) (void)stream->try_write(created().SerializeAsString(), nullptr);
-      co_return Status(Code::kUnavailable, "etcdserver: no leader");
+      co_return Status(Code::kResourceExhausted, "etcdserver: too many requests");
     });
     world.start_member();
     const auto client = world.client(kWatch);
     client->watch("a");
     client->half_close();
     if (opens) CHECK(client->next() == "created 0");
-    CHECK(client->next() == "Unavailable: etcdserver: no leader");
+    CHECK(client->next() == "ResourceExhausted: etcdserver: too many requests");
   }
 }
 
