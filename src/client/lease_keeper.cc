@@ -57,6 +57,10 @@ void LeaseKeeper::request_renewal(base::Instant now) {
     net::spawn(loop_.get_executor(), "keep-alive request", send(lines_.back()->stream));
     return;
   }
+  if (!lines_.empty() && lines_.back()->stream == nullptr) {  // More lines would only queue up for the next connection.
+    lines_.back()->asked_at = now;
+    return;
+  }
   // The oldest lines stay for a cluster that is slow, and the newest for one that has changed.
   if (lines_.size() == kLinesMax) close(lines_[kLinesMax / 2]);
   lines_.push_back(std::make_shared<Line>());

@@ -61,5 +61,46 @@ TEST_CASE("lease keeper: a renewal counts from when it was sent") {
   (void)rpc_test::wait_for(loop, stop_lease_server(&server));
 }
 
+struct SteppedClock final : base::Clock {
+  base::Instant now() const override { return time; }
+  int64_t unix_ns() const override { return 1; }
+  base::Instant time = base::RealClock().now();
+};
+
+asio::awaitable<base::Status> answer_renewal(std::shared_ptr<rpc::ServerStream> stream) {
+  (void)co_await stream->read();
+  etcdserverpb::LeaseKeepAliveResponse response;
+  response.set_id(7);
+  response.set_ttl(60);
+  co_return co_await stream->write(response.SerializeAsString());
+}
+
+TEST_CASE("lease keeper: repetitions do not queue up while there is no connection") {
+  asio::io_context loop{1}, server_loop{1};
+  const base::RealClock server_clock;
+  rpc::Server server(server_loop, {}, server_clock, {});
+  int streams = 0;
+  server.add_stream("/etcdserverpb.Lease/LeaseKeepAlive", [&streams](std::shared_ptr<rpc::ServerStream> stream) {
+    ++streams;
+    return answer_renewal(std::move(stream));
+  });
+  REQUIRE(server.listen_tcp("127.0.0.1", 0, {}).ok());
+  SteppedClock clock;
+  ClientConfig config;
+  config.endpoints = {"127.0.0.1:" + std::to_string(server.local_port())};
+  const auto client = Client::open(loop, clock, config);
+  REQUIRE(client.ok());
+  LeaseKeeper keeper(**client, loop, clock, 7);
+  keeper.start(std::nullopt, [](const etcdserverpb::LeaseKeepAliveResponse&) { return false; });
+  clock.time += std::chrono::seconds(1);
+  loop.run_for(std::chrono::milliseconds(600));  // The keeper checks once, and the server does not run yet.
+  rpc_test::run_until(loop, [&] {
+    server_loop.poll();
+    return keeper.stopped();
+  });
+  CHECK(streams == 1);
+  (void)rpc_test::wait_for(server_loop, stop_lease_server(&server));
+}
+
 }  // namespace
 }  // namespace client
