@@ -42,7 +42,7 @@ void LeaseKeeper::start(std::optional<base::Duration> first_response_timeout, On
 void LeaseKeeper::renew_if_due() {
   const base::Instant now = clock_.now();
   if (deadline_ && now > *deadline_) stopped_ = true;
-  if (!stopped_ && now >= next_renewal_) request_renewal(now);
+  if (!stopped_ && !is_logging_in_ && now >= next_renewal_) request_renewal(now);
   timer_.expires_after(next_renewal_ > now ? std::min<base::Duration>(next_renewal_ - now, kCheckInterval) : kCheckInterval);
   net::on_expiry(timer_, lifetime_, [this] {
     if (!stopped_) renew_if_due();
