@@ -32,6 +32,7 @@ constexpr std::chrono::milliseconds kBackoff(25);
 constexpr int kBackoffJitterDivisor = 10;          // up to a tenth more or less
 constexpr std::chrono::seconds kKeepaliveMin(10);  // gRPC's lower bound for a client
 constexpr std::chrono::hours kDialTimeoutMax(24);  // so that a deadline cannot overflow
+constexpr base::Duration kLoginExtraTimeStep = std::chrono::seconds(5), kLoginExtraTimeMax = std::chrono::seconds(30);
 constexpr std::string_view kApiVersion = "3.7";
 constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
 constexpr size_t kReceiveBytesMax = 0x7fffffff;
@@ -171,13 +172,20 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     attempt(std::move(call));
   }
 
-  void login(Done done) {
+  void login(Done done, Deadline deadline = std::nullopt) {
     etcdserverpb::AuthenticateRequest request;
     request.set_name(config_.user);
     request.set_password(config_.password);
-    Deadline deadline;
-    if (config_.dial_timeout.count() > 0) deadline = clock_.now() + config_.dial_timeout;
+    if (config_.dial_timeout.count() > 0) {
+      deadline = std::min(deadline.value_or(base::Instant::max()), clock_.now() + config_.dial_timeout + login_extra_time_);
+    }
     auto then = [self = shared_from_this(), done = std::move(done)](Result<std::string> answer) {
+      // The limit stays short at first, so that a member that hangs is soon left, but a slow cluster gets to answer.
+      if (answer.status().code() == Code::kDeadlineExceeded) {
+        self->login_extra_time_ = std::min(self->login_extra_time_ + kLoginExtraTimeStep, kLoginExtraTimeMax);
+      } else if (answer.ok()) {
+        self->login_extra_time_ = base::Duration(0);
+      }
       if (!answer.ok() && wire::etcd_errors::kAuthNotEnabled.matches(answer.status())) {
         self->token_.clear();
         return done(std::string());
@@ -193,13 +201,14 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   }
 
   // For a call that was refused with the token of login number `login_before`: one login for all such calls.
-  void renew(uint64_t login_before, Done done) {
+  void renew(uint64_t login_before, Deadline deadline, Done done) {
     if (login_before != logins_) return done(std::string());
     renewing_.push_back(std::move(done));
     if (renewing_.size() > 1) return;
-    login([self = shared_from_this()](const Result<std::string>& answer) {
+    const auto answer_all = [self = shared_from_this()](const Result<std::string>& answer) {
       for (const Done& waiting : std::exchange(self->renewing_, {})) waiting(answer);
-    });
+    };
+    login(answer_all, deadline);
   }
 
   bool wants_new_token(const Status& failure) const {
@@ -258,8 +267,8 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     }
     const bool again = call->attempts < kAttemptsMax;
     if (again && call->method != kAuthenticate && wants_new_token(failure)) {
-      return renew(call->login, [self = shared_from_this(), call](const Result<std::string>& in) {
-        if (!in.ok()) return call->done(in.status());
+      return renew(call->login, call->deadline, [self = shared_from_this(), call](const Result<std::string>& in) {
+        if (!in.ok() && in.status().code() != Code::kDeadlineExceeded) return call->done(in.status());
         self->back_off(call);
       });
     }
@@ -307,6 +316,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   const ClientConfig config_;
   rpc::Channel channel_;
   std::string target_, token_;
+  base::Duration login_extra_time_{0};  // after logins that timed out
   uint64_t logins_ = 0;     // that succeeded
   bool abandoned_ = false;  // the Client is destroyed; its callers get no callbacks
   std::vector<Done> renewing_;

@@ -92,8 +92,12 @@ asio::awaitable<void> WatchClient::request_progress() {
 asio::awaitable<void> WatchClient::run() {
   bool again = false;
   for (;;) {
-    if (std::exchange(again, true)) (void)co_await client_.renew_token();
+    Status login;
+    if (std::exchange(again, true)) login = co_await client_.renew_token();
     resume_all();
+    if (login.code() == Code::kDeadlineExceeded || login.code() == Code::kUnavailable) {
+      for (const std::shared_ptr<Watch>& watch : waiting_) watch->has_new_token = false;
+    }
     Result<std::unique_ptr<rpc::ClientStream>> opened =
         co_await client_.channel().stream("/etcdserverpb.Watch/Watch", client_.stream_options(true));
     Status status = opened.status();

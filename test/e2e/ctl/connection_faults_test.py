@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """etcdctl behind a load balancer that resets streams, or that is slow to connect."""
 
+import time
 import unittest
 
 import harness
@@ -36,6 +37,19 @@ class ConnectionFaults(unittest.TestCase):
     @harness.only_ours("etcdctl watch after a load balancer")
     def test_watches_resume_after_a_reset_that_says_cancel(self):
         self.check_watches_resume(CANCEL)
+
+    def test_a_watch_resumes_when_the_new_login_is_slow(self):
+        with harness.Member("--bcrypt-cost=4") as member, FaultyRelay(member) as relay:
+            for command in "put k before", "user add root:secret", "user grant-role root root", "auth enable":
+                member.ctl(*command.split())
+            watch = self.background(relay, "--user=root:secret", "--dial-timeout=3s", "watch", "k", "--rev=1")
+            watch.line("before")
+            relay.cut()
+            for command in "user passwd root --interactive=false", "put k after":  # The first invalidates the token.
+                member.ctl("--user=root:secret", *command.split(), stdin="secret\n")
+            relay.on_request_data = lambda link, stream, payload: b"secret" in payload and time.sleep(3.2)
+            relay.heal()
+            self.assertTrue(watch.output.wait_for("after", 60), watch.output.text())
 
     def test_a_handshake_may_take_longer_than_the_dial_timeout(self):
         with FaultyRelay(self.member, handshake_seconds=2.5) as relay:
