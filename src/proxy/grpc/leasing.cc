@@ -445,7 +445,7 @@ asio::awaitable<Status> Leasing::wait_for_owner(std::string leasing_key, int64_t
   const Status status = co_await watch_release(std::move(leasing_key), revision, client);
   if (status.ok() || is_final(status)) co_return status;
   const bool running = co_await members_.pause(kBrokenWatchPause);
-  co_return running && client.is_wanted() ? Status() : status;
+  co_return running&& client.is_wanted() ? Status() : status;
 }
 
 asio::awaitable<Status> Leasing::watch_release(std::string leasing_key, int64_t revision, const rpc::CallOptions& client) {

@@ -22,7 +22,8 @@ class Members {
 
   rpc::Channel& channel() { return channel_; }
   // Copies the deadline and metadata of a client's call, so that the member checks the client's own token. As in Go's
-  // proxy, a client's demand for a leader is left out: its calls outlast an election, and the probes avoid a member that is cut off.
+  // proxy, a client's demand for a leader is left out: its calls outlast an election, and the probes avoid a member that is
+  // cut off.
   static rpc::CallOptions options_for(const rpc::CallContext& client);
   // The same for a forwarded call, which waits for a connection until its deadline, until stop(), or until its client has gone.
   rpc::CallOptions waiting_options_for(const rpc::CallContext& client, std::function<bool()> has_client) const;
@@ -62,7 +63,7 @@ class Members {
   rpc::Channel channel_;
   std::vector<asio::steady_timer*> pauses_;
   std::vector<std::shared_ptr<Probed>> probed_;  // the configured endpoints, or those of the member list
-  std::vector<std::string> in_use_;  // the channel's endpoints
+  std::vector<std::string> in_use_;              // the channel's endpoints
   bool stopped_ = false;
 };
 
