@@ -162,6 +162,9 @@ asio::awaitable<Status> WatchFeed::serve(std::shared_ptr<rpc::ClientStream> stre
     if (over_) break;
     status = take(std::move(**message));
     if (!status.ok() || over_ || !all_clients_are_behind()) continue;
+    // Go etcd cancels a watch that lags at a compaction, so a current feed keeps up for as long as there is memory.
+    const auto has_room = [](const Listener& one) { return one.writer->may_queue_more(); };
+    if (is_current_ && std::ranges::all_of(listeners_, has_room)) continue;
     is_current_ = false;
     while (!over_ && all_clients_are_behind()) {
       if (!co_await members_.pause(kUnreadPollInterval)) break;

@@ -36,6 +36,20 @@ void WatchWriter::send(int64_t id, pb::WatchResponse response) {
   (void)stream_->try_write(response.SerializeAsString(), nullptr);
 }
 
+WatchWriter::WatchWriter(std::shared_ptr<rpc::ServerStream> stream)
+    : stream_(std::move(stream)),
+      account_(stream_->context().connection == nullptr ? nullptr : stream_->context().connection->shared_from_this()),
+      queued_(std::make_shared<rpc::Reservation>(account_, rpc::Use::kWatch)) {
+  stream_->on_drained([queued = std::weak_ptr(queued_)] {
+    if (const auto reservation = queued.lock()) reservation->resize(0);
+  });
+}
+
+bool WatchWriter::may_queue_more() {
+  queued_->resize(unread_bytes());
+  return account_ != nullptr && account_->budget().watch_room().headroom(account_->bytes(rpc::Use::kWatch)) > 0;
+}
+
 void WatchWriter::open(int64_t id, int64_t first_revision, bool wants_progress, const pb::ResponseHeader& header) {
   watches_[id] = Watch{first_revision, wants_progress};
   pb::WatchResponse response;

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "rpc.pb.h"
+#include "rpc/memory_budget.h"
 #include "rpc/server.h"
 #include "rpc/shared_response.h"
 
@@ -43,7 +44,7 @@ class WatchWriter {
   // A client with more than this unread is behind.
   static constexpr size_t kBehindBytes = 1 << 20;
 
-  explicit WatchWriter(std::shared_ptr<rpc::ServerStream> stream) : stream_(std::move(stream)) {}
+  explicit WatchWriter(std::shared_ptr<rpc::ServerStream> stream);
 
   // Sends `created` for a watch that starts at `first_revision`. REQUIRES: `id` is not open.
   void open(int64_t id, int64_t first_revision, bool wants_progress, const etcdserverpb::ResponseHeader& header);
@@ -60,6 +61,8 @@ class WatchWriter {
 
   size_t unread_bytes() const { return stream_->queued_bytes(); }
   bool is_behind() const { return unread_bytes() > kBehindBytes; }
+  // Counts what is unread as queued watch events until the client has read it, and says whether the budget has room for more.
+  bool may_queue_more();
   void end(base::Status why) { stream_->end(std::move(why)); }
 
  private:
@@ -72,6 +75,8 @@ class WatchWriter {
 
   const std::shared_ptr<rpc::ServerStream> stream_;
   std::map<int64_t, Watch> watches_;
+  const std::shared_ptr<const rpc::MemoryAccount> account_;  // null for a call from this process
+  const std::shared_ptr<rpc::Reservation> queued_;
 };
 
 }  // namespace proxy::grpc

@@ -7,8 +7,8 @@ import harness
 from harness.faulty_relay import CANCEL, INTERNAL_ERROR, FaultyRelay
 from harness.grpc_proxy import Proxy
 from harness.health_reports import partitionable_cluster
-from harness.raw_grpc import Connection, call_at_once, field
-from harness.watch_client import PUT, Watch, create, put_op
+from harness.raw_grpc import WINDOW_UPDATE, Connection, call_at_once, field, frame
+from harness.watch_client import PUT, WINDOW, Watch, create, put_op
 
 RANGE = "/etcdserverpb.KV/Range"
 REQUIRE_LEADER = [(b"hasleader", b"true")]
@@ -77,15 +77,33 @@ class NoLeader(unittest.TestCase):
 class Watches(unittest.TestCase):
     @harness.only_ours("grpc-proxy with a client that reads")
     def test_a_client_that_lags_does_not_affect_a_new_watch(self):
-        with harness.Member() as member, Proxy(member) as proxy, Watch(proxy.url, create(b"k"), window=1000) as lagging:
+        with harness.Member() as member, Proxy(member) as proxy, Watch(proxy.url, window=1000) as lagging:
+            call_at_once(member, PUT, [put_op(b"k", b"x" * 15_000)] * 400)
+            lagging.send(create(b"k", revision=2))
             self.assertTrue(lagging.next().created)
-            for _ in range(12):
-                member.ctl("put", "k", stdin="x" * 500_000)
             member.ctl("compaction", member.status()["header"]["revision"])
             with Watch(proxy.url, create(b"k")) as fresh:
                 self.assertTrue(fresh.next().created)
                 member.ctl("put", "k", "new")
                 self.assertEqual([pair[1] for _, pair, _ in fresh.next().events], [b"new"])
+
+    def test_a_client_that_pauses_gets_the_events_that_were_compacted_meanwhile(self):
+        count, value, relayed = 800, b"x" * 15_000, []
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay) as proxy, \
+                Watch(proxy.url, create(b"k"), window=1000) as paused:
+            self.assertTrue(paused.next().created)
+            relay.on_response_data = lambda link, stream, payload: relayed.append(len(payload))
+            with Connection(member.client_url, window=WINDOW) as writer:
+                for _ in range(count):
+                    writer.call(PUT, put_op(b"k", value))
+            harness.wait_until("the proxy has taken the events", lambda: sum(relayed) > count * len(value))
+            member.ctl("compaction", str(count + 1))
+            paused.connection.send(*(frame(WINDOW_UPDATE, 0, stream, WINDOW.to_bytes(4, "big")) for stream in (0, paused.stream)))
+            received = 0
+            while received < count:
+                response = paused.next()
+                self.assertFalse(response.canceled)
+                received += len(response.events)
 
     @harness.only_ours("etcdctl watch after a load balancer")
     def test_a_reset_of_the_permission_check_does_not_refuse_the_watch(self):

@@ -14,6 +14,7 @@
 #include "net/spawn.h"
 #include "net/timer_wait.h"
 #include "proxy/grpc/proxy.h"
+#include "rpc/memory_budget.h"
 
 namespace sim {
 
@@ -297,6 +298,7 @@ void run_proxy(Process& process, const Workload& workload, int number) {
   if (workload.has_leasing) config.leasing_prefix = kLeasingPrefix;
   proxy::grpc::Proxy proxy(process.loop(), process.clock(), std::move(config));
   rpc::Server server(process.loop(), {}, process.clock(), {});
+  server.set_memory_budget(std::make_shared<rpc::MemoryBudget>(8 << 20));  // so small that feeds wait for their clients
   proxy.add_services(server);
   process.sockets().listen(proxy_name(static_cast<uint64_t>(number)),
                            [&server](std::unique_ptr<net::Stream> stream) { server.serve(std::move(stream), {}); });
