@@ -42,7 +42,7 @@ void LeaseKeeper::start(std::optional<base::Duration> first_response_timeout, On
 void LeaseKeeper::renew_if_due() {
   const base::Instant now = clock_.now();
   if (deadline_ && now > *deadline_) stopped_ = true;
-  if (!stopped_ && now >= next_renewal_) request_renewal(now);
+  if (!stopped_ && !is_logging_in_ && now >= next_renewal_) request_renewal(now);
   timer_.expires_after(next_renewal_ > now ? std::min<base::Duration>(next_renewal_ - now, kCheckInterval) : kCheckInterval);
   net::on_expiry(timer_, lifetime_, [this] {
     if (!stopped_) renew_if_due();
@@ -55,6 +55,10 @@ void LeaseKeeper::request_renewal(base::Instant now) {
   if (!lines_.empty() && !lines_.back()->asked_at) {
     lines_.back()->asked_at = now;
     net::spawn(loop_.get_executor(), "keep-alive request", send(lines_.back()->stream));
+    return;
+  }
+  if (!lines_.empty() && lines_.back()->stream == nullptr) {  // More lines would only queue up for the next connection.
+    lines_.back()->asked_at = now;
     return;
   }
   // The oldest lines stay for a cluster that is slow, and the newest for one that has changed.

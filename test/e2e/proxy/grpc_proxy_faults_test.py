@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""etcd grpc-proxy when its connection to the member ends or is delayed, and when a client lags."""
+"""etcd grpc-proxy when its connection to the member ends or is delayed, when a member has no leader, and when a client lags."""
 
 import unittest
 
 import harness
 from harness.faulty_relay import CANCEL, INTERNAL_ERROR, FaultyRelay
 from harness.grpc_proxy import Proxy
-from harness.raw_grpc import Connection, call_at_once, field
-from harness.watch_client import PUT, Watch, create, put_op
+from harness.health_reports import partitionable_cluster
+from harness.raw_grpc import WINDOW_UPDATE, Connection, call_at_once, field, frame
+from harness.watch_client import PUT, WINDOW, Watch, create, put_op
 
 RANGE = "/etcdserverpb.KV/Range"
+REQUIRE_LEADER = [(b"hasleader", b"true")]
 
 
 class Connections(unittest.TestCase):
@@ -40,18 +42,68 @@ class Connections(unittest.TestCase):
                 self.assertIn(b"value", connection.call(RANGE, field(1, b"interrupted")))
 
 
+class NoLeader(unittest.TestCase):
+    def test_calls_that_require_a_leader_outlast_its_loss(self):
+        with harness.Cluster("--heartbeat-interval=20", "--election-timeout=200", size=2) as cluster:
+            member, other = cluster.members
+            cluster.put("k", "old", at=member)
+            with Proxy(member) as proxy, Watch(proxy.url, create(b"k"), extra=REQUIRE_LEADER) as early, \
+                    Watch(member.client_url, create(b"k"), extra=REQUIRE_LEADER) as direct:
+                self.assertTrue(early.next().created)
+                other.kill()
+                self.assertIsNotNone(direct.end(60))
+                with Watch(proxy.url, create(b"k", revision=1), extra=REQUIRE_LEADER) as late, Connection(proxy.url) as reader:
+                    self.assertTrue(late.next().created)
+                    self.assertEqual(late.next().events[0][1][1], b"old")
+                    self.assertIn(b"old", reader.finish(reader.start(RANGE, field(1, b"k") + field(7, 1), REQUIRE_LEADER)))
+                    other.start()
+                    cluster.put("k", "new")
+                    self.assertEqual([watch.next().events[0][1][1] for watch in (early, late)], [b"new", b"new"])
+
+    @harness.only_ours("grpc-proxy with a member that is cut off")
+    def test_watches_leave_a_member_that_is_cut_off(self):
+        with partitionable_cluster() as (cluster, cut_off):
+            victim, healthy = cluster.followers()
+            with FaultyRelay(healthy) as relay:
+                relay.cut()  # The watch has to start at the victim.
+                with Proxy(victim, f"--endpoints={relay.client_url}") as proxy, Watch(proxy.url, create(b"k")) as watch:
+                    self.assertTrue(watch.next().created)
+                    relay.heal()
+                    cut_off(victim)
+                    cluster.put("k", "new", at=healthy)
+                    self.assertEqual(watch.next(60).events[0][1][1], b"new")
+
+
 class Watches(unittest.TestCase):
     @harness.only_ours("grpc-proxy with a client that reads")
     def test_a_client_that_lags_does_not_affect_a_new_watch(self):
-        with harness.Member() as member, Proxy(member) as proxy, Watch(proxy.url, create(b"k"), window=1000) as lagging:
+        with harness.Member() as member, Proxy(member) as proxy, Watch(proxy.url, window=1000) as lagging:
+            call_at_once(member, PUT, [put_op(b"k", b"x" * 15_000)] * 400)
+            lagging.send(create(b"k", revision=2))
             self.assertTrue(lagging.next().created)
-            for _ in range(12):
-                member.ctl("put", "k", stdin="x" * 500_000)
             member.ctl("compaction", member.status()["header"]["revision"])
             with Watch(proxy.url, create(b"k")) as fresh:
                 self.assertTrue(fresh.next().created)
                 member.ctl("put", "k", "new")
                 self.assertEqual([pair[1] for _, pair, _ in fresh.next().events], [b"new"])
+
+    def test_a_client_that_pauses_gets_the_events_that_were_compacted_meanwhile(self):
+        count, value, relayed = 800, b"x" * 15_000, []
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay) as proxy, \
+                Watch(proxy.url, create(b"k"), window=1000) as paused:
+            self.assertTrue(paused.next().created)
+            relay.on_response_data = lambda link, stream, payload: relayed.append(len(payload))
+            with Connection(member.client_url, window=WINDOW) as writer:
+                for _ in range(count):
+                    writer.call(PUT, put_op(b"k", value))
+            harness.wait_until("the proxy has taken the events", lambda: sum(relayed) > count * len(value))
+            member.ctl("compaction", str(count + 1))
+            paused.connection.send(*(frame(WINDOW_UPDATE, 0, stream, WINDOW.to_bytes(4, "big")) for stream in (0, paused.stream)))
+            received = 0
+            while received < count:
+                response = paused.next()
+                self.assertFalse(response.canceled)
+                received += len(response.events)
 
     @harness.only_ours("etcdctl watch after a load balancer")
     def test_a_reset_of_the_permission_check_does_not_refuse_the_watch(self):
@@ -97,6 +149,16 @@ class Leasing(unittest.TestCase):
             deliver()
             connection.finish(stream)
             self.assertEqual(read(owner, "k"), "new")
+
+    def test_a_write_keeps_waiting_for_the_owner_when_its_stream_is_reset(self):
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(member, self.FLAG) as owner, \
+                Proxy(relay, self.FLAG) as writer:
+            self.acquire(member, owner, "k")
+            codes = [INTERNAL_ERROR]
+            relay.on_request_data = lambda link, stream, payload: (
+                b"own/k" in payload and b"REVOKE" not in payload and codes and link.reset_stream(stream, codes.pop()))
+            writer.ctl("put", "k", "new")
+            self.assertEqual((codes, read(owner, "k")), ([], "new"))
 
     def test_a_write_of_the_owner_arrives_after_it_has_failed(self):
         with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay, self.FLAG) as owner:
