@@ -18,9 +18,9 @@
 #include "datadir/repair/repair_history.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_repair.h"
-#include "datadir/restore.h"
 #include "datadir/small_files.h"
 #include "datadir/snapshot_installer.h"
+#include "datadir/staged_restore.h"
 #include "datadir/takeover/legacy_store.h"
 #include "datadir/takeover/peer_releases.h"
 #include "datadir/takeover/stale_members.h"
@@ -205,13 +205,7 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
                                        " is marked as damaged: this member has lost its files; mount its disk, or " +
                                        std::string(storage::kRecoveryAdvice));
   }
-  const std::string unfinished = config.member_dir() + std::string(kUnfinishedSuffix);
-  if (store.kind == FoundStore::Kind::kNone && disk.stat(unfinished).ok()) {
-    return Status(Code::kFailedPrecondition, "a restore into " + config.data_dir +
-                                                 " has not finished; run it again, or remove " + unfinished +
-                                                 " to start without its data");
-  }
-  if (store.kind == FoundStore::Kind::kNone) return {};
+  if (store.kind == FoundStore::Kind::kNone) return refuse_unfinished_restore(config, disk);
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};
   std::string text = "no log in " + config.effective_wal_dir() + " though " + store.path + " holds a member's data: ";
   const std::string default_wal_dir = config.member_dir() + "/wal";

@@ -9,6 +9,7 @@
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
 #include "datadir/repair/set_aside.h"
+#include "datadir/staged_restore.h"
 #include "etcdserver.pb.h"
 #include "storage/damage.h"
 #include "storage/snap/snap.h"
@@ -157,9 +158,11 @@ Result<DirectoryState> classify_without_log(const cluster::Config& config, io::D
   const auto is_copy = [](const std::string& name) { return name.find(kSetAsideInfix) != std::string::npos; };
   const bool has_copies = names.ok() && std::ranges::any_of(*names, is_copy);
   DirectoryState state;
-  if (*has_files || has_copies) {
+  const Status unfinished = *has_files ? Status() : refuse_unfinished_restore(config, disk);
+  if (*has_files || has_copies || !unfinished.ok()) {
     state.log = DirectoryState::Log::kLost;
     state.log_damage = "no log in " + config.effective_wal_dir() + " though " + config.data_dir + " holds a member's data";
+    if (!unfinished.ok()) state.log_damage = unfinished.text();
     state.lineage = read_lineage(disk, config.member_dir(), base::kNoNode);
   }
   return state;

@@ -23,7 +23,7 @@ namespace datadir {
 struct DirectoryState {
   enum class Log {
     kNone,     // the directory has never held a member
-    kLost,     // it holds a member's files or set-aside copies, but no log
+    kLost,     // it holds a member's files, set-aside copies or an unfinished restore, but no log
     kDamaged,  // the log is corrupt, or lacks entries that the store has applied
     kSound,
   };

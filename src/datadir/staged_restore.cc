@@ -160,4 +160,11 @@ Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk)
   return settled.ok() ? settled : settled.with_context("cannot clean up after an interrupted restore");
 }
 
+Status refuse_unfinished_restore(const cluster::Config& config, io::Disk& disk) {
+  const std::string unfinished = config.member_dir() + std::string(kUnfinishedSuffix);
+  if (!disk.stat(unfinished).ok()) return {};
+  return Status(Code::kFailedPrecondition, "a restore into " + config.data_dir + " has not finished; run it again, or remove " +
+                                               unfinished + " to start without its data");
+}
+
 }  // namespace datadir

@@ -35,5 +35,7 @@ inline constexpr std::string_view kLogBarrierName = "ffffffffffffffff-ffffffffff
 base::Status swap_in_staged_restore(const cluster::Config& config, io::RealDisk& disk);
 // Undoes or finishes a swap that has left its barrier.
 base::Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk);
+// For a directory without a member: an error if a restore has begun to build one, because the operator wants no empty cluster.
+base::Status refuse_unfinished_restore(const cluster::Config& config, io::Disk& disk);
 
 }  // namespace datadir

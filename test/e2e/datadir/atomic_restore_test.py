@@ -157,6 +157,15 @@ class AtomicRestore(Restores):
         self.assertEqual(self.restore(member).returncode, 0)
         self.assertEqual(contents(member.start()), SAVED)
 
+    def test_auto_founds_no_empty_cluster_beside_a_killed_restore(self):
+        member = Member("--initial-cluster-state=auto")
+        self.addCleanup(member.remove)
+        self.assertEqual(self.restore(member, environment=self.fault(1, signal.SIGKILL)).returncode, -signal.SIGKILL)
+        wait_for_line(member.launch(), "has not finished; run it again")
+        self.assertEqual(self.restore(member).returncode, 0)
+        wait_for_line(member, harness.READY)
+        self.assertEqual(contents(member), SAVED)
+
     def test_a_start_waits_for_a_restore(self):
         for state in ("new", "auto"):
             with Member(f"--initial-cluster-state={state}") as member:
