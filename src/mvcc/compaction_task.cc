@@ -57,7 +57,9 @@ bool CompactionTask::step_index() {
     for (size_t i = 0; i < cut.dropped; ++i) {
       const Version& version = record.version(i);
       dropped_.push_back({version.revision(), version.tombstone != 0});
+      unerased_bytes_ += version.size;
     }
+    trimmed_rows_ += cut.dropped;
     if (cut.dropped < record.versions()) {
       index.drop_oldest(record, cut.dropped);
       at.next();
@@ -87,12 +89,16 @@ void CompactionTask::read() {
   }
   batch_.clear();
   next_ = 0;
+  batch_bytes_ = 0;
   const size_t asked = store_.options().compaction_batch_rows;
   const size_t read_max = asked > 0 ? asked : kReadRowsMax, dropped_max = asked > 0 ? asked : kDroppedRowsMax;
   size_t rows = 0, bytes = 0;
   while (rows_->valid() && rows_->key() < end.view()) {
     const std::optional<ParsedRowKey> parsed = parse_row_key(rows_->key());
-    if (parsed && hasher_->add(*parsed, *rows_)) batch_.push_back({parsed->revision, parsed->tombstone});
+    if (parsed && hasher_->add(*parsed, *rows_)) {
+      batch_.push_back({parsed->revision, parsed->tombstone});
+      batch_bytes_ += rows_->value_bytes();
+    }
     ++rows;
     bytes += rows_->key().size() + rows_->value().size();
     rows_->next();
@@ -121,6 +127,7 @@ bool CompactionTask::step_rows() {
   store_.statistics_.compacted_versions += end - next_;
   for (; next_ < end; ++next_) store_.backend().erase(RowKey(batch_[next_].revision, batch_[next_].tombstone).view());
   if (next_ < batch_.size()) return false;
+  unerased_bytes_ -= std::min(unerased_bytes_, batch_bytes_);
   if (!rows_done_) {
     FAILPOINT(compactBeforeCommitBatch);
     return false;

@@ -44,6 +44,9 @@ class CompactionTask final : public Task {
   // Rows erased so far; the hash, once finished.
   size_t erased() const { return erased_; }
   uint32_t hash() const { return hash_; }
+  // At least the rows that have left the index and are not erased yet, and the bytes of their values.
+  uint64_t unerased_rows() const { return trimmed_rows_ - erased_; }
+  uint64_t unerased_bytes() const { return unerased_bytes_; }
 
  private:
   friend class Store;
@@ -68,8 +71,11 @@ class CompactionTask final : public Task {
   std::unique_ptr<KeyHasher> hasher_;
   std::vector<Dropped> batch_;  // to erase in the next steps,
   size_t next_ = 0;             // from this one on
+  uint64_t batch_bytes_ = 0;    // of their values
   bool rows_done_ = false;
   base::Status read_status_;
+  uint64_t trimmed_rows_ = 0;
+  uint64_t unerased_bytes_ = 0;
   size_t erased_ = 0;
   uint32_t hash_ = 0;
 };

@@ -16,8 +16,12 @@ struct DatabaseExport::Sha {
   EVP_MD_CTX* const context;
 };
 
-DatabaseExport::DatabaseExport(std::shared_ptr<const storage::View> view)
-    : view_(std::move(view)), writer_(std::make_unique<storage::bolt::Writer>(*view_)), sha_(std::make_unique<Sha>()) {}
+DatabaseExport::DatabaseExport(std::shared_ptr<const storage::View> view, std::optional<storage::bolt::KeyTotals> totals,
+                               std::shared_ptr<std::atomic<bool>> totals_were_low)
+    : view_(std::move(view)),
+      writer_(std::make_unique<storage::bolt::Writer>(*view_, totals)),
+      sha_(std::make_unique<Sha>()),
+      totals_were_low_(std::move(totals_were_low)) {}
 
 DatabaseExport::~DatabaseExport() = default;
 
@@ -26,8 +30,11 @@ uint64_t DatabaseExport::size() const { return writer_->size(); }
 void DatabaseExport::step() {
   if (writer_ == nullptr || !status_.ok()) return;
   const size_t before = buffer_.size();
-  const Result<bool> done = measured_ ? writer_->read(&buffer_, kExportPieceBytes) : writer_->measure(kExportMeasureBytes);
-  if (!done.ok()) {
+  const Result<bool> done = measured_ ? writer_->read(&buffer_, kExportPieceBytes) : writer_->measure(kExportPieceBytes);
+  if (done.status().code() == base::Code::kOutOfRange && totals_were_low_ != nullptr) {
+    *totals_were_low_ = true;
+    status_ = base::Status(base::Code::kUnavailable, "etcdserver: the snapshot is larger than announced; try again");
+  } else if (!done.ok()) {
     status_ = done.status();
   } else if (!measured_) {
     measured_ = *done;

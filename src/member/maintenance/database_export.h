@@ -2,8 +2,10 @@
 // view, so writes continue meanwhile and are not included. Memory: kExportPieceBytes and one row.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/status.h"
@@ -13,12 +15,14 @@
 namespace member {
 
 // The work of one step. A commit that is queued behind it waits a few milliseconds.
-inline constexpr size_t kExportMeasureBytes = 2u << 20;
 inline constexpr size_t kExportPieceBytes = 256u << 10;
 
 class DatabaseExport {
  public:
-  explicit DatabaseExport(std::shared_ptr<const storage::View> view);
+  // With `totals` the keys are not measured, so the first bytes are ready at once. If the totals prove too low, the export
+  // sets `*totals_were_low` and fails with kUnavailable.
+  explicit DatabaseExport(std::shared_ptr<const storage::View> view, std::optional<storage::bolt::KeyTotals> totals = {},
+                          std::shared_ptr<std::atomic<bool>> totals_were_low = nullptr);
   ~DatabaseExport();
   DatabaseExport(const DatabaseExport&) = delete;
   DatabaseExport& operator=(const DatabaseExport&) = delete;
@@ -44,6 +48,7 @@ class DatabaseExport {
   std::shared_ptr<const storage::View> view_;
   std::unique_ptr<storage::bolt::Writer> writer_;
   std::unique_ptr<Sha> sha_;
+  const std::shared_ptr<std::atomic<bool>> totals_were_low_;
   base::Status status_;
   bool measured_ = false;
   bool more_ = true;

@@ -32,6 +32,12 @@ bool is_ahead_of_commits(const storage::Backend& backend) {
   return backend.commit_running() && backend.pending_erasures() >= kPendingErasuresMax;
 }
 
+// `compaction`: the running one, or null.
+storage::bolt::KeyTotals key_totals(const mvcc::Store& store, const mvcc::CompactionTask* compaction) {
+  if (compaction == nullptr) return {store.versions(), store.row_bytes()};
+  return {store.versions() + compaction->unerased_rows(), store.row_bytes() + compaction->unerased_bytes()};
+}
+
 }  // namespace
 
 // A task and its completion.
@@ -129,7 +135,10 @@ Result<std::shared_ptr<DatabaseExport>> Maintainer::open_export() {
   if (stopped_) return errors::stopped();
   if (!has_room_for_export()) return errors::too_many_requests();
   if (parts_.consensus.is_mid_entry()) return Status(base::Code::kUnavailable, "etcdserver: an entry is being applied");
-  auto opened = std::make_shared<DatabaseExport>(commits_.applied_view());
+  // While a snapshot is installed, the index and the rows need not match.
+  std::optional<storage::bolt::KeyTotals> totals;
+  if (!holding_ && !*totals_were_low_) totals = key_totals(store_, running_ != nullptr ? running_->compaction : nullptr);
+  auto opened = std::make_shared<DatabaseExport>(commits_.applied_view(), totals, totals_were_low_);
   exports_.push_back(opened);
   return opened;
 }

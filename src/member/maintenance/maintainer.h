@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <atomic>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -135,6 +136,8 @@ class Maintainer {
   base::Worker* hash_worker_ = nullptr;
   std::vector<Waiting> waiting_;
   std::vector<std::weak_ptr<DatabaseExport>> exports_;
+  // An export has found more rows than the index counts, so later ones measure the store.
+  const std::shared_ptr<std::atomic<bool>> totals_were_low_ = std::make_shared<std::atomic<bool>>(false);
   bool reading_ = false;  // the helper thread has running_'s task
   bool stopped_ = false;
   bool holding_ = false;

@@ -18,7 +18,8 @@ namespace {
 
 class ViewRows final : public Rows {
  public:
-  explicit ViewRows(std::unique_ptr<EngineIterator> rows) : rows_(std::move(rows)) {}
+  explicit ViewRows(std::unique_ptr<EngineIterator> rows, std::optional<Bucket> skipped = std::nullopt)
+      : rows_(std::move(rows)), skipped_(skipped) {}
 
   bool next() override {
     if (!status_.ok()) return false;
@@ -28,6 +29,7 @@ class ViewRows final : public Rows {
       rows_->seek(std::string_view("\0", 1));
       begun_ = true;
     }
+    if (rows_->valid() && static_cast<Bucket>(rows_->key().front()) == skipped_) rows_->seek(bucket_end(*skipped_));
     if (!rows_->valid()) {
       status_ = rows_->status();
       return false;
@@ -49,6 +51,7 @@ class ViewRows final : public Rows {
 
  private:
   const std::unique_ptr<EngineIterator> rows_;
+  const std::optional<Bucket> skipped_;
   Bucket bucket_ = Bucket::kAlarm;
   std::string_view name_;
   bool begun_ = false;
@@ -72,6 +75,10 @@ std::vector<std::string> bucket_names() {
 std::unique_ptr<Rows> rows_of(const View& view) { return std::make_unique<ViewRows>(view.iterate()); }
 
 std::unique_ptr<Rows> outlines_of(const View& view) { return std::make_unique<ViewRows>(view.iterate_outlines()); }
+
+std::unique_ptr<Rows> outlines_without_keys_of(const View& view) {
+  return std::make_unique<ViewRows>(view.iterate_outlines(), Bucket::kKey);
+}
 
 void DatabaseHash::enter(std::string_view bucket) {
   while (entered_ < buckets_.size() && buckets_[entered_] <= bucket) {

@@ -22,6 +22,8 @@ std::vector<std::string> bucket_names();
 std::unique_ptr<Rows> rows_of(const View& view);
 // The same rows for their keys and sizes: long values are not read (View::iterate_outlines).
 std::unique_ptr<Rows> outlines_of(const View& view);
+// The same without bucket `key`, which one seek skips.
+std::unique_ptr<Rows> outlines_without_keys_of(const View& view);
 
 // The checksum that Maintenance.Hash and `etcdutl snapshot status` show: CRC-32C over each bucket's name and its keys and
 // values.

@@ -8,6 +8,7 @@
 #include "base/verify.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/format.h"
+#include "storage/keyspace.h"
 
 namespace storage::bolt {
 
@@ -23,6 +24,24 @@ constexpr size_t kPageChildrenMin = 2;                   // bbolt cannot rebalan
 constexpr uint64_t kTxid = 2;                            // even: the newer meta is page 0
 // A leaf may leave this many bytes of its pages unused, or this fraction of them if that is more.
 constexpr size_t kLeafSlackBytes = 512, kLeafSlackDivisor = 16;
+
+// A tree in reserved pages spends at most this fraction of its rows' bytes on headers, branches and unused ends of pages.
+constexpr uint64_t kOverheadDivisor = 20;
+constexpr uint64_t kRevisionBytesMax = 18;  // of a key in bucket `key`
+// What a leaf adds to the branches of all levels. A branch page holds 120 revisions, which makes 4096 / 119 bytes.
+constexpr uint64_t kBranchBytesPerLeaf = 35;
+// Pages outside that account: rounding, the end of the last leaf, and the last two branches on each of five levels.
+constexpr uint64_t kLastPagesMax = 12;
+// For rows that the totals miss: old etcd releases wrote some tombstones twice, and the key index has only the first.
+constexpr uint64_t kMarginDivisor = 256;
+// A smaller bucket is measured, which takes no time and leaves no unused pages.
+constexpr uint64_t kReservedBytesMin = 256u << 10;
+
+uint64_t pages_to_reserve(const KeyTotals& totals) {
+  const uint64_t bytes = totals.value_bytes + totals.rows * (kElementBytes + kRevisionBytesMax);
+  if (bytes < kReservedBytesMin) return 0;
+  return (bytes + bytes / kOverheadDivisor + bytes / kMarginDivisor) / kWritePageBytes + kLastPagesMax;
+}
 
 void append_le16(std::string& out, uint16_t v) { out.append(reinterpret_cast<const char*>(&v), sizeof v); }
 void append_le32(std::string& out, uint32_t v) { out.append(reinterpret_cast<const char*>(&v), sizeof v); }
@@ -72,13 +91,19 @@ struct Pages {
     bytes.resize(begin + pages * kWritePageBytes, '\0');
     return id;
   }
+
+  void add_unused(uint64_t pages) {
+    next += pages;
+    if (keep) bytes.append(pages * kWritePageBytes, '\0');
+  }
 };
 
 // One B+ tree from its rows in order. A leaf takes further pages until little of its last one is unused, which is so at
 // 64 KB at the latest. Leaves of two rows would make the file twice as large as its rows of 2 KB.
+// In reserved pages a leaf ends only where the overhead of all leaves so far stays within its share, at 84 KB at the latest.
 class Tree {
  public:
-  explicit Tree(Pages& pages) : pages_(pages) {}
+  explicit Tree(Pages& pages, bool is_reserved = false) : pages_(pages), is_reserved_(is_reserved) {}
 
   // While only counting, `value` is ignored.
   void add(uint32_t flags, std::string_view key, std::string_view value, size_t value_bytes) {
@@ -87,6 +112,7 @@ class Tree {
     if (elements_.empty()) first_key_.assign(key);
     elements_.push_back({flags, static_cast<uint32_t>(key.size()), static_cast<uint32_t>(value_bytes)});
     leaf_bytes_ += bytes;
+    row_bytes_ += bytes;
     if (!pages_.keep) return;
     data_.append(key);
     data_.append(value);
@@ -95,7 +121,7 @@ class Tree {
   // The bucket's value in the root's leaf; the tree is done with. While only counting, its bytes are right in number only.
   std::string finish_bucket() {
     std::string value;
-    if (!levels_.empty() || leaf_bytes_ > kInlineBytesMax) {
+    if (is_reserved_ || !levels_.empty() || leaf_bytes_ > kInlineBytesMax) {
       base::append_le64(value, finish());
       base::append_le64(value, 0);
       return value;
@@ -135,10 +161,14 @@ class Tree {
     size_t fit = 0;  // so many of the first fit one page; kPageChildrenMin at least, whatever their size
   };
 
+  size_t leaf_room() const { return (kWritePageBytes - leaf_bytes_ % kWritePageBytes) % kWritePageBytes; }
+  uint64_t leaf_overhead() const { return kPageHeaderBytes + leaf_room() + kBranchBytesPerLeaf; }
+
   bool is_leaf_full(size_t next_row_bytes) const {
-    const size_t room = (kWritePageBytes - leaf_bytes_ % kWritePageBytes) % kWritePageBytes;
-    return elements_.size() >= kLeafRowsMin && next_row_bytes > room &&
-           room <= std::max(kLeafSlackBytes, (leaf_bytes_ + room) / kLeafSlackDivisor);
+    const size_t room = leaf_room();
+    if (elements_.size() < kLeafRowsMin || next_row_bytes <= room) return false;
+    if (is_reserved_) return overhead_bytes_ + leaf_overhead() <= row_bytes_ / kOverheadDivisor;
+    return room <= std::max(kLeafSlackBytes, (leaf_bytes_ + room) / kLeafSlackDivisor);
   }
 
   void append_leaf(std::string& out) const {
@@ -156,6 +186,7 @@ class Tree {
 
   void close_leaf() {
     const uint64_t id = pages_.add(kLeafPage, elements_.size(), leaf_bytes_, [this](std::string& out) { append_leaf(out); });
+    overhead_bytes_ += leaf_overhead();
     elements_.clear();
     data_.clear();
     leaf_bytes_ = kPageHeaderBytes;
@@ -199,6 +230,9 @@ class Tree {
   }
 
   Pages& pages_;
+  const bool is_reserved_;
+  uint64_t row_bytes_ = 0;         // of all rows
+  uint64_t overhead_bytes_ = 0;    // of all closed leaves
   std::vector<Element> elements_;  // of the open leaf
   std::string data_;               // its keys and values
   std::string first_key_;
@@ -213,7 +247,10 @@ Status impossible(const std::string& what) { return Status(Code::kInternal, "bol
 // One pass: the trees of the buckets one after the other, and that of the root.
 class Writer::Layout {
  public:
-  Layout(const std::vector<std::string>& buckets, bool keep) : buckets_(buckets), root_(pages_) { pages_.keep = keep; }
+  Layout(const std::vector<std::string>& buckets, bool keep, bool reserves_keys)
+      : buckets_(buckets), reserves_keys_(reserves_keys), root_(pages_) {
+    pages_.keep = keep;
+  }
 
   Status add(std::string_view bucket, std::string_view key, std::string_view value, size_t value_bytes) {
     while (at_ < buckets_.size() && buckets_[at_] < bucket) close_bucket();
@@ -225,23 +262,27 @@ class Writer::Layout {
                         " bytes and a value of " + std::to_string(value_bytes));
     }
     if (tree_ && key <= last_key_) return impossible("rows out of order: key " + base::hex_bytes(key));
-    if (!tree_) tree_.emplace(pages_);
+    if (!tree_) open_bucket();
     last_key_.assign(key);
     tree_->add(0, key, value, value_bytes);
     return {};
   }
 
-  // All rows were added; the root's page.
-  uint64_t finish() {
+  // All rows were added.
+  void close_buckets() {
     while (at_ < buckets_.size()) close_bucket();
-    return root_.finish();
   }
+  void add_unused(uint64_t pages) { pages_.add_unused(pages); }
+  // The root's page. REQUIRES: close_buckets().
+  uint64_t finish() { return root_.finish(); }
   uint64_t end() const { return pages_.next; }
   std::string& bytes() { return pages_.bytes; }
 
  private:
+  void open_bucket() { tree_.emplace(pages_, reserves_keys_ && buckets_[at_] == bucket_name(Bucket::kKey)); }
+
   void close_bucket() {
-    if (!tree_) tree_.emplace(pages_);
+    if (!tree_) open_bucket();
     const std::string bucket = tree_->finish_bucket();
     root_.add(kBucketElement, buckets_[at_], bucket, bucket.size());
     tree_.reset();
@@ -249,6 +290,7 @@ class Writer::Layout {
   }
 
   const std::vector<std::string>& buckets_;
+  const bool reserves_keys_;
   size_t at_ = 0;  // the bucket whose rows come now
   Pages pages_;
   Tree root_;
@@ -259,24 +301,33 @@ class Writer::Layout {
 Writer::Writer(std::vector<std::string> buckets, OpenRows open)
     : buckets_(std::move(buckets)), open_(std::move(open)), open_for_sizes_(open_) {}
 
-Writer::Writer(const View& view)
+Writer::Writer(const View& view, std::optional<KeyTotals> totals)
     : buckets_(bucket_names()),
+      reserved_pages_(totals ? pages_to_reserve(*totals) : 0),
       open_([&view] { return rows_of(view); }),
-      open_for_sizes_([&view] { return outlines_of(view); }) {}
+      open_for_sizes_([this, &view] { return reserved_pages_ > 0 ? outlines_without_keys_of(view) : outlines_of(view); }) {}
 
 Writer::~Writer() = default;
 
 Status Writer::add_row() { return layout_->add(rows_->bucket(), rows_->key(), rows_->value(), rows_->value_bytes()); }
 
+Status Writer::mismatch() const {
+  if (reserved_pages_ > 0) return Status(Code::kOutOfRange, "bolt: the store has more rows than its key index counts");
+  return impossible("the database: its rows were not the same in the second pass");
+}
+
 Result<bool> Writer::measure(size_t bytes_max) {
   VERIFY(!measured_);
   if (layout_ == nullptr) {
-    layout_ = std::make_unique<Layout>(buckets_, false);
+    layout_ = std::make_unique<Layout>(buckets_, false, reserved_pages_ > 0);
     rows_ = open_for_sizes_();
   }
   for (size_t seen = 0; seen < bytes_max;) {
     if (!rows_->next()) {
       if (!rows_->status().ok()) return rows_->status();
+      layout_->close_buckets();
+      layout_->add_unused(reserved_pages_);
+      buckets_end_ = layout_->end();
       root_ = layout_->finish();
       size_ = layout_->end() * kWritePageBytes;
       measured_ = true;
@@ -294,7 +345,7 @@ Result<bool> Writer::measure(size_t bytes_max) {
 Result<bool> Writer::read(std::string* out, size_t bytes_max) {
   VERIFY(measured_);
   if (layout_ == nullptr) {
-    layout_ = std::make_unique<Layout>(buckets_, true);
+    layout_ = std::make_unique<Layout>(buckets_, true, reserved_pages_ > 0);
     rows_ = open_();
     const uint64_t end = size_ / kWritePageBytes;
     append_meta(layout_->bytes(), 0, root_, end, kTxid);
@@ -302,15 +353,19 @@ Result<bool> Writer::read(std::string* out, size_t bytes_max) {
   }
   bool more = true;
   while (more && layout_->bytes().size() < bytes_max) {
-    more = rows_->next();
-    if (more) {
+    if (rows_ != nullptr && rows_->next()) {
       if (Status added = add_row(); !added.ok()) return added;
-      continue;
+    } else if (rows_ != nullptr) {
+      if (!rows_->status().ok()) return rows_->status();
+      layout_->close_buckets();
+      rows_.reset();
+    } else if (reserved_pages_ > 0 && layout_->end() < buckets_end_) {
+      layout_->add_unused(1);
+    } else {
+      if (layout_->finish() != root_ || layout_->end() * kWritePageBytes != size_) return mismatch();
+      more = false;
     }
-    if (!rows_->status().ok()) return rows_->status();
-    if (layout_->finish() != root_ || layout_->end() * kWritePageBytes != size_) {
-      return impossible("the database: its rows were not the same in the second pass");
-    }
+    if (more && layout_->end() > buckets_end_) return mismatch();
   }
   out->append(layout_->bytes());
   layout_->bytes().clear();

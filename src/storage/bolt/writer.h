@@ -7,6 +7,12 @@
 // read once. There is no temporary file, because the disk may be full just when a backup is wanted. Memory is flat: a leaf, a
 // branch for each level, and the bytes not fetched yet.
 //
+// A running member knows the totals of bucket `key`, which is nearly all of a store. Then the first pass skips that bucket and
+// reserves pages for it, about 5% more than its rows take, and the second pass packs its leaves tightly enough to fit. The
+// pages that are left over are zeros, which bbolt takes for free pages:
+//
+//   metas | buckets before `key` | `key` | buckets after it | unused | root
+//
 // A branch page comes right behind the pages it points to, the root last. No freelist is stored, as etcd stores none.
 // No clock, no thread; may move between threads. Source: bbolt; wire-and-disk 7.8.
 #pragma once
@@ -14,6 +20,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -28,6 +35,12 @@ namespace storage::bolt {
 
 inline constexpr size_t kWritePageBytes = 4096;
 
+// Upper bounds for bucket `key`. What they exceed the truth by becomes unused pages.
+struct KeyTotals {
+  uint64_t rows = 0;
+  uint64_t value_bytes = 0;
+};
+
 class Writer {
  public:
   // Begins a walk. Each of the two gives the same rows.
@@ -36,7 +49,7 @@ class Writer {
   // `buckets`: all there are, ascending; the file has each of them, with rows or without.
   Writer(std::vector<std::string> buckets, OpenRows open);
   // The database of a store. `view` outlives this.
-  explicit Writer(const View& view);
+  explicit Writer(const View& view, std::optional<KeyTotals> totals = std::nullopt);
   ~Writer();
   Writer(const Writer&) = delete;
   Writer& operator=(const Writer&) = delete;
@@ -48,22 +61,26 @@ class Writer {
   uint64_t size() const { return size_; }
 
   // The second pass: appends the file's next bytes to *out, whole pages, `bytes_max` of them or up to two rows more. False:
-  // that was the last of it, size() bytes in all. Errors as above; kInternal if the rows were not the same again.
+  // that was the last of it, size() bytes in all. Errors as above; kInternal if the rows were not the same again;
+  // kOutOfRange if they exceed their totals and do not fit.
   // REQUIRES: measured, and true so far.
   base::Result<bool> read(std::string* out, size_t bytes_max);
 
  private:
   class Layout;
   base::Status add_row();
+  base::Status mismatch() const;
 
   const std::vector<std::string> buckets_;
+  const uint64_t reserved_pages_ = 0;  // for bucket `key`; 0: it is measured
   const OpenRows open_;
   const OpenRows open_for_sizes_;
-  std::unique_ptr<Rows> rows_;
+  std::unique_ptr<Rows> rows_;  // null after the last row
   std::unique_ptr<Layout> layout_;
   bool measured_ = false;
   uint64_t size_ = 0;
   uint64_t root_ = 0;
+  uint64_t buckets_end_ = 0;  // the page after those of the buckets, unused ones included
 };
 
 }  // namespace storage::bolt

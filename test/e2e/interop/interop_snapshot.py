@@ -123,7 +123,7 @@ class Snapshot(unittest.TestCase):
                 ours.ctl("snapshot", "save", str(scratch / f"{size}.db"))
                 etcdutl("snapshot", "status", scratch / f"{size}.db")  # bbolt's whole check is in it
 
-    def test_real_etcd_joins_a_leader_that_measures_its_store_slowly(self):
+    def test_real_etcd_joins_a_leader_that_reads_its_store_slowly(self):
         disk = FaultyDisk(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
         cluster = harness.Cluster(*SHORT_LOG, size=1)
         leader = cluster.members[0]
@@ -134,7 +134,7 @@ class Snapshot(unittest.TestCase):
             fill(leader, 300, 2100)
             shorten_log(leader, 7300)
             real = cluster.add(learner=True, program=REFERENCE / "etcd", ask=leader)
-            disk.set_reads(SLOW_TABLES)  # Each of the two passes takes about ten seconds.
+            disk.set_reads(SLOW_TABLES)  # The transfer takes about ten seconds.
             self.assertTrue(real.launch().log.wait_for(harness.READY, 120), leader.log.text())
             self.assertNotIn("failed to send database snapshot", leader.log.text())
 

@@ -3,6 +3,7 @@
 memory."""
 
 import hashlib
+import json
 import socket
 import tempfile
 import unittest
@@ -55,19 +56,8 @@ class LargeStore(unittest.TestCase):
         wait_for_line(joiner, harness.READY)
         self.assertIn("applied snapshot", joiner.log.text())
 
-    def test_downloads_are_not_silent_while_the_store_is_measured(self):
-        cluster, disk = self.start_alone(SMALL_CACHES)
-        member = cluster.members[0]
-        fill(member, 8000, 900)
-        absent = cluster.add(learner=True, ask=member)
-        headers = {"X-Etcd-Cluster-ID": f"{int(member.status()['header']['cluster_id']):x}",
-                   "X-Server-From": cluster.id_of(absent)}
-        plain = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers=headers)[2]
-        self.check_digest(plain)
-        filled = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers={**headers, "X-Accept-Filler": "1"})[2]
-        self.assertTrue(filled.startswith(b"..."))
-        self.check_digest(filled.lstrip(b"."))
-
+    def download_slowly_at_first(self, member, disk):
+        """The responses of a Snapshot call. Tables are slow until the first one comes."""
         with Connection(member.client_url, window=1 << 30, seconds=harness.COMMAND_SECONDS_MAX) as connection:
             disk.set_reads(SLOW_TABLES)
             try:
@@ -77,9 +67,45 @@ class LargeStore(unittest.TestCase):
             finally:
                 disk.set_reads(0)
             responses = [dict(fields(message)) for message in messages(first[3] + connection.finish(stream))]
+        self.check_digest(b"".join(response.get(BLOB, b"") for response in responses))
+        return responses
+
+    def test_copies_begin_without_a_pass_over_the_keys(self):
+        cluster, disk = self.start_alone(SMALL_CACHES)
+        leader = cluster.members[0]
+        fill(leader, 8000, 900)
+        shorten_log(leader, 8000)
+        responses = self.download_slowly_at_first(leader, disk)
+        self.assertIn(BLOB, responses[0])
+        self.assertEqual(responses[0][REMAINING_BYTES], sum(len(response[BLOB]) for response in responses[1:-1]))
+
+        joiner = cluster.add(learner=True, ask=leader)
+        disk.set_reads(SLOW_TABLES)
+        try:
+            wait_for_line(joiner.launch(), "receiving database snapshot")
+        finally:
+            disk.set_reads(0)
+        wait_for_line(joiner, harness.READY)
+        everything = ("get", "", "--prefix", "--consistency=s")
+        self.assertTrue(joiner.ctl(*everything).stdout == leader.ctl(*everything).stdout)
+
+    def test_downloads_are_not_silent_while_other_rows_are_measured(self):
+        cluster, disk = self.start_alone(SMALL_CACHES)
+        member = cluster.members[0]
+        for i in range(200):  # Their names stand in for millions of leases.
+            self.assertEqual(member.get("/v3/auth/role/add", "POST", json.dumps({"name": f"{i:030000}"}))[0], 200)
+        absent = cluster.add(learner=True, ask=member)
+        headers = {"X-Etcd-Cluster-ID": f"{int(member.status()['header']['cluster_id']):x}",
+                   "X-Server-From": cluster.id_of(absent)}
+        plain = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers=headers)[2]
+        self.check_digest(plain)
+        filled = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers={**headers, "X-Accept-Filler": "1"})[2]
+        self.assertTrue(filled.startswith(b"..."))
+        self.check_digest(filled.lstrip(b"."))
+
+        responses = self.download_slowly_at_first(member, disk)
         self.assertNotIn(BLOB, responses[0])
         self.assertGreater(responses[0][REMAINING_BYTES], 0)
-        self.check_digest(b"".join(response.get(BLOB, b"") for response in responses))
 
     def test_a_follower_never_holds_two_large_indexes(self):
         keys, key_bytes = 66_000, 1000

@@ -9,6 +9,7 @@
 #include "member/errors.h"
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/defragmenter.h"
+#include "storage/bolt/reader.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "unit/member/fake_consensus.h"
 #include "unit/member/replication_world.h"
@@ -84,6 +85,24 @@ struct MaintainedStore {
   void write_history() {
     for (int i = 2; i <= 6; ++i) db.put("key", std::to_string(i));
   }
+  // The rows of bucket `key` in an export. `steps_to_measure` gets the number of steps before the first bytes.
+  Result<size_t> export_keys(int* steps_to_measure) {
+    const std::shared_ptr<member::DatabaseExport> database = maintainer->open_export().value();
+    for (*steps_to_measure = 0; database->status().ok() && database->more(); database->step()) {
+      if (!database->measured()) ++*steps_to_measure;
+    }
+    if (!database->status().ok()) return database->status();
+    exported_bytes = database->buffer().size();
+    CHECK(exported_bytes == database->size());
+    io::MemDisk disk;
+    REQUIRE(disk.open("db", io::OpenMode::kTruncate).value()->write_at(0, database->buffer()).ok());
+    const auto rows = storage::bolt::Reader::open(disk, "db");
+    REQUIRE(rows.ok());
+    size_t keys = 0;
+    while ((*rows)->next()) keys += (*rows)->bucket() == "key" ? 1u : 0u;
+    CHECK((*rows)->status().ok());
+    return keys;
+  }
   void request_hash() {
     maintainer->hash_kv(0, [this](const Result<member::HashAnswer>& answer) { hashes.push_back(answer); });
   }
@@ -98,6 +117,7 @@ struct MaintainedStore {
   std::vector<Result<member::HashAnswer>> hashes;
   member::FakeConsensus consensus;
   int writes_ahead = 0;
+  size_t exported_bytes = 0;
 };
 
 TEST_CASE("maintainer: a snapshot does not wait for a hash but fails it, and later hashes are of the new store") {
@@ -243,6 +263,41 @@ TEST_CASE("maintainer: an export that outlives the store fails and yields no mor
   (*database)->step();
   CHECK((*database)->status().code() == base::Code::kUnavailable);
   CHECK((*database)->buffer().empty());
+}
+
+TEST_CASE("maintainer: an export does not measure the keys, at any step of a compaction") {
+  constexpr size_t kRows = 6000, kValueBytes = 400;  // two batches of a compaction
+  MaintainedStore world;
+  {
+    mvcc::Store::WriteTxn write(*world.db.store);
+    for (size_t i = 0; i < kRows; ++i) write.put("key", std::string(kValueBytes, 'v'), base::LeaseId());
+    write.commit();
+  }
+  world.db.put("key", "new");
+  REQUIRE(world.db.store->compact(3).ok());
+  world.maintainer->on_compaction();
+  const mvcc::Store& store = *world.db.store;
+  int steps = 0;
+  CHECK(world.export_keys(&steps).value() == kRows + 1);
+  CHECK(steps == 1);
+  REQUIRE(world.time.run_until([&store] { return store.versions() == 1; }));
+  CHECK(world.export_keys(&steps).value() == kRows + 1);
+  CHECK(steps == 1);
+  for (const size_t erased : {size_t{1}, mvcc::CompactionTask::kDroppedRowsMax, kRows}) {
+    REQUIRE(world.time.run_until([&store, erased] { return store.statistics().compacted_versions >= erased; }));
+    const size_t left = kRows + 1 - store.statistics().compacted_versions;
+    CHECK(world.export_keys(&steps).value() == left);
+    CHECK(world.exported_bytes < 100'000 + left * kValueBytes * 5 / 4);
+  }
+}
+
+TEST_CASE("maintainer: after an export has found more rows than the index counts, the next one measures them") {
+  MaintainedStore world;
+  world.db.put("key", std::string(300'000, 'v'));
+  world.db.backend->put(mvcc::RowKey({2, 1}, true).view(), std::string(300'000, 't'));
+  int steps = 0;
+  CHECK(world.export_keys(&steps).status().code() == base::Code::kUnavailable);
+  CHECK(world.export_keys(&steps).value() == 2);
 }
 
 TEST_CASE("engine commits: rows written ahead of a long entry survive a power cut only with its commit") {

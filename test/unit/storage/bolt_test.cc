@@ -335,6 +335,48 @@ TEST_CASE("bolt: a store's rows go out through a view and come back through an e
   CHECK(!right->valid());
 }
 
+TEST_CASE("bolt: keys whose totals are known are not measured, and fit into their pages whatever their sizes") {
+  struct Row {
+    size_t value_bytes_min, value_bytes_max;
+    uint64_t rows;
+  };
+  for (const Row& row : {Row{0, 0, 20'000}, Row{480, 480, 2000}, Row{2010, 2010, 500}, Row{4064, 4064, 300},
+                         Row{10'240, 10'240, 100}, Row{0, 9000, 300}, Row{300'000, 300'000, 5}}) {
+    CAPTURE(row.value_bytes_max);
+    storage::MemoryEngine engine;
+    storage::Backend backend(engine);
+    base::Rng rng(4);
+    Database database = empty_database();
+    const auto put = [&](storage::Bucket bucket, const std::string& key, const std::string& value) {
+      storage::put_row(backend, bucket, key, value);
+      database[std::string(storage::bucket_name(bucket))][key] = value;
+    };
+    put(storage::Bucket::kCluster, "before", std::string(5000, 'b'));
+    put(storage::Bucket::kLease, "after", std::string(5000, 'a'));
+    storage::bolt::KeyTotals totals{row.rows, 0};
+    for (uint64_t i = 0; i < row.rows; ++i) {
+      const size_t bytes = row.value_bytes_min + rng.below(row.value_bytes_max - row.value_bytes_min + 1);
+      put(storage::Bucket::kKey, revision(i) + 't', std::string(bytes, 'v'));
+      totals.value_bytes += bytes;
+    }
+    const std::shared_ptr<const storage::View> view = backend.view();
+    constexpr size_t kStepBytes = 20'000;
+    for (const uint64_t excess : {0u, 2'000'000u}) {
+      Writer writer(*view, storage::bolt::KeyTotals{totals.rows, totals.value_bytes + excess});
+      REQUIRE(writer.measure(kStepBytes).value());
+      std::string bytes;
+      for (bool more = true; more;) {
+        const size_t before = bytes.size();
+        more = writer.read(&bytes, kStepBytes).value();
+        CHECK(bytes.size() - before < 120'000 + 2 * row.value_bytes_max);
+      }
+      CHECK(bytes.size() == writer.size());
+      CHECK(bytes.size() < (totals.value_bytes + excess + 34 * row.rows) * 106 / 100 + 90'000);
+      CHECK(read_bolt(bytes).value() == database);
+    }
+  }
+}
+
 TEST_CASE("bolt: a row that is in no bucket stops the walk") {
   storage::MemoryEngine engine;
   storage::Backend backend(engine);
