@@ -261,6 +261,14 @@ bool HttpTransport::accepts(const raft::Message& message) const {
   return shared_->events != nullptr;
 }
 
+void HttpTransport::begin_ignoring_appends(const raft::Message& snapshot) {
+  shared_->ignored_leaders.emplace_back(snapshot.from, snapshot.term);
+}
+
+void HttpTransport::end_ignoring_appends(const raft::Message& snapshot) {
+  shared_->ignored_leaders.erase(std::ranges::find(shared_->ignored_leaders, std::pair(snapshot.from, snapshot.term)));
+}
+
 std::optional<Refusal> HttpTransport::take_message(std::string_view body) {
   std::optional<raft::Message> message = decode_raft_message(body);
   if (!message) return Refusal{400, "error unmarshalling raft message", {}, "message"};
@@ -272,6 +280,7 @@ std::optional<Refusal> HttpTransport::take_message(std::string_view body) {
     if (message->to != shared_->us.self) return Refusal{kMisdirected, "cannot process message to mismatch member", {}, "to"};
     return Refusal{500, "error processing raft message", {}, "process"};
   }
+  if (shared_->ignores(*message)) return std::nullopt;
   std::vector<raft::Message> messages;
   messages.push_back(std::move(*message));
   shared_->events->on_messages(std::move(messages));

@@ -60,6 +60,10 @@ class HttpTransport final : public Transport {
   std::optional<Refusal> take_message(std::string_view body);
   // Whether a message that came in may be given to raft; logs why not.
   bool accepts(const raft::Message& message) const;
+  // While a snapshot that has arrived is checked, appends of its sender in its term are dropped. A sender that has lost the
+  // connection probes with them, and would answer their rejection with another snapshot.
+  void begin_ignoring_appends(const raft::Message& snapshot);
+  void end_ignoring_appends(const raft::Message& snapshot);
   bool has_removed(base::NodeId id) const { return removed_.contains(id); }
   Metrics& metrics() { return shared_->metrics; }
 

@@ -75,6 +75,11 @@ Status log_stream_refusal(const Identity& us, NodeId remote, const std::string& 
   return Status(Code::kUnavailable, reason.empty() ? "unhandled stream status Precondition Failed" : reason);
 }
 
+void log_lost_answer(const std::string& peer) {
+  base::log::warn("lost the connection after sending a whole database snapshot; assuming that it arrived",
+                  {{"remote-peer-id", peer}});
+}
+
 }  // namespace
 
 // One stream that the other side opened, and what waits for it.
@@ -555,6 +560,7 @@ asio::awaitable<Status> Peer::send_database(HttpClient& client, std::string url,
   http1::Fields fields = shared_->fields_for(std::nullopt, "application/octet-stream");
   Status sent = co_await client.request("POST", "/raft/snapshot", std::move(fields), length, kSnapshotStall);
   if (sent.ok()) sent = co_await client.write(std::move(head), kSnapshotStall);
+  base::Instant written_at = shared_->now();
   while (sent.ok() && !closed_) {
     arrival->piece.reset();
     body.next([arrival](Result<std::string> piece) {
@@ -566,12 +572,19 @@ asio::awaitable<Status> Peer::send_database(HttpClient& client, std::string url,
     if ((*arrival->piece)->empty()) break;
     sent_bytes_.add((*arrival->piece)->size());
     std::string bytes = std::move(**arrival->piece);
+    written_at = shared_->now();
     sent = co_await client.write(std::move(bytes), kSnapshotStall);
   }
   if (!sent.ok()) co_return sent;
   if (closed_) co_return Status(Code::kCancelled, "context canceled");
   // The receiver reads the whole database before it responds.
   Result<Answer> answer = co_await client.answer(kSnapshotAnswerTimeout + base::read_time_max(length));
+  // A proxy may give up meanwhile. The receiver goes on, so Raft probes it instead of sending the database again and again.
+  const bool is_lost = !answer.ok() || answer->status == 502 || answer->status == 504;
+  if (is_lost && !closed_ && shared_->now() - written_at >= kSnapshotIdleMin) {
+    log_lost_answer(name());
+    co_return Status();
+  }
   if (!answer.ok()) co_return answer.status();
   if (answer->status == 204) co_return Status();
   if (answer->status == 403 && shared_->events != nullptr) shared_->events->on_self_removed();
@@ -680,7 +693,7 @@ asio::awaitable<Status> Peer::listen(Channel channel, HttpClient& client) {
 
 void Peer::deliver(std::vector<raft::Message>& messages) {
   std::erase_if(messages, [this](const raft::Message& message) {
-    return message.to != shared_->us.self || message.type == raft::MessageType::kSnap;
+    return message.to != shared_->us.self || message.type == raft::MessageType::kSnap || shared_->ignores(message);
   });
   if (closed_ || shared_->events == nullptr || messages.empty()) return messages.clear();
   const auto asks = [](const raft::Message& message) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <array>
+#include <algorithm>
 #include <asio.hpp>
 #include <deque>
 #include <memory>
@@ -38,6 +39,8 @@ inline constexpr auto kRetryStream = std::chrono::milliseconds(100);  // from on
 inline constexpr auto kPipelineTimeout = std::chrono::seconds(10);  // a POST's answer: applying may hold it up
 inline constexpr auto kSnapshotStall = std::chrono::seconds(30);    // one write of a database
 inline constexpr auto kSnapshotAnswerTimeout = std::chrono::minutes(30);
+// A connection that is lost this long after the last write of a database was closed as idle, and not for a refusal.
+inline constexpr auto kSnapshotIdleMin = std::chrono::seconds(2);
 inline constexpr auto kProbeTimeout = std::chrono::seconds(5);
 inline constexpr auto kProbeReportInterval = std::chrono::seconds(30);  // between lines about one member
 inline constexpr auto kClockDriftMax = std::chrono::seconds(1);
@@ -81,11 +84,17 @@ struct Shared {
   const Timeouts timeouts;
   net::Gate gate;
   Events* events = nullptr;  // null: stopped
+  // See HttpTransport::begin_ignoring_appends().
+  std::vector<std::pair<base::NodeId, base::Term>> ignored_leaders;
 
   base::Instant now() const { return timers.clock().now(); }
   std::string lineage() const { return events != nullptr ? events->lineage() : std::string(); }
   bool admits_lineage(base::NodeId from, std::string_view text) const {
     return events == nullptr || events->admits_lineage(from, text);
+  }
+  bool ignores(const raft::Message& message) const {
+    return message.type == raft::MessageType::kApp &&
+           std::ranges::count(ignored_leaders, std::pair(message.from, message.term)) > 0;
   }
   http1::Fields fields_for(std::optional<base::NodeId> to, std::string_view content_type) const {
     http1::Fields fields = request_fields(us, to, content_type);

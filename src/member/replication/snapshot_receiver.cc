@@ -210,6 +210,7 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
     co_await on_helper(std::move(work));
     reception.bytes += bytes.size();
   }
+  transport_.begin_ignoring_appends(reception.message);
   if (done.ok()) {
     base::metrics::Histogram& syncs = environment_.metrics.snap_db_fsync_duration;
     const base::Clock& clock = environment_.loop.clock();
@@ -224,6 +225,7 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
   if (done.ok()) done = co_await check(reception);
   work = [&] { done = name_durably(disk, reception.path, reception.final_path, done); };
   co_await on_helper(std::move(work));
+  transport_.end_ignoring_appends(reception.message);
   co_return done;
 }
 

@@ -1,6 +1,7 @@
 """Members in different zones: a relay delays everything that they send to each other. Clients connect directly."""
 
 import collections
+import math
 import select
 import socket
 import threading
@@ -18,6 +19,7 @@ class Link:
         self.source, self.sink, self.is_request = source, sink, is_request
         self.opens_at = opens_at  # earlier bytes would have waited for the TCP handshake
         self.is_stalled = False
+        self.used_at = time.monotonic()  # in either direction
         self.in_transit = collections.deque()  # (arrival time, bytes); empty bytes end the connection
 
 
@@ -30,6 +32,7 @@ class Relay:
         self.accepted = 0
         self.on_request_bytes = lambda data: True  # sees what the dialling side sends; False drops it
         self.stalls_at = lambda data: False  # True: nothing passes in that direction of the connection any more
+        self.idle_seconds = math.inf  # a connection that carries nothing for so long is closed
         self.listeners, self.links = {}, {}  # by file descriptor
         self.busy = set()  # links with bytes in transit
         self.poll = select.epoll()
@@ -67,6 +70,13 @@ class Relay:
                     self.receive(self.links[descriptor])
             for link in list(self.busy):
                 self.deliver(link)
+            if self.idle_seconds < math.inf:
+                self.close_idle()
+
+    def close_idle(self):
+        for link in [link for link in self.links.values() if link.is_request]:
+            if time.monotonic() - link.used_at > self.idle_seconds:
+                self.disconnect(link)
 
     def accept(self, listener, hidden_port):
         client, _ = listener.accept()
@@ -89,6 +99,7 @@ class Relay:
             return
         except OSError:
             data = b""
+        link.used_at = self.links[link.sink.fileno()].used_at = time.monotonic()
         if not data:
             self.poll.unregister(link.source)
         elif link.is_request and not self.on_request_bytes(data):

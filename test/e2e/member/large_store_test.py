@@ -4,6 +4,7 @@ memory."""
 
 import hashlib
 import json
+import math
 import socket
 import tempfile
 import unittest
@@ -15,6 +16,7 @@ from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, memory_bytes, sho
 from harness.maintenance_client import MAINTENANCE, messages
 from harness.raw_grpc import DATA, Connection, fields
 from harness.store_damage import wait_for_line
+from harness.zones import Relay
 
 REMAINING_BYTES, BLOB = 2, 3  # of a SnapshotResponse
 DIGEST_BYTES = 32
@@ -106,6 +108,31 @@ class LargeStore(unittest.TestCase):
         responses = self.download_slowly_at_first(member, disk)
         self.assertNotIn(BLOB, responses[0])
         self.assertGreater(responses[0][REMAINING_BYTES], 0)
+
+    def test_one_snapshot_is_enough_if_a_proxy_closes_the_connection_while_it_is_checked(self):
+        cluster, leader_disk = self.start_alone()
+        leader = cluster.members[0]
+        fill(leader, 30, 10_000)  # The receiver writes so little at once, when it has all of it.
+        shorten_log(leader, 30)
+        joiner = cluster.add(learner=True, ask=leader)
+        disk = FaultyDisk(joiner.root)
+        joiner.environment = disk.environment
+        proxy = Relay(0)
+        self.addCleanup(proxy.close)
+        proxy.put_before(joiner)
+        leader_disk.set_reads(BLOCKED)
+        wait_for_line(joiner.launch(), "receiving database snapshot")
+        disk.stall()  # The check begins with a sync.
+        leader_disk.set_reads(0)
+        snap = joiner.data_dir / "member/snap"
+        wait_until("the whole database", lambda: any(path.stat().st_size for path in snap.glob("db.tmp*")))
+        proxy.idle_seconds = 2.5
+        wait_for_line(leader, "assuming that it arrived")
+        proxy.idle_seconds = math.inf
+        shorten_log(leader, int(leader.status()["raftIndex"]))
+        disk.slow_down(0)
+        wait_for_line(joiner, harness.READY)
+        self.assertEqual(joiner.log.text().count("receiving database snapshot"), 1)
 
     def test_a_follower_never_holds_two_large_indexes(self):
         keys, key_bytes = 66_000, 1000
