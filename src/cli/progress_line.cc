@@ -46,6 +46,11 @@ void ProgressLine::count(uint64_t done, std::string_view unit) {
   if (due()) draw(with_commas(done) + " " + std::string(unit));
 }
 
+void ProgressLine::count_read(uint64_t bytes) {
+  if (!due()) return;
+  draw((percent_ == UINT64_MAX ? "" : std::to_string(percent_) + " %, ") + with_commas(bytes / 1'000'000) + " MB read");
+}
+
 void ProgressLine::count_seconds(asio::io_context& loop) {
   if (!is_terminal_) return;
   timer_ = std::make_unique<asio::steady_timer>(loop, kInitialDelay);
@@ -66,6 +71,24 @@ bool ProgressLine::due() {
 void ProgressLine::draw(const std::string& progress_text) {
   drawn_ = true;
   err_ << std::string(kEraseLine) + activity_ + " " + progress_text + "\r" << std::flush;  // one write
+}
+
+class CountingDisk::CountingFile final : public io::ForwardingFile {
+ public:
+  CountingFile(std::unique_ptr<io::File> file, CountingDisk& disk) : ForwardingFile(std::move(file)), disk_(disk) {}
+  base::Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
+    base::Result<size_t> got = ForwardingFile::read_at(offset, into, n);
+    const uint64_t total = disk_.bytes_ += got.ok() ? *got : 0;
+    if (std::this_thread::get_id() == disk_.owner_) disk_.on_read_(total);
+    return got;
+  }
+
+ private:
+  CountingDisk& disk_;
+};
+
+std::unique_ptr<io::File> CountingDisk::wrap(std::unique_ptr<io::File> file) {
+  return std::make_unique<CountingFile>(std::move(file), *this);
 }
 
 }  // namespace cli

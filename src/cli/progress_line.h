@@ -2,13 +2,17 @@
 #pragma once
 
 #include <asio.hpp>
+#include <atomic>
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <ostream>
 #include <string>
 #include <string_view>
+#include <thread>
 
 #include "datadir/progress.h"
+#include "io/disk_wrappers.h"
 #include "net/lifetime.h"
 
 namespace cli {
@@ -28,6 +32,8 @@ class ProgressLine {
   void show(uint64_t done, uint64_t total);
   // "importing 1,250,000 keys", for work of unknown size. Shows nothing during the first second.
   void count(uint64_t done, std::string_view unit);
+  // "checking 31 %, 1,250 MB read", with the last percentage if there was one. Shows nothing during the first second.
+  void count_read(uint64_t bytes);
   // "defragmenting 12 s", updated while `loop` runs, for work that reports no progress.
   void count_seconds(asio::io_context& loop);
 
@@ -46,6 +52,23 @@ class ProgressLine {
   uint64_t percent_ = UINT64_MAX;
   std::unique_ptr<asio::steady_timer> timer_;
   net::Lifetime lifetime_;
+};
+
+// Reports the bytes read so far, which shows progress in every phase of a command. Any thread may read; `on_read` runs only on
+// the thread that created this.
+class CountingDisk final : public io::ForwardingDisk {
+ public:
+  CountingDisk(io::Disk& inner, std::function<void(uint64_t bytes)> on_read)
+      : ForwardingDisk(inner), on_read_(std::move(on_read)) {}
+  CountingDisk(io::Disk& inner, ProgressLine& line) : CountingDisk(inner, std::bind_front(&ProgressLine::count_read, &line)) {}
+
+ private:
+  class CountingFile;
+  std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override;
+
+  const std::function<void(uint64_t bytes)> on_read_;
+  const std::thread::id owner_ = std::this_thread::get_id();
+  std::atomic<uint64_t> bytes_{0};
 };
 
 }  // namespace cli

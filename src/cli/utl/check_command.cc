@@ -23,7 +23,9 @@ Exit run_check(const Invocation& invocation, std::string wal_dir) {
   io::RealDisk disk;
   const auto check = [&] {
     ProgressLine line(invocation.terminal.err, "checking");
-    return datadir::check_data_dir(disk, data_dir, wal_dir, wait_for_lock(lock_timeout(invocation.command)), line.progress());
+    CountingDisk counted(disk, line);
+    return datadir::check_data_dir(counted, data_dir, wal_dir, wait_for_lock(lock_timeout(invocation.command)),
+                                   line.progress());
   };
   const base::Result<datadir::DataDirReport> report = check();
   if (!report.ok()) return fail(kExitError, "cannot check " + data_dir + " (" + std::string(report.status().text()) + ")");

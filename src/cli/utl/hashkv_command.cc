@@ -1,6 +1,7 @@
 #include <ostream>
 
 #include "base/json/writer.h"
+#include "cli/progress_line.h"
 #include "cli/table.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
@@ -47,8 +48,12 @@ Exit run_hashkv(const Invocation& invocation, int64_t revision) {
     return fail(kExitError, std::string(current.text()));
   }
   io::RealDisk disk;
-  const base::Result<mvcc::KeyHash> hash = datadir::hash_of_file(disk, invocation.arguments[0], revision,
-                                                                wait_for_lock(global_flags(invocation.command).lock_timeout));
+  const auto compute = [&] {
+    ProgressLine line(invocation.terminal.err, "hashing");
+    CountingDisk counted(disk, line);
+    return datadir::hash_of_file(counted, invocation.arguments[0], revision, wait_for_lock(lock_timeout(invocation.command)));
+  };
+  const base::Result<mvcc::KeyHash> hash = compute();
   if (!hash.ok()) return fail(kExitError, std::string(hash.status().text()));
   return show_hash(*hash, format, invocation.terminal.out);
 }

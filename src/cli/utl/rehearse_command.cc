@@ -39,7 +39,10 @@ base::Result<backup::Rehearsal> rehearse_with_progress(const Invocation& invocat
     if (total > 0) line->show(done, total);
   };
   const std::vector<std::string>& paths = invocation.arguments;
-  return backup::rehearse(disk, base::RealClock(), {paths[0], paths[1], paths[2], scratch.path()}, progress);
+  CountingDisk counted(disk, [&line](uint64_t bytes) {
+    if (line) line->count_read(bytes);
+  });
+  return backup::rehearse(counted, base::RealClock(), {paths[0], paths[1], paths[2], scratch.path()}, progress);
 }
 
 // Mistakes in how the member's settings were given. A review of them would give a verdict on something else.

@@ -4,6 +4,7 @@
 
 #include "base/json/writer.h"
 #include "base/text/size_text.h"
+#include "cli/progress_line.h"
 #include "cli/table.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
@@ -54,8 +55,12 @@ Exit run_status(const Invocation& invocation) {
     return fail(kExitError, std::string(info.status().text()));
   }
   if (!is_format(format)) return fail(kExitBadFeature, "unsupported output format");
-  base::Result<datadir::SnapshotFileStatus> status =
-      datadir::snapshot_file_status(disk, path, wait_for_lock(lock_timeout(invocation.command)));
+  const auto check = [&] {
+    ProgressLine line(invocation.terminal.err, "checking");
+    CountingDisk counted(disk, line);
+    return datadir::snapshot_file_status(counted, path, wait_for_lock(lock_timeout(invocation.command)));
+  };
+  const base::Result<datadir::SnapshotFileStatus> status = check();
   if (!status.ok()) return fail(kExitError, std::string(status.status().text()));
   if (format == "protobuf") return fail(kExitBadFeature, "protobuf not supported as output format");
   return show_status(*status, format, invocation.terminal.out);

@@ -13,16 +13,18 @@ from pathlib import Path
 
 import harness
 from harness.etcdutl import UTL, utl
+from harness.faulty_disk import SLOW_TABLES, FaultyDisk
+from harness.large_store import fill
 
 
 def contents(folder):
     return {path: hashlib.sha256(path.read_bytes()).hexdigest() for path in Path(folder).rglob("*") if path.is_file()}
 
 
-def read_to_end(terminal):
+def read_to_end(terminal, enough=None):
     shown = b""
     try:
-        while piece := os.read(terminal, 1 << 16):
+        while not (enough and enough in shown) and (piece := os.read(terminal, 1 << 16)):
             shown += piece
     except OSError:  # how a terminal ends on Linux
         pass
@@ -236,6 +238,27 @@ class StoppedMember(unittest.TestCase):
             self.assertRegex(shown, rf"{doing} \d+ %")
             shutil.rmtree(self.dir / "restored", ignore_errors=True)
             self.assertNotIn(" %", self.utl(*command).stderr)
+
+    @harness.only_ours("Progress of etcdutl")
+    @unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library")
+    def test_long_reads_show_their_bytes(self):
+        disk = FaultyDisk(self.dir)
+        with harness.Member() as member:
+            fill(member, 200, 900)
+            member.ctl("snapshot", "save", str(self.dir / "slow.ldb"))  # The suffix makes it slow.
+            member.stop()
+            self.utl("defrag", "--data-dir", str(member.data_dir))
+            disk.set_reads(SLOW_TABLES)
+            for command in (["hashkv", "slow.ldb"], ["snapshot", "status", "slow.ldb"], ["check", member.data_dir],
+                            ["rehearse", "slow.ldb", "slow.ldb", member.data_dir / "member/wal"]):
+                terminal, theirs = os.openpty()
+                self.addCleanup(os.close, terminal)
+                with subprocess.Popen([UTL, *command], stdout=subprocess.DEVNULL, stderr=theirs, cwd=self.dir,
+                                      env=harness.clean_environment({**disk.environment, "TMPDIR": str(self.dir)})) as process:
+                    os.close(theirs)
+                    shown = read_to_end(terminal, b" MB read")
+                    process.kill()
+                self.assertIn(b" MB read", shown, command)
 
     @harness.only_ours("etcdutl on a data directory")
     def test_a_running_member_is_left_alone(self):
