@@ -19,6 +19,30 @@ using base::Code;
 using base::Result;
 using base::Status;
 
+// Go etcd answers as soon as it has the database, and as a leader it sends another one if a proxy closes the idle connection.
+// So a check that takes longer than this goes on after the answer; if it fails, the leader's next append is rejected. Not
+// sooner, because a Go leader keeps its log for only 30 s after the answer.
+constexpr auto kAnswerDelayMax = std::chrono::seconds(20);
+
+// The response to a transfer. Only the first one is sent.
+struct Reply {
+  std::shared_ptr<rpc::HttpCall> call;
+  rpc::Metadata headers;
+
+  void send(int code, const Status& status) {
+    if (call == nullptr) return;
+    rpc::HttpResponse response;
+    response.status = code;
+    response.headers = std::move(headers);
+    if (!status.ok()) {
+      response.headers.append("Content-Type", "text/plain; charset=utf-8");
+      response.headers.append("X-Content-Type-Options", "nosniff");
+      response.body = std::string(status.text()) + "\n";
+    }
+    std::exchange(call, nullptr)->finish(std::move(response));
+  }
+};
+
 Status cut_short() { return Status(Code::kDataLoss, "unexpected EOF"); }
 
 // Raft gets the snapshot only once the file's final name is durable: the WAL record must never exist without the file.
@@ -41,6 +65,7 @@ Status name_durably(io::Disk& disk, const std::string& path, const std::string& 
 
 struct SnapshotReceiver::Reception {
   std::shared_ptr<rpc::HttpCall> call;
+  std::shared_ptr<Reply> reply = std::make_shared<Reply>();
   std::string held;  // received but not consumed yet
   raft::Message message;
   std::string path, final_path;
@@ -84,7 +109,8 @@ asio::awaitable<void> SnapshotReceiver::stop() {
 
 asio::awaitable<void> SnapshotReceiver::run(std::shared_ptr<rpc::HttpCall> call, rpc::Metadata headers) {
   Reception reception;
-  reception.call = std::move(call);
+  reception.reply->call = reception.call = std::move(call);
+  reception.reply->headers = std::move(headers);
   Status status = co_await read_head(reception);
   if (status.ok()) {
     peer::Metrics& metrics = transport_.metrics();
@@ -125,17 +151,11 @@ asio::awaitable<void> SnapshotReceiver::run(std::shared_ptr<rpc::HttpCall> call,
       metrics.snapshot_receive_failures.with({from}).add();
     }
   }
-  rpc::HttpResponse response;
-  response.status = status.ok() ? 204 : reception.refused_with;
-  response.headers = std::move(headers);
   if (!status.ok()) {
     base::log::error("failed to receive a database snapshot",
                      {{"local-member-id", base::hex(transport_.us().self.value())}, {"error", status}});
-    response.headers.append("Content-Type", "text/plain; charset=utf-8");
-    response.headers.append("X-Content-Type-Options", "nosniff");
-    response.body = std::string(status.text()) + "\n";
   }
-  reception.call->finish(std::move(response));
+  reception.reply->send(status.ok() ? 204 : reception.refused_with, status);
 }
 
 // Reads the length and the Raft message that precede the database.
@@ -211,6 +231,9 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
     reception.bytes += bytes.size();
   }
   transport_.begin_ignoring_appends(reception.message);
+  const base::TimerId early_answer = environment_.loop.after(kAnswerDelayMax, [reply = reception.reply, arrived = done.ok()] {
+    if (arrived) reply->send(204, Status());
+  });
   if (done.ok()) {
     base::metrics::Histogram& syncs = environment_.metrics.snap_db_fsync_duration;
     const base::Clock& clock = environment_.loop.clock();
@@ -225,6 +248,7 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
   if (done.ok()) done = co_await check(reception);
   work = [&] { done = name_durably(disk, reception.path, reception.final_path, done); };
   co_await on_helper(std::move(work));
+  environment_.loop.cancel(early_answer);
   transport_.end_ignoring_appends(reception.message);
   co_return done;
 }

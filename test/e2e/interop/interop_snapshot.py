@@ -15,6 +15,7 @@ from harness.faulty_disk import SLOW_TABLES, FaultyDisk
 from harness.go_snapshots import REFERENCE, Real, call, hash_kv, write_history
 from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, shorten_log
 from harness.maintenance_client import MAINTENANCE
+from harness.zones import Relay
 
 
 def etcdutl(*arguments):
@@ -137,6 +138,30 @@ class Snapshot(unittest.TestCase):
             disk.set_reads(SLOW_TABLES)  # The transfer takes about ten seconds.
             self.assertTrue(real.launch().log.wait_for(harness.READY, 120), leader.log.text())
             self.assertNotIn("failed to send database snapshot", leader.log.text())
+
+    def test_a_real_leader_is_answered_before_a_long_check_ends_and_sends_one_snapshot(self):
+        with harness.Cluster(*SHORT_LOG, programs=[REFERENCE / "etcd"]) as cluster:
+            leader = cluster.members[0]
+            fill(leader, 2500, 10)
+            joiner = cluster.add(learner=True, ask=leader)
+            disk = FaultyDisk(joiner.root)
+            joiner.environment = disk.environment
+            proxy = Relay(0)
+            self.addCleanup(proxy.close)
+            proxy.put_before(joiner)
+
+            def stall_for_snapshot(data):
+                if b"POST /raft/snapshot" in data:
+                    disk.stall()  # The check begins with a sync.
+                return True
+            proxy.on_request_bytes = stall_for_snapshot
+            joiner.launch()
+            self.assertTrue(leader.log.wait_for("sent database snapshot\"", 40), leader.log.text())
+            self.assertNotIn("received and saved", joiner.log.text())
+            fill(leader, 500, 10)
+            disk.slow_down(0)
+            self.assertTrue(joiner.log.wait_for(harness.READY, 60), joiner.log.text())
+            self.assertEqual(joiner.log.text().count("receiving database snapshot"), 1)
 
     def test_hash_of_everything_is_that_of_real_etcd(self):
         hashes = []
