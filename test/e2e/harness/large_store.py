@@ -7,9 +7,11 @@ from pathlib import Path
 
 import harness
 from harness import wait_until
+from harness.faulty_disk import FaultyDisk
 from harness.lagging_member import compacted_to
 from harness.raw_grpc import Connection
 from harness.watch_client import TXN, txn_of
+from harness.zones import Relay
 
 SHORT_LOG = ("--snapshot-count=2000", "--snapshot-catchup-entries=10")
 SMALL_CACHES = "--memory-limit-bytes=67108864"  # nearly all rows are in tables, and nearly no block is cached
@@ -55,6 +57,16 @@ def shorten_log(leader, index):
         fill(leader, 1000, 1, key_bytes=12)
         return compacted_to(leader) > index
     wait_until(f"a log that begins after {index}", is_short, 120)
+
+
+def add_behind_proxy(cluster, leader):
+    """A learner that is not started yet, its faulty disk, and the relay before its peer port, which the caller closes."""
+    joiner = cluster.add(learner=True, ask=leader)
+    disk = FaultyDisk(joiner.root)
+    joiner.environment = disk.environment
+    proxy = Relay(0)
+    proxy.put_before(joiner)
+    return joiner, disk, proxy
 
 
 def memory_bytes(member, name):

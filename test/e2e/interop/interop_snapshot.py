@@ -13,9 +13,8 @@ from harness.backup_load import backup_lag
 from harness.etcdutl import config_file_flag, utl
 from harness.faulty_disk import SLOW_TABLES, FaultyDisk
 from harness.go_snapshots import REFERENCE, Real, call, hash_kv, write_history
-from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, shorten_log
+from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, shorten_log
 from harness.maintenance_client import MAINTENANCE
-from harness.zones import Relay
 
 
 def etcdutl(*arguments):
@@ -143,12 +142,8 @@ class Snapshot(unittest.TestCase):
         with harness.Cluster(*SHORT_LOG, programs=[REFERENCE / "etcd"]) as cluster:
             leader = cluster.members[0]
             fill(leader, 2500, 10)
-            joiner = cluster.add(learner=True, ask=leader)
-            disk = FaultyDisk(joiner.root)
-            joiner.environment = disk.environment
-            proxy = Relay(0)
+            joiner, disk, proxy = add_behind_proxy(cluster, leader)
             self.addCleanup(proxy.close)
-            proxy.put_before(joiner)
 
             def stall_for_snapshot(data):
                 if b"POST /raft/snapshot" in data:

@@ -12,11 +12,10 @@ import unittest
 import harness
 from harness import Cluster, wait_until
 from harness.faulty_disk import BLOCKED, SLOW_TABLES, FaultyDisk
-from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, memory_bytes, shorten_log
+from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, memory_bytes, shorten_log
 from harness.maintenance_client import MAINTENANCE, messages
 from harness.raw_grpc import DATA, Connection, fields
 from harness.store_damage import wait_for_line
-from harness.zones import Relay
 
 REMAINING_BYTES, BLOB = 2, 3  # of a SnapshotResponse
 DIGEST_BYTES = 32
@@ -114,12 +113,8 @@ class LargeStore(unittest.TestCase):
         leader = cluster.members[0]
         fill(leader, 30, 10_000)  # The receiver writes so little at once, when it has all of it.
         shorten_log(leader, 30)
-        joiner = cluster.add(learner=True, ask=leader)
-        disk = FaultyDisk(joiner.root)
-        joiner.environment = disk.environment
-        proxy = Relay(0)
+        joiner, disk, proxy = add_behind_proxy(cluster, leader)
         self.addCleanup(proxy.close)
-        proxy.put_before(joiner)
         leader_disk.set_reads(BLOCKED)
         wait_for_line(joiner.launch(), "receiving database snapshot")
         disk.stall()  # The check begins with a sync.
