@@ -13,7 +13,7 @@ from harness.backup_load import backup_lag
 from harness.etcdutl import config_file_flag, utl
 from harness.faulty_disk import SLOW_TABLES, FaultyDisk
 from harness.go_snapshots import REFERENCE, Real, call, hash_kv, write_history
-from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, shorten_log
+from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, shorten_log
 from harness.maintenance_client import MAINTENANCE
 
 
@@ -123,7 +123,7 @@ class Snapshot(unittest.TestCase):
                 ours.ctl("snapshot", "save", str(scratch / f"{size}.db"))
                 etcdutl("snapshot", "status", scratch / f"{size}.db")  # bbolt's whole check is in it
 
-    def test_real_etcd_joins_a_leader_that_measures_its_store_slowly(self):
+    def test_real_etcd_joins_a_leader_that_reads_its_store_slowly(self):
         disk = FaultyDisk(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
         cluster = harness.Cluster(*SHORT_LOG, size=1)
         leader = cluster.members[0]
@@ -134,9 +134,29 @@ class Snapshot(unittest.TestCase):
             fill(leader, 300, 2100)
             shorten_log(leader, 7300)
             real = cluster.add(learner=True, program=REFERENCE / "etcd", ask=leader)
-            disk.set_reads(SLOW_TABLES)  # Each of the two passes takes about ten seconds.
+            disk.set_reads(SLOW_TABLES)  # The transfer takes about ten seconds.
             self.assertTrue(real.launch().log.wait_for(harness.READY, 120), leader.log.text())
             self.assertNotIn("failed to send database snapshot", leader.log.text())
+
+    def test_a_real_leader_is_answered_before_a_long_check_ends_and_sends_one_snapshot(self):
+        with harness.Cluster(*SHORT_LOG, programs=[REFERENCE / "etcd"]) as cluster:
+            leader = cluster.members[0]
+            fill(leader, 2500, 10)
+            joiner, disk, proxy = add_behind_proxy(cluster, leader)
+            self.addCleanup(proxy.close)
+
+            def stall_for_snapshot(data):
+                if b"POST /raft/snapshot" in data:
+                    disk.stall()  # The check begins with a sync.
+                return True
+            proxy.on_request_bytes = stall_for_snapshot
+            joiner.launch()
+            self.assertTrue(leader.log.wait_for("sent database snapshot\"", 40), leader.log.text())
+            self.assertNotIn("received and saved", joiner.log.text())
+            fill(leader, 500, 10)
+            disk.slow_down(0)
+            self.assertTrue(joiner.log.wait_for(harness.READY, 60), joiner.log.text())
+            self.assertEqual(joiner.log.text().count("receiving database snapshot"), 1)
 
     def test_hash_of_everything_is_that_of_real_etcd(self):
         hashes = []

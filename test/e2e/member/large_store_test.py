@@ -3,6 +3,8 @@
 memory."""
 
 import hashlib
+import json
+import math
 import socket
 import tempfile
 import unittest
@@ -10,7 +12,7 @@ import unittest
 import harness
 from harness import Cluster, wait_until
 from harness.faulty_disk import BLOCKED, SLOW_TABLES, FaultyDisk
-from harness.large_store import SHORT_LOG, SMALL_CACHES, fill, memory_bytes, shorten_log
+from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, memory_bytes, shorten_log
 from harness.maintenance_client import MAINTENANCE, messages
 from harness.raw_grpc import DATA, Connection, fields
 from harness.store_damage import wait_for_line
@@ -55,19 +57,8 @@ class LargeStore(unittest.TestCase):
         wait_for_line(joiner, harness.READY)
         self.assertIn("applied snapshot", joiner.log.text())
 
-    def test_downloads_are_not_silent_while_the_store_is_measured(self):
-        cluster, disk = self.start_alone(SMALL_CACHES)
-        member = cluster.members[0]
-        fill(member, 8000, 900)
-        absent = cluster.add(learner=True, ask=member)
-        headers = {"X-Etcd-Cluster-ID": f"{int(member.status()['header']['cluster_id']):x}",
-                   "X-Server-From": cluster.id_of(absent)}
-        plain = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers=headers)[2]
-        self.check_digest(plain)
-        filled = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers={**headers, "X-Accept-Filler": "1"})[2]
-        self.assertTrue(filled.startswith(b"..."))
-        self.check_digest(filled.lstrip(b"."))
-
+    def download_slowly_at_first(self, member, disk):
+        """The responses of a Snapshot call. Tables are slow until the first one comes."""
         with Connection(member.client_url, window=1 << 30, seconds=harness.COMMAND_SECONDS_MAX) as connection:
             disk.set_reads(SLOW_TABLES)
             try:
@@ -77,9 +68,66 @@ class LargeStore(unittest.TestCase):
             finally:
                 disk.set_reads(0)
             responses = [dict(fields(message)) for message in messages(first[3] + connection.finish(stream))]
+        self.check_digest(b"".join(response.get(BLOB, b"") for response in responses))
+        return responses
+
+    def test_copies_begin_without_a_pass_over_the_keys(self):
+        cluster, disk = self.start_alone(SMALL_CACHES)
+        leader = cluster.members[0]
+        fill(leader, 8000, 900)
+        shorten_log(leader, 8000)
+        responses = self.download_slowly_at_first(leader, disk)
+        self.assertIn(BLOB, responses[0])
+        self.assertEqual(responses[0][REMAINING_BYTES], sum(len(response[BLOB]) for response in responses[1:-1]))
+
+        joiner = cluster.add(learner=True, ask=leader)
+        disk.set_reads(SLOW_TABLES)
+        try:
+            wait_for_line(joiner.launch(), "receiving database snapshot")
+        finally:
+            disk.set_reads(0)
+        wait_for_line(joiner, harness.READY)
+        everything = ("get", "", "--prefix", "--consistency=s")
+        self.assertTrue(joiner.ctl(*everything).stdout == leader.ctl(*everything).stdout)
+
+    def test_downloads_are_not_silent_while_other_rows_are_measured(self):
+        cluster, disk = self.start_alone(SMALL_CACHES)
+        member = cluster.members[0]
+        for i in range(200):  # Their names stand in for millions of leases.
+            self.assertEqual(member.get("/v3/auth/role/add", "POST", json.dumps({"name": f"{i:030000}"}))[0], 200)
+        absent = cluster.add(learner=True, ask=member)
+        headers = {"X-Etcd-Cluster-ID": f"{int(member.status()['header']['cluster_id']):x}",
+                   "X-Server-From": cluster.id_of(absent)}
+        plain = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers=headers)[2]
+        self.check_digest(plain)
+        filled = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers={**headers, "X-Accept-Filler": "1"})[2]
+        self.assertTrue(filled.startswith(b"..."))
+        self.check_digest(filled.lstrip(b"."))
+
+        responses = self.download_slowly_at_first(member, disk)
         self.assertNotIn(BLOB, responses[0])
         self.assertGreater(responses[0][REMAINING_BYTES], 0)
-        self.check_digest(b"".join(response.get(BLOB, b"") for response in responses))
+
+    def test_one_snapshot_is_enough_if_a_proxy_closes_the_connection_while_it_is_checked(self):
+        cluster, leader_disk = self.start_alone()
+        leader = cluster.members[0]
+        fill(leader, 30, 10_000)  # The receiver writes so little at once, when it has all of it.
+        shorten_log(leader, 30)
+        joiner, disk, proxy = add_behind_proxy(cluster, leader)
+        self.addCleanup(proxy.close)
+        leader_disk.set_reads(BLOCKED)
+        wait_for_line(joiner.launch(), "receiving database snapshot")
+        disk.stall()  # The check begins with a sync.
+        leader_disk.set_reads(0)
+        snap = joiner.data_dir / "member/snap"
+        wait_until("the whole database", lambda: any(path.stat().st_size for path in snap.glob("db.tmp*")))
+        proxy.idle_seconds = 2.5
+        wait_for_line(leader, "assuming that it arrived")
+        proxy.idle_seconds = math.inf
+        shorten_log(leader, int(leader.status()["raftIndex"]))
+        disk.slow_down(0)
+        wait_for_line(joiner, harness.READY)
+        self.assertEqual(joiner.log.text().count("receiving database snapshot"), 1)
 
     def test_a_follower_never_holds_two_large_indexes(self):
         keys, key_bytes = 66_000, 1000
