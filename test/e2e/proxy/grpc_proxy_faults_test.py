@@ -98,7 +98,8 @@ class Watches(unittest.TestCase):
                     writer.call(PUT, put_op(b"k", value))
             harness.wait_until("the proxy has taken the events", lambda: sum(relayed) > count * len(value))
             member.ctl("compaction", str(count + 1))
-            paused.connection.send(*(frame(WINDOW_UPDATE, 0, stream, WINDOW.to_bytes(4, "big")) for stream in (0, paused.stream)))
+            for stream in (0, paused.stream):
+                paused.connection.send(frame(WINDOW_UPDATE, 0, stream, WINDOW.to_bytes(4, "big")))
             received = 0
             while received < count:
                 response = paused.next()
