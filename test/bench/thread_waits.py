@@ -13,6 +13,7 @@ class Wait:
     cause: str  # the kernel function and the kind of file
     began: float
     seconds: float = 0
+    schedstat: str = ""  # changes when the thread runs
 
 
 def cause_of(task):
@@ -26,7 +27,7 @@ def cause_of(task):
 
 
 class DiskWaits:
-    """Consecutive samples in which a thread sleeps uninterruptibly count as one wait."""
+    """A wait is one uninterruptible sleep of a thread. A system call such as fdatasync can have several."""
 
     def __init__(self, pids):
         self.tasks = {task: os.open(task / "stat", os.O_RDONLY) for pid in pids for task in Path(f"/proc/{pid}/task").iterdir()}
@@ -38,14 +39,15 @@ class DiskWaits:
             with contextlib.suppress(ProcessLookupError, FileNotFoundError):  # The thread has ended.
                 name, _, rest = os.pread(stat, 64, 0).decode().partition("(")[2].rpartition(") ")
                 if not rest.startswith("D"):
-                    self.current.pop(task, None)
-                elif wait := self.current.get(task):
+                    continue
+                schedstat, wait = (task / "schedstat").read_text(), self.current.get(task)
+                if wait and wait.schedstat == schedstat:
                     if wait.seconds == 0:  # Most waits end before their second sample, and are not worth the further reads.
                         wait.cause = cause_of(task)
                         self.waits.append(wait)
                     wait.seconds = now - wait.began
                 else:
-                    self.current[task] = Wait(name, "", now)
+                    self.current[task] = Wait(name, "", now, schedstat=schedstat)
 
     def close(self):
         for stat in self.tasks.values():
