@@ -13,7 +13,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -25,10 +24,8 @@ import yaml
 from helm import CHART, EVERYTHING, helm, hooks, of_kind, released_chart, render, require
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("e2e", "torture")]
-if shutil.which("kube-apiserver"):
-    os.environ.setdefault("KUBERNETES", str(Path(shutil.which("kube-apiserver")).parent))
 import harness  # noqa: E402
-from interop import interop_kubernetes as kubernetes  # noqa: E402
+from control_plane import ControlPlane, kubernetes  # noqa: E402
 from harness.certificates import Authority  # noqa: E402
 from gateway import Gateway, Refused, Unknown, decode, encode  # noqa: E402
 from node import DNS_LAG_SECONDS, Node  # noqa: E402
@@ -48,19 +45,6 @@ def collection_of(manifest):
 
 def path_of(manifest):
     return f"{collection_of(manifest)}/{manifest['metadata']['name']}"
-
-
-def start_control_plane(folder):
-    kubernetes.write_control_plane(folder)
-    kubernetes.Etcd(folder).start()
-    kubernetes.Part(folder, "kube-apiserver")
-    api = kubernetes.Api(folder)
-    harness.wait_until("the API server is ready", lambda: api.ask("GET", "/readyz")[0] == 200, WAIT_SECONDS_MAX)
-    os.environ["KUBECONFIG"] = str(folder / "super-admin.conf")
-    manifest = folder / "kube-controller-manager.yaml"
-    manifest.write_text(re.sub("--controllers=.*", f"--controllers={CONTROLLERS}", manifest.read_text()))
-    kubernetes.Part(folder, "kube-controller-manager", "--leader-elect=false")
-    return api
 
 
 class Writer(threading.Thread):
@@ -575,5 +559,5 @@ if __name__ == "__main__":
         sys.exit("not allowed to create a network namespace")
     os.umask(0o022)
     folder = Path(tempfile.mkdtemp())
-    Release.node = Node(start_control_plane(folder), folder)
+    Release.node = Node(ControlPlane(folder, CONTROLLERS).api, folder)
     harness.main()

@@ -41,11 +41,12 @@ def make_disk(image, file_system, *options, size_bytes=2 << 30):
 
 class Guest:
     """`files` appear in /opt, which is in PATH. `disks` names a file system for each of /dev/vdc, /dev/vdd and so on; only
-    these keep their contents from one boot to the next. `urls` maps each of the guest's `ports` to a URL on our loopback."""
+    these keep their contents from one boot to the next. `urls` maps each of the guest's `ports` to a URL on our loopback.
+    With `reaches_host`, the guest can connect wherever the caller can, so the caller must be in a network of its own."""
 
-    def __init__(self, files, systemd=False, disks=(), ports=()):
+    def __init__(self, files, systemd=False, disks=(), ports=(), reaches_host=False, cpus=1, megabytes=1500):
         self.folder = Path(tempfile.mkdtemp(prefix="etcd-guest-"))
-        self.systemd = systemd
+        self.systemd, self.reaches_host, self.cpus, self.megabytes = systemd, reaches_host, cpus, megabytes
         self.process = self.commands = None
         self.forwarded = {port: harness.free_port() for port in ports}
         self.urls = {port: f"http://127.0.0.1:{local}" for port, local in self.forwarded.items()}
@@ -61,15 +62,16 @@ class Guest:
         # The guest's flushes need not reach this machine's disk: what qemu has written survives its death.
         drives = [f"{SYSTEM}/root.img,snapshot=on", f"{self.folder}/opt.img,readonly=on", *self.disks]
         forwards = "".join(f",hostfwd=tcp:127.0.0.1:{local}-:{port}" for port, local in self.forwarded.items())
+        network = f"user,id=net,restrict={'off' if self.reaches_host else 'on'},ipv6=off{forwards}"
         flags = "console=ttyS0 quiet panic=-1 mitigations=off apparmor=0 init_on_alloc=0 cryptomgr.notests no_timer_check"
         ours, theirs = socket.socketpair()
         with ours, theirs:
             self.process = subprocess.Popen(
-                ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Nehalem", "-smp", "1", "-m", "1500", "-nodefaults",
-                 "-no-reboot", "-display", "none", "-kernel", SYSTEM / "vmlinuz", "-initrd", SYSTEM / "initrd",
+                ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Nehalem", "-smp", str(self.cpus), "-m", str(self.megabytes),
+                 "-nodefaults", "-no-reboot", "-display", "none", "-kernel", SYSTEM / "vmlinuz", "-initrd", SYSTEM / "initrd",
                  "-append", flags + (" guest_systemd=1" if self.systemd else ""),
                  "-serial", f"file:{self.folder}/console", "-chardev", f"socket,id=commands,fd={theirs.fileno()}",
-                 "-serial", "chardev:commands", "-netdev", f"user,id=net,restrict=on,ipv6=off{forwards}",
+                 "-serial", "chardev:commands", "-netdev", network,
                  "-device", "virtio-net-pci,netdev=net,romfile=",
                  *(word for drive in drives for word in ("-drive", f"file={drive},format=raw,if=virtio,cache=unsafe"))],
                 stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()])
