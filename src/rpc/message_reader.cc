@@ -34,15 +34,20 @@ MessageReader::Got MessageReader::next(std::string_view* input) {
     size_ = base::load_be32(prefix_ + 1);
     return size_ > bytes_max_ ? Got::kTooLarge : Got::kPrefix;
   }
-  const std::string_view part = input->substr(0, size_ - arrived_.size());
+  const std::string_view part = input->substr(0, size_ - buffered_bytes());
   input->remove_prefix(part.size());
-  if (arrived_.size() + part.size() < size_) {
+  const size_t missing = size_ - buffered_bytes() - part.size();
+  // The segments are joined before the end. Clients send a frame of each request in turn, so the short last frames of many
+  // arrive in one read, and copying all of those messages then would block the loop.
+  constexpr size_t kMissingAtJoinDivisor = 8;
+  if (missing > size_ / kMissingAtJoinDivisor) {
     arrived_.append(part);
     return Got::kMore;
   }
+  if (missing > 0) message_.reserve(size_);
   arrived_.move_to(message_, part);
-  complete_ = true;
-  return Got::kMessage;
+  complete_ = missing == 0;
+  return complete_ ? Got::kMessage : Got::kMore;
 }
 
 std::string MessageReader::error_text() const {

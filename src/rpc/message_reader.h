@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "base/status.h"
 #include "rpc/segmented_buffer.h"
@@ -44,10 +45,9 @@ class MessageReader {
   size_t buffered_bytes() const { return arrived_.size() + message_.size(); }
   // Removes what has arrived of the message. What follows is then read as a shorter message. REQUIRES: mid_message().
   std::string take_arrived() {
-    size_ -= static_cast<uint32_t>(arrived_.size());
-    std::string bytes;
-    arrived_.move_to(bytes);
-    return bytes;
+    size_ -= static_cast<uint32_t>(buffered_bytes());
+    arrived_.move_to(message_);
+    return std::exchange(message_, {});
   }
   // "grpc: received message larger than max (N vs. MAX)".
   std::string error_text() const;
@@ -58,7 +58,7 @@ class MessageReader {
   char prefix_[kMessagePrefixBytes] = {};
   size_t prefix_bytes_ = 0;
   bool complete_ = false;
-  SegmentedBuffer arrived_;  // of a message that is incomplete
+  SegmentedBuffer arrived_;  // until most of the message is there
   std::string message_;
 };
 
