@@ -4,6 +4,7 @@
 #include <list>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "base/verify.h"
@@ -17,7 +18,12 @@ struct FairQueue::Flow {
     std::unique_ptr<Item> item;
   };
   // Flows of equal rank are served in the order of their insertion. Sparse flows have rank 0.
-  using Order = std::multimap<uint64_t, Flow*>;
+  struct Place {
+    mutable uint64_t rank;  // changed in place if the flow is alone, as it is at most levels
+    Flow* flow;
+    bool operator<(const Place& other) const { return rank < other.rank; }
+  };
+  using Order = std::multiset<Place>;
   static constexpr uint64_t kSparseRank = 0;
   static constexpr uint64_t kSharedChild = 0;
   static constexpr uint64_t kQuantum = 16u << 10;
@@ -26,8 +32,8 @@ struct FairQueue::Flow {
 
   // REQUIRES: !order.empty().
   Flow& next_child() const {
-    const auto backlogged = sparse_lead > kBurst ? order.upper_bound(kSparseRank) : order.end();
-    return *(backlogged == order.end() ? order.begin() : backlogged)->second;
+    const auto backlogged = sparse_lead > kBurst ? order.upper_bound({kSparseRank, nullptr}) : order.end();
+    return *(backlogged == order.end() ? order.begin() : backlogged)->flow;
   }
 
   uint64_t child_key(size_t level, uint64_t key) const {
@@ -38,8 +44,8 @@ struct FairQueue::Flow {
   // Moves the flow behind the others of its rank, or out of the order.
   void requeue() {
     const bool was_ready = position.has_value();
-    if (was_ready) node = parent->order.extract(*position);
-    position.reset();
+    const bool stays = was_ready && is_ready() && parent->order.size() == 1;
+    if (was_ready && !stays) node = parent->order.extract(*std::exchange(position, std::nullopt));
     if (!is_ready()) return;
     if (!was_ready) {
       served = std::max(served, parent->virtual_time);
@@ -47,8 +53,12 @@ struct FairQueue::Flow {
     }
     sparse = served <= sparse_until;
     const uint64_t rank = sparse ? kSparseRank : served + 1;
-    if (node) node.key() = rank;
-    position = node ? parent->order.insert(std::move(node)) : parent->order.emplace(rank, this);
+    if (position) {
+      (*position)->rank = rank;
+    } else {
+      if (node) node.value().rank = rank;
+      position = node ? parent->order.insert(std::move(node)) : parent->order.insert({rank, this});
+    }
     served_at_requeue = served;
   }
 
@@ -165,7 +175,7 @@ FairQueue::Taken FairQueue::pop() {
   for (Flow* flow = &leaf; flow->parent != nullptr; flow = flow->parent) {
     Flow& parent = *flow->parent;
     if (flow->sparse) {
-      const bool others_wait = parent.order.rbegin()->first != Flow::kSparseRank;
+      const bool others_wait = parent.order.rbegin()->rank != Flow::kSparseRank;
       parent.sparse_lead = others_wait ? parent.sparse_lead + entry.cost : 0;
     } else {
       parent.sparse_lead -= std::min(parent.sparse_lead, entry.cost);
