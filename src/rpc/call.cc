@@ -51,7 +51,8 @@ void Call::begin(GrpcConnection* connection, http2::StreamId id, PeerInfo* peer)
   reply_memory_.bind(*peer->account);
 }
 
-void Call::header(std::string_view name, std::string_view value) {
+// Flattened, because g++ reaches its inlining limit in a unity group, and each comparison would then be two calls.
+[[gnu::flatten]] void Call::header(std::string_view name, std::string_view value) {
   if (has_headers_) return;  // Trailers of a request mean nothing to gRPC.
   if (name[0] == ':') {
     if (name == ":path") path_.append(value);  // Both came empty, and a malformed block has none twice.
