@@ -1,26 +1,16 @@
 #include "member/maintenance/database_export.h"
 
-#include <openssl/evp.h>
-
-#include "base/verify.h"
+#include "datadir/sha256.h"
 
 namespace member {
 
 using base::Result;
 
-struct DatabaseExport::Sha {
-  Sha() : context(EVP_MD_CTX_new()) { VERIFY(context != nullptr && EVP_DigestInit_ex(context, EVP_sha256(), nullptr) == 1); }
-  ~Sha() { EVP_MD_CTX_free(context); }
-  Sha(const Sha&) = delete;
-  Sha& operator=(const Sha&) = delete;
-  EVP_MD_CTX* const context;
-};
-
 DatabaseExport::DatabaseExport(std::shared_ptr<const storage::View> view, std::optional<storage::bolt::KeyTotals> totals,
                                std::shared_ptr<std::atomic<bool>> totals_were_low)
     : view_(std::move(view)),
       writer_(std::make_unique<storage::bolt::Writer>(*view_, totals)),
-      sha_(std::make_unique<Sha>()),
+      sha_(std::make_unique<datadir::Sha256>()),
       totals_were_low_(std::move(totals_were_low)) {}
 
 DatabaseExport::~DatabaseExport() = default;
@@ -40,14 +30,13 @@ void DatabaseExport::step() {
     measured_ = *done;
   } else {
     more_ = *done;
-    VERIFY(EVP_DigestUpdate(sha_->context, buffer_.data() + before, buffer_.size() - before) == 1);
-    if (more_) return;
-    unsigned char sum[EVP_MAX_MD_SIZE];
-    unsigned size = 0;
-    VERIFY(EVP_DigestFinal_ex(sha_->context, sum, &size) == 1);
-    digest_.assign(reinterpret_cast<const char*>(sum), size);
+    if (sha_ == nullptr) return;
+    sha_->add(std::string_view(buffer_).substr(before));
+    if (!more_) digest_ = sha_->finish();
   }
 }
+
+void DatabaseExport::skip_digest() { sha_.reset(); }
 
 void DatabaseExport::close() {
   writer_.reset();

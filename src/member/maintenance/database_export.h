@@ -12,6 +12,10 @@
 #include "storage/backend.h"
 #include "storage/bolt/writer.h"
 
+namespace datadir {
+class Sha256;
+}
+
 namespace member {
 
 // The work of one step. A commit that is queued behind it waits a few milliseconds.
@@ -39,15 +43,15 @@ class DatabaseExport {
   std::string& buffer() { return buffer_; }  // what the caller has not taken yet
   // SHA-256 of all bytes. REQUIRES: not more().
   const std::string& digest() const { return digest_; }
+  // Leaves digest() empty. Without SHA instructions, it takes most of the time of an export.
+  void skip_digest();
   // Releases the view before the store is destroyed. step() must not be called afterwards.
   void close();
 
  private:
-  struct Sha;
-
   std::shared_ptr<const storage::View> view_;
   std::unique_ptr<storage::bolt::Writer> writer_;
-  std::unique_ptr<Sha> sha_;
+  std::unique_ptr<datadir::Sha256> sha_;  // null: no digest
   const std::shared_ptr<std::atomic<bool>> totals_were_low_;
   base::Status status_;
   bool measured_ = false;

@@ -62,6 +62,7 @@ Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot_body(Maintainer& maint
   if (Status verdict = divergence.check_verdict(); !verdict.ok()) return verdict;
   Result<std::shared_ptr<DatabaseExport>> database = maintainer.open_export();
   if (!database.ok()) return database.status();
+  (*database)->skip_digest();
   return std::unique_ptr<peer::SnapshotBody>(std::make_unique<ExportBody>(worker, std::move(*database), std::move(on_read)));
 }
 
