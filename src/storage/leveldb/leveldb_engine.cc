@@ -709,7 +709,7 @@ Result<bool> LevelDbEngine::collect_value_garbage(GcLevel level) {
   ValueFiles& values = impl_->values;
   if (Status done = values.reuse_or_remove(); !done.ok()) return done;
   if (level != GcLevel::kBusy) {
-    const Result<bool> removed = values.remove_spare();
+    const Result<bool> removed = level == GcLevel::kFull ? values.remove_spare() : values.shrink_spare();
     if (!removed.ok() || *removed) return removed;
   }
   std::optional<ValueMover>& mover = impl_->mover;

@@ -481,6 +481,16 @@ Result<bool> ValueFiles::remove_spare() {
   return true;
 }
 
+Result<bool> ValueFiles::shrink_spare() {
+  if (spares_.empty() || spares_.back().size <= io::kSliceBytes || is_hard_linked(spares_.back().number)) return remove_spare();
+  Spare& spare = spares_.back();
+  const Result<std::unique_ptr<io::File>> file = disk_.open(path_of(spare.number), io::OpenMode::kReadWrite);
+  if (!file.ok() || !(*file)->truncate(spare.size - io::kSliceBytes).ok()) return remove_spare();
+  spare.size -= io::kSliceBytes;
+  size_bytes_ -= io::kSliceBytes;
+  return true;
+}
+
 // --- garbage collection ---
 
 std::optional<uint32_t> ValueFiles::choose_gc_victim(uint64_t dead_max, uint64_t live_divisor) {

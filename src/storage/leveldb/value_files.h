@@ -96,6 +96,8 @@ class ValueFiles {
   base::Status reuse_or_remove();
   // Deletes one spare; false if there is none.
   base::Result<bool> remove_spare();
+  // The same for one slice of a spare. With the mount option `discard`, syncs of the WAL wait for what is freed.
+  base::Result<bool> shrink_spare();
 
   // --- garbage collection ---
   // Picks the file to collect and stops appending to it. Damaged files come first. Otherwise it is the file with the smallest

@@ -20,6 +20,7 @@
 #include "base/log.h"
 #include "base/rng.h"
 #include "io/disk_wrappers.h"
+#include "io/big_files.h"
 #include "io/mem_disk.h"
 #include "io/real_disk.h"
 #include "storage/backend.h"
@@ -1399,4 +1400,36 @@ TEST_CASE("leveldb: rows side by side are read without LevelDB, and damage among
   REQUIRE(row != rows.end());
   CHECK(it->status().code() == Code::kDataLoss);
   CHECK(it->status().text().find(table) != std::string_view::npos);
+}
+
+TEST_CASE("leveldb: a running member frees an unused value file in slices, and can reuse the rest of it") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  auto engine = std::move(LevelDbEngine::open(disk, kDir).value());
+  WriteBatch written, erased, again;
+  written.put("old", std::string(3 * io::kSliceBytes, 'o'));
+  erased.erase("old");
+  REQUIRE(engine->write(written, true).ok());
+  REQUIRE(engine->write(erased, true).ok());
+  const uint64_t before = engine->apart_bytes();
+  REQUIRE(engine->collect_value_garbage(Engine::GcLevel::kIdle).value());
+  CHECK(engine->apart_bytes() == before - io::kSliceBytes);
+  CHECK(disk.stat(io::join(kDir, "00000001.values")).value().size_bytes == engine->apart_bytes());
+
+  Model rows;
+  SUBCASE("to its end") {
+    while (engine->collect_value_garbage(Engine::GcLevel::kIdle).value()) {
+    }
+    CHECK(engine->apart_bytes() == 0);
+  }
+  SUBCASE("until it is needed") {
+    again.put("new", rows["new"] = std::string(3 * io::kSliceBytes, 'n'));
+    REQUIRE(engine->write(again, true).ok());
+    CHECK(engine->apart_bytes() == before);
+  }
+  disk.lose_power_after(0);
+  engine.reset();
+  Rng rng(1);
+  disk.power_cut(rng);
+  CHECK(rows_of(*open(disk)) == rows);
 }
