@@ -29,7 +29,7 @@ class CompactionTask final : public Task {
   static constexpr size_t kIndexStep = 256;
   // Of one read on another thread, at most: bytes, rows, and those of them that are to be erased on the core loop.
   static constexpr size_t kReadBytesMax = 4u << 20;
-  static constexpr size_t kReadRowsMax = 20'000;
+  static constexpr size_t kReadRowsMax = 5'000;
   static constexpr size_t kDroppedRowsMax = 5'000;
   // Rows erased in one step: an eighth of a millisecond.
   static constexpr size_t kEraseStep = 125;

@@ -24,6 +24,8 @@ using base::Result;
 using base::Status;
 
 constexpr base::Duration kSleepBetweenBatches = std::chrono::milliseconds(1);
+// etcd sleeps this long after every 1,000 rows.
+constexpr base::Duration kSleepBetweenBatchesMax = std::chrono::milliseconds(10);
 constexpr base::Duration kRetryDelay = std::chrono::milliseconds(5);  // while an entry is applied, or a long read is under way
 // Backpressure: with this many erased rows waiting behind a slow commit, a compaction pauses, so that it cannot fill the store.
 constexpr uint64_t kPendingErasuresMax = 40'000;
@@ -51,7 +53,7 @@ struct Maintainer::Work {
   bool is_hash() const { return duration != nullptr; }
 };
 
-Maintainer::Maintainer(Parts parts) : parts_(std::move(parts)) {}
+Maintainer::Maintainer(Parts parts) : parts_(std::move(parts)), pacer_(kSleepBetweenBatches, kSleepBetweenBatchesMax) {}
 
 // A stream may hold its export longer than the store lives.
 Maintainer::~Maintainer() {
@@ -209,6 +211,7 @@ void Maintainer::go_on() {
     return next();
   }
   reading_ = true;
+  pacer_.begin_step(environment_.loop.clock().now());
   environment_.helper.submit([task] { task->read(); },
                              [this] {
                                reading_ = false;
@@ -264,13 +267,17 @@ void Maintainer::step() {
   }
   if (finished) return finish();
   if (running_->compaction == nullptr || !running_->task->wants_read()) return go_on();
-  const base::Duration sleep =
-      config_.compaction_sleep_interval > base::Duration(0) ? config_.compaction_sleep_interval : kSleepBetweenBatches;
-  environment_.loop.after(sleep, [this, at = generation_] {
+  environment_.loop.after(compaction_pause(), [this, at = generation_] {
     if (stopped_ || at != generation_) return;
     FAILPOINT(compactAfterCommitBatch);
     go_on();
   });
+}
+
+base::Duration Maintainer::compaction_pause() {
+  if (config_.compaction_sleep_interval > base::Duration(0)) return config_.compaction_sleep_interval;
+  const bool is_awaited = !waiting_.empty() || !queue_.empty();
+  return is_awaited ? kSleepBetweenBatches : pacer_.end_step(environment_.loop.clock().now(), store_.statistics().rows);
 }
 
 void Maintainer::finish() {

@@ -16,6 +16,7 @@
 #include "base/status.h"
 #include "member/consensus.h"
 #include "member/environment.h"
+#include "member/maintenance/pacer.h"
 
 namespace base::metrics {
 class Histogram;
@@ -116,6 +117,7 @@ class Maintainer {
   void next();
   void go_on();
   void step();
+  base::Duration compaction_pause();
   void finish();
   void read_hash();
   void on_hash_read();
@@ -138,6 +140,7 @@ class Maintainer {
   std::vector<std::weak_ptr<DatabaseExport>> exports_;
   // An export has found more rows than the index counts, so later ones measure the store.
   const std::shared_ptr<std::atomic<bool>> totals_were_low_ = std::make_shared<std::atomic<bool>>(false);
+  Pacer pacer_;
   bool reading_ = false;  // the helper thread has running_'s task
   bool stopped_ = false;
   bool holding_ = false;

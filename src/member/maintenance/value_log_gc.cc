@@ -11,6 +11,7 @@ namespace {
 using storage::Engine;
 
 constexpr base::Duration kStepPause = std::chrono::milliseconds(2);  // leaves the thread to commits
+constexpr base::Duration kStepPauseMax = std::chrono::milliseconds(100);
 constexpr base::Duration kSampleInterval = std::chrono::seconds(1);
 constexpr base::Duration kStartDelay = std::chrono::seconds(1);
 
@@ -21,7 +22,7 @@ uint64_t g_value_gc_idle_bytes = kValueGcIdleBytes;
 void set_value_gc_idle_bytes_for_test(uint64_t bytes) { g_value_gc_idle_bytes = bytes; }
 
 ValueLogGc::ValueLogGc(const Environment& environment, Engine& engine, std::function<uint64_t()> put_bytes)
-    : environment_(environment), engine_(engine), put_bytes_(std::move(put_bytes)) {}
+    : environment_(environment), engine_(engine), put_bytes_(std::move(put_bytes)), pacer_(kStepPause, kStepPauseMax) {}
 
 void ValueLogGc::start() {
   if (!std::exchange(running_, true)) step_after(kStartDelay);
@@ -58,6 +59,7 @@ void ValueLogGc::step() {
   VERIFY(running_);
   const bool idle = is_idle();
   const auto more = std::make_shared<base::Result<bool>>(false);
+  pacer_.begin_step(environment_.loop.clock().now());
   environment_.engine_writer().submit(
       [engine = &engine_, more, idle] {
         *more = engine->collect_value_garbage(idle ? Engine::GcLevel::kIdle : Engine::GcLevel::kBusy);
@@ -65,7 +67,8 @@ void ValueLogGc::step() {
       [this, more, idle] {
         if (!more->ok()) base::fatal("store: cannot move values: " + more->status().to_string());
         if (stopped_) return;
-        if (**more) return step_after(kStepPause);
+        // Under heavy writes only the garbage that must go is collected, and that has to keep up with them.
+        if (**more) return step_after(idle ? pacer_.end_step(environment_.loop.clock().now(), put_bytes_()) : kStepPause);
         if (!idle) return step_after(kSampleInterval);
         running_ = false;
       });

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "member/environment.h"
+#include "member/maintenance/pacer.h"
 #include "storage/engine.h"
 
 namespace member {
@@ -32,6 +33,7 @@ class ValueLogGc {
   const Environment& environment_;
   storage::Engine& engine_;
   const std::function<uint64_t()> put_bytes_;
+  Pacer pacer_;
   int commits_awaited_ = 0;
   base::Instant sampled_at_{};
   uint64_t sampled_put_bytes_ = 0;

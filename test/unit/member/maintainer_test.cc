@@ -211,6 +211,31 @@ TEST_CASE("maintainer: a compaction pauses behind a slow commit, and then erases
   CHECK(world.db.range(request)->kvs(0).value() == "new");
 }
 
+TEST_CASE("maintainer: a compaction slows down beside writes, unless a request waits for it") {
+  constexpr int kRows = 40'000;
+  const auto time_of = [](bool has_writes, bool is_awaited) {
+    MaintainedStore world;
+    {
+      mvcc::Store::WriteTxn write(*world.db.store);
+      for (int i = 0; i < kRows; ++i) write.put(std::to_string(i), "", base::LeaseId());
+      write.commit();
+    }
+    REQUIRE(world.db.store->compact(2).ok());
+    const base::Instant began = world.time.clock.now();
+    world.maintainer->on_compaction();
+    if (is_awaited) world.maintainer->when_compacted([](const Status&) {});
+    REQUIRE(world.time.run_until([&] {
+      if (has_writes) world.db.put("key", "value");
+      return world.db.store->finished_compact_revision() == 2;
+    }));
+    return world.time.clock.now() - began;
+  };
+  const base::Duration paced = time_of(/*has_writes=*/true, /*is_awaited=*/false);
+  CHECK(paced > time_of(/*has_writes=*/false, /*is_awaited=*/false) * 5 / 4);
+  CHECK(paced > time_of(/*has_writes=*/true, /*is_awaited=*/true) * 5 / 4);
+  CHECK(paced < kRows / 1000 * 10ms);  // etcd's pauses alone
+}
+
 TEST_CASE("maintainer: a compaction erases nothing while a read holds an older revision") {
   MaintainedStore world;
   world.write_history();
