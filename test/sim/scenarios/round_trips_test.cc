@@ -271,6 +271,25 @@ TEST_CASE("round trips: the leader shows at once what a follower has acknowledge
   CHECK(leases.leases_size() == 10);
 }
 
+TEST_CASE("round trips: a follower acknowledges nothing that only one member has synced") {
+  static constexpr Duration kSlowSync = 5 * kRoundTrip;
+  for (const bool is_leader_fast : {true, false}) {
+    CAPTURE(is_leader_fast);
+    ZoneGroup group;
+    const Machine* fast = is_leader_fast ? group.cluster.leader() : &group.follower();
+    for (const auto& machine : group.cluster.machines()) {
+      if (machine.get() != fast) machine->disk_worker().set_cost([] { return kSlowSync; });
+    }
+    etcdserverpb::PutRequest put;
+    put.set_key("k");
+    const ZoneGroup::Responses responses = group.start(group.follower(), "/etcdserverpb.KV/Put", put);
+    group.run_for(kSlowSync);
+    CHECK(responses->empty());
+    group.rest();
+    CHECK(responses->size() == 1);
+  }
+}
+
 TEST_CASE("round trips: the keep-alives of nine leases on one stream") {
   ZoneGroup group;
   std::vector<std::string> requests;
