@@ -59,6 +59,7 @@ struct MemDisk::Node {
     std::string remove;
     std::string set;
     std::shared_ptr<Node> node;
+    uint64_t pair = 0;  // if not 0, a power cut keeps both steps with this number, or neither
     void apply(std::map<std::string, std::shared_ptr<Node>>& to) const {
       if (!remove.empty()) to.erase(remove);
       if (!set.empty()) to[set] = node;
@@ -87,6 +88,8 @@ struct MemDisk::State {
   uint64_t fail_sync_at = kNever;
   bool dead = false;
   std::function<bool()> is_cold;
+  uint64_t pairs = 0;
+  std::map<uint64_t, bool> pair_is_kept;  // once a sync or a power cut has decided one of its steps
 
   // --- faults ---
   enum class Fate { kWorks, kFails, kDies };
@@ -117,6 +120,15 @@ struct MemDisk::State {
   std::shared_ptr<Node> find_dir(const std::string& path) const {
     std::shared_ptr<Node> node = find(path);
     return node != nullptr && node->is_dir ? node : nullptr;
+  }
+  void take_pair(Node& first_dir, Node::Step first, Node& second_dir, Node::Step second) {
+    first.pair = second.pair = ++pairs;
+    first_dir.take(std::move(first));
+    second_dir.take(std::move(second));
+  }
+  void settle_step(Node& dir, const Node::Step& step, bool keep) {
+    if (step.pair != 0) keep = pair_is_kept.try_emplace(step.pair, keep).first->second;
+    if (keep) step.apply(dir.names_kept);
   }
 
   // --- bytes ---
@@ -167,8 +179,8 @@ struct MemDisk::State {
   static void settle(Node& node, Rng& rng);
   static void settle_pieces(Node& node, const Keep& keep);
   static void keep_sectors(Node& node, const Keep& keep);
-  static void settle_names(Node& node, Rng& rng);
-  static void settle_names(Node& node, const Keep& keep);
+  void settle_names(Node& node, Rng& rng);
+  void settle_names(Node& node, const Keep& keep);
   template <class How>
   void settle_tree(Node& node, How& how, std::set<Node*>& seen);
   std::shared_ptr<Node> copy(const std::shared_ptr<Node>& from, std::map<const Node*, std::shared_ptr<Node>>& made) const;
@@ -230,16 +242,14 @@ void MemDisk::State::settle_names(Node& node, Rng& rng) {
   const size_t prefix = static_cast<size_t>(rng.below(node.steps.size() + 1));  // a journal keeps a prefix
   for (size_t i = 0; i < node.steps.size(); ++i) {
     const bool kept = mood == 0 ? i < prefix : mood == 1 ? rng.one_in(2) : false;
-    if (kept) node.steps[i].apply(node.names_kept);
+    settle_step(node, node.steps[i], kept);
   }
   node.names = node.names_kept;
   node.steps.clear();
 }
 
 void MemDisk::State::settle_names(Node& node, const Keep& keep) {
-  for (const Node::Step& step : node.steps) {
-    if (keep()) step.apply(node.names_kept);
-  }
+  for (const Node::Step& step : node.steps) settle_step(node, step, keep());
   node.names = node.names_kept;
   node.steps.clear();
 }
@@ -474,7 +484,8 @@ Status MemDisk::rename(const std::string& from, const std::string& to) {
   const std::shared_ptr<Node> dir = state_->find_dir(parent(from));
   const std::shared_ptr<Node> node = state_->find(from);
   if (dir == nullptr || node == nullptr || node == state_->root) return missing("rename", from);
-  VERIFY(state_->find_dir(parent(to)) == dir);  // Disk::rename promises one folder.
+  const std::shared_ptr<Node> to_dir = state_->find_dir(parent(to));
+  if (to_dir == nullptr) return missing("rename", to);
   if (from == to) return {};
   const std::shared_ptr<Node> old = state_->find(to);
   if (old != nullptr && (old->is_dir != node->is_dir || !old->names.empty())) {
@@ -482,8 +493,23 @@ Status MemDisk::rename(const std::string& from, const std::string& to) {
   }
   const State::Fate fate = state_->next_change(false);
   if (fate == State::Fate::kFails) return io_error("rename", from);
-  dir->take({base_name(from), base_name(to), node});
+  if (to_dir == dir) {
+    dir->take({base_name(from), base_name(to), node});
+  } else {
+    state_->take_pair(*dir, {base_name(from), "", nullptr}, *to_dir, {"", base_name(to), node});
+  }
   return fate == State::Fate::kDies ? io_error("rename", from) : Status();
+}
+
+Status MemDisk::exchange(const std::string& a, const std::string& b) {
+  const std::lock_guard hold(state_->mutex);
+  if (state_->dead) return io_error("rename", a);
+  const std::shared_ptr<Node> at_a = state_->find(a), at_b = state_->find(b);
+  if (at_a == nullptr || at_b == nullptr) return missing("rename", a + " " + b);
+  const State::Fate fate = state_->next_change(false);
+  if (fate == State::Fate::kFails) return io_error("rename", a);
+  state_->take_pair(*state_->find(parent(a)), {"", base_name(a), at_b}, *state_->find(parent(b)), {"", base_name(b), at_a});
+  return fate == State::Fate::kDies ? io_error("rename", a) : Status();
 }
 
 Status MemDisk::unlink(const std::string& path) {
@@ -505,7 +531,7 @@ Status MemDisk::sync_dir(const std::string& dir) {
   const std::shared_ptr<Node> node = state_->find_dir(dir);
   if (node == nullptr) return missing("open", dir);
   if (state_->next_change(true) != State::Fate::kWorks) return io_error("fsync", dir);
-  node->names_kept = node->names;
+  for (const Node::Step& step : node->steps) state_->settle_step(*node, step, true);
   node->steps.clear();
   return {};
 }
@@ -535,6 +561,8 @@ std::unique_ptr<MemDisk> MemDisk::clone() const {
   auto disk = std::make_unique<MemDisk>();
   std::map<const Node*, std::shared_ptr<Node>> made;
   disk->state_->root = state_->copy(state_->root, made);
+  disk->state_->pairs = state_->pairs;
+  disk->state_->pair_is_kept = state_->pair_is_kept;
   disk->state_->used = state_->used;
   disk->state_->capacity = state_->capacity;
   return disk;

@@ -1,8 +1,8 @@
 // A disk in memory that forgets like a real one. Thread-safe (LevelDB's thread and ours use it at once): one mutex inside.
 // What a power cut keeps: bytes up to the last successful sync, and of each sector written later the old or the new content,
 // each sector by itself (lost, torn, reordered); the size may have grown or not; names up to the last sync_dir, and of later
-// creates, renames and removals a prefix or any subset, a rename being one step. A failed sync leaves its bytes lost even if a
-// later sync succeeds, as Linux does.
+// creates, renames and removals a prefix or any subset, a rename being one step, also between two folders. A failed sync
+// leaves its bytes lost even if a later sync succeeds, as Linux does.
 #pragma once
 
 #include <cstdint>
@@ -31,6 +31,8 @@ class MemDisk final : public Disk {
   base::Status unlink(const std::string& path) override;
   base::Status sync_dir(const std::string& dir) override;
   base::Result<uint64_t> free_bytes(const std::string& path) override;
+  // Swaps two names in one step.
+  base::Status exchange(const std::string& a, const std::string& b);
 
   // Power fails and comes back: decides by `rng` what is kept. Open files are dead (every call kInternal), locks are gone,
   // planned faults are cleared.

@@ -267,6 +267,28 @@ TEST_CASE("mem disk: a power cut keeps synced names and any part of the rest; a 
   CHECK((renamed && not_renamed && created && not_created && removed && not_removed));
 }
 
+TEST_CASE("mem disk: an exchange, and a rename between folders, are each one step") {
+  bool kept = false, lost = false;
+  for (uint64_t seed = 0; seed < 40; ++seed) {
+    CAPTURE(seed);
+    io::MemDisk disk;
+    base::Rng rng(seed);
+    REQUIRE(io::make_dirs(disk, "/dir").ok());
+    for (const char* name : {"/a", "/b", "/moved"}) REQUIRE(io::write_file_durably(disk, name, name).ok());
+    REQUIRE(disk.exchange("/a", "/b").ok());
+    REQUIRE(disk.rename("/moved", "/dir/moved").ok());
+    const bool is_synced = seed % 2 == 0;
+    if (is_synced) REQUIRE(disk.sync_dir("/dir").ok());
+    disk.power_cut(rng);
+    CHECK(read_all(disk, "/a") != read_all(disk, "/b"));
+    const bool has_moved = *io::exists(disk, "/dir/moved");
+    CHECK(has_moved != *io::exists(disk, "/moved"));
+    CHECK((has_moved || !is_synced));
+    kept |= has_moved && !is_synced, lost |= !has_moved;
+  }
+  CHECK((kept && lost));
+}
+
 TEST_CASE("mem disk: a file written durably is old or new after a power cut at any change") {
   for (uint64_t seed = 0; seed < 300; ++seed) {
     CAPTURE(seed);
