@@ -30,21 +30,22 @@ class Swap {
 
   // kUnimplemented: the file system cannot exchange, and nothing has changed. The restore first takes the name that the old
   // member is to have, because the next restore deletes what it finds under the staging name.
-  Status exchange(io::RealDisk& disk) {
-    const Result<std::string> aside = set_aside(disk, staged_, member_);
+  Status run_exchange(const Exchange& exchange) {
+    const Result<std::string> aside = set_aside(disk_, staged_, member_);
     if (!aside.ok()) return withdraw(aside.status());
-    if (const Status exchanged = disk.exchange(*aside, member_); !exchanged.ok()) {
-      const Status back = disk.rename(*aside, staged_);
+    if (const Status exchanged = exchange(*aside, member_); !exchanged.ok()) {
+      const Status back = disk_.rename(*aside, staged_);
       return back.ok() && exchanged.code() == Code::kUnimplemented ? exchanged : withdraw(back.ok() ? exchanged : back);
     }
     base::log::warn("set the old data aside", {{"path", *aside}});
-    return disk.sync_dir(data_dir_);
+    return disk_.sync_dir(data_dir_);
   }
 
   Status run_behind_barrier() {
     // What an earlier swap has left, if its barrier was deleted, must not pass for part of this one.
     Status done = io::remove_tree(disk_, restored_);
     if (done.ok()) done = set_replaced_aside();
+    if (done.ok()) done = disk_.sync_dir(data_dir_);
     if (!done.ok()) return withdraw(done);
     done = io::make_dirs(disk_, barrier_);
     if (done.ok()) done = io::make_dirs(disk_, member_);  // a separate log is set aside under its number
@@ -57,7 +58,9 @@ class Swap {
   }
 
   Status settle() {
-    // Opening the data directory reports why it cannot be examined.
+    // A restore may have been killed between its exchange and the sync. A power cut must not undo that once the member runs.
+    // Opening the data directory reports why it cannot be written or examined.
+    if (!newest_set_aside(disk_, member_).empty()) (void)disk_.sync_dir(data_dir_);
     if (!disk_.stat(barrier_).ok()) return {};
     const Result<bool> is_decided = io::exists(disk_, restored_);
     if (!is_decided.ok()) return is_decided.status();
@@ -89,6 +92,10 @@ class Swap {
   }
 
   Status remove_barrier() {
+    // An earlier process may have ended between a rename and its sync.
+    for (const std::string& dir : {data_dir_, member_, log_}) {
+      if (Status synced = disk_.sync_dir(dir); !synced.ok() && synced.code() != Code::kNotFound) return synced;
+    }
     const Status removed = io::remove_tree(disk_, barrier_);
     return removed.ok() ? disk_.sync_dir(log_) : removed;
   }
@@ -147,10 +154,10 @@ class Swap {
 
 }  // namespace
 
-Status swap_in_staged_restore(const cluster::Config& config, io::RealDisk& disk) {
+Status swap_in_staged_restore(const cluster::Config& config, io::Disk& disk, const Exchange& exchange) {
   Swap swap(config, disk);
   if (!swap.has_separate_log()) {
-    if (Status exchanged = swap.exchange(disk); exchanged.code() != Code::kUnimplemented) return exchanged;
+    if (Status exchanged = swap.run_exchange(exchange); exchanged.code() != Code::kUnimplemented) return exchanged;
   }
   return swap.run_behind_barrier();
 }

@@ -17,12 +17,13 @@
 // A start acts only if the barrier is there, which proves that no member has run since step 1.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
 #include "base/status.h"
 #include "cluster/config.h"
-#include "io/real_disk.h"
+#include "io/disk.h"
 
 namespace datadir {
 
@@ -31,8 +32,11 @@ inline constexpr std::string_view kStagedLogName = "restored.tmp";
 // A directory with the name of the last possible segment. Both implementations then find a log, and cannot open it.
 inline constexpr std::string_view kLogBarrierName = "ffffffffffffffff-ffffffffffffffff.wal";
 
+// As io::RealDisk::exchange().
+using Exchange = std::function<base::Status(const std::string& a, const std::string& b)>;
+
 // The error says whether the old data stays. REQUIRES, for both: no member has the directories of `config` open.
-base::Status swap_in_staged_restore(const cluster::Config& config, io::RealDisk& disk);
+base::Status swap_in_staged_restore(const cluster::Config& config, io::Disk& disk, const Exchange& exchange);
 // Undoes or finishes a swap that has left its barrier.
 base::Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk);
 // For a directory without a member: an error if a restore has begun to build one, because the operator wants no empty cluster.

@@ -13,6 +13,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <fstream>
+#include <functional>
 #include <optional>
 #include <ostream>
 #include <utility>
@@ -212,7 +213,8 @@ Exit restore_member(const Invocation& invocation, const MemberSettings& settings
   std::istream* opened = *is_other_user && file.is_open() ? &file : nullptr;
   Exit exit = from_file ? restore_file(invocation, flags, from_input ? &invocation.terminal.in : opened)
                         : run_snapshot_restore(invocation, flags);
-  const Status swapped = exit.code == kExitOk && flags.is_staged ? datadir::swap_in_staged_restore(config, disk) : Status();
+  if (exit.code != kExitOk || !flags.is_staged) return exit;
+  const Status swapped = datadir::swap_in_staged_restore(config, disk, std::bind_front(&io::RealDisk::exchange, &disk));
   return swapped.ok() ? exit : refuse(swapped);
 }
 
