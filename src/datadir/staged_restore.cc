@@ -148,7 +148,7 @@ class Swap {
   io::Disk& disk_;
   const std::string data_dir_, member_, place_of_log_, log_;
   const std::string staged_ = member_ + std::string(kUnfinishedSuffix), staged_log_ = io::join(log_, kStagedLogName);
-  const std::string replaced_ = member_ + ".replaced", restored_ = member_ + ".restored";
+  const std::string replaced_ = member_ + kSetAsideInfix + "old", restored_ = member_ + kSetAsideInfix + "new";
   const std::string barrier_ = io::join(log_, kLogBarrierName);
 };
 
