@@ -14,7 +14,7 @@ using base::Result;
 using base::Status;
 
 Status with_outcome(const Status& failure, const char* outcome) {
-  return Status(failure.code(), "cannot put the restored data in place: " + std::string(failure.text()) + "; " + outcome);
+  return Status(Code::kInternal, "cannot put the restored data in place: " + std::string(failure.text()) + "; " + outcome);
 }
 
 class Swap {
@@ -41,6 +41,7 @@ class Swap {
     return disk_.sync_dir(data_dir_);
   }
 
+  // kUnimplemented: a part of the member is on another device, and nothing has changed.
   Status run_behind_barrier() {
     // What an earlier swap has left, if its barrier was deleted, must not pass for part of this one.
     Status done = io::remove_tree(disk_, restored_);
@@ -52,9 +53,22 @@ class Swap {
     if (done.ok()) done = move(member_, replaced_);
     if (done.ok()) done = disk_.stat(barrier_).status();  // a link may have hidden that the log is in the member directory
     if (done.ok()) done = disk_.rename(staged_, restored_);
-    if (!done.ok()) return undo().ok() ? withdraw(done) : with_outcome(done, "the member's next start puts the old data back");
+    if (!done.ok()) {
+      if (!undo().ok()) return with_outcome(done, "the member's next start puts the old data back");
+      return done.code() == Code::kUnimplemented && !has_separate_log() ? done : withdraw(done);
+    }
     done = finish();
     return done.ok() ? done : with_outcome(done, "the member's next start finishes the restore");
+  }
+
+  // Links are set aside as links, so nothing moves between devices.
+  Status run_two_renames() {
+    const Result<std::string> aside = set_aside(disk_, member_);
+    if (aside.ok()) base::log::warn("set the old data aside", {{"path", *aside}});
+    const Status done = aside.ok() ? disk_.rename(staged_, member_) : aside.status();
+    if (done.ok()) return disk_.sync_dir(data_dir_);
+    const bool is_back = disk_.stat(member_).ok() || disk_.rename(newest_set_aside(disk_, member_), member_).ok();
+    return is_back && disk_.sync_dir(data_dir_).ok() ? withdraw(done) : with_outcome(done, "run the restore again");
   }
 
   Status settle() {
@@ -156,10 +170,11 @@ class Swap {
 
 Status swap_in_staged_restore(const cluster::Config& config, io::Disk& disk, const Exchange& exchange) {
   Swap swap(config, disk);
-  if (!swap.has_separate_log()) {
-    if (Status exchanged = swap.run_exchange(exchange); exchanged.code() != Code::kUnimplemented) return exchanged;
-  }
-  return swap.run_behind_barrier();
+  if (swap.has_separate_log()) return swap.run_behind_barrier();
+  Status done = swap.run_exchange(exchange);
+  if (done.code() == Code::kUnimplemented) done = swap.run_behind_barrier();
+  if (done.code() == Code::kUnimplemented) done = swap.run_two_renames();
+  return done;
 }
 
 Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk) {

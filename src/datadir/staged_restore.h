@@ -18,6 +18,9 @@
 //
 // The `etcdutl restore` of earlier releases sets the barrier aside with the log, and then fails if it finds an unknown name,
 // which would leave an empty member. It ignores names with ".set-aside-", so every intermediate name has that.
+//
+// The invariant has one exception. If there is no exchange, and the member directory or its log is a link to another device,
+// the barrier cannot stay in place. The swap is then two renames, between which only refuse_unfinished_restore() stops a start.
 #pragma once
 
 #include <functional>

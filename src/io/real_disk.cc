@@ -41,6 +41,7 @@ Code code_of(int error) {
     case ENFILE: return Code::kResourceExhausted;
     case ENOTEMPTY:
     case EBUSY: return Code::kFailedPrecondition;
+    case EXDEV: return Code::kUnimplemented;  // a rename between file systems
     default: return Code::kInternal;
   }
 }

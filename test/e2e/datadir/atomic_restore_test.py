@@ -16,7 +16,7 @@ from harness.etcdutl import UTL, config_file_flag, utl
 from harness.store_damage import DAMAGES, SMALL_LOG, WAITING, contents, fill, put, stop, wait_for_line
 
 # Counts renames and removals of directories, from the first one whose path has FROM. Number AT raises SIGNAL, or fails without
-# one. NO_EXCHANGE imitates NFS.
+# one. NO_EXCHANGE imitates NFS. Paths that contain DEVICE are on another device.
 SHIM = """
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -32,6 +32,8 @@ static int fails(const char* path) {
   return errno = EIO;
 }
 int renameat(int from_dir, const char* from, int to_dir, const char* to) {
+  const char* device = getenv("DEVICE");
+  if (device && !strstr(from, device) != !strstr(to, device)) { errno = EXDEV; return -1; }
   return fails(from) ? -1 : REAL(renameat)(from_dir, from, to_dir, to);
 }
 int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) {
@@ -102,6 +104,7 @@ class InterruptedSwap(Restores):
                     subprocess.run(["cp", "-a", "--sparse=always", f"{folder}.original", folder], check=True)
                 fault = self.fault(len(outcomes) + 1, number) | ({} if can_exchange else {"NO_EXCHANGE": "1"})
                 done = self.restore(member, environment=fault)
+                self.check_earlier_restore_can_finish(folders)
                 found = self.run_other_program(member, log)
                 outcomes.append(contents(member.start()))
                 member.kill()
@@ -117,6 +120,12 @@ class InterruptedSwap(Restores):
             self.assertEqual(sorted(os.listdir(member.data_dir)), ["member", "member.set-aside-1"])
             original = Path(f"{member.data_dir}.original/member")
             self.assertEqual(files_in(member.data_dir / "member.set-aside-1"), files_in(original))
+
+    def check_earlier_restore_can_finish(self, folders):
+        """Earlier releases set the member and all segments aside, the barrier too, and then fail at any unknown name."""
+        for folder in folders:
+            for name in set(os.listdir(folder)) - set(os.listdir(f"{folder}.original")):
+                self.assertRegex(name, r"^member\.restoring$|\.set-aside-|\.wal$")
 
     def check_old_data_is_kept(self, member, log):
         self.assertTrue((member.data_dir / "member.set-aside-1/store/CURRENT").exists())
@@ -165,6 +174,23 @@ class AtomicRestore(Restores):
         self.assertEqual(self.restore(member).returncode, 0)
         wait_for_line(member, harness.READY)
         self.assertEqual(contents(member), SAVED)
+
+    def test_a_link_to_another_device_needs_no_exchange(self):
+        for name in ("member", "member/wal"):
+            with self.subTest(name), tempfile.TemporaryDirectory(prefix="etcd-e2e-") as device, Member() as member:
+                put(member, b"key", b"old")
+                member.stop()
+                link = member.data_dir / name
+                link.symlink_to(shutil.move(link, device))
+                old = files_in(Path(device))
+                done = self.restore(member, environment=self.fault(0, None) | {"NO_EXCHANGE": "1", "DEVICE": f"{link}/"})
+                self.assertEqual(done.returncode, 0, done.stderr)
+                self.assertEqual(contents(member.start()), SAVED)
+                member.stop()
+                self.assertEqual(files_in(Path(device)), old)
+                shutil.rmtree(member.data_dir / "member")
+                (member.data_dir / "member.set-aside-1").rename(member.data_dir / "member")
+                self.assertEqual(contents(member.start()), OLD)
 
     def test_a_start_waits_for_a_restore(self):
         for state in ("new", "auto"):
