@@ -205,6 +205,9 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
                                        " is marked as damaged: this member has lost its files; mount its disk, or " +
                                        std::string(storage::kRecoveryAdvice));
   }
+  if (const auto names = disk.list(config.member_dir()); names.ok() && !names->empty()) {
+    if (Status placed = refuse_half_placed_restore(config, disk); !placed.ok()) return placed;
+  }
   if (store.kind == FoundStore::Kind::kNone) return refuse_unfinished_restore(config, disk);
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};
   std::string text = "no log in " + config.effective_wal_dir() + " though " + store.path + " holds a member's data: ";

@@ -158,7 +158,7 @@ Result<DirectoryState> classify_without_log(const cluster::Config& config, io::D
   const auto is_copy = [](const std::string& name) { return name.find(kSetAsideInfix) != std::string::npos; };
   const bool has_copies = names.ok() && std::ranges::any_of(*names, is_copy);
   DirectoryState state;
-  const Status unfinished = *has_files ? Status() : refuse_unfinished_restore(config, disk);
+  const Status unfinished = *has_files ? refuse_half_placed_restore(config, disk) : refuse_unfinished_restore(config, disk);
   if (*has_files || has_copies || !unfinished.ok()) {
     state.log = DirectoryState::Log::kLost;
     state.log_damage = "no log in " + config.effective_wal_dir() + " though " + config.data_dir + " holds a member's data";

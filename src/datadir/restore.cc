@@ -56,6 +56,10 @@ std::string byte_list(std::string_view bytes) {
   return out + "]";
 }
 
+std::string unfinished_path(const std::string& target, bool target_exists) {
+  return (target_exists ? target + "/member" : target) + std::string(kUnfinishedSuffix);
+}
+
 // Directories that are renamed into place on success and removed otherwise. A target that exists may be a mount point, which a
 // rename cannot replace: its contents are built in a subdirectory and moved up.
 class Unfinished {
@@ -94,7 +98,7 @@ class Unfinished {
   Result<std::string> make(const std::string& final_name) {
     const Result<bool> exists = io::exists(disk_, final_name);
     if (!exists.ok()) return exists.status();
-    Result<std::string> path = make_in_place((*exists ? final_name + "/member" : final_name) + std::string(kUnfinishedSuffix));
+    Result<std::string> path = make_in_place(unfinished_path(final_name, *exists));
     if (path.ok()) renames_.emplace_back(*path, final_name);
     return path;
   }
@@ -503,6 +507,11 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
 std::string place_in_member(const std::string& data_dir, const std::string& wal_dir) {
   const std::string member = whole_path(data_dir + "/member") + "/", log = whole_path(wal_dir);
   return log.starts_with(member) ? log.substr(member.size()) : "";
+}
+
+std::vector<std::string> unfinished_log_places(const std::string& data_dir, const std::string& wal_dir) {
+  const std::string log = base::clean_path(wal_dir);
+  return {unfinished_path(log, false), unfinished_path(log, true), unfinished_path(io::join(data_dir, "member"), true)};
 }
 
 bool has_several_members(const RestoreOptions& options) {

@@ -51,6 +51,8 @@ base::Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, con
 
 // The path of `wal_dir` relative to the member directory, usually "wal". Empty if it is elsewhere.
 std::string place_in_member(const std::string& data_dir, const std::string& wal_dir);
+// The directories that may hold the log of a restore into an empty directory, while its other files are already in place.
+std::vector<std::string> unfinished_log_places(const std::string& data_dir, const std::string& wal_dir);
 
 bool has_several_members(const RestoreOptions& options);
 

@@ -170,16 +170,29 @@ class Swap {
 
 Status swap_in_staged_restore(const cluster::Config& config, io::Disk& disk, const Exchange& exchange) {
   Swap swap(config, disk);
-  if (swap.has_separate_log()) return swap.run_behind_barrier();
-  Status done = swap.run_exchange(exchange);
+  Status done = swap.has_separate_log() ? swap.run_behind_barrier() : swap.run_exchange(exchange);
   if (done.code() == Code::kUnimplemented) done = swap.run_behind_barrier();
   if (done.code() == Code::kUnimplemented) done = swap.run_two_renames();
-  return done;
+  if (!done.ok()) return done;
+  // A restore that this one has replaced must not be blamed for a log that is lost later.
+  for (const std::string& path : unfinished_log_places(config.data_dir, config.effective_wal_dir())) {
+    if (disk.stat(path).ok()) (void)set_aside(disk, path);
+  }
+  return {};
 }
 
 Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk) {
   const Status settled = Swap(config, disk).settle();
   return settled.ok() ? settled : settled.with_context("cannot clean up after an interrupted restore");
+}
+
+Status refuse_half_placed_restore(const cluster::Config& config, io::Disk& disk) {
+  for (const std::string& path : unfinished_log_places(config.data_dir, config.effective_wal_dir())) {
+    if (!disk.stat(path).ok()) continue;
+    return Status(Code::kFailedPrecondition, "a restore into " + config.data_dir + " has not finished, and its log is in " +
+                                                 path + "; move " + config.member_dir() + " away, and run it again");
+  }
+  return {};
 }
 
 Status refuse_unfinished_restore(const cluster::Config& config, io::Disk& disk) {

@@ -47,5 +47,7 @@ base::Status swap_in_staged_restore(const cluster::Config& config, io::Disk& dis
 base::Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk);
 // For a directory without a member: an error if a restore has begun to build one, because the operator wants no empty cluster.
 base::Status refuse_unfinished_restore(const cluster::Config& config, io::Disk& disk);
+// For a member without a log: an error if a restore into an empty directory has ended before the log was in place.
+base::Status refuse_half_placed_restore(const cluster::Config& config, io::Disk& disk);
 
 }  // namespace datadir

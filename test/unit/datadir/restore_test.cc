@@ -5,6 +5,8 @@
 
 #include "base/log.h"
 #include "base/text/clean_path.h"
+#include "datadir/data_dir.h"
+#include "datadir/directory_state.h"
 #include "datadir/repair/damage_mark.h"
 #include "stopped_data.h"
 #include "storage/wal/wal.h"
@@ -92,6 +94,34 @@ TEST_CASE("restore: an error of the disk at any step leaves no target behind, or
     CHECK((restored.ok() || datadir::restore_snapshot(*disk, options()).ok()));
   }
   CHECK(refused > 20);
+}
+
+TEST_CASE("restore: a start names a restore that ended between its last renames") {
+  const SilentLog quiet;
+  struct Row {
+    std::string wal_dir, mount_point;
+  };
+  for (const Row& row : {Row{"/log", "/"}, Row{"/log", "/log"}, Row{kLogDir, "/data/member"}}) {
+    CAPTURE(row.mount_point);
+    cluster::Config config = cluster::Config::defaults();
+    config.data_dir = kDataDir;
+    datadir::RestoreOptions there = options();
+    there.wal_dir = config.wal_dir = row.wal_dir;
+    const auto empty = disk_with_snapshot();
+    REQUIRE(io::make_dirs(*empty, row.mount_point).ok());
+    const auto whole = empty->clone();
+    REQUIRE(datadir::restore_snapshot(*whole, there).ok());
+    for (uint64_t steps_left = 1; steps_left <= 10; ++steps_left) {
+      const auto disk = empty->clone();
+      disk->lose_power_after(whole->changes() - steps_left);
+      (void)datadir::restore_snapshot(*disk, there);
+      disk->power_cut([] { return true; });
+      if (*datadir::has_log(config, *disk)) continue;
+      const std::string expected = "a restore into /data has not finished";
+      CHECK(datadir::classify_directory(config, *disk, nullptr)->log_damage.starts_with(expected));
+      CHECK(datadir::open_data_dir(config, *disk, nullptr, nullptr).status().text().starts_with(expected));
+    }
+  }
 }
 
 TEST_CASE("restore: the mark of a member whose directory was deleted does not count as data") {
