@@ -29,7 +29,9 @@ ProgressLine::ProgressLine(std::ostream& err, std::string activity)
       next_draw_(began_ + kInitialDelay) {}
 
 ProgressLine::~ProgressLine() {
-  if (drawn_) err_ << kEraseLine << std::flush;
+  ended_.set_value();
+  if (ticker_.joinable()) ticker_.join();
+  if (draws_ > 0) err_ << kEraseLine << std::flush;
 }
 
 datadir::Progress ProgressLine::progress() {
@@ -39,7 +41,7 @@ datadir::Progress ProgressLine::progress() {
 
 void ProgressLine::show(uint64_t done, uint64_t total) {
   const uint64_t percent = total == 0 ? 100 : done * 100 / total;
-  if (is_terminal_ && std::exchange(percent_, percent) != percent) draw(std::to_string(percent) + " %");
+  if (is_terminal_ && percent_.exchange(percent) != percent) draw(std::to_string(percent) + " %");
 }
 
 void ProgressLine::count(uint64_t done, std::string_view unit) {
@@ -48,16 +50,33 @@ void ProgressLine::count(uint64_t done, std::string_view unit) {
 
 void ProgressLine::count_read(uint64_t bytes) {
   if (!due()) return;
-  draw((percent_ == UINT64_MAX ? "" : std::to_string(percent_) + " %, ") + with_commas(bytes / 1'000'000) + " MB read");
+  draw(after_percent(with_commas(bytes / 1'000'000) + " MB read"));
 }
 
 void ProgressLine::count_seconds(asio::io_context& loop) {
   if (!is_terminal_) return;
   timer_ = std::make_unique<asio::steady_timer>(loop, kInitialDelay);
   net::on_expiry(*timer_, lifetime_, [this, &loop] {
-    draw(std::to_string(std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - began_).count()) + " s");
+    draw_seconds();
     count_seconds(loop);
   });
+}
+
+void ProgressLine::count_seconds() {
+  if (!is_terminal_) return;
+  ticker_ = std::thread([this, ended = ended_.get_future()] {
+    for (uint64_t seen = draws_; ended.wait_for(kInitialDelay) == std::future_status::timeout; seen = draws_) {
+      if (draws_ == seen) draw_seconds();
+    }
+  });
+}
+
+std::string ProgressLine::after_percent(const std::string& text) const {
+  return percent_ == UINT64_MAX ? text : std::to_string(percent_) + " %, " + text;
+}
+
+void ProgressLine::draw_seconds() {
+  draw(after_percent(std::to_string(std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - began_).count()) + " s"));
 }
 
 bool ProgressLine::due() {
@@ -69,7 +88,8 @@ bool ProgressLine::due() {
 }
 
 void ProgressLine::draw(const std::string& progress_text) {
-  drawn_ = true;
+  const std::scoped_lock hold(draw_mutex_);
+  ++draws_;
   err_ << std::string(kEraseLine) + activity_ + " " + progress_text + "\r" << std::flush;  // one write
 }
 

@@ -5,7 +5,9 @@
 #include <atomic>
 #include <chrono>
 #include <functional>
+#include <future>
 #include <memory>
+#include <mutex>
 #include <ostream>
 #include <string>
 #include <string_view>
@@ -36,20 +38,27 @@ class ProgressLine {
   void count_read(uint64_t bytes);
   // "defragmenting 12 s", updated while `loop` runs, for work that reports no progress.
   void count_seconds(asio::io_context& loop);
+  // "restoring 31 %, 12 s", for blocking work: a thread adds the time in each second in which nothing else was shown.
+  void count_seconds();
 
  private:
   using Clock = std::chrono::steady_clock;
   // Whether the line is due for an update.
   bool due();
   void draw(const std::string& progress_text);
+  // The last percentage, if there was one, and `text`.
+  std::string after_percent(const std::string& text) const;
+  void draw_seconds();
 
   std::ostream& err_;
   const std::string activity_;
   const bool is_terminal_;
   const Clock::time_point began_ = Clock::now();
   Clock::time_point next_draw_;
-  bool drawn_ = false;
-  uint64_t percent_ = UINT64_MAX;
+  std::mutex draw_mutex_;
+  std::atomic<uint64_t> draws_ = 0, percent_ = UINT64_MAX;
+  std::promise<void> ended_;
+  std::thread ticker_;
   std::unique_ptr<asio::steady_timer> timer_;
   net::Lifetime lifetime_;
 };

@@ -293,14 +293,14 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
 }
 
 // Only Go etcd needs the database, so it must not take the room that the restore or the first start needs.
-Status write_database_if_room(io::Disk& disk, const std::string& member_dir) {
+Status write_database_if_room(io::Disk& disk, const std::string& member_dir, const Progress& progress) {
   const Result<std::unique_ptr<storage::LevelDbEngine>> opened = storage::LevelDbEngine::open(disk, member_dir + "/store");
   if (!opened.ok()) return opened.status();
   storage::Engine& engine = **opened;
   const storage::View view({}, engine, engine.snapshot());
   storage::bolt::Writer writer(view);
   const std::string path = io::join(member_dir + "/snap", kDatabaseName);
-  const Status written = write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), nullptr);
+  const Status written = write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), progress);
   if (!written.ok() && written.code() != Code::kResourceExhausted) return written;
   if (written.ok()) {
     const Result<uint64_t> free_bytes = disk.free_bytes(member_dir);
@@ -445,6 +445,14 @@ Status check_target(io::Disk& disk, const RestoreOptions& options) {
   return {};
 }
 
+// Reports a phase as the percentages from `first` to `last` of the whole.
+Progress phase_of(const Progress& whole, uint64_t first, uint64_t last) {
+  if (!whole) return nullptr;
+  return [&whole, first, last](uint64_t done, uint64_t total) {
+    whole(total == 0 ? first : first + (last - first) * done / total, 100);
+  };
+}
+
 // Checks the digest and the file format before anything is created.
 Status check_file(io::Disk& disk, const RestoreOptions& options, const Progress& progress) {
   Result<std::unique_ptr<io::File>> file = open_locked(disk, options.snapshot_path, io::OpenMode::kRead, options.wait);
@@ -469,8 +477,10 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
                            {"initial-memory-map-size", options.initial_memory_map_bytes}});
   };
   tell("restoring snapshot");
+  const uint64_t import_percent = !options.store_dir.empty() ? 0 : options.leaves_database ? 50 : 100;
+  const Progress importing = phase_of(progress, 0, import_percent), exporting = phase_of(progress, import_percent, 100);
   if (options.store_dir.empty()) {
-    if (Status checked = check_file(disk, options, progress); !checked.ok()) return checked;
+    if (Status checked = check_file(disk, options, importing); !checked.ok()) return checked;
   }
 
   // The copy keeps the directory from counting as empty if the restore fails.
@@ -494,12 +504,13 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   Status status = options.store_dir.empty() ? io::make_dirs(disk, store) : disk.rename(options.store_dir, store);
   if (status.ok()) status = io::make_dirs(disk, *member_dir + "/snap");  // makes the name of the store durable, too
   OldCluster old;
-  if (status.ok()) status = write_store(disk, store, options, progress, *cluster, &old, &v2_json);
+  if (status.ok()) status = write_store(disk, store, options, importing, *cluster, &old, &v2_json);
   if (status.ok()) {
     status = write_log(disk, *wal_dir, *member_dir + "/snap", *cluster, unused_term(old.term), std::move(v2_json));
   }
-  if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir);
+  if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir, exporting);
   if (status.ok()) status = unfinished.finish();
+  if (status.ok() && progress) progress(100, 100);
   if (status.ok()) tell("restored snapshot");
   return status;
 }

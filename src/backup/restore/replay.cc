@@ -282,6 +282,8 @@ class Replay {
       }
       member_->apply(entry);
       ++reached_.entries;
+      const Index known_end = std::max({entry.index, timeline_.chunks.back().first, timeline_.chunks.back().last});
+      if (progress_) progress_(reached_.entries, known_end.value() - copy_.last.value());
       reached_.index = entry.index;
       reached_.revision = member_->revision();
       reached_.unix_ms = mark.unix_ms;

@@ -8,8 +8,9 @@ namespace cli::utl {
 
 Exit defragment_directory(const Invocation& invocation, const std::string& data_dir) {
   io::RealDisk disk;
-  auto member = datadir::StoppedMember::open(disk, data_dir, wait_for_lock(lock_timeout(invocation.command)));
   ProgressLine line(invocation.terminal.err, "defragmenting");
+  line.count_seconds();
+  auto member = datadir::StoppedMember::open(disk, data_dir, wait_for_lock(lock_timeout(invocation.command)));
   const base::Status done = member.ok() ? (*member)->defragment(line.progress()) : member.status();
   if (done.ok()) return Exit();
   return fail(kExitError, "Failed to defragment etcd data[" + data_dir + "] (" + std::string(done.text()) + ")");

@@ -20,6 +20,7 @@
 
 #include "backup/time_text.h"
 #include "base/log.h"
+#include "cli/progress_line.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
 #include "cli/utl/member_settings.h"
@@ -112,12 +113,14 @@ Status check_not_running(const cluster::Config& config, io::Disk& disk) {
   return {};
 }
 
-Status copy_to_file(std::istream& input, io::Disk& disk, const std::string& path) {
+Status copy_to_file(std::istream& input, io::Disk& disk, const std::string& path, std::ostream& err) {
+  ProgressLine line(err, "copying");
   if (Status created = io::make_dirs(disk, io::parent(path)); !created.ok()) return created;
   const Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kTruncate);
   if (!file.ok()) return file.status();
   std::string bytes(kCopyBytes, '\0');
   for (uint64_t size = 0; input.good(); size += static_cast<uint64_t>(input.gcount())) {
+    line.count_read(size);
     input.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
     const std::string_view piece(bytes.data(), static_cast<size_t>(input.gcount()));
     if (Status written = (*file)->write_at(size, piece); !written.ok()) return written;
@@ -130,7 +133,7 @@ Exit restore_file(const Invocation& invocation, const RestoreFlags& flags, std::
   io::RealDisk disk;
   const std::string scratch = io::join(flags.data_dir, datadir::kReplayedFolder);
   const std::string path = input != nullptr ? io::join(scratch, "snapshot.db") : invocation.arguments[0];
-  const Status usable = input != nullptr ? copy_to_file(*input, disk, path) : Status();
+  const Status usable = input != nullptr ? copy_to_file(*input, disk, path, invocation.terminal.err) : Status();
   const Invocation with_path{invocation.command, {path}, invocation.terminal};
   Exit exit = usable.ok() ? run_snapshot_restore(with_path, flags) : fail(kExitError, std::string(usable.text()));
   (void)io::remove_tree(disk, scratch);

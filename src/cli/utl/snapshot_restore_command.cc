@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <optional>
 #include <ostream>
 
 #include "backup/coverage.h"
@@ -49,6 +50,7 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
   });
   if (base::Status waited = backup::await_coverage(archive, moment, base::RealClock(), &*cluster); !waited.ok()) return waited;
   ProgressLine line(invocation.terminal.err, "replaying");
+  line.count_seconds();
   const std::string& file = flags.output;
   const base::Result<backup::ReplayResult> done =
       file.empty() ? backup::replay_store(archive, *cluster, moment, folder, line.progress())
@@ -149,8 +151,10 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
   }
   // The remaining work on a replayed store is short, so a signal does not interrupt it.
   const net::Interruption interruption([&] { from_backup ? void() : disk.stop(); });
-  ProgressLine line(invocation.terminal.err, "restoring");
-  const base::Status restored = datadir::restore_snapshot(disk, options, line.progress());
+  std::optional<ProgressLine> line(std::in_place, invocation.terminal.err, "restoring");
+  line->count_seconds();
+  const base::Status restored = datadir::restore_snapshot(disk, options, line->progress());
+  line.reset();
   if (from_backup) {
     const base::Status removed = io::remove_tree(disk, options.data_dir + "/" + datadir::kReplayedFolder);
     if (!removed.ok()) base::log::warn("cannot remove the temporary files of the restore", {{"error", removed}});

@@ -5,6 +5,7 @@ looking, and a member that runs is left alone."""
 import hashlib
 import json
 import os
+import select
 import shutil
 import subprocess
 import tempfile
@@ -259,6 +260,28 @@ class StoppedMember(unittest.TestCase):
                     shown = read_to_end(terminal, b" MB read")
                     process.kill()
                 self.assertIn(b" MB read", shown, command)
+
+    @harness.only_ours("Progress of etcdutl")
+    @unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library")
+    def test_phases_without_a_percentage_show_their_time(self):
+        disk = FaultyDisk(self.dir)
+        with harness.Member() as member:
+            member.ctl("snapshot", "save", str(self.dir / "stalled.db"))
+            member.stop()
+            for command in (["snapshot", "restore", "stalled.db"], ["defrag", "--data-dir", member.data_dir]):
+                terminal, theirs = os.openpty()
+                self.addCleanup(os.close, terminal)
+                disk.stall()
+                with subprocess.Popen([UTL, *command], stdout=subprocess.DEVNULL, stderr=theirs, cwd=self.dir,
+                                      env=harness.clean_environment(disk.environment)) as process:
+                    os.close(theirs)
+                    shown = b""
+                    while b" s\r" not in shown and select.select([terminal], [], [], 30)[0]:
+                        shown += os.read(terminal, 4096)
+                    disk.slow_down()
+                    read_to_end(terminal)
+                self.assertRegex(shown, rb"ing (\d+ %, )?\d+ s\r")
+                self.assertEqual(process.returncode, 0)
 
     @harness.only_ours("etcdutl on a data directory")
     def test_a_running_member_is_left_alone(self):

@@ -150,6 +150,23 @@ TEST_CASE("restore: the log goes to --wal-dir, however the path is written") {
   }
 }
 
+TEST_CASE("restore: the progress covers the database for Go etcd") {
+  const SilentLog quiet;
+  const auto disk = disk_with_snapshot();
+  datadir::RestoreOptions for_go = options();
+  for_go.leaves_database = true;
+  uint64_t percent = 0;
+  bool was_writing = false;
+  const auto progress = [&](uint64_t done, uint64_t total) {
+    CHECK(100 * done / total >= percent);
+    percent = 100 * done / total;
+    was_writing |= percent < 100 && disk->stat("/data/member.restoring/snap/db.tmp").ok();
+  };
+  REQUIRE(datadir::restore_snapshot(*disk, for_go, progress).ok());
+  CHECK(was_writing);
+  CHECK(percent == 100);
+}
+
 TEST_CASE("restore: --bump-revision cannot overflow the revision") {
   const SilentLog quiet;
   datadir::RestoreOptions raised = options();
