@@ -28,35 +28,17 @@ uint64_t sequence_of(const Span& span) { return span.provenance ? span.provenanc
 
 bool overlap(std::span<const uint64_t> a, std::span<const uint64_t> b) { return std::ranges::find_first_of(a, b) != a.end(); }
 
-bool has_any_url(const Span& span, std::span<const uint64_t> urls) {
-  return span.provenance &&
-         (overlap(span.provenance->writer.member_urls, urls) || overlap(span.provenance->writer.founder_urls, urls));
-}
-
-// Whether `span` is of another cluster, and known to have had no member at an address of the cluster of `newer`.
-bool ran_elsewhere(const Span& span, const Span& newer) {
-  return span.cluster_id != newer.cluster_id && span.provenance && newer.provenance &&
-         !has_any_url(span, newer.provenance->writer.member_urls);
-}
-
-// The first timeline whose data counts, if its cluster ran elsewhere in all timelines that tell, and there is one.
-const Span* find_original_elsewhere(std::span<const Span> spans, const Span& newer) {
-  const auto original = std::ranges::find(spans, false, &Span::is_dismissed);
-  if (original == spans.end()) return nullptr;
-  const auto tells = [&original](const Span& span) { return span.cluster_id == original->cluster_id && span.provenance; };
-  const auto agrees = [&](const Span& span) { return !tells(span) || ran_elsewhere(span, newer); };
-  return std::ranges::any_of(spans, tells) && std::ranges::all_of(spans, agrees) ? &*original : nullptr;
-}
-
-// A drill and a cluster that has moved to other addresses leave the same files. The restore of a member of an earlier cluster
-// shows that it has not moved. Otherwise it has moved only if the earlier clusters had ended when `newer` started.
-bool may_be_drill(std::span<const Span> spans, const Span& newer, const Destination& destination) {
-  if (destination.cluster_id == newer.cluster_id || find_original_elsewhere(spans, newer) == nullptr) return false;
-  std::vector<uint64_t> urls(destination.peer_urls.size());
-  std::ranges::transform(destination.peer_urls, urls.begin(), url_digest);
-  return std::ranges::any_of(spans, [&](const Span& span) {
-    return !span.is_dismissed && ran_elsewhere(span, newer) && (has_any_url(span, urls) || !has_ended(span, newer.start_ms));
-  });
+// The first timeline whose data counts and whose addresses are known, if the cluster that starts with `first` is another one,
+// and had no member at any address of that timeline's cluster.
+const Span* find_original_elsewhere(std::span<const Span> spans, const Span& first) {
+  const auto original = std::ranges::find_if(spans, [](const Span& span) { return span.provenance && !span.is_dismissed; });
+  if (original == spans.end() || original->cluster_id == first.cluster_id || !first.provenance) return nullptr;
+  const std::vector<uint64_t>& urls = first.provenance->writer.member_urls;
+  const auto shares_address = [&](const Span& span) {
+    return span.cluster_id == original->cluster_id && span.provenance &&
+           (overlap(span.provenance->writer.member_urls, urls) || overlap(span.provenance->writer.founder_urls, urls));
+  };
+  return &first < &*original || std::ranges::any_of(spans, shares_address) ? nullptr : &*original;
 }
 
 bool is_restored(const Span& older, const Span& newer) {
@@ -271,7 +253,7 @@ Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t clus
   return dismissed;
 }
 
-bool has_one_successor(std::span<const Span> spans, const Destination& destination) {
+bool has_one_successor(std::span<const Span> spans) {
   size_t first = spans.size();  // of the last cluster's timelines at the end
   while (first > 0 && spans[first - 1].cluster_id == spans.back().cluster_id) --first;
   if (first == 0) return true;
@@ -286,9 +268,14 @@ bool has_one_successor(std::span<const Span> spans, const Destination& destinati
     return span.cluster_id != newer.cluster_id && !span.is_dismissed && span.first_term >= raft::kRestoredTermMin &&
            span.first_revision > newer.first_revision;
   };
-  const bool takes_place = is_restored(older, newer) && !may_be_drill(spans, newer, destination);
-  return (older.is_dismissed || takes_place) && std::ranges::none_of(spans, is_rival) &&
+  return (older.is_dismissed || is_restored(older, newer)) && std::ranges::none_of(spans, is_rival) &&
          std::ranges::none_of(spans, may_be_later);
+}
+
+Status check_not_drill(std::span<const Span> spans, uint64_t cluster_id) {
+  if (find_original_elsewhere(spans, *std::ranges::find(spans, cluster_id, &Span::cluster_id)) == nullptr) return {};
+  return Status(base::Code::kInvalidArgument, "nothing shows whether cluster " + base::hex(cluster_id) +
+                                                  " was a drill; choose one with --cluster-id:" + describe_clusters(spans));
 }
 
 Result<Cluster> current_cluster(Archive& archive, const std::string& id) {

@@ -9,8 +9,7 @@
 // A rewind lasts until the cluster is restored or an operator dismisses the lost data. Meanwhile the members report it, nothing
 // is pruned, and a restore asks which timeline to use.
 //
-// The provenance of the timelines shows their order and which were restored. Times decide where it is missing, and whether a
-// cluster at other addresses began after the earlier one had ended.
+// The provenance of the timelines shows their order and which were restored. Times decide only where it is missing.
 //
 // Two markers record what the headers cannot show. `unrelated`: the writer found that the previous timeline was not part of its
 // log, so it is a rewind even if clients had already raised the revision. `dismissed`: this timeline's data is not missed.
@@ -74,15 +73,12 @@ std::string rewind_text(const Rewind& rewind);
 // Ends the rewinds of a cluster by dismissing the timelines before them, which it returns. Blocking. Errors: the store's.
 base::Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t cluster_id);
 
-// What a restore is for; either field may be unknown.
-struct Destination {
-  uint64_t cluster_id = 0;                  // a running cluster
-  std::vector<std::string> peer_urls = {};  // a member
-};
-
 // True if the last of `spans` is the only candidate for "the cluster at this URL": all other clusters preceded it, and it was
-// restored in their place, or their data was dismissed. False also if it may be a drill that was the last to write.
-bool has_one_successor(std::span<const Span> spans, const Destination& destination = {});
+// restored in their place, or their data was dismissed.
+bool has_one_successor(std::span<const Span> spans);
+// A drill and a cluster that has moved to other addresses leave the same files, so a restore takes neither unless it is named.
+// The error lists the choices. REQUIRES: `spans` has a timeline of the cluster.
+base::Status check_not_drill(std::span<const Span> spans, uint64_t cluster_id);
 // As Archive::cluster(), but without an `id` it also gives that successor. Blocking.
 base::Result<Cluster> current_cluster(Archive& archive, const std::string& id);
 

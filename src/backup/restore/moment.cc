@@ -79,14 +79,14 @@ bool ends_on_old_volumes(std::span<const Span> spans) {
 
 // The id of the cluster that has the moment, if the timelines at the URL decide that.
 Result<std::optional<uint64_t>> cluster_by_lineage(Archive& archive, std::span<const Cluster> clusters, const Moment& moment,
-                                                   const Destination& destination) {
+                                                   uint64_t running_id) {
   const std::optional<uint64_t> undecided;
   if (clusters.size() < 2) return undecided;
   const Result<std::vector<Span>> spans = read_spans(archive, clusters);
   if (!spans.ok()) return spans.status();
-  const bool is_last = spans->back().cluster_id == destination.cluster_id;
-  const bool has_successor = has_one_successor(*spans, destination);
-  if (destination.cluster_id != 0 && (!has_successor || !is_last)) return undecided;
+  const bool is_last = spans->back().cluster_id == running_id;
+  const bool has_successor = has_one_successor(*spans);
+  if (running_id != 0 && (!has_successor || !is_last)) return undecided;
   if (moment.timeline) {
     const bool is_unique = std::ranges::count(*spans, *moment.timeline, &Span::id) == 1;
     return is_unique ? std::optional(std::ranges::find(*spans, *moment.timeline, &Span::id)->cluster_id) : undecided;
@@ -94,7 +94,10 @@ Result<std::optional<uint64_t>> cluster_by_lineage(Archive& archive, std::span<c
   const Result<size_t> chosen = choose_span(*spans, moment);
   // For old volumes too, this error says more than a list of cluster ids.
   if (!chosen.ok() && (has_successor || ends_on_old_volumes(*spans))) return chosen.status();
-  return has_successor ? std::optional((*spans)[*chosen].cluster_id) : undecided;
+  if (!has_successor) return undecided;
+  const uint64_t id = (*spans)[*chosen].cluster_id;
+  if (Status certain = id == running_id ? Status() : check_not_drill(*spans, id); !certain.ok()) return certain;
+  return std::optional(id);
 }
 
 }  // namespace
@@ -119,14 +122,14 @@ Result<Moment> Moment::parse(const MomentFlags& flags, int64_t now_ms) {
   return invalid("--at is a time like 2026-12-18T03:00:00Z, 2026-12-18T08:30:00+0530 or -10m, not \"" + flags.at + "\"");
 }
 
-Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, const Destination& destination) {
+Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, uint64_t running_id) {
   if (!id.empty()) return archive.cluster(id);
   const Result<std::vector<Cluster>> clusters = archive.clusters();
   if (!clusters.ok()) return clusters.status();
-  const Result<std::optional<uint64_t>> found = cluster_by_lineage(archive, *clusters, moment, destination);
+  const Result<std::optional<uint64_t>> found = cluster_by_lineage(archive, *clusters, moment, running_id);
   if (!found.ok()) return found.status();
   if (found->has_value()) return archive.cluster(base::hex(**found));
-  if (destination.cluster_id != 0) return archive.cluster(base::hex(destination.cluster_id));
+  if (running_id != 0) return archive.cluster(base::hex(running_id));
   return moment.timeline ? archive.cluster("") : current_cluster(archive, "");  // Its error describes the clusters.
 }
 

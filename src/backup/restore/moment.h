@@ -31,10 +31,10 @@ struct Moment {
 };
 
 // The cluster to restore from: the one with the hexadecimal `id`, if that is given. A restore may have changed the id, so
-// otherwise it is the current cluster (lineage.h) or, if the moment is before its start, a predecessor. If `destination` is
-// another running cluster than the current one, only its own backup is used. Errors: those of Archive::cluster().
-base::Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment,
-                                     const Destination& destination);
+// otherwise it is the current cluster (lineage.h) or, if the moment is before its start, a predecessor. If the restore is into
+// a running cluster, `running_id`, that is not the current one, only its own backup is used. Errors: those of
+// Archive::cluster() and check_not_drill().
+base::Result<Cluster> choose_cluster(Archive& archive, const std::string& id, const Moment& moment, uint64_t running_id = 0);
 
 // The timeline to restore from. It may not reach the moment. kInvalidArgument, with the timelines to choose from, if two
 // clusters wrote the backup at that moment, if several histories have that revision, or if the moment is after a rewind.

@@ -41,8 +41,7 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
   const base::Result<std::unique_ptr<backup::Archive>> opened = backup::Archive::open(flags.from, flags.key_file);
   if (!opened.ok()) return opened.status();
   backup::Archive& archive = **opened;
-  const backup::Destination destination{0, base::split(flags.peer_urls, ',')};
-  base::Result<backup::Cluster> cluster = backup::choose_cluster(archive, flags.cluster_id, moment, destination);
+  base::Result<backup::Cluster> cluster = backup::choose_cluster(archive, flags.cluster_id, moment);
   if (!cluster.ok()) return cluster.status();
   const net::Interruption interruption([&] {
     disk.stop();

@@ -251,7 +251,7 @@ Result<backup::Cluster> find_cluster(backup::Archive& archive, const RestoreOpti
   etcdserverpb::StatusResponse response;
   const Status status = connection.client->call("/etcdserverpb.Maintenance/Status", etcdserverpb::StatusRequest(),
                                                 client::Retry::kRead, connection.deadline(setup), response);
-  return status.ok() ? backup::choose_cluster(archive, "", moment, {response.header().cluster_id()}) : status;
+  return status.ok() ? backup::choose_cluster(archive, "", moment, response.header().cluster_id()) : status;
 }
 
 // `scratch` must outlive the result.

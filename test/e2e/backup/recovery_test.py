@@ -219,14 +219,17 @@ class Drill(RecoveryCase):
             real.ctl("put", "key", "real")
             wait_until_backed_up(real)
             real_id = f"{int(real.status()['header']['cluster_id']):x}"
-            real.kill()
+            real.stop()
             drill = Member(AUTO, self.flag, name="drill")
             self.addCleanup(drill.remove)
             self.succeeds("restore", self.config_of(drill))
             drill.start().ctl("put", "key", "drill")
             wait_until_backed_up(drill)
             drill.kill()
-            self.assertIn(f"other addresses than {real_id}, as a drill does", self.refusal("restore", self.config_of(real)))
+            for command in (("restore", self.config_of(real)), ("restore", self.config_of(drill)),
+                            ("snapshot", "restore", "--from", self.url, "--output", self.dir / "saved.db")):
+                self.assertRegex(self.refusal(*command), f"(?s)--cluster-id.*other addresses than {real_id}, as a drill does")
+            self.succeeds("backup", "verify", self.url)
             self.succeeds("restore", self.config_of(real), f"--cluster-id={real_id}")
             self.assertEqual(value_at(real.start()), "real")
             wait_until_backed_up(real)

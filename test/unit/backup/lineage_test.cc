@@ -71,35 +71,31 @@ TEST_CASE("lineage: whatever the clocks say, a member is not restored from a dri
     CHECK_FALSE(find_rewind(replaced));
     std::vector<Span> outlived = replaced;
     outlived[0].end_ms += 1;
-    CHECK_FALSE(has_one_successor(outlived, {6}));
+    CHECK_FALSE(has_one_successor(outlived));
     start_at("original", 5, timeline(200, 300, 500, 600), replaced);  // on its old volumes
     CHECK(find_rewind(replaced).value_or(Rewind()).lost.cluster_id == 6);
 
     std::vector<Span> drills = original;
     for (const uint64_t id : {6u, 7u}) {
       start_at("elsewhere", id, restored, drills);
-      CHECK_FALSE(has_one_successor(drills, {0, {"original"}}));
-      CHECK(has_one_successor(drills, {id}));
+      CHECK_FALSE(check_not_drill(drills, id).ok());
+      CHECK(has_one_successor(drills));
     }
     start_at("original", 8, restored_at(200, timeline(200, 300, 30, 35)), drills);
+    for (const uint64_t id : {5u, 8u}) CHECK(check_not_drill(drills, id).ok());
     CHECK(has_one_successor(drills));
   }
 }
 
-TEST_CASE("lineage: a cluster at other addresses has moved only if the earlier ones had ended") {
-  const auto has_moved = [](int64_t start, bool was_stopped) {
-    std::vector<Span> spans;
-    start_at("original", 5, timeline(0, 100, 1, 500), spans);
-    start_at("second", 6, restored_at(200, timeline(200, 300, 600, 700)), spans);
-    spans.back().stopped = was_stopped;
-    start_at("third", 7, restored_at(start, timeline(start, 900, 800, 900)), spans);
-    CHECK(has_one_successor(spans, {0, {"third"}}) == has_one_successor(spans));
-    CHECK_FALSE(has_one_successor(spans, {0, {"second"}}));
-    return has_one_successor(spans);
-  };
-  CHECK_FALSE(has_moved(305, false));
-  CHECK(has_moved(305, true));
-  CHECK(has_moved(400, false));
+TEST_CASE("lineage: a cluster at other addresses may be a drill, however long after the original it began") {
+  std::vector<Span> spans = {other_id(timeline(0, 50, 1, 100))};  // of an earlier release
+  start_at("original", 5, timeline(60, 100, 1, 500), spans);
+  spans.back().stopped = true;
+  start_at("elsewhere", 7, restored_at(9000, timeline(9000, 9100, 600, 700)), spans);
+  const std::string refusal(check_not_drill(spans, 7).text());
+  for (const char* part : {"--cluster-id", "\n  5: from", "\n  7: from"}) CHECK(refusal.find(part) != std::string::npos);
+  spans[1].is_dismissed = true;
+  CHECK(check_not_drill(spans, 7).ok());
 }
 
 TEST_CASE("lineage: timelines of an earlier release keep their place among ours") {
