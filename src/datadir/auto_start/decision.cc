@@ -153,7 +153,7 @@ Decision decide_forced(const LocalState& local, const Contacts& contacts) {
 bool may_be_incarnation(const LocalState& local, const Contact& contact) {
   if (!contact.answer.ok() || contact.answer->token_digest != local.token_digest) return false;
   const Report& report = *contact.answer;
-  if (is_restored_alone(report) && report.proposed_cluster_id == local.cluster_id) return false;  // It will join us.
+  if (is_restored_alone(report) && report.proposed_cluster_id == local.cluster_id) return false;  // It waits for us.
   // A restored or forced log names only the members that have joined since, but the next restore may be on any founder.
   const bool may_follow_us = !contact.founder_name.empty() && local.term >= raft::kRestoredTermMin;
   return may_follow_us || is_peer_in_log(local, contact);
@@ -217,12 +217,17 @@ std::optional<Decision> avoid_sibling(const LocalState& local, const Contacts& c
 
 std::optional<Decision> avoid_other_incarnation(const LocalState& local, const Contacts& contacts,
                                                 const Responders& same_cluster) {
+  std::optional<Decision> undecided;
   for (const Contact* contact : contenders(local, contacts, same_cluster)) {
-    if (std::optional<std::string> reason = find_later_incarnation(local, *contact)) {
+    std::optional<std::string> reason = find_later_incarnation(local, *contact);
+    if (!reason) continue;
+    if (!is_restored_alone(*contact->answer) || is_peer_in_log(local, *contact)) {
       return exclude(VolumeState::kSuperseded, std::move(*reason));
     }
+    // It gives way once it sees this member (outranks_unstarted_restore), unless it has already decided to run.
+    undecided = wait_for("waiting for " + label(*contact) + ", which was restored, to give way", "see that member's log");
   }
-  return avoid_sibling(local, contacts, same_cluster);
+  return undecided ? undecided : avoid_sibling(local, contacts, same_cluster);
 }
 
 // Members that were restored together agree on a cluster id before they run (incarnation.h).
@@ -241,6 +246,16 @@ Decision decide_restored(const LocalState& local, const Contacts& contacts, cons
                   "or, to join a cluster that runs already, move this data directory away");
 }
 
+// Whether `report` is of a restored or forced cluster that can take writes without this address. Our restore may lack those
+// writes, and nothing shows that it is meant to replace that cluster. The answer is the same while that cluster restarts.
+bool outranks_unstarted_restore(const LocalState& local, const Report& report) {
+  const Lineage& other = report.lineage;
+  if ((report.state != State::kRunning && !other.has_begun()) || lists_address(report, local)) return false;
+  const bool is_alone = std::ranges::all_of(report.members, [&](const auto& member) { return member.id == report.id; });
+  const bool is_kin = are_related(other, local.lineage) || have_same_source(other, local.lineage);
+  return other.source != 0 ? is_alone || is_kin : other.chain.size() > 1 && is_kin;
+}
+
 // Operators are used to restoring on every member. That gives several clusters of one, of which only the one with the lowest
 // name may run. It waits until the others say that they will join it. nullopt: this member may run.
 std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, const Contacts& contacts) {
@@ -254,7 +269,9 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
   for (const Contact& contact : contacts) {
     if (share_url(contact.urls, local.peer_urls)) continue;
     all_answered = all_answered && contact.answer.ok();
-    if (!contact.answer.ok() && contact.was_restored_alone) {
+    const std::optional<Report>& last = contact.last_report;
+    if (!contact.answer.ok() && last && last->id != local.id && last->token_digest == local.token_digest &&
+        (is_restored_alone(*last) || outranks_unstarted_restore(local, *last))) {
       return wait_for("no answer from " + label(contact) + ", which was restored too and may be starting",
                       "start that member; if it is gone for good, restart this one");
     }
@@ -263,20 +280,16 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     if (report.state == State::kRunning && has_our_source(report) && !lists_address(report, local)) {
       return exclude(VolumeState::kDamaged, label(contact) + " runs a cluster that was restored from the same state");
     }
-    // A cluster that does not list this address would never learn that this restore is to replace it.
-    const bool would_serve_on =
-        has_leader(&contact) && are_related(report.lineage, local.lineage) && !lists_address(report, local);
-    if (report.state == State::kRunning && report.lineage.source != 0 && (report.members.size() == 1 || would_serve_on)) {
-      if (!has_leader(&contact)) return other_state(contact);
-      // If this log only waited, it would take over, without the other's writes, as soon as that cluster restarts.
-      return yield_to_running_cluster(other_state(contact).reason);
+    if (outranks_unstarted_restore(local, report)) {
+      // If this log only waited, it would take over, without the other's writes, once both are restarted.
+      if (has_leader(&contact)) return yield_to_running_cluster(other_state(contact).reason);
+      Decision out = wait_for("waiting for " + label(contact) + ", which may have writes that this restore lacks, to serve",
+                              "see that member's log; to use this restore instead, move the data directories of that cluster "
+                              "away, and restart its members");
+      out.cluster_id = report.cluster_id;
+      return out;
     }
-    if (report.state == State::kHasData && has_our_source(report) && report.lineage.has_begun() &&
-        !lists_address(report, local)) {
-      return wait_for("waiting for " + label(contact) + ", which has run on the same restored state, to start",
-                      "see that member's log, or move its data directory away");
-    }
-    if (!contact.was_restored_alone) continue;
+    if (report.id == local.id || !is_restored_alone(report)) continue;
     if (!has_our_source(report)) return other_state(contact);
     if (report.name < (first != nullptr ? first->answer->name : local.name)) first = &contact;
     if (report.proposed_cluster_id != local.cluster_id) undecided = &contact;

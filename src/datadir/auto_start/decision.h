@@ -51,7 +51,7 @@ struct Contact {
   std::string founder_name;  // empty: not a founder
   std::vector<std::string> urls;
   base::Result<Report> answer = base::Status(base::Code::kUnavailable, "not asked yet");
-  bool was_restored_alone = false;  // by its latest answer, which may be an earlier round's
+  std::optional<Report> last_report = std::nullopt;  // its latest answer, which may be an earlier round's
 };
 
 struct Decision {
@@ -70,7 +70,7 @@ struct Decision {
   Action action = Action::kWait;
   std::string reason, remedy;
   Bootstrap bootstrap;
-  uint64_t cluster_id = 0;  // kWait: the cluster that this member agrees to found; 0: none
+  uint64_t cluster_id = 0;  // kWait: the cluster that this member agrees to found, or lets start first; 0: none
   std::vector<std::string> urls;
   VolumeState volume = VolumeState::kEmpty;
 };

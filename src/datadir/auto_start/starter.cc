@@ -219,7 +219,7 @@ void Starter::on_report(size_t contact, Result<Report> answer) {
   if (answer.ok() && (answer->state == Report::State::kPlain || answer->token_digest == local_.token_digest)) {
     for (const cluster::Member& member : answer->members) add_contact(member.peer_urls);
   }
-  if (answer.ok()) contacts_[contact].was_restored_alone = answer->id != local_.id && is_restored_alone(*answer);
+  if (answer.ok()) contacts_[contact].last_report = *answer;
   contacts_[contact].answer = std::move(answer);
   if (--reports_pending_ == 0) step();
 }

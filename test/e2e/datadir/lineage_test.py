@@ -173,6 +173,24 @@ class Auto(LineageCase):
             wait_for_line(second.launch(), "waiting to start")
             self.assertEqual(contents(first.start()), {b"key": b"acknowledged"})
 
+    def test_an_unstarted_restore_does_not_take_over_at_a_restart(self):
+        with Cluster(AUTO, size=2) as cluster:
+            first, second = cluster.members
+            cluster.put("key", "saved")
+            saved = self.save(first)
+            wipe(first, second)
+            self.restore_alone(first, saved)
+            self.restore_alone(second, self.save(first.start()))
+            cluster.put("key", "acknowledged", at=first)
+            first.stop()
+            second.flags.append("--election-timeout=30000")  # It listens for twice as long.
+            wait_for_line(second.launch(), "listening for other restored members")
+            first.launch()
+            wait_until("one gives way", lambda: any("is superseded" in member.log.text() for member in cluster.members))
+            self.assertIn("is superseded", second.log.text())
+            wait_for_line(first, harness.READY)
+            self.assertEqual(contents(first), {b"key": b"acknowledged"})
+
     def check_restores_meet(self, is_same_state, has_grown):
         """Two members are restored and take writes while they cannot reach each other. `has_grown`: m1 is joined by m2."""
         relay = Relay(0)

@@ -314,8 +314,36 @@ TEST_CASE("auto start: a restore of a restored cluster does not serve unnoticed 
   round.local.is_restored_alone = true;
   CHECK(decide(round.local, round.contacts).action == Action::kExclude);
   parent.leader = base::kNoNode;
-  CHECK(decide(round.local, round.contacts).action == Action::kRun);
+  CHECK(decide(round.local, round.contacts).action == Action::kWait);
   CHECK_FALSE(find_serving_relative(round.local, round.contacts[1]));
+}
+
+TEST_CASE("auto start: an unstarted restore does not take over from a cluster that restarts") {
+  const Lineage unstarted{0, true, 8, 9, {1, 2}};
+  for (const uint64_t source : {7u, 0u}) {  // that cluster was restored, or forced
+    CAPTURE(source);
+    const Lineage restarting{2, false, 7, source, {1, 2}};
+    Round round;
+    Report& other = round.has_twin(2, 0);
+    other.state = State::kHasData;
+    other.leader = base::kNoNode;
+    other.members.clear();
+
+    round.local.lineage = restarting;
+    other.lineage = unstarted;
+    other.proposed_cluster_id = 0;
+    CHECK(decide(round.local, round.contacts).action == Action::kWait);
+    other.proposed_cluster_id = round.local.cluster_id;
+    CHECK(decide(round.local, round.contacts).action == Action::kRun);
+
+    std::swap(round.local.lineage, other.lineage);
+    round.local.is_restored_alone = true;
+    CHECK(decide(round.local, round.contacts).action == Action::kWait);
+    CHECK(decide(round.local, round.contacts).cluster_id == other.cluster_id);
+    round.contacts[1].last_report = other;
+    round.time_out(2);
+    CHECK(decide(round.local, round.contacts).action == Action::kWait);
+  }
 }
 
 TEST_CASE("auto start: a late founder writes the same first entries as the first one") {
