@@ -56,6 +56,10 @@ std::string byte_list(std::string_view bytes) {
   return out + "]";
 }
 
+std::string unfinished_path(const std::string& target, bool target_exists) {
+  return (target_exists ? target + "/member" : target) + std::string(kUnfinishedSuffix);
+}
+
 // Directories that are renamed into place on success and removed otherwise. A target that exists may be a mount point, which a
 // rename cannot replace: its contents are built in a subdirectory and moved up.
 class Unfinished {
@@ -94,7 +98,7 @@ class Unfinished {
   Result<std::string> make(const std::string& final_name) {
     const Result<bool> exists = io::exists(disk_, final_name);
     if (!exists.ok()) return exists.status();
-    Result<std::string> path = make_in_place((*exists ? final_name + "/member" : final_name) + std::string(kUnfinishedSuffix));
+    Result<std::string> path = make_in_place(unfinished_path(final_name, *exists));
     if (path.ok()) renames_.emplace_back(*path, final_name);
     return path;
   }
@@ -289,14 +293,14 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
 }
 
 // Only Go etcd needs the database, so it must not take the room that the restore or the first start needs.
-Status write_database_if_room(io::Disk& disk, const std::string& member_dir) {
+Status write_database_if_room(io::Disk& disk, const std::string& member_dir, const Progress& progress) {
   const Result<std::unique_ptr<storage::LevelDbEngine>> opened = storage::LevelDbEngine::open(disk, member_dir + "/store");
   if (!opened.ok()) return opened.status();
   storage::Engine& engine = **opened;
   const storage::View view({}, engine, engine.snapshot());
   storage::bolt::Writer writer(view);
   const std::string path = io::join(member_dir + "/snap", kDatabaseName);
-  const Status written = write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), nullptr);
+  const Status written = write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), progress);
   if (!written.ok() && written.code() != Code::kResourceExhausted) return written;
   if (written.ok()) {
     const Result<uint64_t> free_bytes = disk.free_bytes(member_dir);
@@ -441,6 +445,14 @@ Status check_target(io::Disk& disk, const RestoreOptions& options) {
   return {};
 }
 
+// Reports a phase as the percentages from `first` to `last` of the whole.
+Progress phase_of(const Progress& whole, uint64_t first, uint64_t last) {
+  if (!whole) return nullptr;
+  return [&whole, first, last](uint64_t done, uint64_t total) {
+    whole(total == 0 ? first : first + (last - first) * done / total, 100);
+  };
+}
+
 // Checks the digest and the file format before anything is created.
 Status check_file(io::Disk& disk, const RestoreOptions& options, const Progress& progress) {
   Result<std::unique_ptr<io::File>> file = open_locked(disk, options.snapshot_path, io::OpenMode::kRead, options.wait);
@@ -465,8 +477,10 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
                            {"initial-memory-map-size", options.initial_memory_map_bytes}});
   };
   tell("restoring snapshot");
+  const uint64_t import_percent = !options.store_dir.empty() ? 0 : options.leaves_database ? 50 : 100;
+  const Progress importing = phase_of(progress, 0, import_percent), exporting = phase_of(progress, import_percent, 100);
   if (options.store_dir.empty()) {
-    if (Status checked = check_file(disk, options, progress); !checked.ok()) return checked;
+    if (Status checked = check_file(disk, options, importing); !checked.ok()) return checked;
   }
 
   // The copy keeps the directory from counting as empty if the restore fails.
@@ -490,12 +504,13 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   Status status = options.store_dir.empty() ? io::make_dirs(disk, store) : disk.rename(options.store_dir, store);
   if (status.ok()) status = io::make_dirs(disk, *member_dir + "/snap");  // makes the name of the store durable, too
   OldCluster old;
-  if (status.ok()) status = write_store(disk, store, options, progress, *cluster, &old, &v2_json);
+  if (status.ok()) status = write_store(disk, store, options, importing, *cluster, &old, &v2_json);
   if (status.ok()) {
     status = write_log(disk, *wal_dir, *member_dir + "/snap", *cluster, unused_term(old.term), std::move(v2_json));
   }
-  if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir);
+  if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir, exporting);
   if (status.ok()) status = unfinished.finish();
+  if (status.ok() && progress) progress(100, 100);
   if (status.ok()) tell("restored snapshot");
   return status;
 }
@@ -503,6 +518,11 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
 std::string place_in_member(const std::string& data_dir, const std::string& wal_dir) {
   const std::string member = whole_path(data_dir + "/member") + "/", log = whole_path(wal_dir);
   return log.starts_with(member) ? log.substr(member.size()) : "";
+}
+
+std::vector<std::string> unfinished_log_places(const std::string& data_dir, const std::string& wal_dir) {
+  const std::string log = base::clean_path(wal_dir);
+  return {unfinished_path(log, false), unfinished_path(log, true), unfinished_path(io::join(data_dir, "member"), true)};
 }
 
 bool has_several_members(const RestoreOptions& options) {

@@ -14,7 +14,7 @@ using base::Result;
 using base::Status;
 
 Status with_outcome(const Status& failure, const char* outcome) {
-  return Status(failure.code(), "cannot put the restored data in place: " + std::string(failure.text()) + "; " + outcome);
+  return Status(Code::kInternal, "cannot put the restored data in place: " + std::string(failure.text()) + "; " + outcome);
 }
 
 class Swap {
@@ -30,34 +30,51 @@ class Swap {
 
   // kUnimplemented: the file system cannot exchange, and nothing has changed. The restore first takes the name that the old
   // member is to have, because the next restore deletes what it finds under the staging name.
-  Status exchange(io::RealDisk& disk) {
-    const Result<std::string> aside = set_aside(disk, staged_, member_);
+  Status run_exchange(const Exchange& exchange) {
+    const Result<std::string> aside = set_aside(disk_, staged_, member_);
     if (!aside.ok()) return withdraw(aside.status());
-    if (const Status exchanged = disk.exchange(*aside, member_); !exchanged.ok()) {
-      const Status back = disk.rename(*aside, staged_);
+    if (const Status exchanged = exchange(*aside, member_); !exchanged.ok()) {
+      const Status back = disk_.rename(*aside, staged_);
       return back.ok() && exchanged.code() == Code::kUnimplemented ? exchanged : withdraw(back.ok() ? exchanged : back);
     }
     base::log::warn("set the old data aside", {{"path", *aside}});
-    return disk.sync_dir(data_dir_);
+    return disk_.sync_dir(data_dir_);
   }
 
+  // kUnimplemented: a part of the member is on another device, and nothing has changed.
   Status run_behind_barrier() {
     // What an earlier swap has left, if its barrier was deleted, must not pass for part of this one.
     Status done = io::remove_tree(disk_, restored_);
     if (done.ok()) done = set_replaced_aside();
+    if (done.ok()) done = disk_.sync_dir(data_dir_);
     if (!done.ok()) return withdraw(done);
     done = io::make_dirs(disk_, barrier_);
     if (done.ok()) done = io::make_dirs(disk_, member_);  // a separate log is set aside under its number
     if (done.ok()) done = move(member_, replaced_);
     if (done.ok()) done = disk_.stat(barrier_).status();  // a link may have hidden that the log is in the member directory
     if (done.ok()) done = disk_.rename(staged_, restored_);
-    if (!done.ok()) return undo().ok() ? withdraw(done) : with_outcome(done, "the member's next start puts the old data back");
+    if (!done.ok()) {
+      if (!undo().ok()) return with_outcome(done, "the member's next start puts the old data back");
+      return done.code() == Code::kUnimplemented && !has_separate_log() ? done : withdraw(done);
+    }
     done = finish();
     return done.ok() ? done : with_outcome(done, "the member's next start finishes the restore");
   }
 
+  // Links are set aside as links, so nothing moves between devices.
+  Status run_two_renames() {
+    const Result<std::string> aside = set_aside(disk_, member_);
+    if (aside.ok()) base::log::warn("set the old data aside", {{"path", *aside}});
+    const Status done = aside.ok() ? disk_.rename(staged_, member_) : aside.status();
+    if (done.ok()) return disk_.sync_dir(data_dir_);
+    const bool is_back = disk_.stat(member_).ok() || disk_.rename(newest_set_aside(disk_, member_), member_).ok();
+    return is_back && disk_.sync_dir(data_dir_).ok() ? withdraw(done) : with_outcome(done, "run the restore again");
+  }
+
   Status settle() {
-    // Opening the data directory reports why it cannot be examined.
+    // A restore may have been killed between its exchange and the sync. A power cut must not undo that once the member runs.
+    // Opening the data directory reports why it cannot be written or examined.
+    if (!newest_set_aside(disk_, member_).empty()) (void)disk_.sync_dir(data_dir_);
     if (!disk_.stat(barrier_).ok()) return {};
     const Result<bool> is_decided = io::exists(disk_, restored_);
     if (!is_decided.ok()) return is_decided.status();
@@ -89,6 +106,10 @@ class Swap {
   }
 
   Status remove_barrier() {
+    // An earlier process may have ended between a rename and its sync.
+    for (const std::string& dir : {data_dir_, member_, log_}) {
+      if (Status synced = disk_.sync_dir(dir); !synced.ok() && synced.code() != Code::kNotFound) return synced;
+    }
     const Status removed = io::remove_tree(disk_, barrier_);
     return removed.ok() ? disk_.sync_dir(log_) : removed;
   }
@@ -141,23 +162,37 @@ class Swap {
   io::Disk& disk_;
   const std::string data_dir_, member_, place_of_log_, log_;
   const std::string staged_ = member_ + std::string(kUnfinishedSuffix), staged_log_ = io::join(log_, kStagedLogName);
-  const std::string replaced_ = member_ + ".replaced", restored_ = member_ + ".restored";
+  const std::string replaced_ = member_ + kSetAsideInfix + "old", restored_ = member_ + kSetAsideInfix + "new";
   const std::string barrier_ = io::join(log_, kLogBarrierName);
 };
 
 }  // namespace
 
-Status swap_in_staged_restore(const cluster::Config& config, io::RealDisk& disk) {
+Status swap_in_staged_restore(const cluster::Config& config, io::Disk& disk, const Exchange& exchange) {
   Swap swap(config, disk);
-  if (!swap.has_separate_log()) {
-    if (Status exchanged = swap.exchange(disk); exchanged.code() != Code::kUnimplemented) return exchanged;
+  Status done = swap.has_separate_log() ? swap.run_behind_barrier() : swap.run_exchange(exchange);
+  if (done.code() == Code::kUnimplemented) done = swap.run_behind_barrier();
+  if (done.code() == Code::kUnimplemented) done = swap.run_two_renames();
+  if (!done.ok()) return done;
+  // A restore that this one has replaced must not be blamed for a log that is lost later.
+  for (const std::string& path : unfinished_log_places(config.data_dir, config.effective_wal_dir())) {
+    if (disk.stat(path).ok()) (void)set_aside(disk, path);
   }
-  return swap.run_behind_barrier();
+  return {};
 }
 
 Status settle_interrupted_restore(const cluster::Config& config, io::Disk& disk) {
   const Status settled = Swap(config, disk).settle();
   return settled.ok() ? settled : settled.with_context("cannot clean up after an interrupted restore");
+}
+
+Status refuse_half_placed_restore(const cluster::Config& config, io::Disk& disk) {
+  for (const std::string& path : unfinished_log_places(config.data_dir, config.effective_wal_dir())) {
+    if (!disk.stat(path).ok()) continue;
+    return Status(Code::kFailedPrecondition, "a restore into " + config.data_dir + " has not finished, and its log is in " +
+                                                 path + "; move " + config.member_dir() + " away, and run it again");
+  }
+  return {};
 }
 
 Status refuse_unfinished_restore(const cluster::Config& config, io::Disk& disk) {
