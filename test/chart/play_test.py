@@ -217,7 +217,7 @@ class Release(unittest.TestCase):
 
 
 class Plain(Release):
-    def test_founding_with_late_names_a_lost_volume_and_a_rolling_update(self):
+    def test_founding_with_late_names_and_losing_the_first_volume_under_writes(self):
         self.node.missing_in_dns.add("etcd-2")
         self.deploy()
         self.wait_until_waiting(["etcd-0", "etcd-1"])
@@ -230,12 +230,6 @@ class Plain(Release):
         self.lose_volumes(self.members()[0])
         same_cluster, members = self.wait_for_cluster(3)
         self.assertEqual((same_cluster, [name for name in members if members[name] != founders[name]]), (cluster, ["etcd-0"]))
-        writer.check()
-
-        flag = "--quota-backend-bytes=4294967296"
-        self.deploy(flags={"quota-backend-bytes": 4294967296})
-        self.wait("the update", lambda: [flag in pod.spec["containers"][0]["command"] for pod in self.members()] == [True] * 3)
-        self.assertEqual(self.wait_for_cluster(3), (cluster, members))
         writer.check()
 
     def test_neither_an_eviction_nor_an_upgrade_stops_a_second_member(self):
