@@ -1,10 +1,10 @@
 #include "member/lineage_keeper.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/gather.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "datadir/auto_start/protocol.h"
@@ -136,38 +136,32 @@ void LineageKeeper::schedule_round() {
 }
 
 void LineageKeeper::ask_members() {
-  struct Round {
-    Answers answers;
-    size_t pending = 1;
+  using Response = base::Result<peer::Answer>;
+  const std::vector<cluster::Member> others = cluster::other_members(membership_);
+  const auto ask = [this](const cluster::Member& member, const base::Reply<Response>& reply) {
+    peer::Question question;
+    question.target = kLineagePage;
+    environment_.members->ask(member, std::move(question), kLineageTimeout, reply);
   };
-  const auto round = std::make_shared<Round>();
-  const auto count_down = [this, round, own_revision = parts_.revision()] {
-    if (--round->pending > 0 || parts_.consensus.stopping()) return;
+  base::gather<Response>(others, ask, [this, others, own_revision = parts_.revision()](const std::vector<Response>& responses) {
+    if (parts_.consensus.stopping()) return;
+    Answers answers;
+    for (size_t i = 0; i < others.size(); ++i) {
+      if (!responses[i].ok() || responses[i]->status != 200) continue;
+      const std::string_view body = responses[i]->body;
+      const size_t blank = body.find(' ');
+      const std::optional<uint64_t> revision = base::parse_hex(body.substr(0, blank));
+      if (!revision || blank == std::string_view::npos) continue;
+      answers[others[i].id] = {static_cast<int64_t>(*revision), datadir::parse_lineage(body.substr(blank + 1))};
+    }
     // Rows are put only between entries, and not into a store that is being replaced.
     if (!parts_.consensus.is_mid_entry() && !parts_.consensus.installing()) {
-      if (!lineage_.is_known()) adopt_or_draw(round->answers);
-      if (replace_) judge_replacement(round->answers, own_revision);
+      if (!lineage_.is_known()) adopt_or_draw(answers);
+      if (replace_) judge_replacement(answers, own_revision);
     }
     is_round_due_ = false;
     schedule_round();
-  };
-  peer::Question question;
-  question.target = kLineagePage;
-  for (const auto& [id, member] : membership_.members()) {
-    if (id == membership_.self()) continue;
-    ++round->pending;
-    const auto on_answer = [round, count_down, from = id](const base::Result<peer::Answer>& answer) {
-      const std::string_view body = answer.ok() && answer->status == 200 ? answer->body : std::string_view();
-      const size_t blank = body.find(' ');
-      const std::optional<uint64_t> revision = base::parse_hex(body.substr(0, blank));
-      if (revision && blank != std::string_view::npos) {
-        round->answers[from] = {static_cast<int64_t>(*revision), datadir::parse_lineage(body.substr(blank + 1))};
-      }
-      count_down();
-    };
-    environment_.members->ask(member, question, kLineageTimeout, on_answer);
-  }
-  count_down();
+  });
 }
 
 void LineageKeeper::adopt_or_draw(const Answers& answers) {
