@@ -6,7 +6,9 @@
 
 #include "client/client.h"
 #include "rpc/server.h"
+#include "sim/harness/sim_loop.h"
 #include "unit/rpc/awaited.h"
+#include "wire/etcd_errors.h"
 
 namespace client {
 namespace {
@@ -61,12 +63,6 @@ TEST_CASE("lease keeper: a renewal counts from when it was sent") {
   (void)rpc_test::wait_for(loop, stop_lease_server(&server));
 }
 
-struct SteppedClock final : base::Clock {
-  base::Instant now() const override { return time; }
-  int64_t unix_ns() const override { return 1; }
-  base::Instant time = base::RealClock().now();
-};
-
 asio::awaitable<base::Status> answer_renewal(std::shared_ptr<rpc::ServerStream> stream) {
   (void)co_await stream->read();
   etcdserverpb::LeaseKeepAliveResponse response;
@@ -85,14 +81,14 @@ TEST_CASE("lease keeper: repetitions do not queue up while there is no connectio
     return answer_renewal(std::move(stream));
   });
   REQUIRE(server.listen_tcp("127.0.0.1", 0, {}).ok());
-  SteppedClock clock;
+  sim::SimClock clock(server_clock.now());
   ClientConfig config;
   config.endpoints = {"127.0.0.1:" + std::to_string(server.local_port())};
   const auto client = Client::open(loop, clock, config);
   REQUIRE(client.ok());
   LeaseKeeper keeper(**client, loop, clock, 7);
   keeper.start(std::nullopt, [](const etcdserverpb::LeaseKeepAliveResponse&) { return false; });
-  clock.time += std::chrono::seconds(1);
+  clock.advance(std::chrono::seconds(1));
   loop.run_for(std::chrono::milliseconds(600));  // The keeper checks once, and the server does not run yet.
   rpc_test::run_until(loop, [&] {
     server_loop.poll();
@@ -100,6 +96,48 @@ TEST_CASE("lease keeper: repetitions do not queue up while there is no connectio
   });
   CHECK(streams == 1);
   (void)rpc_test::wait_for(server_loop, stop_lease_server(&server));
+}
+
+asio::awaitable<base::Status> refuse_renewal_token(std::shared_ptr<rpc::ServerStream> stream) {
+  (void)co_await stream->read();
+  co_return base::Status(base::Code::kUnauthenticated, std::string(wire::etcd_errors::kInvalidToken.text));
+}
+
+TEST_CASE("lease keeper: no renewal is sent while the token is being replaced") {
+  asio::io_context loop{1};
+  const base::RealClock clock;
+  rpc::Server server(loop, {}, clock, {});
+  etcdserverpb::AuthenticateResponse login;
+  login.set_token("token");
+  int refusals = 0;
+  bool has_new_token = false;
+  rpc::UnaryCall second_login;
+  server.add_unary("/etcdserverpb.Auth/Authenticate", [&](rpc::UnaryCall call) {
+    if (refusals == 0) return call.finish(login.SerializeAsString());
+    second_login = std::move(call);
+  });
+  server.add_stream("/etcdserverpb.Lease/LeaseKeepAlive", [&](std::shared_ptr<rpc::ServerStream> stream) {
+    if (has_new_token) return answer_renewal(std::move(stream));
+    ++refusals;
+    return refuse_renewal_token(std::move(stream));
+  });
+  REQUIRE(server.listen_tcp("127.0.0.1", 0, {}).ok());
+  ClientConfig config;
+  config.endpoints = {"127.0.0.1:" + std::to_string(server.local_port())};
+  config.user = config.password = "root";
+  config.dial_timeout = rpc_test::kPatience;
+  const auto client = Client::open(loop, clock, config);
+  REQUIRE(client.ok());
+  const sim::SimClock stopped_clock;  // Only the refusal makes another renewal due.
+  LeaseKeeper keeper(**client, loop, stopped_clock, 7);
+  keeper.start(std::nullopt, [](const etcdserverpb::LeaseKeepAliveResponse&) { return false; });
+  rpc_test::run_until(loop, [&] { return static_cast<bool>(second_login); });
+  loop.run_for(std::chrono::milliseconds(600));  // The keeper checks once.
+  CHECK(refusals == 1);
+  has_new_token = true;
+  second_login.finish(login.SerializeAsString());
+  rpc_test::run_until(loop, [&] { return keeper.stopped(); });
+  (void)rpc_test::wait_for(loop, stop_lease_server(&server));
 }
 
 }  // namespace
