@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """etcdctl behind a load balancer that resets streams, or that is slow to connect."""
 
-import time
 import unittest
 
 import harness
@@ -47,9 +46,11 @@ class ConnectionFaults(unittest.TestCase):
             relay.cut()
             for command in "user passwd root --interactive=false", "put k after":  # The first invalidates the token.
                 member.ctl("--user=root:secret", *command.split(), stdin="secret\n")
-            relay.on_request_data = lambda link, stream, payload: b"secret" in payload and time.sleep(3.2)
+            # Every login takes longer than the dial timeout, so repeating it with the same limit does not help.
+            slow_login = relay.add_latency(b"secret", seconds=3.2)
             relay.heal()
             self.assertTrue(watch.output.wait_for("after", 60), watch.output.text())
+            self.assertTrue(slow_login.is_set())
 
     def test_a_handshake_may_take_longer_than_the_dial_timeout(self):
         with FaultyRelay(self.member, handshake_seconds=2.5) as relay:

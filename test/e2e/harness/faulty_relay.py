@@ -159,6 +159,18 @@ class FaultyRelay:
         self.on_request_data = catch
         return deliver
 
+    def add_latency(self, marker, seconds):
+        """Each request that contains `marker` arrives `seconds` late, and nothing on its connection overtakes it. Returns an
+        event that the first such request sets."""
+        caught = threading.Event()
+
+        def catch(link, stream, payload):
+            if marker in payload:
+                caught.set()
+                self.closed.wait(seconds)
+        self.on_request_data = catch
+        return caught
+
     def delay_response(self, marker):
         """Keeps back the response to the next request that contains `marker`, while other streams go on. Returns a function
         that delivers it. REQUIRES: the connection has carried responses, so that this one adds nothing to the HPACK table."""
