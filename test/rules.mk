@@ -50,7 +50,10 @@ MUTANTS_CHECKED := $(OUT)/obj/mutants-checked
 # --- running them ---
 REFERENCE ?= build/reference
 TEXT_TESTS := test/tidy/tidy test/tidy/canary test/torture/history_test.py
-MODULE_TESTS := $(UNIT_MODULES:%=$(OUT)/test/unit_%) $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
+# The slowest programs start first, so that no core is idle while the last one runs.
+SLOW_MODULES := storage backup datadir
+MODULE_TESTS := $(patsubst %,$(OUT)/test/unit_%,$(SLOW_MODULES) $(filter-out $(SLOW_MODULES),$(UNIT_MODULES))) \
+  $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
 UNIT_PROGRAMS := $(SIM) $(MODULE_TESTS) $(DAMAGE)
 SHORT_SIM := "$(SIM) '-tc=cluster: every promise*'"
 # The stalled disk is a preloaded library, which a sanitizer does not allow.
