@@ -79,13 +79,13 @@ TEST_CASE("data dir check: sound directories of both kinds, unchanged by looking
     CHECK(all(report.facts).find("keys: 40 rows, revision 41") != std::string::npos);
     return;
   }
-  const auto before = files_of(disk, kDataDir);
+  const auto before = blocks_of(disk, kDataDir);
   const DataDirReport report = check(disk);
   CHECK(all(report.problems).empty());
   CHECK(all(report.facts).find("keys: 40 rows, revision 41, compacted") != std::string::npos);
   CHECK(all(report.facts).find("log /data/member/wal: snapshot 1,") != std::string::npos);
   CHECK(all(report.facts).find("members: 1, removed 0") != std::string::npos);
-  CHECK(files_of(disk, kDataDir) == before);
+  CHECK(blocks_of(disk, kDataDir) == before);
 }
 
 TEST_CASE("data dir check: what cannot be looked at") {
@@ -160,11 +160,11 @@ TEST_CASE("data dir check: damaged files are named") {
     CHECK(all(check(disk).problems).empty());
     const std::string path = only_file(disk, row.dir, row.ending);
     disk.damage_for_test(path, static_cast<uint64_t>(static_cast<double>(disk.stat(path)->size_bytes) * row.part), 4);
-    const auto before = files_of(disk, kDataDir);
+    const auto before = blocks_of(disk, kDataDir);
     const std::string problems = all(check(disk).problems);
     CAPTURE(problems);
     CHECK(problems.find(row.ending == std::string("CURRENT") ? "/data/member/store" : path) != std::string::npos);
-    CHECK(files_of(disk, kDataDir) == before);
+    CHECK(blocks_of(disk, kDataDir) == before);
   }
 }
 

@@ -109,12 +109,12 @@ TEST_CASE("data dir: a log that does not match the store is rejected before any 
       io::MemDisk disk;
       make_ours(disk, content(), kThree);
       row.damage(disk);
-      const auto before = files_of(disk, kDataDir);
+      const auto before = blocks_of(disk, kDataDir);
       const Status started = start(disk, forced).status();
       CHECK(started.code() == Code::kDataLoss);
       CAPTURE(started.to_string());
       CHECK(started.text().find(forced && row.forced_text != nullptr ? row.forced_text : row.text) != std::string_view::npos);
-      CHECK(files_of(disk, kDataDir) == before);
+      CHECK(blocks_of(disk, kDataDir) == before);
     }
   }
 }
@@ -136,10 +136,10 @@ TEST_CASE("data dir: an unfinished copy of the log is refused unless a flag acce
   make_ours(disk, content(), kThree);
   append(disk, {put_entry(4, "acknowledged")});
   cut_last_record(disk);
-  const auto before = files_of(disk, kDataDir);
+  const auto before = blocks_of(disk, kDataDir);
   const Status refused = start(disk).status();
   CHECK(refused.text().find("the log in /data/member/wal ends in the middle of a record") != std::string_view::npos);
-  CHECK(files_of(disk, kDataDir) == before);
+  CHECK(blocks_of(disk, kDataDir) == before);
   CHECK(start(disk, true).ok());
 }
 
@@ -170,10 +170,10 @@ TEST_CASE("data dir: without the snap directory the store is rebuilt from a comp
   io::MemDisk restored;  // its log starts after a snapshot
   make_ours(restored, content(), kThree);
   REQUIRE(io::remove_tree(restored, folder).ok());
-  const auto files = files_of(restored, kDataDir);
+  const auto files = blocks_of(restored, kDataDir);
   const Status refused = start(restored).status();
   CHECK(refused.text().find("starts only after entry 3") != std::string_view::npos);
-  CHECK(files_of(restored, kDataDir) == files);
+  CHECK(blocks_of(restored, kDataDir) == files);
   REQUIRE(restored.make_dir(folder).ok());
   CHECK(start(restored).ok());
   CHECK_FALSE(restored.list(folder)->empty());  // else a copy may lack it

@@ -14,10 +14,10 @@ namespace stopped = datadir::stopped_data;
 datadir::DirectoryState classified(io::Disk& disk, const base::Status& open_error = {}) {
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = stopped::kDataDir;
-  const auto files = stopped::files_of(disk, stopped::kLogDir);
+  const auto files = stopped::blocks_of(disk, stopped::kLogDir);
   base::Result<datadir::DirectoryState> state = datadir::classify_directory(config, disk, nullptr, open_error);
   REQUIRE(state.ok());
-  CHECK((stopped::files_of(disk, stopped::kLogDir) == files));
+  CHECK((stopped::blocks_of(disk, stopped::kLogDir) == files));
   return std::move(*state);
 }
 

@@ -217,11 +217,11 @@ TEST_CASE("legacy store: what cannot be taken over is refused, and left as it wa
     CAPTURE(row.what);
     io::MemDisk disk;
     row.make(disk);
-    const auto before = files_of(disk, kDataDir);
+    const auto before = blocks_of(disk, kDataDir);
     const Status started = start_old(disk, row.neighbours_version).status();
     CAPTURE(started.to_string());
     CHECK(started.text().find(row.text) != std::string_view::npos);
-    CHECK(files_of(disk, kDataDir) == before);
+    CHECK(blocks_of(disk, kDataDir) == before);
   }
 }
 

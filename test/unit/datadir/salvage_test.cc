@@ -39,14 +39,14 @@ void put(Content& rows, int64_t revision, const std::string& key, size_t bytes, 
 }
 
 SalvageReport salvage(io::Disk& disk, bool with_older = false) {
-  const auto before = files_of(disk, kDataDir);
+  const auto before = blocks_of(disk, kDataDir);
   Result<std::unique_ptr<Salvage>> opened = Salvage::open(disk, kDataDir, nullptr);
   REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
   const base::Status surveyed = (*opened)->survey(nullptr);
   REQUIRE_MESSAGE(surveyed.ok(), surveyed.to_string());
   const base::Status saved = (*opened)->save(kOut, with_older, nullptr);
   REQUIRE_MESSAGE(saved.ok(), saved.to_string());
-  CHECK(files_of(disk, kDataDir) == before);
+  CHECK(blocks_of(disk, kDataDir) == before);
   const auto status = datadir::snapshot_file_status(disk, kOut);
   REQUIRE_MESSAGE(status.ok(), status.status().to_string());
   CHECK(status->keys == (*opened)->report().keys);

@@ -122,9 +122,9 @@ inline void make_database(io::Disk& disk, const Content& rows = content()) {
   write_file(disk, "/data/member/snap/db", database_of(rows));
 }
 
-// Every file below `dir` with its bytes.
-inline std::map<std::string, std::string> files_of(io::Disk& disk, const std::string& dir) {
-  std::map<std::string, std::string> out;
+// Every file below `dir`.
+inline std::vector<std::string> paths_below(io::Disk& disk, const std::string& dir) {
+  std::vector<std::string> paths;
   const base::Result<std::vector<std::string>> names = disk.list(dir);
   REQUIRE(names.ok());
   for (const std::string& name : *names) {
@@ -132,11 +132,33 @@ inline std::map<std::string, std::string> files_of(io::Disk& disk, const std::st
     const base::Result<io::FileInfo> info = disk.stat(path);
     REQUIRE(info.ok());
     if (info->is_dir) {
-      out.merge(files_of(disk, path));
+      for (const std::string& below : paths_below(disk, path)) paths.push_back(below);
     } else {
-      const base::Result<std::string> bytes = io::read_file(disk, path, size_t{1} << 30);
-      REQUIRE(bytes.ok());
-      out[path] = *bytes;
+      paths.push_back(path);
+    }
+  }
+  return paths;
+}
+
+// Every file below `dir` with its bytes.
+inline std::map<std::string, std::string> files_of(io::Disk& disk, const std::string& dir) {
+  std::map<std::string, std::string> out;
+  for (const std::string& path : paths_below(disk, dir)) out[path] = io::read_file(disk, path, size_t{1} << 30).value();
+  return out;
+}
+
+// The same for comparisons, as blocks by offset. Whole blocks of zeros, which make up most of a WAL segment, are left out. The
+// last block is always short, if need be empty, and so shows the size.
+inline std::map<std::string, std::map<uint64_t, std::string>> blocks_of(io::Disk& disk, const std::string& dir) {
+  const std::string zeros(16u << 10, '\0');
+  std::map<std::string, std::map<uint64_t, std::string>> out;
+  for (const std::string& path : paths_below(disk, dir)) {
+    const auto file = disk.open(path, io::OpenMode::kRead);
+    REQUIRE(file.ok());
+    std::string block = zeros;
+    for (uint64_t at = 0; block.size() == zeros.size(); at += zeros.size()) {
+      block.resize((*file)->read_at(at, block.data(), block.size()).value());
+      if (block != zeros) out[path][at] = block;
     }
   }
   return out;

@@ -64,11 +64,11 @@ TEST_CASE("store head: an unusable store is rejected before any byte is changed"
         changed[{"meta", "term"}] = number(1);
         make_database(disk, changed);
       }
-      const auto before = files_of(disk, kDataDir);
+      const auto before = blocks_of(disk, kDataDir);
       const Status started = start_with_wal(disk);
       CHECK(started.ok() == row.text.empty());
       CHECK(started.text().find(row.text) != std::string_view::npos);
-      if (!started.ok()) CHECK(files_of(disk, kDataDir) == before);
+      if (!started.ok()) CHECK(blocks_of(disk, kDataDir) == before);
     }
   }
 }
@@ -98,12 +98,12 @@ TEST_CASE("store head: a store without its log does not bootstrap") {
     CHECK(refused.text().find("start without --wal-dir") != std::string_view::npos);
     // The flag is forgotten.
     REQUIRE(io::remove_tree(disk, kLogDir).ok());
-    const auto before = files_of(disk, kDataDir);
+    const auto before = blocks_of(disk, kDataDir);
     refused = start_with_wal(disk);
     CHECK(refused.code() == Code::kDataLoss);
     CHECK(refused.text().find("set --wal-dir if the log is in a separate directory") != std::string_view::npos);
     CHECK(refused.text().find("remove") == std::string_view::npos);
-    CHECK(files_of(disk, kDataDir) == before);
+    CHECK(blocks_of(disk, kDataDir) == before);
     // The flag is corrected.
     CHECK(start_with_wal(disk, "/log").ok());
   }
