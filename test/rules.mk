@@ -78,8 +78,9 @@ test: deps-test  ## install dependencies, build, and run all tests that need no 
 	@$(E2E_ENV) test/run $(TEXT_TESTS) $(UNIT_PROGRAMS) $(REPLAYS) $(E2E_TESTS) $(ZONES_SAMPLE) \
 	  $(if $(SAN),,$(STATIC_SAMPLE))
 test-programs: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS) $(BENCHES) $(MUTANTS_CHECKED) $(if $(SAN),,$(STATIC))
+# Three at a time for two cores, because the tests of sockets and timeouts mostly wait.
 check: $(SIM) $(MODULE_TESTS)  ## before each commit: tidy, unit and script tests, a short simulation
-	@$(SAN_ENV) SEEDS=$${SEEDS:-20} test/run $(TEXT_TESTS) $(SHORT_SIM) $(filter-out $(SIM),$^)
+	@$(SAN_ENV) SEEDS=$${SEEDS:-20} test/run -j 3 $(TEXT_TESTS) $(SHORT_SIM) $(filter-out $(SIM),$^)
 tidy:  ## the rules of the tree (includes, banned calls, dead files), and format and lint of new files
 	$(Q)test/tidy/tidy
 lint: deps-clang  ## clang-tidy over new files; takes minutes
