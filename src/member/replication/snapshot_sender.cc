@@ -17,14 +17,13 @@ using base::Status;
 class ExportBody final : public peer::SnapshotBody {
  public:
   ExportBody(base::Worker& helper, std::shared_ptr<DatabaseExport> database, std::function<void()> on_read)
-      : helper_(helper),
-        database_(std::move(database)),
-        on_read_(std::make_shared<std::function<void()>>(std::move(on_read))) {}
+      : helper_(helper), database_(std::move(database)), on_read_(std::move(on_read)) {}
 
   void open(std::function<void(Result<uint64_t>)> done) override { measure(helper_, database_, std::move(done)); }
   void next(Done done) override {
+    if (!on_read_ || !database_->more()) return produce(helper_, database_, std::move(done));
     produce(helper_, database_, [database = database_, on_read = on_read_, done = std::move(done)](Result<std::string> piece) {
-      if (*on_read && piece.ok() && !database->more()) std::exchange(*on_read, nullptr)();
+      if (piece.ok() && !database->more()) on_read();
       done(std::move(piece));
     });
   }
@@ -51,7 +50,7 @@ class ExportBody final : public peer::SnapshotBody {
 
   base::Worker& helper_;
   const Database database_;
-  const std::shared_ptr<std::function<void()>> on_read_;
+  const std::function<void()> on_read_;
 };
 
 }  // namespace
