@@ -10,6 +10,7 @@
 #include "base/no_wait.h"
 #include "base/text/split.h"
 #include "base/verify.h"
+#include "io/zeros.h"
 
 namespace io {
 
@@ -148,7 +149,7 @@ struct MemDisk::State {
       auto it = node.pages.find(number);
       const std::string_view part = bytes.substr(0, n);
       // Zeros over nothing stay nothing, so that a preallocated file costs no memory.
-      if (it != node.pages.end() || part.find_first_not_of('\0') != std::string_view::npos) {
+      if (it != node.pages.end() || !is_all_zeros(part)) {
         if (it == node.pages.end()) it = node.pages.try_emplace(number).first;
         std::memcpy(it->second.now.data() + at, part.data(), n);
         const size_t last = (at + n - 1) / kSectorBytes;

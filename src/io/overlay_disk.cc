@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "io/zeros.h"
+
 namespace io {
 
 using base::Code;
@@ -47,7 +49,7 @@ Status OverlayDisk::copy_up(const std::string& path) {
     if (*n == 0) break;
     const std::string_view bytes = std::string_view(piece).substr(0, *n);
     // A log is mostly zeros that wait to be written; those take no memory.
-    const bool has_content = bytes.find_first_not_of('\0') != std::string_view::npos;
+    const bool has_content = !is_all_zeros(bytes);
     if (has_content) done = (*to)->write_at(at, bytes);
     if (!done.ok()) return done;
     at += *n;

@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
+#include "io/zeros.h"
 #include "storage/proto.h"
 #include "storage/wal/record.h"
 #include "storage/wal/wal.h"
@@ -22,7 +23,7 @@ constexpr size_t kWindowBytes = 1 << 20;
 bool has_zero_sector(uint64_t offset, std::string_view bytes) {
   while (!bytes.empty()) {
     const size_t n = std::min<size_t>(bytes.size(), io::kSectorBytes - offset % io::kSectorBytes);
-    if (bytes.substr(0, n).find_first_not_of('\0') == std::string_view::npos) return true;
+    if (io::is_all_zeros(bytes.substr(0, n))) return true;
     bytes.remove_prefix(n);
     offset += n;
   }
@@ -284,13 +285,12 @@ Status LogReader::end_of_last(SegmentWindow& window, uint64_t skip, bool break_i
   }
   const Result<std::string_view> bytes = window.at(offset_, looked_at);
   if (!bytes.ok()) return bytes.status();
-  const size_t last_set = bytes->find_last_not_of('\0');
-  if (last_set == std::string_view::npos) return {};
+  if (io::is_all_zeros(*bytes)) return {};
   if (ProofSearch(bytes->substr(skip), break_is_entry).found()) {
     return Status(Code::kDataLoss, "wal: " + why + " in " + position() + ", though later records were synced; " +
                                        damage_advice());
   }
-  torn_bytes_ = last_set + 1;
+  torn_bytes_ = bytes->find_last_not_of('\0') + 1;
   ends_inside_record_ = runs_past_end;
   return {};
 }
