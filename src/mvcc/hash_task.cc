@@ -19,6 +19,7 @@ bool HashTask::finish(base::Status status) {
   rows_.reset();
   view_.reset();
   dropped_ = {};
+  unerased_ = {};
   return true;
 }
 
@@ -33,6 +34,7 @@ bool HashTask::step() {
       phase_ = Phase::kIndex;
       return false;
     case Phase::kIndex: {
+      const bool is_compacting = store_.finished_compact_revision() < result_.compact_revision;
       KeyIndex::Cursor at = store_.index().lower_bound(position_);
       for (size_t seen = 0; at.valid() && seen < kIndexStep; ++seen, at.next()) {
         const KeyRecord& record = at.record();
@@ -40,6 +42,8 @@ bool HashTask::step() {
         // Unlike a compaction, a tombstone at the revision itself does not count as kept.
         const bool kept = cut.kept && !record.version(*cut.kept).tombstone;
         if (kept) kept_any_ = true;
+        const size_t unerased = kept_any_ || !is_compacting ? 0 : record.cut(result_.compact_revision).dropped;
+        for (size_t i = 0; i < unerased; ++i) unerased_.push_back(record.version(i).revision());
         const size_t gone = cut.dropped + (cut.kept && !kept ? 1 : 0);
         for (size_t i = 0; i < gone; ++i) {
           const Version& version = record.version(i);
@@ -69,6 +73,7 @@ void HashTask::read() {
   VERIFY(phase_ == Phase::kRows);
   if (rows_ == nullptr) {
     std::sort(dropped_.begin(), dropped_.end());
+    std::sort(unerased_.begin(), unerased_.end());
     hasher_ = std::make_unique<KeyHasher>(result_.compact_revision, result_.revision, dropped_, kept_any_);
     rows_ = view_->iterate();
     rows_->seek(RowKey({0, 0}, false).view());
@@ -80,7 +85,7 @@ void HashTask::read() {
     if (rows++ == kReadRows || bytes >= kReadBytesMax) return;
     bytes += rows_->key().size() + rows_->value().size();
     const std::optional<ParsedRowKey> parsed = parse_row_key(rows_->key());
-    if (parsed) hasher_->add(*parsed, *rows_);
+    if (parsed && !std::binary_search(unerased_.begin(), unerased_.end(), parsed->revision)) hasher_->add(*parsed, *rows_);
   }
   rows_done_ = true;
 }

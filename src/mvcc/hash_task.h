@@ -47,6 +47,9 @@ class HashTask final : public Task {
   KeyHash result_;
   std::string position_;
   std::vector<Dropped> dropped_;
+  // Rows that a scheduled compaction will erase. Unless a key is kept, the hasher counts every row, and the hash would differ
+  // from that of a member that has erased them.
+  std::vector<Revision> unerased_;
   bool kept_any_ = false;
   std::shared_ptr<const storage::View> view_;
   std::unique_ptr<storage::EngineIterator> rows_;
