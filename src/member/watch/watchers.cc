@@ -63,6 +63,7 @@ Watchers::~Watchers() {
 
 void Watchers::on_commit(int64_t main, std::span<const mvcc::Event> events) {
   if (stopped_) return;
+  check_space();
   if (hub_.statistics().watchers == 0) return hub_.on_commit(main, events);
   const base::Instant before = environment_.loop.clock().now();
   const mvcc::WatchHub::Statistics was = hub_.statistics();
@@ -177,11 +178,22 @@ void Watchers::arm_late_stream_timer() {
   late_timer_ = environment_.loop.after(kLateStreamInterval, [this] {
     late_timer_ = base::kNoTimer;
     hub_.charge_late_streams();
+    check_space();
     arm_late_stream_timer();
   });
   for (const auto& [number, session] : sessions_) {
     if (!session->full()) session->drained();
   }
+}
+
+void Watchers::check_space() {
+  if (!hub_.delays_compaction() || !space_.used_bytes) return used_at_delay_.reset();
+  const uint64_t used = space_.used_bytes();
+  used_at_delay_ = std::min(used, used_at_delay_.value_or(used));
+  if (space_.has_room_for(2 * (used - *used_at_delay_))) return;
+  base::log::warn("the store is short of space; the compaction no longer waits for slow watchers",
+                  {{"backend-size-in-use-bytes", used}});
+  hub_.charge_late_streams(/*is_final=*/true);
 }
 
 // --- time and figures ---

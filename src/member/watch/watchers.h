@@ -2,8 +2,10 @@
 #pragma once
 
 #include <array>
+#include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -48,6 +50,14 @@ class Watchers final : public mvcc::Observer {
   // Ends all events and detaches the remaining sessions from the hub.
   void stop();
 
+  // The store keeps growing while a compaction waits for watchers. They may use a third of the room that it had left, so that
+  // they never cause a NOSPACE alarm or prolong one. Without this call, the room is unlimited.
+  struct Space {
+    std::function<uint64_t()> used_bytes;
+    std::function<bool(uint64_t bytes)> has_room_for;
+  };
+  void set_space(Space space) { space_ = std::move(space); }
+
   mvcc::WatchHub& hub() { return hub_; }
   void refresh_metrics();
 
@@ -86,6 +96,7 @@ class Watchers final : public mvcc::Observer {
   void resume();
   void step();
   void arm_late_stream_timer();
+  void check_space();
 
   Environment environment_;
   ReadPool& read_pool_;
@@ -97,6 +108,8 @@ class Watchers final : public mvcc::Observer {
   uint64_t last_session_ = 0;
   std::set<KeyWatch*> own_;
   std::unique_ptr<mvcc::Task> catch_up_;
+  Space space_;
+  std::optional<uint64_t> used_at_delay_;  // of the store, when a compaction was first seen to wait
   bool scheduled_ = false;
   bool stopped_ = false;
   // The latest results of charge(), one for each variant of a revision's events.

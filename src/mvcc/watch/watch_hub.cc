@@ -304,7 +304,7 @@ void WatchHub::on_compact(int64_t) {
   if (delays_compaction()) wake();
 }
 
-void WatchHub::charge_late_streams() {
+void WatchHub::charge_late_streams(bool is_final) {
   const auto is_awaited = [this](const Watcher* one) {
     return one->is_owed && one->next_revision <= store_.compact_revision();
   };
@@ -316,7 +316,7 @@ void WatchHub::charge_late_streams() {
       late = {};
     } else {
       late.stalled_charges = stream.sink->has_stalled() ? late.stalled_charges + 1 : 0;
-      if (++late.charges < limits_.charges_max && late.stalled_charges < limits_.stalled_charges_max) continue;
+      if (!is_final && ++late.charges < limits_.charges_max && late.stalled_charges < limits_.stalled_charges_max) continue;
       for (Watcher* watcher : stream.watchers) set_owed(*watcher, false);
       late = {};
     }

@@ -13,7 +13,7 @@
 // That a watcher falls behind is the member's choice: its stream is full, a previous pair needs the disk, a revision has too
 // many events or watchers. etcd would have queued those events, so they are owed: the physical part of a compaction waits until
 // the watcher has them. So it does for a watcher that began in the past. Only a client that has stalled, or that delays a
-// compaction for minutes, loses that claim (charge_late_streams()).
+// compaction for minutes or until the store runs short of space, loses that claim (charge_late_streams()).
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -157,8 +157,8 @@ class WatchHub final : public Observer {
 
   // Whether the latest compaction waits for events that are owed.
   bool delays_compaction() const { return !owed_.empty() && owed_.begin()->first <= store_.compact_revision(); }
-  // Call once a second while it does, and once afterwards.
-  void charge_late_streams();
+  // Call once a second while it does, and once afterwards. With `is_final`, the compaction waits no longer.
+  void charge_late_streams(bool is_final = false);
 
   // A while has passed, as some ten seconds: long revisions of which nobody took a page in it give back what they hold. False:
   // there are none.
