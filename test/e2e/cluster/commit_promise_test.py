@@ -53,6 +53,13 @@ class CommitPromise(unittest.TestCase):
             revision = self.put("read")
             self.assertEqual(int(call(member, "kv/range", key=encoded("key"))["kvs"][0]["mod_revision"]), revision)
 
+    def test_the_leader_serves_a_serializable_read_of_the_revision(self) -> None:
+        for path in "kv/range", "kv/txn":
+            with self.subTest(path):
+                get = {"key": encoded("key"), "revision": self.put(path), "serializable": True}
+                answer = call(self.leader, path, **(get if path == "kv/range" else {"success": [{"request_range": get}]}))
+                self.assertIn(encoded(path), str(answer))
+
     def test_a_new_lease_is_known(self) -> None:
         for member in self.leader, self.other:
             lease = call(self.writer, "lease/grant", TTL=600)["ID"]
