@@ -8,6 +8,7 @@
 #include "base/text/size_text.h"
 #include "cluster/config.h"
 #include "cluster/v2_store_json.h"
+#include "datadir/snapshot_installer.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "storage/backend.h"
@@ -32,7 +33,7 @@ Status check_room_for_database(io::Disk& disk, const std::string& dir, std::stri
   const std::optional<uint64_t> size = storage::bolt::database_bytes(head);
   const Result<uint64_t> available = disk.free_bytes(dir);
   if (!size || !available.ok()) return {};
-  const uint64_t needed = *size + *size / 8;
+  const uint64_t needed = *size + (*size < InstallOptions().consumed_bytes_min ? *size : *size / 8);
   if (needed <= *available) return {};
   return Status(base::Code::kResourceExhausted, "no space left for the snapshot: it needs " + base::size_text(needed) +
                                                     ", and " + dir + " has " + base::size_text(*available) + " free");

@@ -25,8 +25,8 @@
 namespace datadir {
 
 struct InstallOptions {
-  size_t write_bytes = 2u << 20;            // of one engine write
-  uint64_t consumed_bytes_min = 64u << 20;  // a smaller database stays whole
+  size_t write_bytes = 2u << 20;           // of one engine write
+  uint64_t consumed_bytes_min = 8u << 20;  // a smaller database stays whole
 };
 
 class SnapshotInstaller {

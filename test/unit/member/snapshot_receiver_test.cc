@@ -151,7 +151,7 @@ TEST_CASE("snapshot receiver: a truncated, corrupt or outdated database is refus
 TEST_CASE("snapshot receiver: too little space is found from the first page") {
   Follower follower;
   const uint64_t used = io::MemDisk::kDefaultCapacityBytes - *follower.machine.disk.free_bytes("/");
-  follower.machine.disk.set_capacity(used + follower.database.size());
+  follower.machine.disk.set_capacity(used + follower.database.size() * 3 / 2);
   const rpc::HttpResponse refusal = follower.receive(follower.database.substr(0, 4096));
   CHECK_MESSAGE(refusal.body.find("no space left for the snapshot: it needs") != std::string::npos, refusal.body);
   CHECK(follower.files().empty());
