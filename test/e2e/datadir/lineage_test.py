@@ -186,8 +186,7 @@ class Auto(LineageCase):
             second.flags.append("--election-timeout=30000")  # It listens for twice as long.
             wait_for_line(second.launch(), "listening for other restored members")
             first.launch()
-            wait_until("one gives way", lambda: any("is superseded" in member.log.text() for member in cluster.members))
-            self.assertIn("is superseded", second.log.text())
+            wait_for_line(second, "is superseded")
             wait_for_line(first, harness.READY)
             self.assertEqual(contents(first), {b"key": b"acknowledged"})
 
