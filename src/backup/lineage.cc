@@ -26,8 +26,6 @@ bool has_lineage(const Span& span) { return span.provenance && span.provenance->
 
 uint64_t sequence_of(const Span& span) { return span.provenance ? span.provenance->sequence : 0; }
 
-bool overlap(std::span<const uint64_t> a, std::span<const uint64_t> b) { return std::ranges::find_first_of(a, b) != a.end(); }
-
 // The first timeline whose data counts and whose addresses are known, if the cluster that starts with `first` is another one,
 // and had no member at any address of that timeline's cluster.
 const Span* find_original_elsewhere(std::span<const Span> spans, const Span& first) {
@@ -35,8 +33,7 @@ const Span* find_original_elsewhere(std::span<const Span> spans, const Span& fir
   if (original == spans.end() || original->cluster_id == first.cluster_id || !first.provenance) return nullptr;
   const std::vector<uint64_t>& urls = first.provenance->writer.member_urls;
   const auto shares_address = [&](const Span& span) {
-    return span.cluster_id == original->cluster_id && span.provenance &&
-           (overlap(span.provenance->writer.member_urls, urls) || overlap(span.provenance->writer.founder_urls, urls));
+    return span.cluster_id == original->cluster_id && span.provenance && span.provenance->writer.has_any_url(urls);
   };
   return &first < &*original || std::ranges::any_of(spans, shares_address) ? nullptr : &*original;
 }

@@ -7,6 +7,7 @@
 #include "base/crc32c.h"
 #include "base/text/split.h"
 #include "datadir/lineage.h"
+#include "net/url.h"
 
 namespace backup {
 namespace {
@@ -35,6 +36,21 @@ Numbers parse_number_line(std::string_view line) {
 }  // namespace
 
 uint64_t url_digest(std::string_view peer_url) { return datadir::digest_of_entry(peer_url); }
+
+std::vector<uint64_t> founder_url_digests(const std::string& initial_cluster) {
+  std::vector<uint64_t> digests;
+  const base::Result<net::UrlsMap> founders = net::parse_urls_map(initial_cluster);
+  if (!founders.ok()) return digests;
+  for (const auto& [name, urls] : *founders) {
+    for (const net::Url& url : urls) digests.push_back(url_digest(url.text));
+  }
+  return digests;
+}
+
+bool ClusterIdentity::has_any_url(std::span<const uint64_t> urls) const {
+  return std::ranges::find_first_of(urls, member_urls) != urls.end() ||
+         std::ranges::find_first_of(urls, founder_urls) != urls.end();
+}
 
 std::string to_text(const Provenance& provenance) {
   const ClusterIdentity& writer = provenance.writer;

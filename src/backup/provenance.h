@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -28,6 +29,7 @@ struct ClusterIdentity {
   // url_digest() of the peer URLs of its members, and of those in --initial-cluster.
   std::vector<uint64_t> member_urls = {}, founder_urls = {};
 
+  bool has_any_url(std::span<const uint64_t> urls) const;
   friend bool operator==(const ClusterIdentity&, const ClusterIdentity&) = default;
 };
 
@@ -52,6 +54,8 @@ struct Provenance {
 
 // The file is not encrypted, so it holds no addresses.
 uint64_t url_digest(std::string_view peer_url);
+// Of all URLs in a value of --initial-cluster; none if it is malformed.
+std::vector<uint64_t> founder_url_digests(const std::string& initial_cluster);
 
 std::string to_text(const Provenance& provenance);
 // nullopt if it is damaged.

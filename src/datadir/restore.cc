@@ -503,6 +503,7 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   const std::string store = *member_dir + "/store";
   Status status = options.store_dir.empty() ? io::make_dirs(disk, store) : disk.rename(options.store_dir, store);
   if (status.ok()) status = io::make_dirs(disk, *member_dir + "/snap");  // makes the name of the store durable, too
+  if (status.ok() && options.replaced) status = auto_start::write_replaced_clusters(disk, *member_dir, *options.replaced);
   OldCluster old;
   if (status.ok()) status = write_store(disk, store, options, importing, *cluster, &old, &v2_json);
   if (status.ok()) {

@@ -4,10 +4,12 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/status.h"
+#include "datadir/auto_start/replaced_clusters.h"
 #include "datadir/locked_file.h"
 #include "datadir/progress.h"
 #include "io/disk.h"
@@ -39,6 +41,7 @@ struct RestoreOptions {
   bool mark_compacted = false;
   // If set, it replaces those two: it gets the snapshot's revision, and returns a bump that is marked compacted, or 0.
   std::function<uint64_t(int64_t revision)> choose_bump;
+  std::optional<auto_start::ReplacedClusters> replaced;
   // The directory holds a member, which stays as it is: swap_in_staged_restore() then replaces it.
   bool is_staged = false;
   bool leaves_database = false;  // also writes member/snap/db, if there is room, so that Go etcd can start on the result

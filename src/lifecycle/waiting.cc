@@ -3,7 +3,6 @@
 #include <memory>
 
 #include "backup/archive.h"
-#include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
 #include "datadir/auto_start/starter.h"
@@ -20,9 +19,21 @@ namespace {
 
 using base::Result;
 using base::Status;
+using datadir::auto_start::BackupListing;
 using datadir::auto_start::Starter;
 
-Result<std::vector<backup::Cluster>> list_backup(const cluster::Config& config) {
+bool has_run_elsewhere(const cluster::Config& config, backup::Archive& archive, const backup::Cluster& cluster) {
+  if (cluster.timelines.empty()) return false;
+  const Result<std::optional<backup::Provenance>> read = archive.provenance(cluster.timelines.back());
+  if (!read.ok()) return read.status().code() == base::Code::kPermissionDenied;  // the files of another user
+  const std::optional<backup::Provenance>& provenance = *read;
+  if (!provenance) return false;
+  const std::vector<uint64_t> ours = backup::founder_url_digests(config.initial_cluster);
+  return !provenance->writer.has_any_url(ours);
+}
+
+// Blocking.
+BackupListing list_backup(const cluster::Config& config) {
   constexpr std::string_view kFileUrl = "file://";
   const auto archive = backup::Archive::open(config.backup_url, config.backup_key_file);
   if (!archive.ok()) return archive.status();
@@ -31,17 +42,13 @@ Result<std::vector<backup::Cluster>> list_backup(const cluster::Config& config) 
     io::RealDisk disk;
     if (Status created = io::make_dirs(disk, config.backup_url.substr(kFileUrl.size())); !created.ok()) return created;
   }
-  return (*archive)->clusters();
-}
-
-// Ok only if the backup was listed and holds no cluster. Blocking.
-Status check_backup_is_empty(const cluster::Config& config) {
-  const Result<std::vector<backup::Cluster>> clusters = list_backup(config);
-  if (!clusters.ok()) {
-    return Status(clusters.status().code(), "the backup cannot be read: " + std::string(clusters.status().text()));
+  const Result<std::vector<backup::Cluster>> clusters = (*archive)->clusters();
+  if (!clusters.ok()) return clusters.status();
+  std::vector<datadir::auto_start::BackedUpCluster> listed;
+  for (const backup::Cluster& cluster : *clusters) {
+    listed.push_back({cluster.id, has_run_elsewhere(config, **archive, cluster)});
   }
-  if (clusters->empty()) return {};
-  return Status(base::Code::kFailedPrecondition, "the backup holds cluster " + base::hex(clusters->front().id));
+  return listed;
 }
 
 bool checks_peer_certificates(const cluster::Config& config) {
@@ -63,7 +70,7 @@ class Waiting {
   Event run();
 
  private:
-  std::function<void(Starter::Done)> backup_reader();
+  std::function<void(Starter::Listed)> backup_reader();
   std::function<void(const std::string&)> reason_reporter() const {
     return [&probes = context_.probes](const std::string& reason) { probes.set_outage(waiting_outage(reason)); };
   }
@@ -76,12 +83,12 @@ class Waiting {
   Starter starter_;
 };
 
-std::function<void(Starter::Done)> Waiting::backup_reader() {
+std::function<void(Starter::Listed)> Waiting::backup_reader() {
   const cluster::Config& config = context_.config;
   if (config.backup_url.empty()) return nullptr;
-  return [&config, &worker = runtime_.add_worker("etcd-backup")](Starter::Done done) {
-    const auto result = std::make_shared<Status>();
-    worker.submit([&config, result] { *result = check_backup_is_empty(config); },
+  return [&config, &worker = runtime_.add_worker("etcd-backup")](Starter::Listed done) {
+    const auto result = std::make_shared<BackupListing>(Status(base::Code::kUnavailable, "not read"));
+    worker.submit([&config, result] { *result = list_backup(config); },
                   [result, report = std::move(done)] { report(*result); });
   };
 }

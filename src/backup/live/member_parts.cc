@@ -41,11 +41,7 @@ class RunningMember final : public LocalMember {
     for (const auto& [id, member] : parts_.membership.members()) {
       for (const std::string& url : member.peer_urls) identity.member_urls.push_back(url_digest(url));
     }
-    const Result<net::UrlsMap> founders = net::parse_urls_map(parts_.config.initial_cluster);
-    if (!founders.ok()) return identity;
-    for (const auto& [name, urls] : *founders) {
-      for (const net::Url& url : urls) identity.founder_urls.push_back(url_digest(url.text));
-    }
+    identity.founder_urls = founder_url_digests(parts_.config.initial_cluster);
     return identity;
   }
 

@@ -150,6 +150,7 @@ RestoreFlags flags_for(const cluster::Config& config, RestoreFlags flags, bool f
   flags.initial_cluster_token = config.initial_cluster_token;
   if (flags.from.empty() && !from_file) flags.from = config.backup_url;
   if (flags.key_file.empty()) flags.key_file = config.backup_key_file;
+  flags.member_backup_url = config.backup_url;
   flags.replaces_member = true;
   return flags;
 }

@@ -28,6 +28,7 @@ struct RestoreFlags {
   std::string from, output, key_file, cluster_id;
   backup::MomentFlags moment;
   // --- set by `etcdutl restore` ---
+  std::string member_backup_url;
   bool replaces_member = false;  // the data directory may hold one
   bool is_staged = false;        // these as in datadir::RestoreOptions
   std::function<uint64_t(int64_t revision)> choose_bump;

@@ -28,6 +28,18 @@ uint64_t bump_above(int64_t highest, int64_t restored) {
   return static_cast<uint64_t>((needed + kBumpStep - 1) / kBumpStep * kBumpStep);
 }
 
+// nullopt if there is no backup or it cannot be read, which may be the reason for a restore from a file.
+std::optional<datadir::auto_start::ReplacedClusters> list_replaced_clusters(const std::string& url) {
+  if (url.empty()) return std::nullopt;
+  const base::Result<std::unique_ptr<backup::Archive>> archive = backup::Archive::open(url, "");
+  if (!archive.ok()) return std::nullopt;
+  const base::Result<std::vector<backup::Cluster>> clusters = (*archive)->clusters();
+  if (!clusters.ok()) return std::nullopt;
+  datadir::auto_start::ReplacedClusters replaced{url, {}};
+  for (const backup::Cluster& cluster : *clusters) replaced.ids.push_back(cluster.id);
+  return replaced;
+}
+
 struct FromBackup {
   backup::ReplayResult replayed;
   int64_t highest_revision = 0;
@@ -127,6 +139,8 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
     return fail(why.code() == base::Code::kCancelled ? kExitInterrupted : kExitError, std::string(why.text()));
   };
   if (const base::Status current = refuse_outdated_database(options.snapshot_path); !current.ok()) return failed(current);
+  // Before the replay, during which another restored member may start.
+  options.replaced = list_replaced_clusters(flags.member_backup_url);
   std::string same_state_flags;
   if (from_backup) {
     const base::Result<backup::Moment> moment = backup::Moment::parse(flags.moment, backup::unix_ms(base::RealClock()));

@@ -256,6 +256,24 @@ bool outranks_unstarted_restore(const LocalState& local, const Report& report) {
   return other.source != 0 ? is_alone || is_kin : other.chain.size() > 1 && is_kin;
 }
 
+// A cluster that began after this restore was made may be down now, so that only the backup shows it. A backup that cannot be
+// read does not delay the recovery.
+std::optional<Decision> avoid_outdated_restore(const LocalState& local) {
+  if (!local.replaced_clusters) return std::nullopt;
+  if (!local.backup) return act(Action::kReadBackup);
+  if (!local.backup->ok()) return std::nullopt;
+  for (const BackedUpCluster& cluster : **local.backup) {
+    if (cluster.is_elsewhere || std::ranges::count(*local.replaced_clusters, cluster.id) > 0) continue;
+    Decision out = wait_for("this restore is outdated: the backup shows that cluster " + base::hex(cluster.id) +
+                                " has begun since, and it may have writes that this restore lacks",
+                            "start the members of that cluster; if their data is lost or unwanted, run 'etcdutl restore' on "
+                            "this member again");
+    out.cluster_id = cluster.id;
+    return out;
+  }
+  return std::nullopt;
+}
+
 // Operators are used to restoring on every member. That gives several clusters of one, of which only the one with the lowest
 // name may run. It waits until the others say that they will join it. nullopt: this member may run.
 std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, const Contacts& contacts) {
@@ -300,7 +318,7 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
     return out;
   }
   if (undecided != nullptr) return wait_for("waiting for " + label(*undecided) + " to agree to join", "see that member's log");
-  if (all_answered || local.has_listened) return std::nullopt;
+  if (all_answered || local.has_listened) return avoid_outdated_restore(local);
   return wait_for("listening for other restored members", "");
 }
 
@@ -550,9 +568,10 @@ Decision decide_founding(const LocalState& local, const Contacts& contacts) {
   }
   if (!local.has_listened) return wait_for("listening for members of an existing cluster", "");
   if (!local.backup) return act(Action::kReadBackup);
-  if (!local.backup->ok()) {
+  if (const BackupListing& backup = *local.backup; !backup.ok() || !backup->empty()) {
     return wait_for(
-        "all founders are empty, but " + std::string(local.backup->text()),
+        "all founders are empty, but the backup " + (backup.ok() ? "holds cluster " + base::hex(backup->front().id)
+                                                                 : "cannot be read: " + std::string(backup.status().text())),
         "restore the backup with 'etcdutl restore' on one member, or make it readable; to found an empty cluster instead, "
         "set another --backup-url");
   }

@@ -18,6 +18,13 @@ enum class VolumeState {
   kSuperseded,  // has a sound log, but the cluster was restored or forced without it
 };
 
+// A cluster whose backup is at --backup-url.
+struct BackedUpCluster {
+  uint64_t id = 0;
+  bool is_elsewhere = false;  // it is known to share no peer URL with --initial-cluster, like a drill
+};
+using BackupListing = base::Result<std::vector<BackedUpCluster>>;
+
 struct LocalState {
   std::string name;
   std::vector<std::string> peer_urls;  // as advertised
@@ -42,8 +49,9 @@ struct LocalState {
   std::string damage;      // kDamaged, kRemoved and kSuperseded: what is wrong
 
   bool has_listened = false;  // for long enough that the members of an existing cluster would have connected
-  // nullopt: not read yet. Ok: there is no backup URL, or it holds no cluster. Otherwise why it forbids founding.
-  std::optional<base::Status> backup;
+  // nullopt: not read yet. Empty if there is no backup URL.
+  std::optional<BackupListing> backup;
+  std::optional<std::vector<uint64_t>> replaced_clusters;  // replaced_clusters.h; nullopt: unknown
 };
 
 // A founder, including this member, or another address that belongs to a cluster.

@@ -10,6 +10,7 @@
 #include "base/text/trimmed.h"
 #include "datadir/auto_start/exclusion.h"
 #include "datadir/auto_start/incarnation.h"
+#include "datadir/auto_start/replaced_clusters.h"
 #include "datadir/auto_start/volume.h"
 #include "datadir/data_dir.h"
 #include "raft/raft.h"
@@ -88,6 +89,7 @@ Status Starter::open(const WaitForLock& wait_for_lock) {
 Status Starter::inspect(const WaitForLock& wait_for_lock) {
   if (Status status = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !status.ok()) return status;
   local_.is_restored_alone = false;
+  local_.replaced_clusters = read_replaced_clusters(parts_.disk, config_.member_dir(), config_.backup_url);
   if (local_.volume == VolumeState::kLog && !local_.restored_voters.empty()) {
     if (Status begun = begin_incarnation(); !begun.ok()) return begun;
   }
@@ -188,7 +190,7 @@ void Starter::begin_round() {
   const base::Instant now = parts_.loop.clock().now();
   local_.has_listened = now - started_at_ >= kElectionsToListen * std::chrono::milliseconds(config_.election_ms);
   if (now - backup_read_at_ > kBackupAgeMax) local_.backup.reset();
-  if (!parts_.read_backup) local_.backup = Status();
+  if (!parts_.read_backup) local_.backup = std::vector<BackedUpCluster>();
   contacts_asked_ = contacts_.size();
   if (contacts_.empty()) return step();
   reports_pending_ = contacts_.size();
@@ -286,8 +288,10 @@ void Starter::decide_and_act() {
       return begin_round();
     case Decision::Action::kReadBackup:
       set_reason("reading the backup");
-      return parts_.read_backup([this](const Status& backup) {
-        local_.backup = backup;
+      return parts_.read_backup([this](const BackupListing& backup) {
+        if (backup.ok()) last_listing_ = *backup;
+        // A failed reading does not withdraw the clusters that an earlier one has found.
+        local_.backup = last_listing_.empty() ? backup : BackupListing(last_listing_);
         backup_read_at_ = parts_.loop.clock().now();
         step();
       });

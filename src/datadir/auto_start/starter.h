@@ -24,13 +24,14 @@ inline constexpr size_t kLearnedContactsMax = 32;
 class Starter {
  public:
   using Done = std::function<void(const base::Status&)>;
+  using Listed = std::function<void(const BackupListing&)>;
   // All of it outlives the Starter.
   struct Parts {
     base::Loop& loop;
     io::Disk& disk;
     cluster::MemberClient& members;
     // Calls back later with a value for LocalState::backup. Null: there is no backup URL.
-    std::function<void(Done)> read_backup;
+    std::function<void(Listed)> read_backup;
     uint64_t seed;
     std::function<void(const std::string&)> on_reason = nullptr;  // called when reason() changes
     // Keep a restore out of the data directory while a decision is made and carried out, and for good after the last one.
@@ -88,6 +89,7 @@ class Starter {
   std::string log_fingerprint_;       // of the log that was last inspected
   size_t reports_pending_ = 0;
   uint64_t proposed_cluster_id_ = 0;
+  std::vector<BackedUpCluster> last_listing_;
   base::Instant started_at_{}, backup_read_at_{}, logged_at_{};
   std::string reason_ = "asking the other members", logged_reason_;
 };

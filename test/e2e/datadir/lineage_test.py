@@ -4,7 +4,9 @@
 import json
 import shutil
 import subprocess
+import tempfile
 import unittest
+from pathlib import Path
 
 import harness
 from harness import Cluster, Member, wait_until
@@ -50,8 +52,8 @@ class LineageCase(unittest.TestCase):
                    f"--initial-advertise-peer-urls={member.peer_url}")
         self.assertEqual(done.returncode, 0, done.stderr)
 
-    def restore_alone(self, member, saved):
-        done = utl("restore", config_file_flag(member, member.root), saved)
+    def restore_alone(self, member, *source):
+        done = utl("restore", config_file_flag(member, member.root), *source)
         self.assertEqual(done.returncode, 0, done.stderr)
 
     def check_data_is_in_place(self, member, data):
@@ -189,6 +191,32 @@ class Auto(LineageCase):
             wait_for_line(second, "is superseded")
             wait_for_line(first, harness.READY)
             self.assertEqual(contents(first), {b"key": b"acknowledged"})
+
+    def outdate_a_restore(self):
+        """Both members are restored. The first takes a write and stops, and then the second starts."""
+        backup = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        cluster = self.enterContext(Cluster(AUTO, f"--backup-url=file://{backup}", size=2))
+        first, second = cluster.members
+        wait_until("a full copy", lambda: any(backup.rglob("*.base")), 60)
+        wipe(first, second)
+        for member in cluster.members:
+            self.restore_alone(member)
+        cluster.put("key", "acknowledged", at=first.start())
+        wait_until("the new cluster's full copy", lambda: len({path.parents[1] for path in backup.rglob("*.base")}) == 2, 60)
+        first.stop()
+        wait_for_line(second.launch(), "this restore is outdated")
+        return first, second
+
+    def test_an_outdated_restore_joins_the_cluster_that_returns(self):
+        first, second = self.outdate_a_restore()
+        first.start()
+        wait_until("the write", lambda: contents(second) == {b"key": b"acknowledged"}, 90)
+
+    def test_an_outdated_restore_is_repeated_if_that_cluster_is_lost(self):
+        _, second = self.outdate_a_restore()
+        self.restore_alone(second)
+        wait_for_line(second, harness.READY)
+        self.assertEqual(contents(second), {b"key": b"acknowledged"})
 
     def check_restores_meet(self, is_same_state, has_grown):
         """Two members are restored and take writes while they cannot reach each other. `has_grown`: m1 is joined by m2."""

@@ -489,10 +489,13 @@ void Site::stop_writing() {
   world_.run_for(2s);
 }
 
-void Site::read_backup(Host& host, auto_start::Starter::Done done) {
-  const Status result = has_cluster()            ? Status(Code::kFailedPrecondition, "the backup holds a cluster")
-                        : world_.rng().one_in(5) ? Status(Code::kUnavailable, "the backup cannot be read")
-                                                 : Status();
+void Site::read_backup(Host& host, auto_start::Starter::Listed done) {
+  auto_start::BackupListing result = std::vector<auto_start::BackedUpCluster>();
+  if (has_cluster()) {
+    result->push_back({cluster_id_});
+  } else if (world_.rng().one_in(5)) {
+    result = Status(Code::kUnavailable, "no answer");
+  }
   host.loop().after(world_.random(500ms), [done = std::move(done), result] { done(result); });
 }
 

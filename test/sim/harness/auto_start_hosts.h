@@ -160,7 +160,7 @@ class Site {
   Host* find(const std::string& url) const;
   void tick();
   void write();
-  void read_backup(Host& host, datadir::auto_start::Starter::Done done);
+  void read_backup(Host& host, datadir::auto_start::Starter::Listed done);
   static bool has_key(Host& host, const std::string& key);
   void check_start(Host& host, const datadir::DataDir& data);
 

@@ -22,7 +22,7 @@ struct Round {
     local.token_digest = token_digest("token");
     local.id = NodeId(1);
     local.has_listened = true;
-    local.backup = base::Status();
+    local.backup = std::vector<BackedUpCluster>();
     for (uint64_t n = 1; n <= 3; ++n) {
       Report report;
       report.state = State::kEmpty;
@@ -344,6 +344,27 @@ TEST_CASE("auto start: an unstarted restore does not take over from a cluster th
     round.time_out(2);
     CHECK(decide(round.local, round.contacts).action == Action::kWait);
   }
+}
+
+TEST_CASE("auto start: a restore replaces only the clusters that the backup held when it was made") {
+  using Clusters = std::vector<BackedUpCluster>;
+  Round round;
+  round.has_log();
+  round.local.peers.clear();
+  round.local.is_restored_alone = true;
+  round.time_out(2);
+  const auto action_with = [&round](std::optional<BackupListing> backup) {
+    round.local.backup = std::move(backup);
+    return decide(round.local, round.contacts).action;
+  };
+  CHECK(action_with(std::nullopt) == Action::kRun);  // restored by an earlier release
+  round.local.replaced_clusters = std::vector<uint64_t>{7};
+  CHECK(action_with(std::nullopt) == Action::kReadBackup);
+  CHECK(action_with(Clusters{{7, false}}) == Action::kRun);
+  CHECK(action_with(Clusters{{7, false}, {8, true}}) == Action::kRun);
+  CHECK(action_with(base::Status(base::Code::kUnavailable, "no S3")) == Action::kRun);
+  CHECK(action_with(Clusters{{7, false}, {8, false}}) == Action::kWait);
+  CHECK(decide(round.local, round.contacts).cluster_id == 8);
 }
 
 TEST_CASE("auto start: a late founder writes the same first entries as the first one") {
