@@ -185,7 +185,7 @@ groups:
           action: "Bring the missing members back, or replace them, before anything else."
       - alert: EtcdMemberUnavailable
         expr: >-
-          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"member_down|member_not_started|member_isolated|not_serving"}
+          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"member_down|member_not_started|member_isolated|not_serving|superseded"}
           and on (job, namespace, instance) etcd_server_has_leader == 1)
         for: 3m
         labels: {severity: warning}

@@ -59,6 +59,15 @@ class LineageKeeper {
   // Runs `replace` once a majority has shown that this store may be replaced by theirs. Until then it logs why not.
   void when_replaceable(std::function<void()> replace);
 
+  // Members of another restore or forced start, by peer URL. AutoMember finds them, and the health model reports them.
+  struct OtherIncarnation {
+    std::string name;
+    bool runs = false;  // otherwise it waits as superseded
+  };
+  using OtherIncarnations = std::map<std::string, OtherIncarnation>;
+  OtherIncarnations& other_incarnations() { return other_incarnations_; }
+  const OtherIncarnations& other_incarnations() const { return other_incarnations_; }
+
   const datadir::Lineage& lineage() const { return lineage_; }
   std::string page() const;
   // when_replaceable() has found no such majority so far.
@@ -92,6 +101,7 @@ class LineageKeeper {
   bool is_round_due_ = false;           // scheduled or running
   bool keeps_store_ = false;
   std::set<base::NodeId> foreign_;  // members whose last message named a conflicting lineage
+  OtherIncarnations other_incarnations_;
   base::Duration pause_{0};
   base::Instant next_log_at_{};
 };

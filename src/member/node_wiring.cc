@@ -393,6 +393,7 @@ std::unique_ptr<AutoMember> make_auto_member(Node& node) {
                           .environment = all.environment,
                           .membership = all.membership,
                           .lineage = all.lineage.lineage(),
+                          .other_incarnations = all.lineage.other_incarnations(),
                           .health = all.health,
                           .driver = all.driver,
                           .reconfiguration = all.reconfiguration,

@@ -681,6 +681,7 @@ Decision decide(const LocalState& local, const std::vector<Contact>& contacts) {
   if (local.volume == VolumeState::kLog) return decide_restart(local, contacts);
   if (local.volume == VolumeState::kSuperseded) {
     return wait_for(local.damage,
+                    "writes that the other cluster lacks may be only here, so keep this data; "
                     "to join that cluster, move this data directory away, with the files of a separate --wal-dir, and "
                     "restart; to go back to this data instead, stop that cluster, and restart the old members without the "
                     "file member/EXCLUDED");

@@ -232,27 +232,39 @@ void AutoMember::warn_without_quorum() {
 
 // --- a later incarnation ---
 
-// It may have been out of reach when this member started.
-void AutoMember::look_for_later_incarnation() {
-  next_look_ = now() + auto_start::kReportTimeout;
+// The members that are not connected, without their names, and the founders that are no members.
+std::vector<cluster::Member> AutoMember::absent_members() const {
+  std::vector<cluster::Member> absent;
   for (const auto& [id, member] : parts_.membership.members()) {
     if (id == self() || member.peer_urls.empty() || parts_.environment.peers->active_since(id)) continue;
-    request_report(member, [this, urls = member.peer_urls](const Result<peer::Answer>& answer) {
-      if (!parts_.consensus.stopping()) leave_if_superseded("", urls, answer);
-    });
+    absent.push_back({id, "", member.peer_urls, {}, false});
   }
   // Another founder may have been restored alone too, and have started while it could not reach this one.
-  if (parts_.lineage.source == 0) return;
+  if (parts_.lineage.source == 0) return absent;
   const Result<net::UrlsMap> founders = net::parse_urls_map(parts_.config.initial_cluster);
-  if (!founders.ok()) return;
+  if (!founders.ok()) return absent;
   for (const auto& [name, urls] : *founders) {
     const cluster::Member founder{base::kNoNode, name, net::texts(urls), {}, false};
     const auto is_founder = [&](const auto& member) {
       return auto_start::share_url(member.second.peer_urls, founder.peer_urls);
     };
-    if (name == parts_.config.name || std::ranges::any_of(parts_.membership.members(), is_founder)) continue;
-    request_report(founder, [this, founder](const Result<peer::Answer>& answer) {
-      if (!parts_.consensus.stopping()) leave_if_superseded(founder.name, founder.peer_urls, answer);
+    if (name != parts_.config.name && std::ranges::none_of(parts_.membership.members(), is_founder)) absent.push_back(founder);
+  }
+  return absent;
+}
+
+// It may have been out of reach when this member started.
+void AutoMember::look_for_later_incarnation() {
+  next_look_ = now() + auto_start::kReportTimeout;
+  const std::vector<cluster::Member> absent = absent_members();
+  std::erase_if(parts_.other_incarnations, [&absent](const auto& found) {
+    return std::ranges::none_of(absent, [&](const cluster::Member& member) { return member.peer_urls.front() == found.first; });
+  });
+  for (const cluster::Member& member : absent) {
+    request_report(member, [this, member](const Result<peer::Answer>& answer) {
+      if (parts_.consensus.stopping()) return;
+      parts_.other_incarnations.erase(member.peer_urls.front());
+      leave_if_superseded(member.name, member.peer_urls, answer);
     });
   }
 }
@@ -261,7 +273,7 @@ void AutoMember::leave_if_superseded(const std::string& founder_name, const std:
                                      const Result<peer::Answer>& answer) {
   if (!answer.ok()) return;
   const auto_start::Contact contact{founder_name, urls, auto_start::parse_report(answer->body)};
-  if (contact.answer.ok()) warn_of_superseded(*contact.answer);
+  if (contact.answer.ok()) warn_of_superseded(urls.front(), *contact.answer);
   // A member that replays the log has an outdated list.
   const bool has_current_list = parts_.membership.find(self()) != nullptr;
   if (!has_current_list || !contact.answer.ok() || contact.answer->state != auto_start::Report::State::kRunning) return;
@@ -287,23 +299,26 @@ void AutoMember::leave_if_superseded(const std::string& founder_name, const std:
   // An outdated --initial-cluster must not stop a cluster that has grown.
   const bool may_leave = founder_name.empty() || local.peers.size() == 1;
   const std::optional<std::string> reason = may_leave ? auto_start::find_later_incarnation(local, contact) : std::nullopt;
-  if (!reason) return warn_of_sibling(auto_start::find_serving_relative(local, contact));
+  if (!reason) return warn_of_sibling(urls.front(), contact.answer->name, auto_start::find_serving_relative(local, contact));
   auto_start::exclude_running_member(parts_.config, parts_.environment.files, parts_.environment.loop,
                                      {auto_start::VolumeState::kSuperseded, *reason});
   base::log::error("stopping, so that only one cluster takes writes", {{"reason", *reason}});
   parts_.leave();
 }
 
-void AutoMember::warn_of_superseded(const auto_start::Report& report) {
+void AutoMember::warn_of_superseded(const std::string& url, const auto_start::Report& report) {
   const bool is_ours = report.token_digest == auto_start::token_digest(parts_.config.initial_cluster_token);
-  if (report.superseded.empty() || !is_ours || reported_superseded_.size() >= kSupersededReportsMax) return;
-  if (!reported_superseded_.insert(report.id).second) return;
+  if (report.superseded.empty() || !is_ours) return;
+  parts_.other_incarnations[url] = {report.name, false};
+  if (reported_superseded_.size() >= kSupersededReportsMax || !reported_superseded_.insert(report.id).second) return;
   base::log::warn("a member of another incarnation has stopped serving; its data may have writes that this cluster lacks",
                   {{"name", report.name}, {"its-reason", report.superseded}});
 }
 
-void AutoMember::warn_of_sibling(const std::optional<std::string>& reason) {
-  if (!reason || now() < next_sibling_warning_) return;
+void AutoMember::warn_of_sibling(const std::string& url, const std::string& name, const std::optional<std::string>& reason) {
+  if (!reason) return;
+  parts_.other_incarnations[url] = {name, true};
+  if (now() < next_sibling_warning_) return;
   next_sibling_warning_ = now() + kSiblingWarningPause;
   base::log::error("another incarnation of this cluster runs; both may take writes",
                    {{"reason", *reason}, {"remedy", auto_start::kSiblingRemedy}});

@@ -16,6 +16,7 @@
 #include "datadir/auto_start/protocol.h"
 #include "member/consensus.h"
 #include "member/environment.h"
+#include "member/lineage_keeper.h"
 #include "member/waiters.h"
 #include "raft/types.h"
 
@@ -42,6 +43,7 @@ class AutoMember {
     const Environment& environment;
     const cluster::Membership& membership;
     const datadir::Lineage& lineage;
+    LineageKeeper::OtherIncarnations& other_incarnations;
     const Health& health;
     const RaftDriver& driver;
     Reconfiguration& reconfiguration;
@@ -70,11 +72,12 @@ class AutoMember {
   void measure_catch_up();
   void propose_promotion();
   void warn_without_quorum();
+  std::vector<cluster::Member> absent_members() const;
   void look_for_later_incarnation();
   void leave_if_superseded(const std::string& founder_name, const std::vector<std::string>& urls,
                            const base::Result<peer::Answer>& answer);
-  void warn_of_superseded(const datadir::auto_start::Report& report);
-  void warn_of_sibling(const std::optional<std::string>& reason);
+  void warn_of_superseded(const std::string& url, const datadir::auto_start::Report& report);
+  void warn_of_sibling(const std::string& url, const std::string& name, const std::optional<std::string>& reason);
   base::Instant now() const;
   base::NodeId self() const { return parts_.membership.self(); }
   bool is_learner() const { return parts_.membership.is_learner(self()); }

@@ -50,6 +50,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"member_not_started", Severity::kWarning, true},
     {"member_isolated", Severity::kWarning, true},
     {"not_serving", Severity::kWarning},
+    {"superseded", Severity::kWarning},
     {"peer_link_down", Severity::kWarning, true},
     {"leader_disagreement", Severity::kWarning},
     {"even_voters", Severity::kWarning, true},
@@ -115,6 +116,8 @@ constexpr const char* kDifferentDataSection = ": see recovery.md#a-member-has-di
 constexpr const char* kHistoriesAdvice =
     "remove and delete nothing yet: the minority may hold the only copy of your data. Decide which history to keep, then see "
     "self-repair.md#histories in the manual";
+constexpr const char* kIncarnationsAdvice =
+    "decide which data to keep, and delete none before that: see auto-start.md#while-a-member-waits in the manual";
 constexpr const char* kOnlyCopyAdvice =
     "it may hold the only copy of some writes, so stop it and keep its data directory; replace the member only if the majority "
     "is right: see self-repair.md#histories in the manual";
@@ -184,6 +187,7 @@ class Assessment {
     find_leader();
     find_alarms();
     check_histories();
+    check_incarnations();
     check_quorum();
     check_topology();
     check_store_size();
@@ -267,6 +271,22 @@ class Assessment {
     if (all.empty()) return;
     add("other_history", "cluster", "its members belong to different histories, and exchange no data: " + all,
         kHistoriesAdvice);
+  }
+
+  void check_incarnations() {
+    std::map<std::string, bool> runs;  // by name
+    for (const MemberState& state : members_) {
+      for (const browsepb::OtherIncarnation& other : state.other_incarnations()) runs[other.name()] |= other.runs();
+    }
+    for (const auto& [name, is_running] : runs) {
+      if (is_running) {
+        add("other_history", name, "it runs another restore or forced start of this cluster, and both may take writes",
+            kIncarnationsAdvice);
+      } else {
+        add("superseded", name, "it waits with data of another incarnation, which may have writes that this cluster lacks",
+            kIncarnationsAdvice);
+      }
+    }
   }
 
   // --- quorum ---

@@ -34,6 +34,11 @@ def start_together(*members):
         wait_for_line(member, harness.READY)
 
 
+def findings_at(member):
+    report = json.loads(member.ctl("doctor", "-w", "json", check=False).stdout or "{}")
+    return {(finding["check"], finding["where"]) for finding in report.get("findings", [])}
+
+
 def alter(member, key, value):
     stop(member)
     subprocess.run([harness.PROGRAMS / "alter_store_client", member.data_dir / "member/store", key, value], check=True,
@@ -76,8 +81,7 @@ class PlainFlags(LineageCase):
             wait_for_line(empty[0], OTHER_HISTORY)
 
             def names_only_the_histories():
-                report = json.loads(empty[0].ctl("doctor", "-w", "json", check=False).stdout or "{}")
-                checks = {finding["check"] for finding in report.get("findings", [])}
+                checks = {check for check, _ in findings_at(empty[0])}
                 return checks & {"other_history", "data_mismatch", "member_isolated"} == {"other_history"}
 
             wait_until("doctor to name the histories", names_only_the_histories, 60)
@@ -246,6 +250,9 @@ class Auto(LineageCase):
             self.assertEqual(json.loads(wait_for_line(kept, "may have writes that this cluster lacks"))["name"], stopped.name)
             self.assertIsNone(contents(stopped))
             self.assertEqual(contents(kept)[b"taken by"], kept.name.encode())
+            wait_until("doctor to name it", lambda: ("superseded", stopped.name) in findings_at(kept), 60)
+            stopped.kill()
+            wait_until("the finding to end", lambda: ("superseded", stopped.name) not in findings_at(kept), 60)
             kept.kill()
             self.check_data_is_in_place(stopped, data)
 
@@ -274,6 +281,8 @@ class Auto(LineageCase):
                 first.resume()
                 wait_for_line(first, "this data directory is superseded" if is_replaced else "both may take writes")
                 self.assertEqual((first.data_dir / "member/EXCLUDED").exists(), is_replaced)
+                if not is_replaced:
+                    wait_until("doctor to name it", lambda: ("other_history", second.name) in findings_at(first), 60)
 
     def test_an_unrelated_restored_cluster_at_a_dead_address_supersedes_nobody(self):
         with Cluster(AUTO) as cluster, Member(AUTO) as stranger:
