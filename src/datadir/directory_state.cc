@@ -163,6 +163,7 @@ Result<DirectoryState> classify_without_log(const cluster::Config& config, io::D
     state.log = DirectoryState::Log::kLost;
     state.log_damage = "no log in " + config.effective_wal_dir() + " though " + config.data_dir + " holds a member's data";
     if (!unfinished.ok()) state.log_damage = unfinished.text();
+    state.has_unfinished_restore = !unfinished.ok();
     state.lineage = read_lineage(disk, config.member_dir(), base::kNoNode);
   }
   return state;

@@ -30,6 +30,7 @@ struct DirectoryState {
   Log log = Log::kNone;
   std::string log_damage;  // kLost and kDamaged: what is wrong
   Lineage lineage;         // without its origin while it is pending
+  bool has_unfinished_restore = false;
 
   // --- kSound only ---
   base::NodeId self;

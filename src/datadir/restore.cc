@@ -64,7 +64,7 @@ std::string unfinished_path(const std::string& target, bool target_exists) {
 // rename cannot replace: its contents are built in a subdirectory and moved up.
 class Unfinished {
  public:
-  explicit Unfinished(io::Disk& disk) : disk_(disk) {}
+  Unfinished(io::Disk& disk, Exchange exchange) : disk_(disk), exchange_(std::move(exchange)) {}
   ~Unfinished() {
     if (finished_) return;
     for (auto it = made_.rbegin(); it != made_.rend(); ++it) {
@@ -98,7 +98,8 @@ class Unfinished {
   Result<std::string> make(const std::string& final_name) {
     const Result<bool> exists = io::exists(disk_, final_name);
     if (!exists.ok()) return exists.status();
-    Result<std::string> path = make_in_place(unfinished_path(final_name, *exists));
+    const bool is_directory = *exists && !is_restore_placeholder(disk_, final_name);
+    Result<std::string> path = make_in_place(unfinished_path(final_name, is_directory));
     if (path.ok()) renames_.emplace_back(*path, final_name);
     return path;
   }
@@ -112,7 +113,9 @@ class Unfinished {
 
  private:
   Status move(const std::string& from, const std::string& to) {
-    if (Status renamed = disk_.rename(from, to); !renamed.ok()) return renamed;
+    const bool is_held = is_restore_placeholder(disk_, to);
+    Status renamed = is_held ? replace_placeholder(disk_, from, to, exchange_) : disk_.rename(from, to);
+    if (!renamed.ok()) return renamed;
     made_.push_back(to);
     return disk_.sync_dir(io::parent(to));
   }
@@ -126,6 +129,7 @@ class Unfinished {
   }
 
   io::Disk& disk_;
+  const Exchange exchange_;
   std::vector<std::string> made_;  // outermost first
   std::vector<std::pair<std::string, std::string>> renames_;
   bool finished_ = false;
@@ -424,7 +428,7 @@ bool is_empty_or_missing(io::Disk& disk, const std::string& dir, const std::stri
   const Result<std::vector<std::string>> names = disk.list(dir);
   return names.ok() && std::all_of(names->begin(), names->end(), [&](const std::string& name) {
            const std::string path = io::join(dir, name);
-           if (name == "member" && holds_only_damage_mark(disk, path)) return true;
+           if (name == "member" && (is_restore_placeholder(disk, path) || holds_only_damage_mark(disk, path))) return true;
            if ((whole_path(wal_dir) + "/").starts_with(whole_path(path) + "/")) return is_empty_or_missing(disk, path, wal_dir);
            return name == "member" + std::string(kUnfinishedSuffix) || name == "lost+found" || name == kReplayedFolder ||
                   auto_start::is_own_file(name);
@@ -453,7 +457,7 @@ Progress phase_of(const Progress& whole, uint64_t first, uint64_t last) {
   };
 }
 
-// Checks the digest and the file format before anything is created.
+// Checks the digest and the file format before any data is written.
 Status check_file(io::Disk& disk, const RestoreOptions& options, const Progress& progress) {
   Result<std::unique_ptr<io::File>> file = open_locked(disk, options.snapshot_path, io::OpenMode::kRead, options.wait);
   if (!file.ok()) return file.status();
@@ -479,6 +483,11 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   tell("restoring snapshot");
   const uint64_t import_percent = !options.store_dir.empty() ? 0 : options.leaves_database ? 50 : 100;
   const Progress importing = phase_of(progress, 0, import_percent), exporting = phase_of(progress, import_percent, 100);
+  Unfinished unfinished(disk, options.exchange);
+  std::optional<RestorePlaceholder> placeholder;
+  if (options.exchange && !options.is_staged && unfinished.make_parents(options.data_dir).ok()) {
+    placeholder.emplace(disk, options.data_dir);
+  }
   if (options.store_dir.empty()) {
     if (Status checked = check_file(disk, options, importing); !checked.ok()) return checked;
   }
@@ -487,7 +496,6 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const Pro
   if (!options.is_staged && holds_only_damage_mark(disk, options.data_dir + "/member")) {
     if (Result<std::string> aside = set_aside(disk, options.data_dir + "/member"); !aside.ok()) return aside.status();
   }
-  Unfinished unfinished(disk);
   const std::string member = io::join(options.data_dir, "member");
   Result<std::string> member_dir =
       options.is_staged ? unfinished.make_in_place(member + std::string(kUnfinishedSuffix)) : unfinished.make(member);

@@ -1,6 +1,6 @@
 // Creates a member's data directory from a snapshot file, ours or of etcd 3.4 and later, with the log of a new cluster.
-// Blocking; constant memory, as rows stream from the file into the store. The digest is verified before the target is touched,
-// and the result is renamed into place last, so a failed restore leaves the target unchanged. Source: etcd etcdutl/snapshot.
+// Blocking; constant memory, as rows stream from the file into the store. The result is renamed into place last, so a failed
+// restore leaves the target unchanged. Source: etcd etcdutl/snapshot.
 #pragma once
 
 #include <functional>
@@ -12,6 +12,7 @@
 #include "datadir/auto_start/replaced_clusters.h"
 #include "datadir/locked_file.h"
 #include "datadir/progress.h"
+#include "datadir/restore_placeholder.h"
 #include "io/disk.h"
 
 namespace datadir {
@@ -46,6 +47,7 @@ struct RestoreOptions {
   bool is_staged = false;
   bool leaves_database = false;  // also writes member/snap/db, if there is room, so that Go etcd can start on the result
   WaitForLock wait;              // the file may be the database of a running member
+  Exchange exchange;             // if set, a RestorePlaceholder holds the name of the member directory meanwhile
 };
 
 // Errors have etcdutl's texts; a corrupt file gives kDataLoss with the position. The file is read twice: for its digest, then

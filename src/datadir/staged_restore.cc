@@ -196,8 +196,11 @@ Status refuse_half_placed_restore(const cluster::Config& config, io::Disk& disk)
 }
 
 Status refuse_unfinished_restore(const cluster::Config& config, io::Disk& disk) {
-  const std::string unfinished = config.member_dir() + std::string(kUnfinishedSuffix);
-  if (!disk.stat(unfinished).ok()) return {};
+  std::string unfinished = is_restore_placeholder(disk, config.member_dir()) ? config.member_dir() : "";
+  if (const std::string staged = config.member_dir() + std::string(kUnfinishedSuffix); disk.stat(staged).ok()) {
+    unfinished += (unfinished.empty() ? "" : " and ") + staged;
+  }
+  if (unfinished.empty()) return {};
   return Status(Code::kFailedPrecondition, "a restore into " + config.data_dir + " has not finished; run it again, or remove " +
                                                unfinished + " to start without its data");
 }

@@ -23,12 +23,12 @@
 // the barrier cannot stay in place. The swap is then two renames, between which only refuse_unfinished_restore() stops a start.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <string_view>
 
 #include "base/status.h"
 #include "cluster/config.h"
+#include "datadir/restore_placeholder.h"
 #include "io/disk.h"
 
 namespace datadir {
@@ -37,9 +37,6 @@ namespace datadir {
 inline constexpr std::string_view kStagedLogName = "log.set-aside-new.tmp";
 // A directory with the name of the last possible segment. Both implementations then find a log, and cannot open it.
 inline constexpr std::string_view kLogBarrierName = "ffffffffffffffff-ffffffffffffffff.wal";
-
-// As io::RealDisk::exchange().
-using Exchange = std::function<base::Status(const std::string& a, const std::string& b)>;
 
 // The error says whether the old data stays. REQUIRES, for both: no member has the directories of `config` open.
 base::Status swap_in_staged_restore(const cluster::Config& config, io::Disk& disk, const Exchange& exchange);

@@ -133,6 +133,8 @@ Exit restore_file(const Invocation& invocation, const RestoreFlags& flags, std::
   io::RealDisk disk;
   const std::string scratch = io::join(flags.data_dir, datadir::kReplayedFolder);
   const std::string path = input != nullptr ? io::join(scratch, "snapshot.db") : invocation.arguments[0];
+  std::optional<datadir::RestorePlaceholder> placeholder;
+  if (input != nullptr && !flags.is_staged) placeholder.emplace(disk, flags.data_dir);
   const Status usable = input != nullptr ? copy_to_file(*input, disk, path, invocation.terminal.err) : Status();
   const Invocation with_path{invocation.command, {path}, invocation.terminal};
   Exit exit = usable.ok() ? run_snapshot_restore(with_path, flags) : fail(kExitError, std::string(usable.text()));

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <ostream>
 
@@ -135,6 +136,7 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
   options.wait = wait_for_lock(lock_timeout(invocation.command));
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
+  options.exchange = std::bind_front(&io::RealDisk::exchange, &real_disk);
   const auto failed = [&](const base::Status& why) {
     return fail(why.code() == base::Code::kCancelled ? kExitInterrupted : kExitError, std::string(why.text()));
   };
@@ -142,16 +144,20 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
   // Before the replay, during which another restored member may start.
   options.replaced = list_replaced_clusters(flags.member_backup_url);
   std::string same_state_flags;
+  std::optional<datadir::RestorePlaceholder> placeholder;
   if (from_backup) {
     const base::Result<backup::Moment> moment = backup::Moment::parse(flags.moment, backup::unix_ms(base::RealClock()));
     if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
     const std::string made = flags.output.empty() ? options.data_dir + "/member" : flags.output;
     const base::Result<bool> there = io::exists(disk, made);
-    if (!there.ok() || (*there && !flags.replaces_member)) return fail(kExitError, made + " exists or cannot be accessed");
+    const bool may_exist = flags.replaces_member || (flags.output.empty() && datadir::is_restore_placeholder(disk, made));
+    if (!there.ok() || (*there && !may_exist)) return fail(kExitError, made + " exists or cannot be accessed");
     const base::Result<bool> had_folder = io::exists(disk, options.data_dir);
+    if (flags.output.empty() && !flags.is_staged) placeholder.emplace(real_disk, options.data_dir);
     const std::string replayed_dir = options.data_dir + "/" + datadir::kReplayedFolder;
     const base::Result<FromBackup> replayed = replay(invocation, flags, *moment, disk, replayed_dir);
     if (!replayed.ok()) {
+      placeholder.reset();
       if (flags.output.empty()) (void)io::remove_tree(real_disk, replayed_dir);
       if (flags.output.empty() && had_folder.ok() && !*had_folder) (void)disk.remove_dir(options.data_dir);
       return failed(replayed.status());

@@ -70,6 +70,9 @@ std::string unfinished_suffix(const cluster::Config& config, io::Disk& disk) {
 }  // namespace
 
 Status set_member_aside(const cluster::Config& config, io::Disk& disk) {
+  if (is_restore_placeholder(disk, config.member_dir())) {
+    if (Status removed = disk.unlink(config.member_dir()); !removed.ok()) return removed;
+  }
   const Result<bool> has_files = has_member_files(config, disk), has_wal = has_log(config, disk);
   if (!has_files.ok()) return has_files.status();
   if (!has_wal.ok()) return has_wal.status();
@@ -103,6 +106,7 @@ Status inspect_volume(const cluster::Config& config, io::Disk& disk, const WaitF
     local->volume = VolumeState::kEmpty;
   } else if (state->log != Log::kSound) {
     mark_damaged(local, state->log_damage);
+    if (state->has_unfinished_restore) local->damage = state->log_damage;  // It names its own remedy.
   } else if (state->log_is_empty && !read_first_start(config, disk).ok()) {
     mark_damaged(local, "the log in " + config.effective_wal_dir() + " is empty");
   } else {

@@ -72,6 +72,8 @@ class Restores(unittest.TestCase):
 class InterruptedSwap(Restores):
     def run_other_program(self, member, log):
         """Acts as a program that knows nothing of restores. Returns what it serves, and then writes; None if it refuses."""
+        if (member.data_dir / "member").is_file():
+            return None
         if (log / BARRIER).is_dir():
             (member.data_dir / "member/snap").mkdir(parents=True, exist_ok=True)
             (member.data_dir / "member/snap/db").touch()
@@ -132,6 +134,17 @@ class InterruptedSwap(Restores):
         segments = [*member.data_dir.glob("member.set-aside-1/wal/*.wal"), *log.glob("*.wal.set-aside-1")]
         self.assertEqual(len(segments), 1)
 
+    def test_killed_in_an_empty_directory(self):
+        member = Member()
+        self.addCleanup(member.remove)
+        outcomes, done = [], None
+        while done is None or done.returncode != 0:
+            shutil.rmtree(member.data_dir, ignore_errors=True)
+            done = self.restore(member, environment=self.fault(len(outcomes) + 1, signal.SIGKILL))
+            outcomes.append(self.run_other_program(member, member.data_dir / "member/wal"))
+            self.assertIn(outcomes[-1], [None, SAVED])
+        self.assertEqual((outcomes[0], outcomes[-1]), (None, SAVED))
+
     def test_killed(self):
         self.check_each_step(signal.SIGKILL)
 
@@ -165,6 +178,29 @@ class AtomicRestore(Restores):
         self.assertIn("has not finished; run it again", member.log.lines[-1])
         self.assertEqual(self.restore(member).returncode, 0)
         self.assertEqual(contents(member.start()), SAVED)
+
+    def test_a_restore_that_is_killed_while_it_reads_its_source_does_not_start_empty(self):
+        member = Member()
+        self.addCleanup(member.remove)
+        with subprocess.Popen([UTL, "restore", config_file_flag(member, member.root), "-"], env=harness.clean_environment(),
+                              stdin=subprocess.PIPE, stderr=subprocess.DEVNULL) as restore:
+            harness.wait_until("the copy", (member.data_dir / "member.replayed").exists)
+            restore.kill()
+        self.assertEqual(member.launch().wait(), 1)
+        self.assertIn("has not finished; run it again", member.log.lines[-1])
+        self.assertEqual(self.restore(member, environment=self.fault(0, None) | {"NO_EXCHANGE": "1"}).returncode, 0)
+        self.assertEqual(os.listdir(member.data_dir), ["member"])
+        self.assertEqual(contents(member.start()), SAVED)
+
+    def test_auto_joins_a_running_cluster_despite_a_killed_restore(self):
+        with Cluster("--initial-cluster-state=auto") as cluster:
+            cluster.put("key", "old")
+            member = cluster.followers()[0]
+            member.kill()
+            shutil.rmtree(member.data_dir)
+            self.assertEqual(self.restore(member, environment=self.fault(1, signal.SIGKILL)).returncode, -signal.SIGKILL)
+            member.launch()
+            harness.wait_until("the cluster's data", lambda: contents(member) == OLD, 90)
 
     def test_auto_founds_no_empty_cluster_beside_a_killed_restore(self):
         member = Member("--initial-cluster-state=auto")

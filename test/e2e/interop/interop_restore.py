@@ -15,7 +15,7 @@ class GoStartsAfterwards(CASES.InterruptedSwap):
     program = Path(os.environ["ETCD_REFERENCE"]) / "etcd"
 
     def run_other_program(self, member, log):
-        has_barrier = (log / CASES.BARRIER).is_dir()
+        has_barrier = (log / CASES.BARRIER).is_dir() or (member.data_dir / "member").is_file()
         member.program = self.program
         member.launch()
         member.program = harness.SERVER
