@@ -168,8 +168,7 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
     const bool bump_is_given = !flags.choose_bump && (given.changed("bump-revision") || given.changed("mark-compacted"));
     same_state_flags = adopt_replay(*replayed, bump_is_given, options);
   }
-  // The remaining work on a replayed store is short, so a signal does not interrupt it.
-  const net::Interruption interruption([&] { from_backup ? void() : disk.stop(); });
+  const net::Interruption interruption([&] { disk.stop(); });
   std::optional<ProgressLine> line(std::in_place, invocation.terminal.err, "restoring");
   line->count_seconds();
   const base::Status restored = datadir::restore_snapshot(disk, options, line->progress());
