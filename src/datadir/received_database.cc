@@ -1,5 +1,6 @@
 #include "datadir/received_database.h"
 
+#include <algorithm>
 #include <optional>
 #include <vector>
 
@@ -11,6 +12,7 @@
 #include "datadir/snapshot_installer.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/downgrade_guard.h"
+#include "io/big_files.h"
 #include "storage/backend.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/bolt/reader.h"
@@ -29,11 +31,17 @@ std::string received_database_path(const std::string& snap_dir, base::Index inde
   return io::join(snap_dir, base::padded_hex(index.value()) + std::string(kDatabaseSuffix));
 }
 
-Status check_room_for_database(io::Disk& disk, const std::string& dir, std::string_view head) {
+Status check_room_for_database(io::Disk& disk, const std::string& dir, io::File& file, std::string_view head,
+                               uint64_t store_bytes) {
   const std::optional<uint64_t> size = storage::bolt::database_bytes(head);
   const Result<uint64_t> available = disk.free_bytes(dir);
   if (!size || !available.ok()) return {};
-  const uint64_t needed = *size + (*size < InstallOptions().consumed_bytes_min ? *size : *size / 8);
+  uint64_t needed = *size + *size / 8;
+  if (*size < InstallOptions().consumed_bytes_min) {
+    needed = 2 * *size;
+  } else if (!io::release_in_slices(file, 0, 1).ok()) {
+    needed = std::max(needed, 2 * *size - std::min(*size, store_bytes));
+  }
   if (needed <= *available) return {};
   return Status(base::Code::kResourceExhausted, "no space left for the snapshot: it needs " + base::size_text(needed) +
                                                     ", and " + dir + " has " + base::size_text(*available) + " free");

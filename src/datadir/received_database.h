@@ -22,8 +22,10 @@ inline constexpr std::string_view kConsumedSuffix = ".installing";
 // "<dir>/00000000000004d2.snap.db": the name etcd gives the database of an index.
 std::string received_database_path(const std::string& snap_dir, base::Index index);
 // kResourceExhausted if the disk of `dir` cannot take the database that begins with `head`, and an eighth more to install it.
-// A small one stays whole meanwhile, and needs twice its size. Ok if either size is unknown.
-base::Status check_room_for_database(io::Disk& disk, const std::string& dir, std::string_view head);
+// A small one stays whole meanwhile, and needs twice its size. So does any if `file`, which is still empty, cannot have holes,
+// less the `store_bytes` that are installed already. Ok if either size is unknown.
+base::Status check_room_for_database(io::Disk& disk, const std::string& dir, io::File& file, std::string_view head,
+                                     uint64_t store_bytes);
 // Checks that this version can use the database. kFailedPrecondition says why not; other errors come from reading it.
 base::Status check_received_database(io::Disk& disk, const std::string& path);
 // The database's members as v2 store JSON. Versions up to 3.6 fail on a .snap file without it, and senders from 3.8 on omit it.

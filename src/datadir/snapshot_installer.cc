@@ -23,7 +23,8 @@ using storage::bolt::Reader;
 
 constexpr size_t kStepBytes = 8u << 20;  // of rows looked at in one step
 constexpr uint64_t kCheckpoints = 16;
-// Go etcd scatters its leaves over the file. Releasing them one by one would take longer than the installation.
+// Go etcd scatters its leaves over the file. Releasing them one by one takes longer than the installation, so
+// smaller extents are released only if the disk could not hold the database twice.
 constexpr uint64_t kReleasedBytesMin = 32u << 10;
 
 std::string marker_key() { return storage::row_key(Bucket::kMeta, kInstallingRow); }
@@ -103,7 +104,6 @@ void SnapshotInstaller::on_page(const Reader::PageUse& page) {
     finished_.back().bytes += done->bytes;
     return;
   }
-  if (!finished_.empty() && finished_.back().bytes < kReleasedBytesMin) finished_.pop_back();
   finished_.push_back(*done);
 }
 
@@ -116,7 +116,10 @@ Status SnapshotInstaller::checkpoint() {
   batch_.put(checkpoint_key(), new_key_);
   if (Status done = write(); !done.ok()) return done;
   finished_bytes_ = 0;
+  const Result<uint64_t> available = disk_.free_bytes(io::parent(path_));
+  const bool has_room = available.ok() && *available > new_->size_bytes();
   for (const Extent& extent : std::exchange(finished_, {})) {
+    if (has_room && extent.bytes < kReleasedBytesMin) continue;
     // Where the file system cannot do this, the installation only takes more space.
     if (!io::release_in_slices(*consumed_, extent.offset, extent.bytes).ok()) break;
   }

@@ -23,7 +23,9 @@ LeaderSnapshot::LeaderSnapshot(asio::io_context& loop, const member::Environment
       transport_(transport),
       dir_(dir),
       plan_(std::move(plan)),
-      receiver_(loop, environment, dir, transport, [this](const raft::Message& message) { return on_snapshot(message); }),
+      receiver_(
+          loop, environment, dir, transport, [this](const raft::Message& message) { return on_snapshot(message); },
+          [] { return uint64_t{0}; }),
       port_(clock_, transport, &receiver_) {
   base::log::info("requesting a snapshot for the repair from the leader");
   datadir::remove_received_databases(environment.files, dir);

@@ -219,7 +219,8 @@ void Service::open_frontends() {
     frontends_.push_back({group, std::make_unique<rpc::Server>(home, loops, runtime_.clock(), group.options), nullptr});
   }
   const auto step = [this](raft::Message message) { return node_->components().driver.step_snapshot(std::move(message)); };
-  receiver_ = std::make_unique<member::SnapshotReceiver>(home, all.environment, config_.snap_dir(), link_->transport(), step);
+  receiver_ = std::make_unique<member::SnapshotReceiver>(home, all.environment, config_.snap_dir(), link_->transport(), step,
+                                                         [this] { return node_->db_size_in_use_bytes(); });
   if (datadir::auto_start::is_enabled(config_)) auto_member_ = member::make_auto_member(*node_);
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
   pages_ = make_pages(home, *node_);

@@ -52,9 +52,9 @@ class Download {
  private:
   Status write() {
     if (file_ == nullptr) {
-      if (Status room = check_room_for_database(disk_, io::parent(path_), buffer_); !room.ok()) return room;
       Result<std::unique_ptr<io::File>> file = disk_.open(path_, io::OpenMode::kTruncate);
       if (!file.ok()) return file.status();
+      if (Status room = check_room_for_database(disk_, io::parent(path_), **file, buffer_, 0); !room.ok()) return room;
       file_ = std::move(*file);
     }
     const std::string_view bytes(buffer_.data(), buffer_.size() - kSnapshotDigestBytes);

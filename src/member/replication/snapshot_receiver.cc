@@ -75,12 +75,13 @@ struct SnapshotReceiver::Reception {
 };
 
 SnapshotReceiver::SnapshotReceiver(asio::io_context& loop, const Environment& environment, std::string snap_dir,
-                                   peer::HttpTransport& transport, Step step)
+                                   peer::HttpTransport& transport, Step step, std::function<uint64_t()> store_bytes)
     : loop_(loop),
       environment_(environment),
       snap_dir_(std::move(snap_dir)),
       transport_(transport),
       step_(std::move(step)),
+      store_bytes_(std::move(store_bytes)),
       gate_(loop) {}
 
 asio::awaitable<void> SnapshotReceiver::on_helper(std::function<void()> work) {
@@ -202,6 +203,7 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
                                                   {"remote-snapshot-sender-id", base::hex(reception.message.from.value())},
                                                   {"incoming-snapshot-index", index}});
   io::Disk& disk = environment_.files;
+  const uint64_t store_bytes = store_bytes_();
   reception.path = io::join(snap_dir_, std::string(datadir::kUnfinishedDatabase) + std::to_string(++received_));
   reception.final_path = datadir::received_database_path(snap_dir_, reception.message.snapshot->index);
   Status done;
@@ -221,7 +223,7 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
     if (!done.ok() || reception.held.empty()) continue;
     const std::string bytes = std::exchange(reception.held, std::string());
     work = [&] {
-      if (reception.bytes == 0) done = datadir::check_room_for_database(disk, snap_dir_, bytes);
+      if (reception.bytes == 0) done = datadir::check_room_for_database(disk, snap_dir_, *reception.file, bytes, store_bytes);
       if (done.ok()) done = reception.file->write_at(reception.bytes, bytes);
       // The WAL shares the disk, and its syncs would wait behind one large sync at the end.
       const bool ends_slice = (reception.bytes + bytes.size()) / kReceiveSyncBytes > reception.bytes / kReceiveSyncBytes;

@@ -29,7 +29,7 @@ class SnapshotReceiver {
   using Step = std::function<base::Result<bool>(raft::Message)>;
   // The arguments outlive the receiver, which must outlive its transfers (see stop()).
   SnapshotReceiver(asio::io_context& loop, const Environment& environment, std::string snap_dir, peer::HttpTransport& transport,
-                   Step step);
+                   Step step, std::function<uint64_t()> store_bytes);
 
   // `headers` are added to the response.
   void receive(std::shared_ptr<rpc::HttpCall> call, rpc::Metadata headers);
@@ -49,6 +49,7 @@ class SnapshotReceiver {
   const std::string snap_dir_;
   peer::HttpTransport& transport_;
   const Step step_;
+  const std::function<uint64_t()> store_bytes_;
   net::Gate gate_;
   uint64_t received_ = 0;  // numbers temporary files
 };

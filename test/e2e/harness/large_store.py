@@ -69,6 +69,11 @@ def add_behind_proxy(cluster, leader):
     return joiner, disk, proxy
 
 
+def have_same_data(*members):
+    """Also for learners, which compute no hash."""
+    return len({member.ctl("get", "", "--prefix", "--consistency=s").stdout for member in members}) == 1
+
+
 def memory_bytes(member, name):
     """A line of its /proc/PID/status, such as VmHWM."""
     return int(re.search(rf"{name}:\s+(\d+)", Path(f"/proc/{member.process.pid}/status").read_text())[1]) << 10

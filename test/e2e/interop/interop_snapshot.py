@@ -13,8 +13,9 @@ from harness.backup_load import backup_lag
 from harness.etcdutl import config_file_flag, utl
 from harness.faulty_disk import SLOW_TABLES, FaultyDisk
 from harness.go_snapshots import REFERENCE, Real, call, hash_kv, write_history
-from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, shorten_log
+from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, have_same_data, shorten_log
 from harness.maintenance_client import MAINTENANCE
+from harness.small_disk import add_on_small_disk
 
 
 def etcdutl(*arguments):
@@ -157,6 +158,15 @@ class Snapshot(unittest.TestCase):
             disk.slow_down(0)
             self.assertTrue(joiner.log.wait_for(harness.READY, 60), joiner.log.text())
             self.assertEqual(joiner.log.text().count("receiving database snapshot"), 1)
+
+    def test_the_scattered_database_of_a_real_leader_is_installed_in_little_space(self):
+        with harness.Cluster(*SHORT_LOG, "--backend-batch-limit=4", programs=[REFERENCE / "etcd"]) as cluster:
+            leader = cluster.members[0]
+            fill(leader, 12_000, 3900)
+            joiner = add_on_small_disk(self, cluster, int(leader.status()["dbSize"]) * 13 // 10)
+            self.assertTrue(joiner.launch().log.wait_for(harness.READY, 60), joiner.log.text())
+            self.assertIn("applied snapshot", joiner.log.text())
+            self.assertTrue(have_same_data(leader, joiner))
 
     def test_hash_of_everything_is_that_of_real_etcd(self):
         hashes = []

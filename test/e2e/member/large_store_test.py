@@ -2,6 +2,7 @@
 """Copies of a large store, for which a small one with slow reads stands in: nothing is silent for long or takes twice the
 memory."""
 
+import errno
 import hashlib
 import json
 import math
@@ -10,11 +11,12 @@ import tempfile
 import unittest
 
 import harness
-from harness import Cluster, wait_until
+from harness import Cluster, seccomp, wait_until
 from harness.faulty_disk import BLOCKED, SLOW_TABLES, FaultyDisk
-from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, memory_bytes, shorten_log
+from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, have_same_data, memory_bytes, shorten_log
 from harness.maintenance_client import MAINTENANCE, messages
 from harness.raw_grpc import DATA, Connection, fields
+from harness.small_disk import add_on_small_disk
 from harness.store_damage import wait_for_line
 
 REMAINING_BYTES, BLOB = 2, 3  # of a SnapshotResponse
@@ -87,8 +89,7 @@ class LargeStore(unittest.TestCase):
         finally:
             disk.set_reads(0)
         wait_for_line(joiner, harness.READY)
-        everything = ("get", "", "--prefix", "--consistency=s")
-        self.assertTrue(joiner.ctl(*everything).stdout == leader.ctl(*everything).stdout)
+        self.assertTrue(have_same_data(leader, joiner))
 
     def test_downloads_are_not_silent_while_other_rows_are_measured(self):
         cluster, disk = self.start_alone(SMALL_CACHES)
@@ -128,6 +129,19 @@ class LargeStore(unittest.TestCase):
         disk.slow_down(0)
         wait_for_line(joiner, harness.READY)
         self.assertEqual(joiner.log.text().count("receiving database snapshot"), 1)
+
+    def test_a_join_needs_twice_the_space_only_without_holes_and_says_so_first(self):
+        cluster, _ = self.start_alone()
+        leader = cluster.members[0]
+        fill(leader, 4000, 10_000)
+        shorten_log(leader, 4000)
+        joiner = add_on_small_disk(self, cluster, 52_000_000)
+        joiner.limits = seccomp.refusing(errno.EOPNOTSUPP, "fallocate")
+        wait_for_line(joiner.launch(), "no space left for the snapshot")
+        joiner.kill()
+        joiner.limits = None
+        wait_for_line(joiner.launch(), harness.READY)
+        self.assertTrue(have_same_data(leader, joiner))
 
     def test_a_follower_never_holds_two_large_indexes(self):
         keys, key_bytes = 66_000, 1000

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import harness
 from harness.disk_figures import folder_bytes, store_bytes
+from harness.small_disk import small_disk
 
 SEGMENT_BYTES = 64_000_000  # a log segment is made at once at its full size
 FRAME_BYTES = 8
@@ -141,18 +142,12 @@ class Damage(unittest.TestCase):
 class Full(unittest.TestCase):
     """A small tmpfs where root may mount one, else a limit of the size of files."""
 
-    def small_disk(self, directory, size):
-        directory.mkdir(parents=True)
-        if os.geteuid() != 0 or os.system(f"mount -t tmpfs -o size={size},mode=700 tmpfs '{directory}' 2>/dev/null") != 0:
-            self.skipTest("may not mount a tmpfs")
-        self.addCleanup(os.system, f"umount -l '{directory}'")
-
     @harness.only_ours("A nearly full disk")
     def test_a_full_disk_acknowledges_nothing_it_did_not_keep(self):
         member = harness.Member("--backend-batch-interval=5ms")
         self.addCleanup(member.remove)
         # Two segments (one is prepared ahead) and some room for the store.
-        self.small_disk(member.data_dir, 2 * SEGMENT_BYTES + 12 * 1024 * 1024)
+        small_disk(self, member.data_dir, 2 * SEGMENT_BYTES + 12 * 1024 * 1024)
         member.start()
         kept = []
         value = "v" * (1024 * 1024)
@@ -185,7 +180,7 @@ class Full(unittest.TestCase):
     def test_rewriting_little_data_never_fills_a_small_disk(self):
         member = harness.Member()
         self.addCleanup(member.remove)
-        self.small_disk(member.data_dir, "384m")
+        small_disk(self, member.data_dir, "384m")
         member.start()
         for done in range(1, 23):
             subprocess.run([harness.BIN / "benchmark", f"--endpoints={member.client_url}", "put", "--total=20",
@@ -204,7 +199,7 @@ class Full(unittest.TestCase):
         self.addCleanup(cluster.__exit__)
         leader, follower = cluster.members
         follower.flags.append("--leader-priority=0")
-        self.small_disk(follower.data_dir, 2 * SEGMENT_BYTES + 40_000_000)
+        small_disk(self, follower.data_dir, 2 * SEGMENT_BYTES + 40_000_000)
         cluster.start()
         kept = self.fill(leader)
         self.assertGreater(kept, 15)
@@ -221,7 +216,7 @@ class Full(unittest.TestCase):
         cluster = harness.Cluster(harness.STEADY_3S)
         self.addCleanup(cluster.__exit__)
         for member in cluster.members[:count]:
-            self.small_disk(member.data_dir, 2 * SEGMENT_BYTES + 40_000_000)
+            small_disk(self, member.data_dir, 2 * SEGMENT_BYTES + 40_000_000)
         cluster.start()
         return cluster
 
@@ -251,7 +246,7 @@ class Full(unittest.TestCase):
     def test_a_disk_without_room_for_a_second_segment_is_usable(self):
         member = harness.Member()
         self.addCleanup(member.remove)
-        self.small_disk(member.data_dir, "100m")
+        small_disk(self, member.data_dir, "100m")
         self.assertGreater(self.fill(member.start()), 10)
         self.assertEqual(member.ctl("del", "key0").stdout, "1\n")
 
@@ -259,7 +254,7 @@ class Full(unittest.TestCase):
     def test_a_compaction_frees_a_disk_that_short_values_filled(self):
         member = harness.Member()
         self.addCleanup(member.remove)
-        self.small_disk(member.data_dir, "150m")
+        small_disk(self, member.data_dir, "150m")
         member.start()
         for _ in range(1000):
             puts = [{"request_put": {"key": os.urandom(8).hex(), "value": os.urandom(600).hex()}} for _ in range(128)]
@@ -280,7 +275,7 @@ class Full(unittest.TestCase):
                 member = harness.Member()
                 self.addCleanup(member.remove)
                 wal = member.root / place
-                self.small_disk(wal, 3 * SEGMENT_BYTES)
+                small_disk(self, wal, 3 * SEGMENT_BYTES)
                 (wal / "lost+found").mkdir()
                 member.flags = [f"--wal-dir={wal}/"]
                 flags = [flag for flag in member.command()[1:] if not flag.startswith(("--listen", "--advertise", "--net"))]

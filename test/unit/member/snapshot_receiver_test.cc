@@ -125,8 +125,12 @@ struct Follower {
   base::metrics::Registry registry;
   peer::Metrics metrics{registry};
   peer::HttpTransport transport{loop, time.clock, dialer, metrics, {base::NodeId(1), 7, "3.7.0", {}}, {}};
-  member::SnapshotReceiver receiver{loop, machine.environment, machine.config.snap_dir(), transport,
-                                    [this](const raft::Message&) { return step(); }};
+  member::SnapshotReceiver receiver{loop,
+                                    machine.environment,
+                                    machine.config.snap_dir(),
+                                    transport,
+                                    [this](const raft::Message&) { return step(); },
+                                    [] { return uint64_t{0}; }};
 };
 
 TEST_CASE("snapshot receiver: a truncated, corrupt or outdated database is refused and leaves no file") {
