@@ -293,7 +293,7 @@ void Starter::decide_and_act() {
         // A failed reading does not withdraw the clusters that an earlier one has found.
         local_.backup = last_listing_.empty() ? backup : BackupListing(last_listing_);
         backup_read_at_ = parts_.loop.clock().now();
-        step();
+        begin_round();  // The reading may have taken long.
       });
     case Decision::Action::kFail:
       return finish(Status(Code::kDataLoss, decision.reason));
