@@ -19,17 +19,19 @@ namespace {
 
 using base::Result;
 using base::Status;
+using datadir::auto_start::BackedUpCluster;
 using datadir::auto_start::BackupListing;
 using datadir::auto_start::Starter;
 
-bool has_run_elsewhere(const cluster::Config& config, backup::Archive& archive, const backup::Cluster& cluster) {
-  if (cluster.timelines.empty()) return false;
+BackedUpCluster describe_backed_up(const cluster::Config& config, backup::Archive& archive, const backup::Cluster& cluster) {
+  if (cluster.timelines.empty()) return {cluster.id};
   const Result<std::optional<backup::Provenance>> read = archive.provenance(cluster.timelines.back());
-  if (!read.ok()) return read.status().code() == base::Code::kPermissionDenied;  // the files of another user
+  if (!read.ok()) return {cluster.id, read.status().code() != base::Code::kPermissionDenied};  // denied: another user's cluster
   const std::optional<backup::Provenance>& provenance = *read;
-  if (!provenance) return false;
-  const std::vector<uint64_t> ours = backup::founder_url_digests(config.initial_cluster);
-  return !provenance->writer.has_any_url(ours);
+  if (!provenance) return {cluster.id};
+  const backup::ClusterIdentity& writer = provenance->writer;
+  const bool is_here = writer.has_any_url(backup::founder_url_digests(config.initial_cluster));
+  return {cluster.id, writer.is_restored && is_here, writer.incarnation};
 }
 
 // Blocking.
@@ -44,10 +46,8 @@ BackupListing list_backup(const cluster::Config& config) {
   }
   const Result<std::vector<backup::Cluster>> clusters = (*archive)->clusters();
   if (!clusters.ok()) return clusters.status();
-  std::vector<datadir::auto_start::BackedUpCluster> listed;
-  for (const backup::Cluster& cluster : *clusters) {
-    listed.push_back({cluster.id, has_run_elsewhere(config, **archive, cluster)});
-  }
+  std::vector<BackedUpCluster> listed;
+  for (const backup::Cluster& cluster : *clusters) listed.push_back(describe_backed_up(config, **archive, cluster));
   return listed;
 }
 

@@ -263,7 +263,10 @@ std::optional<Decision> avoid_outdated_restore(const LocalState& local) {
   if (!local.backup) return act(Action::kReadBackup);
   if (!local.backup->ok()) return std::nullopt;
   for (const BackedUpCluster& cluster : **local.backup) {
-    if (cluster.is_elsewhere || std::ranges::count(*local.replaced_clusters, cluster.id) > 0) continue;
+    // The backup's disk may not have been mounted during the restore. The chain still names the snapshot's own clusters.
+    const bool is_replaced = std::ranges::count(*local.replaced_clusters, cluster.id) > 0 ||
+                             std::ranges::count(local.lineage.chain, cluster.incarnation) > 0;
+    if (is_replaced || !cluster.may_be_restored_here) continue;
     Decision out = wait_for("this restore is outdated: the backup shows that cluster " + base::hex(cluster.id) +
                                 " has begun since, and it may have writes that this restore lacks",
                             "start the members of that cluster; if their data is lost or unwanted, run 'etcdutl restore' on "

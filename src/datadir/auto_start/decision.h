@@ -21,7 +21,9 @@ enum class VolumeState {
 // A cluster whose backup is at --backup-url.
 struct BackedUpCluster {
   uint64_t id = 0;
-  bool is_elsewhere = false;  // it is known to share no peer URL with --initial-cluster, like a drill
+  // False if it was founded empty, or shares no peer URL with --initial-cluster, like a drill.
+  bool may_be_restored_here = true;
+  uint64_t incarnation = 0;  // the last id in the chain of its lineage; 0: unknown
 };
 using BackupListing = base::Result<std::vector<BackedUpCluster>>;
 

@@ -289,6 +289,9 @@ void Starter::decide_and_act() {
     case Decision::Action::kReadBackup:
       set_reason("reading the backup");
       return parts_.read_backup([this](const BackupListing& backup) {
+        if (!backup.ok() && local_.is_restored_alone) {
+          base::log::warn("cannot read the backup to check that this restore is the latest", {{"error", backup.status()}});
+        }
         if (backup.ok()) last_listing_ = *backup;
         // A failed reading does not withdraw the clusters that an earlier one has found.
         local_.backup = last_listing_.empty() ? backup : BackupListing(last_listing_);

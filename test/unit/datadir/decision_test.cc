@@ -360,10 +360,11 @@ TEST_CASE("auto start: a restore replaces only the clusters that the backup held
   CHECK(action_with(std::nullopt) == Action::kRun);  // restored by an earlier release
   round.local.replaced_clusters = std::vector<uint64_t>{7};
   CHECK(action_with(std::nullopt) == Action::kReadBackup);
-  CHECK(action_with(Clusters{{7, false}}) == Action::kRun);
-  CHECK(action_with(Clusters{{7, false}, {8, true}}) == Action::kRun);
+  CHECK(action_with(Clusters{{7}}) == Action::kRun);
+  CHECK(action_with(Clusters{{7}, {8, false}}) == Action::kRun);
+  CHECK(action_with(Clusters{{7}, {8, true, round.local.lineage.chain.back()}}) == Action::kRun);
   CHECK(action_with(base::Status(base::Code::kUnavailable, "no S3")) == Action::kRun);
-  CHECK(action_with(Clusters{{7, false}, {8, false}}) == Action::kWait);
+  CHECK(action_with(Clusters{{7}, {8}}) == Action::kWait);
   CHECK(decide(round.local, round.contacts).cluster_id == 8);
 }
 
