@@ -285,7 +285,7 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
                     "keep one of the restores: stop the other members, move their data directories away, and start them");
   };
   const auto has_our_source = [&](const Report& r) { return have_same_source(r.lineage, local.lineage); };
-  const Contact *first = nullptr, *undecided = nullptr;
+  const Contact *first = nullptr, *undecided = nullptr, *differing = nullptr;
   bool all_answered = true;
   for (const Contact& contact : contacts) {
     if (share_url(contact.urls, local.peer_urls)) continue;
@@ -311,17 +311,19 @@ std::optional<Decision> avoid_second_restored_cluster(const LocalState& local, c
       return out;
     }
     if (report.id == local.id || !is_restored_alone(report)) continue;
-    if (!has_our_source(report)) return other_state(contact);
+    if (!has_our_source(report)) differing = &contact;
     if (report.name < (first != nullptr ? first->answer->name : local.name)) first = &contact;
     if (report.proposed_cluster_id != local.cluster_id) undecided = &contact;
   }
+  if (std::optional<Decision> outdated = avoid_outdated_restore(local)) return outdated;
+  if (differing != nullptr) return other_state(*differing);
   if (first != nullptr) {
     Decision out = wait_for("waiting for " + label(*first) + ", which was restored from the same state, to start", "");
     out.cluster_id = first->answer->cluster_id;
     return out;
   }
   if (undecided != nullptr) return wait_for("waiting for " + label(*undecided) + " to agree to join", "see that member's log");
-  if (all_answered || local.has_listened) return avoid_outdated_restore(local);
+  if (all_answered || local.has_listened) return std::nullopt;
   return wait_for("listening for other restored members", "");
 }
 

@@ -366,6 +366,20 @@ TEST_CASE("auto start: a restore replaces only the clusters that the backup held
   CHECK(action_with(base::Status(base::Code::kUnavailable, "no S3")) == Action::kRun);
   CHECK(action_with(Clusters{{7}, {8}}) == Action::kWait);
   CHECK(decide(round.local, round.contacts).cluster_id == 8);
+  round.of(3).state = State::kHasData;
+  round.of(3).lineage = {0, true, 0, 5, {1}};
+  CHECK(decide(round.local, round.contacts).reason.starts_with("this restore is outdated"));
+}
+
+TEST_CASE("auto start: two unstarted restores of different states let a cluster restart") {
+  Round round;
+  Report& restarting = round.has_twin(3, 0);
+  restarting.state = round.of(2).state = State::kHasData;
+  restarting.leader = base::kNoNode;
+  round.of(2).lineage = {0, true, 0, 5, {1}};
+  round.local.lineage = {0, true, 0, 9, {1, 2}};
+  round.local.is_restored_alone = true;
+  CHECK(decide(round.local, round.contacts).cluster_id == restarting.cluster_id);
 }
 
 TEST_CASE("auto start: a late founder writes the same first entries as the first one") {
