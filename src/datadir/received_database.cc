@@ -24,6 +24,8 @@ using base::Result;
 using base::Status;
 
 constexpr std::string_view kDatabaseSuffix = ".snap.db";
+// LevelDB holds the tables that it merges twice: four full write buffers.
+constexpr uint64_t kTableMergeBytes = 32u << 20;
 
 }  // namespace
 
@@ -36,11 +38,9 @@ Status check_room_for_database(io::Disk& disk, const std::string& dir, io::File&
   const std::optional<uint64_t> size = storage::bolt::database_bytes(head);
   const Result<uint64_t> available = disk.free_bytes(dir);
   if (!size || !available.ok()) return {};
-  uint64_t needed = *size + *size / 8;
-  if (*size < InstallOptions().consumed_bytes_min) {
-    needed = 2 * *size;
-  } else if (!io::release_in_slices(file, 0, 1).ok()) {
-    needed = std::max(needed, 2 * *size - std::min(*size, store_bytes));
+  uint64_t needed = *size + std::min(*size, *size / 8 + kTableMergeBytes);
+  if (*size >= InstallOptions().consumed_bytes_min && !io::release_in_slices(file, 0, 1).ok()) {
+    needed = std::max(needed, 2 * *size - std::min(*size, store_bytes) + kTableMergeBytes);
   }
   if (needed <= *available) return {};
   return Status(base::Code::kResourceExhausted, "no space left for the snapshot: it needs " + base::size_text(needed) +

@@ -21,9 +21,9 @@ inline constexpr std::string_view kConsumedSuffix = ".installing";
 
 // "<dir>/00000000000004d2.snap.db": the name etcd gives the database of an index.
 std::string received_database_path(const std::string& snap_dir, base::Index index);
-// kResourceExhausted if the disk of `dir` cannot take the database that begins with `head`, and an eighth more to install it.
-// A small one stays whole meanwhile, and needs twice its size. So does any if `file`, which is still empty, cannot have holes,
-// less the `store_bytes` that are installed already. Ok if either size is unknown.
+// kResourceExhausted if the disk of `dir` cannot take the database that begins with `head`, and what its installation needs
+// beside it. If `file`, which is still empty, cannot have holes, that is a second copy, less the `store_bytes` that are
+// installed already. Ok if either size is unknown.
 base::Status check_room_for_database(io::Disk& disk, const std::string& dir, io::File& file, std::string_view head,
                                      uint64_t store_bytes);
 // Checks that this version can use the database. kFailedPrecondition says why not; other errors come from reading it.

@@ -162,8 +162,8 @@ class Snapshot(unittest.TestCase):
     def test_the_scattered_database_of_a_real_leader_is_installed_in_little_space(self):
         with harness.Cluster(*SHORT_LOG, "--backend-batch-limit=4", programs=[REFERENCE / "etcd"]) as cluster:
             leader = cluster.members[0]
-            fill(leader, 12_000, 3900)
-            joiner = add_on_small_disk(self, cluster, int(leader.status()["dbSize"]) * 13 // 10)
+            fill(leader, 40_000, 3900)
+            joiner = add_on_small_disk(self, cluster, int(leader.status()["dbSize"]) * 14 // 10)
             self.assertTrue(joiner.launch().log.wait_for(harness.READY, 60), joiner.log.text())
             self.assertIn("applied snapshot", joiner.log.text())
             self.assertTrue(have_same_data(leader, joiner))

@@ -7,6 +7,7 @@ import hashlib
 import json
 import math
 import socket
+import subprocess
 import tempfile
 import unittest
 
@@ -133,12 +134,13 @@ class LargeStore(unittest.TestCase):
     def test_a_join_needs_twice_the_space_only_without_holes_and_says_so_first(self):
         cluster, _ = self.start_alone()
         leader = cluster.members[0]
-        fill(leader, 4000, 10_000)
-        shorten_log(leader, 4000)
-        joiner = add_on_small_disk(self, cluster, 52_000_000)
-        joiner.limits = seccomp.refusing(errno.EOPNOTSUPP, "fallocate")
-        wait_for_line(joiner.launch(), "no space left for the snapshot")
-        joiner.kill()
+        fill(leader, 60_000, 900)  # a snapshot of 58 MiB, whose values go into tables
+        shorten_log(leader, 60_000)
+        joiner = add_on_small_disk(self, cluster, "1m")
+        for size, joiner.limits in (("72m", None), ("108m", seccomp.refusing(errno.EOPNOTSUPP, "fallocate"))):
+            subprocess.run(["mount", "-o", f"remount,size={size}", joiner.data_dir], check=True)
+            wait_for_line(joiner.launch(), "no space left for the snapshot")
+            joiner.kill()
         joiner.limits = None
         wait_for_line(joiner.launch(), harness.READY)
         self.assertTrue(have_same_data(leader, joiner))
