@@ -296,7 +296,7 @@
 # Maximum number of learners in the cluster.
 #max-learners: 1
 
-# Pause between compaction batches (default 1ms).
+# Pause between compaction batches (default 1 to 10ms).
 #compaction-sleep-interval: 1ms
 
 # Interval between checks whether a downgrade has finished (0: it is never ended automatically).

@@ -690,7 +690,7 @@ constexpr ServerFlag kFeatures[] = {
      "Defragment at startup if that frees at least this many megabytes (0: disabled).",
      unsigned_field<&C::bootstrap_defrag_threshold_megabytes>()},
     {"max-learners", "max-learners", " '1'", "Maximum number of learners in the cluster.", signed_field<&C::max_learners>()},
-    {"compaction-sleep-interval", "compaction-sleep-interval", "", "Pause between compaction batches (default 1ms).",
+    {"compaction-sleep-interval", "compaction-sleep-interval", "", "Pause between compaction batches (default 1 to 10ms).",
      duration_field<&C::compaction_sleep_interval>()},
     {"downgrade-check-time", "downgrade-check-time", "",
      "Interval between checks whether a downgrade has finished (0: it is never ended automatically).",
