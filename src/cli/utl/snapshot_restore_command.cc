@@ -50,16 +50,9 @@ struct FromBackup {
 
 // Writes the snapshot file --output, or without that flag the store `folder`.
 base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags& flags, const backup::Moment& moment,
-                                io::StoppableDisk& disk, const std::string& folder) {
-  const base::Result<std::unique_ptr<backup::Archive>> opened = backup::Archive::open(flags.from, flags.key_file);
-  if (!opened.ok()) return opened.status();
-  backup::Archive& archive = **opened;
+                                backup::Archive& archive, io::Disk& disk, const std::string& folder) {
   base::Result<backup::Cluster> cluster = backup::choose_cluster(archive, flags.cluster_id, moment);
   if (!cluster.ok()) return cluster.status();
-  const net::Interruption interruption([&] {
-    disk.stop();
-    archive.store().abort();
-  });
   if (base::Status waited = backup::await_coverage(archive, moment, base::RealClock(), &*cluster); !waited.ok()) return waited;
   ProgressLine line(invocation.terminal.err, "replaying");
   line.count_seconds();
@@ -69,7 +62,6 @@ base::Result<FromBackup> replay(const Invocation& invocation, const RestoreFlags
                    : backup::replay(archive, *cluster, moment, file + ".replaying", disk, file, line.progress());
   if (!done.ok()) return done.status();
   const base::Result<backup::Span> highest = file.empty() ? backup::highest_span(archive) : backup::Span();
-  if (interruption.interrupted() && file.empty()) return base::Status(base::Code::kCancelled, "interrupted");
   if (!highest.ok()) return highest.status();
   for (const std::string& why : done->skipped) {
     base::log::warn("skipped a backup file that cannot be read, and used older files instead", {{"error", why}});
@@ -96,6 +88,64 @@ std::string adopt_replay(const FromBackup& from, bool bump_is_given, datadir::Re
          (from.cluster_id != 0 ? " --cluster-id " + base::hex(from.cluster_id) : "") +
          (from.has_other_timelines ? " --timeline " + backup::timeline_text(replayed.timeline) : "") + " --bump-revision " +
          std::to_string(options.bump_revision) + (options.mark_compacted ? " --mark-compacted" : "");
+}
+
+Exit exit_for(const base::Status& status) {
+  if (status.ok()) return Exit();
+  return fail(status.code() == base::Code::kCancelled ? kExitInterrupted : kExitError, std::string(status.text()));
+}
+
+base::Status restore_with_progress(const Invocation& invocation, const datadir::RestoreOptions& options, io::Disk& disk) {
+  ProgressLine line(invocation.terminal.err, "restoring");
+  line.count_seconds();
+  return datadir::restore_snapshot(disk, options, line.progress());
+}
+
+base::Status replay_into_data_dir(const Invocation& invocation, const RestoreFlags& flags, const backup::Moment& moment,
+                                  backup::Archive& archive, io::Disk& disk, datadir::RestoreOptions options) {
+  const base::Result<bool> had_folder = io::exists(disk, options.data_dir);
+  std::optional<datadir::RestorePlaceholder> placeholder;
+  if (!flags.is_staged) placeholder.emplace(disk, options.data_dir);
+  const std::string replayed_dir = options.data_dir + "/" + datadir::kReplayedFolder;
+  const base::Result<FromBackup> replayed = replay(invocation, flags, moment, archive, disk, replayed_dir);
+  base::Status done = replayed.status();
+  if (done.ok()) {
+    options.store_dir = replayed_dir + "/member/store";
+    FlagSet& given = invocation.command.flags();
+    const bool bump_is_given = !flags.choose_bump && (given.changed("bump-revision") || given.changed("mark-compacted"));
+    const std::string same_state_flags = adopt_replay(*replayed, bump_is_given, options);
+    done = restore_with_progress(invocation, options, disk);
+    if (done.ok() && datadir::has_several_members(options)) {
+      invocation.terminal.out << "restore the other members with: " << same_state_flags << "\n";
+    }
+  }
+  if (const base::Status removed = io::remove_tree(disk, replayed_dir); !removed.ok() && replayed.ok()) {
+    base::log::warn("cannot remove the temporary files of the restore", {{"error", removed}});
+  }
+  placeholder.reset();
+  if (!done.ok() && had_folder.ok() && !*had_folder) (void)disk.remove_dir(options.data_dir);
+  return done;
+}
+
+Exit restore_from_backup(const Invocation& invocation, const RestoreFlags& flags, const datadir::RestoreOptions& options,
+                         io::StoppableDisk& disk) {
+  const base::Result<backup::Moment> moment = backup::Moment::parse(flags.moment, backup::unix_ms(base::RealClock()));
+  if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
+  const std::string made = flags.output.empty() ? options.data_dir + "/member" : flags.output;
+  const base::Result<bool> there = io::exists(disk, made);
+  const bool may_exist = flags.replaces_member || (flags.output.empty() && datadir::is_restore_placeholder(disk, made));
+  if (!there.ok() || (*there && !may_exist)) return fail(kExitError, made + " exists or cannot be accessed");
+  const base::Result<std::unique_ptr<backup::Archive>> opened = backup::Archive::open(flags.from, flags.key_file);
+  if (!opened.ok()) return exit_for(opened.status());
+  backup::Archive& archive = **opened;
+  // From before the first file is created until the last temporary one is removed.
+  const net::Interruption interruption([&] {
+    disk.stop();
+    archive.store().abort();
+  });
+  const base::Status done = flags.output.empty() ? replay_into_data_dir(invocation, flags, *moment, archive, disk, options)
+                                                 : replay(invocation, flags, *moment, archive, disk, "").status();
+  return !done.ok() && interruption.interrupted() ? fail(kExitInterrupted, "interrupted") : exit_for(done);
 }
 
 }  // namespace
@@ -137,51 +187,12 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& flag
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
   options.exchange = std::bind_front(&io::RealDisk::exchange, &real_disk);
-  const auto failed = [&](const base::Status& why) {
-    return fail(why.code() == base::Code::kCancelled ? kExitInterrupted : kExitError, std::string(why.text()));
-  };
-  if (const base::Status current = refuse_outdated_database(options.snapshot_path); !current.ok()) return failed(current);
+  if (const base::Status current = refuse_outdated_database(options.snapshot_path); !current.ok()) return exit_for(current);
   // Before the replay, during which another restored member may start.
   options.replaced = list_replaced_clusters(flags.member_backup_url);
-  std::string same_state_flags;
-  std::optional<datadir::RestorePlaceholder> placeholder;
-  if (from_backup) {
-    const base::Result<backup::Moment> moment = backup::Moment::parse(flags.moment, backup::unix_ms(base::RealClock()));
-    if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
-    const std::string made = flags.output.empty() ? options.data_dir + "/member" : flags.output;
-    const base::Result<bool> there = io::exists(disk, made);
-    const bool may_exist = flags.replaces_member || (flags.output.empty() && datadir::is_restore_placeholder(disk, made));
-    if (!there.ok() || (*there && !may_exist)) return fail(kExitError, made + " exists or cannot be accessed");
-    const base::Result<bool> had_folder = io::exists(disk, options.data_dir);
-    if (flags.output.empty() && !flags.is_staged) placeholder.emplace(real_disk, options.data_dir);
-    const std::string replayed_dir = options.data_dir + "/" + datadir::kReplayedFolder;
-    const base::Result<FromBackup> replayed = replay(invocation, flags, *moment, disk, replayed_dir);
-    if (!replayed.ok()) {
-      placeholder.reset();
-      if (flags.output.empty()) (void)io::remove_tree(real_disk, replayed_dir);
-      if (flags.output.empty() && had_folder.ok() && !*had_folder) (void)disk.remove_dir(options.data_dir);
-      return failed(replayed.status());
-    }
-    if (!flags.output.empty()) return Exit();
-    options.store_dir = replayed_dir + "/member/store";
-    FlagSet& given = invocation.command.flags();
-    const bool bump_is_given = !flags.choose_bump && (given.changed("bump-revision") || given.changed("mark-compacted"));
-    same_state_flags = adopt_replay(*replayed, bump_is_given, options);
-  }
+  if (from_backup) return restore_from_backup(invocation, flags, options, disk);
   const net::Interruption interruption([&] { disk.stop(); });
-  std::optional<ProgressLine> line(std::in_place, invocation.terminal.err, "restoring");
-  line->count_seconds();
-  const base::Status restored = datadir::restore_snapshot(disk, options, line->progress());
-  line.reset();
-  if (from_backup) {
-    const base::Status removed = io::remove_tree(disk, options.data_dir + "/" + datadir::kReplayedFolder);
-    if (!removed.ok()) base::log::warn("cannot remove the temporary files of the restore", {{"error", removed}});
-  }
-  if (!restored.ok()) return failed(restored);
-  if (from_backup && datadir::has_several_members(options)) {
-    invocation.terminal.out << "restore the other members with: " << same_state_flags << "\n";
-  }
-  return Exit();
+  return exit_for(restore_with_progress(invocation, options, disk));
 }
 
 std::unique_ptr<Command> make_snapshot_restore_command() {

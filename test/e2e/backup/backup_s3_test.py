@@ -159,14 +159,15 @@ class S3(unittest.TestCase):
         for i in range(3):
             member.ctl("put", f"k{i}", "1")
             harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0)
-        for number, output_flag in ((signal.SIGINT, "--data-dir"), (signal.SIGTERM, "--output")):
+        for number, output_flag, first_file in ((signal.SIGINT, "--data-dir", "new"), (signal.SIGHUP, "--data-dir", "new/*/*"),
+                                                (signal.SIGTERM, "--output", "new*")):
             self.bucket.failure_mode, self.bucket.slow_seconds = "slow", 1
             folder = self.dir / "restored"
             folder.mkdir()
             command = [UTL, "snapshot", "restore", "--from", self.bucket.url, output_flag, folder / "new"]
             with subprocess.Popen(list(map(str, command)), env=harness.clean_environment(self.bucket.environment),
                                   stderr=subprocess.PIPE, text=True) as restore:
-                harness.wait_until("it has started", lambda folder=folder: list(folder.iterdir()))
+                harness.wait_until("it has started", lambda folder=folder, pattern=first_file: list(folder.glob(pattern)))
                 restore.send_signal(number)
                 self.assertIn("interrupted", restore.stderr.read())
             self.assertEqual((restore.returncode, list(folder.iterdir())), (5, []))
