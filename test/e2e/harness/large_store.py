@@ -71,7 +71,8 @@ def add_behind_proxy(cluster, leader):
 
 def have_same_data(*members):
     """Also for learners, which compute no hash."""
-    return len({member.ctl("get", "", "--prefix", "--consistency=s").stdout for member in members}) == 1
+    everything = ("get", "", "--prefix", "--consistency=s", "--command-timeout=60s")
+    return len({member.ctl(*everything).stdout for member in members}) == 1
 
 
 def memory_bytes(member, name):
