@@ -145,7 +145,7 @@ sim: $(SIM)  ## a whole cluster on one thread in virtual time; SEED=n replays on
 sim-night: $(SIM)  ## the same with new seeds until stopped; failing seeds go to test/sim/regressions.txt
 	$(Q)test/sim/night $<
 # Copies of some sources with planted bugs are linked in front of the libraries. The originals are compiled alone,
-# so that the linker can leave them out.
+# so that the linker can leave them out. Outside of their groups, g++ 12 has further false alarms.
 MUTANT_FILES := $(sort $(shell sed -n 's/^file: //p' test/sim/mutants/mutants.txt)) src/switch.cc
 $(OUT)/mutants/%.o: $(OUT)/mutants/%.cc $(PCH) | generated
 	$(compile)
@@ -156,7 +156,7 @@ model: deps-model  ## check the Raft model of test/model with spin, and that eac
 	$(Q)test/model/check
 sim-mutants:  ## show that the simulator finds each bug of test/sim/mutants, or those of MUTANTS="name..."; slow
 	$(Q)test/sim/mutants/plant $(OUT)/mutants
-	$(Q)$(MAKE) --no-print-directory ALONE="$(MUTANT_FILES)" $(OUT)/test/sim_mutants
+	$(Q)$(MAKE) --no-print-directory ALONE="$(MUTANT_FILES)" WERROR= $(OUT)/test/sim_mutants
 	$(Q)test/sim/mutants/hunt $(OUT)/test/sim_mutants $(MUTANTS)
 # `make test` only checks that the copies still compile, as one unit and without generating code.
 $(MUTANTS_CHECKED): private LEVEL := $(COLD_LEVEL)
