@@ -40,8 +40,9 @@ WERROR ?= $(CI)
 WARN := -Wall -Wextra -Wshadow -Wno-missing-field-initializers $(if $(WERROR),-Werror)
 # False alarms. g++ 12: two in coroutines, one for any file of a unity group. clang: std::stable_sort of libstdc++ 12.
 WARN += $(if $(USE_CLANG),-Wno-deprecated-declarations,-Wno-mismatched-new-delete -Wno-dangling-pointer -Wno-subobject-linkage)
-# At the sanitizers' -O1, g++ 12 also misjudges the bounds of copies in std::string.
-WARN += $(if $(SAN),$(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread))
+# At the sanitizers' -O1, g++ 12 also misjudges the bounds of copies in std::string, and the state of std::optional.
+WARN += $(if $(SAN),$(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread \
+  -Wno-maybe-uninitialized))
 # _FORTIFY_SOURCE needs the optimizer, and hides calls from the sanitizers.
 HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_ASSERTIONS -fstack-protector-strong \
   -fstack-clash-protection $(if $(filter aarch64%,$(MACHINE)),-mbranch-protection=standard,-fcf-protection)
