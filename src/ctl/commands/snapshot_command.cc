@@ -309,7 +309,7 @@ Result<std::string> choose_source(Setup& setup) {
     }
   }
   if (!chosen.empty()) return chosen;
-  return Status(Code::kUnavailable, refusal + ": none is healthy, so choose one with --endpoints" + flaws);
+  return Status(Code::kUnavailable, refusal + "\nnone is healthy, so choose one with --endpoints" + flaws);
 }
 
 Exit run_save(const Invocation& invocation) {

@@ -347,7 +347,8 @@ def auth_cases():
 
 LOG_LINE = re.compile(r'^\{"level":')
 # What ours says below etcd's own errors.
-ADVICE = re.compile(r"nothing listens at |not an etcd client port|the server (does not use TLS|closed the connection)|"
+ADVICE = re.compile(rf"none is healthy, |  {re.escape(DEAD)}: |"
+                    r"nothing listens at |not an etcd client port|the server (does not use TLS|closed the connection)|"
                     r"Did you mean -|--cacert must name|(a|the) client certificate \(--cert|"
                     r"if the certificates are right|.*invalid value of an environment variable is not used")
 TOOK = r"(?:\d+h)?(?:\d+m)?(?:[\d.]+(?:ns|µs|ms|s))"
