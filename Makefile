@@ -43,6 +43,8 @@ WARN += $(if $(USE_CLANG),-Wno-deprecated-declarations,-Wno-mismatched-new-delet
 # At the sanitizers' -O1, g++ 12 also misjudges the bounds of copies in std::string, and the state of std::optional.
 WARN += $(if $(SAN),$(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread \
   -Wno-maybe-uninitialized))
+# ThreadSanitizer ignores the fences around Asio's handlers, which Asio's mutexes order too.
+WARN += $(if $(findstring thread,$(SAN)),$(if $(USE_CLANG),,-Wno-tsan))
 # _FORTIFY_SOURCE needs the optimizer, and hides calls from the sanitizers.
 HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_ASSERTIONS -fstack-protector-strong \
   -fstack-clash-protection $(if $(filter aarch64%,$(MACHINE)),-mbranch-protection=standard,-fcf-protection)
