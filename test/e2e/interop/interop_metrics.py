@@ -44,6 +44,7 @@ FREE = {
     r"etcd_network_client_grpc_(received|sent)_bytes_total": "ids of other lengths, snapshots of another storage engine",
     r"etcd_debugging_mvcc_db_compaction_last": "a time",
     r"etcd_debugging_mvcc_pending_events_total": "what was in the queues at that moment",
+    r"etcd_mvcc_db_open_read_transactions": "etcd keeps the count of its last commit, with any read that overlapped it",
     r"promhttp_metric_handler_requests_total": "pages are read until they agree",
 }
 # Histograms whose count depends on how work was batched or cut into steps.
