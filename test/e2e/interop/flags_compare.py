@@ -27,6 +27,7 @@ ONLY_IN_OUR_HELP = harness.own_flags() - {'--discovery', '--discovery-proxy'}
 IGNORED = {
     'setting up serving from embedded etcd failed.', 'stopping insecure grpc server due to error',
     'stopped insecure grpc server due to error', 'simple token is not cryptographically signed', 'bootstrap failed',
+    'ignored a setting that is not in the configuration file',  # see man/differences.md
     'flag has no effect yet; its part comes with a later version',
     'feature has no effect yet; it comes with a later version', 'check file permission',
     'stopping secure grpc server due to error', 'stopped secure grpc server due to error',
