@@ -190,6 +190,13 @@ bool Inflow::acquire_some(size_t needed) {
   return allowance() > 0 || free_bytes() > 0 || acquire(std::max(needed, kLoanBytesMin));
 }
 
+bool Inflow::acquire_credit(size_t bytes) {
+  constexpr size_t kFreeBytesPerCredit = 4;
+  if (scheduler_.credited_bytes_ >= pipeline_bytes() || free_bytes() / kFreeBytesPerCredit < bytes) return false;
+  scheduler_.credited_bytes_ += bytes;
+  return true;
+}
+
 size_t Inflow::read_limit(size_t needed) {
   size_t bytes = std::max(free_bytes(), allowance());
   if (bytes == 0) {

@@ -44,6 +44,7 @@ class InflowScheduler {
   net::Timer timer_;
   base::Instant ran_at_{};
   base::Instant closed_at_ = base::Instant::min();
+  size_t credited_bytes_ = 0;  // see Inflow::acquire_credit()
 };
 
 // Outlives its connection for as long as handlers hold its requests.
@@ -89,6 +90,10 @@ class Inflow : private RequestArbiter::Borrower {
   bool acquire(size_t bytes);
   // Whether it may take anything. If that takes a loan, it is one of `needed` bytes.
   bool acquire_some(size_t needed = 0);
+  // Whether the client may be allowed to send `bytes` beyond its windows. The kernel holds them if the connection is not read,
+  // and charges them to our cgroup, so the connections of a loop share a bound. Call release_credit() when they have arrived.
+  bool acquire_credit(size_t bytes);
+  void release_credit(size_t bytes) { scheduler_.credited_bytes_ -= bytes; }
   // How much to read now, given that `needed` bytes would finish a request. 0: wait until is_reader_blocked() is false.
   size_t read_limit(size_t needed);
   bool is_reader_blocked() const { return reader_ == Reader::kBlocked; }

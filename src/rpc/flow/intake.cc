@@ -55,6 +55,7 @@ void Upload::set_missing(size_t bytes) {
     intake_->admitted_size_ += size_ - size_before;
   }
   if (bytes > 0) return;
+  intake_->inflow_.release_credit(std::exchange(extra_credit_, 0));
   if (state_ == State::kQueued) intake_->queues_[queue_].erase(id_);
   state_ = State::kFree;
   if (credit_ > 0) intake_->connection_.session().consumed(id_, std::exchange(credit_, 0));
@@ -71,10 +72,11 @@ void Upload::expect(size_t missing, size_t credit) {
 // Otherwise a large request would take a round trip for each window. Credit cannot be taken back, so a connection gets this for
 // one request at a time, and only far from its limit. A stream would keep the wider window for its later messages.
 void Upload::credit_rest() {
-  constexpr size_t kArrivedBytesMin = 16 << 10, kFreeBytesPerCredit = 4;
-  const Inflow& inflow = intake_->inflow_;
+  constexpr size_t kArrivedBytesMin = 16 << 10;
+  Inflow& inflow = intake_->inflow_;
   if (memory_.bytes() < kArrivedBytesMin || size_ <= intake_->wide_window_bytes_) return;
-  if (inflow.expected_bytes > missing_ || inflow.free_bytes() / kFreeBytesPerCredit < missing_) return;
+  if (inflow.expected_bytes > missing_ || !inflow.acquire_credit(missing_)) return;
+  extra_credit_ = missing_;
   has_all_credit_ = true;
   intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(missing_));
 }

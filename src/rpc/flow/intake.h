@@ -73,6 +73,7 @@ class Upload {
   Reservation memory_{Use::kRequest};
   size_t missing_ = 0, credit_ = 0;
   size_t size_ = 0;              // what it will hold once nothing is missing; 0 from then on
+  size_t extra_credit_ = 0;      // from Inflow::acquire_credit(), until nothing is missing
   size_t unanswered_bytes_ = 0;  // its part of the connection's
 };
 

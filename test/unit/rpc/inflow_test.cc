@@ -82,6 +82,19 @@ TEST_CASE("inflow: while memory is free, a large request gets credit for all of 
   CHECK(sender.client->session().send_window(sender.id) >= 440'000);
 }
 
+TEST_CASE("inflow: the credit of many large requests is bounded, and returns when they end") {
+  constexpr size_t kSize = 500'000, kSent = 20'000, kWindow = 64 << 10;
+  InflowRig rig;
+  const auto credit_of = [](const Sender& one) { return static_cast<size_t>(one.client->session().send_window(one.id)); };
+  size_t credit = 0;
+  for (int i = 0; i < 30; ++i) credit += credit_of(rig.upload(kSize, kSent));
+  CHECK(credit <= 30 * kWindow + rig.budget->request_reserve_bytes());
+  SUBCASE("the first arrives") { rig.senders[0].client->send(rig.senders[0].id, std::string(kSize - kSent, 'q')); }
+  SUBCASE("the first loses its connection") { rig.senders.pop_front(); }
+  rig.run_for(100ms, 1ms);
+  CHECK(credit_of(rig.upload(kSize, kSent)) >= kSize - kSent);
+}
+
 TEST_CASE("inflow: slow uploads leave a part of the reserve to a fast one") {
   InflowRig rig;
   rig.use_up_room();
