@@ -22,8 +22,8 @@ class FrameClient {
     Outcome outcome = Outcome::kUnknown;
   };
 
-  FrameClient(sim::Machine& machine, uint32_t streams_max) {
-    auto [served, own] = net::make_memory_pair(machine.io(), size_t{1} << 20);
+  FrameClient(sim::Machine& machine, uint32_t streams_max, size_t buffer_bytes) {
+    auto [served, own] = net::make_memory_pair(machine.io(), buffer_bytes);
     machine.server().serve(std::move(served), {.concurrent_streams_max = streams_max});
     stream_ = std::move(own);
     add_frame(kSettings, 0, 0, "");
@@ -49,11 +49,13 @@ class FrameClient {
     if (written.state == net::IoState::kDone) output_.erase(0, written.bytes);
   }
 
-  // The acknowledgement of a ping leaves with the next send().
-  void receive() {
+  // The acknowledgement of a ping leaves with the next send(). False: nothing has arrived.
+  bool receive() {
+    bool has_read = false;
     std::array<char, 4096> buffer{};
     for (net::IoResult got; (got = stream_->try_read(buffer.data(), buffer.size())).state == net::IoState::kDone;) {
       input_.append(buffer.data(), got.bytes);
+      has_read = true;
     }
     while (input_.size() >= http2::kFrameHeaderBytes) {
       const size_t length = base::load_be32(input_.data()) >> 8;
@@ -61,6 +63,7 @@ class FrameClient {
       take_frame(input_[3], input_[4], base::load_be32(input_.data() + 5), input_.substr(http2::kFrameHeaderBytes, length));
       input_.erase(0, http2::kFrameHeaderBytes + length);
     }
+    return has_read;
   }
 
   std::vector<Put> close() {
@@ -117,7 +120,11 @@ std::vector<FrameClient::Put> put_until_stopped(sim::Cluster& cluster, sim::Mach
   static constexpr int kHandlersPerRun = 64;
   base::Rng& rng = cluster.world().rng();
   std::deque<FrameClient> clients;
-  while (clients.size() < kClients) clients.emplace_back(machine, rng.one_in(3) ? 2 : 100);
+  while (clients.size() < kClients) {
+    // A small buffer delays a GOAWAY, so that requests arrive between its submission and its sending.
+    const size_t buffer_bytes = rng.one_in(2) ? 200 : 1 << 20;
+    clients.emplace_back(machine, rng.one_in(3) ? 2 : 100, buffer_bytes);
+  }
   // Asio takes a timer in virtual time for overdue, so its queue never runs empty.
   const auto run_member = [&machine] {
     machine.io().restart();
@@ -127,8 +134,9 @@ std::vector<FrameClient::Put> put_until_stopped(sim::Cluster& cluster, sim::Mach
   const uint64_t stop_step = kSteps / 4 + rng.below(kSteps / 2);
   for (uint64_t step = 0; step < kSteps; ++step) {
     if (step == stop_step) net::spawn(machine.io().get_executor(), "stop", stop_gracefully(&machine.server(), &has_stopped));
-    FrameClient& client = clients[rng.below(kClients)];
-    if (rng.one_in(2)) client.receive();
+    const uint64_t number = rng.below(kClients);
+    FrameClient& client = clients[number];
+    if (rng.one_in(number % 2 == 0 ? 2 : 16)) client.receive();
     if (rng.one_in(8)) client.ping();
     if (rng.one_in(2)) client.put("key" + std::to_string(step));
     if (rng.one_in(2)) client.send();
@@ -139,7 +147,7 @@ std::vector<FrameClient::Put> put_until_stopped(sim::Cluster& cluster, sim::Mach
   run_member();
   std::vector<FrameClient::Put> puts;
   for (FrameClient& client : clients) {
-    client.receive();
+    while (client.receive()) run_member();
     std::ranges::move(client.close(), std::back_inserter(puts));
   }
   while (!has_stopped) {
