@@ -60,21 +60,21 @@ struct Crowd : sim::Three {
     std::shared_ptr<Unread> stream;
     std::shared_ptr<member::WatchSession> session;
   };
-  explicit Crowd(size_t count) : leader(*cluster.leader()) {
+  explicit Crowd(size_t count, size_t members = 3) : Three(7, members), leader(*cluster.leader()) {
     etcdserverpb::WatchRequest request;
     request.mutable_create_request()->set_key("key");
-    at(leader, [&, bytes = request.SerializeAsString()](member::Node& node) {
-      for (size_t i = 0; i < count; ++i) {
-        const auto stream = std::make_shared<Unread>();
-        const auto session = std::make_shared<member::WatchSession>(member::watch_session_parts(node), stream,
-                                                                    member::Caller{&stream->context(), {}});
-        REQUIRE(session->handle(bytes).ok());
-        all.push_back({stream, session});
-      }
+    at(leader, [&](member::Node& node) {
+      for (size_t i = 0; i < count; ++i) watch(node, std::make_shared<Unread>(), request);
     });
   }
   ~Crowd() {
     for (const One& one : all) one.session->close();
+  }
+  void watch(member::Node& node, const std::shared_ptr<Unread>& stream, const etcdserverpb::WatchRequest& request) {
+    const auto session = std::make_shared<member::WatchSession>(member::watch_session_parts(node), stream,
+                                                                member::Caller{&stream->context(), {}});
+    REQUIRE(session->handle(request.SerializeAsString()).ok());
+    all.push_back({stream, session});
   }
   void put(int count) {
     etcdserverpb::PutRequest put;
@@ -149,6 +149,24 @@ TEST_CASE("watch rules: streams nobody reads share what room there is; who reads
   crowd.cluster.world().run_for(100ms);
   CHECK(crowd.everybody_has(2 * kMany));
   CHECK(budget->bytes(rpc::Use::kWatch) / kValueBytes == kMany);
+}
+
+TEST_CASE("watch rules: a history that takes several catch-ups arrives once") {
+  const mvcc::WatchLimits limits;
+  const size_t count = (limits.chunks_max + 2) * (limits.chunk_bytes / kValueBytes + 1);
+  Crowd crowd(0, /*members=*/1);
+  crowd.put(static_cast<int>(count));
+  const auto stream = std::make_shared<Unread>();
+  etcdserverpb::WatchRequest request;
+  request.mutable_create_request()->set_key("key");
+  request.mutable_create_request()->set_start_revision(1);
+  crowd.cluster.at_once(crowd.leader, [&](member::Node& node) { crowd.watch(node, stream, request); });
+  // The client reads after every step, so its stream is never full.
+  crowd.cluster.world().run_while_not(sim::kPatience, [&] {
+    stream->read_all();
+    return stream->values() > count;
+  });
+  CHECK(stream->values() == count);
 }
 
 TEST_CASE("watch rules: full queues share one copy of a long body, and build it again after it was aborted") {
