@@ -100,6 +100,7 @@ class Life(unittest.TestCase):
     def test_a_restart_tells_who_the_members_are(self):
         with harness.Member() as member:
             self.assertIsNotNone(member.log.wait_for("set initial cluster version", 10), member.log.text())
+            member.ctl("put", "key", "value")  # Go etcd logs that line before it has stored the version.
             member.stop()
             member.start()
             told = {line["msg"]: line for line in member.log_objects()}
