@@ -14,7 +14,7 @@ GRANT, REVOKE = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevo
 TTL, LIST = "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases"
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 LEAST = 1  # seconds: one and a half election timeouts, rounded up
-SHORT_TTL = 5  # long enough for a busy machine to use or renew the lease
+SHORT_TTL = 5 * harness.PATIENCE  # long enough for a busy machine to use or renew the lease
 ELECTION = ["--heartbeat-interval=20", "--election-timeout=200"]
 AT_A_TIME = 4  # the tests mostly wait
 

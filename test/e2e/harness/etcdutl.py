@@ -9,8 +9,8 @@ UTL = harness.CTL.removesuffix("etcdctl") + "etcdutl"
 
 
 def utl(*arguments, cwd=None, limits=None, environment=None):
-    return subprocess.run([UTL, *map(str, arguments)], capture_output=True, text=True, cwd=cwd, timeout=60, preexec_fn=limits,
-                          env=harness.clean_environment(environment))
+    return subprocess.run([UTL, *map(str, arguments)], capture_output=True, text=True, cwd=cwd, preexec_fn=limits,
+                          timeout=harness.COMMAND_SECONDS_MAX, env=harness.clean_environment(environment))
 
 
 def config_file_flag(member, folder):
