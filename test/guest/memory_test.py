@@ -5,6 +5,7 @@ The load comes from outside the guest. test/e2e/member/memory_limit_test.py has 
 
 import json
 import re
+import time
 
 import harness
 from guest import PATIENT_CTL, SECONDS_MAX, GuestTest, static_programs
@@ -15,6 +16,8 @@ LIMIT_BYTES = 128 << 20
 KEYS = 100_000
 PORTS = (2379, 22379, 32379)  # for clients; the next one is for peers
 BACKUP = "/root/backup"
+# A poll takes seconds of the guest's only CPU, and the backup's threads get a tenth of a CPU that is busy.
+POLL_SECONDS = 10
 
 
 class LimitedMember:
@@ -79,10 +82,14 @@ class Memory(GuestTest):
     def check_none_was_killed(self):
         self.assertEqual([member.group for member in self.members if member.memory_events()["oom_kill"]], [])
 
+    def pause_and_check(self):
+        time.sleep(POLL_SECONDS)
+        self.check_none_was_killed()
+
     def flood(self, writers, value_bytes, count):
         """Returns the revision after it."""
         expected = self.members[0].revision() + count
-        overwrite(self.members, writers, value_bytes, count, self.check_none_was_killed, SECONDS_MAX)
+        overwrite(self.members, writers, value_bytes, count, self.pause_and_check, SECONDS_MAX)
         self.assertEqual(self.members[0].revision(), expected, "no put was refused")
         for member in self.members:
             self.assertGreater(member.memory_events()["max"], 0, "the kernel had to enforce the limit")
@@ -96,7 +103,7 @@ class Memory(GuestTest):
 
     def test_an_outage_of_the_backup_location_and_a_restart_during_it(self):
         def is_backed_up():
-            self.check_none_was_killed()
+            self.pause_and_check()
             return all(backup_lag(member) == 0 for member in self.members)
 
         self.found_cluster(3, f"--backup-url=file://{BACKUP}")
