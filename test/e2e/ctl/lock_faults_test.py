@@ -104,6 +104,7 @@ class LockFaults(unittest.TestCase):
     def test_the_command_is_gone_before_the_next_holder_starts(self):
         with harness.Member() as member, FaultyRelay(member) as relay:
             holder = self.stubborn_holder(relay, member.root / "used", SHORT_TTL)
+            relay.refuses = True  # or the holder could renew its lease over a new connection
             relay.links[0].responses.hold()
             self.assertTrue(holder.output.wait_for("the lock was lost", harness.COMMAND_SECONDS_MAX))
             self.assertIn("use a longer --ttl", holder.output.text())
