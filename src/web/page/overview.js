@@ -159,7 +159,7 @@ export function show_overview(signal) {
     fill(usage, show_usage(answer));
     fill(quotas, show_quotas(answer));
   }
-  repeat(refresh, kHealthMs, signal, fail(health));
+  repeat(refresh, kHealthMs, signal, (error) => [health, facts].forEach((place) => fail(place)(error)));
   repeat(refresh_usage, kUsageMs, signal, fail(usage));
   const refresh_load = async () => fill(load, show_load(await call('browse/traffic', {}, signal)));
   if (session.root) repeat(refresh_load, kLoadMs, signal, fail(load));

@@ -162,7 +162,8 @@ class SecureCluster(unittest.TestCase):
                 browser.wait_for(".login", "names m0, who has no role")
                 browser.screenshot("login")
                 browser.click("Continue with the certificate")
-                browser.wait_for("main", "permission denied")
+                for card in ("Store", "Space by folder", "Load on this member"):
+                    browser.wait_for(".card", card + "You do not have permission")
                 browser.click("Log in")
             browser.log_in("root", "wrong")
             browser.wait_for(".login", "Wrong user name or password")
