@@ -102,7 +102,10 @@ export function show_history(range, signal) {
     fill(events, view.all_events.map((event) => event_row(event, view)));
     draw();
   }
-  repeat(refresh, kRefreshMs, signal, (error) => fill(problem, warning(error.message)));
+  repeat(refresh, kRefreshMs, signal, (error) => {
+    if (!view) fill(presence);
+    fill(problem, warning(error.message));
+  });
   window.addEventListener('resize', draw, { signal });
 
   function figure(plot, ...caption) {

@@ -164,6 +164,9 @@ class SecureCluster(unittest.TestCase):
                 browser.click("Continue with the certificate")
                 for card in ("Store", "Space by folder", "Load on this member"):
                     browser.wait_for(".card", card + "You do not have permission")
+                browser.click("History")
+                browser.wait_for("main", "permission denied")
+                self.assertNotIn("Loading", browser.all("main")[0])
                 browser.click("Log in")
             browser.log_in("root", "wrong")
             browser.wait_for(".login", "Wrong user name or password")
