@@ -85,7 +85,7 @@ TEST_CASE("inflow: while memory is free, a large request gets credit for all of 
 TEST_CASE("inflow: the credit of many large requests is bounded, and returns when they end") {
   constexpr size_t kSize = 500'000, kSent = 20'000, kWindow = 64 << 10;
   InflowRig rig;
-  const auto credit_of = [](const Sender& one) { return static_cast<size_t>(one.client->session().send_window(one.id)); };
+  const auto credit_of = [](const Sender& one) { return one.client->session().send_window(one.id); };
   size_t credit = 0;
   for (int i = 0; i < 30; ++i) credit += credit_of(rig.upload(kSize, kSent));
   CHECK(credit <= 30 * kWindow + rig.budget->request_reserve_bytes());
