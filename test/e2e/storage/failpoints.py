@@ -11,7 +11,7 @@ import unittest
 
 import harness
 
-# All that etcd 3.7.1's server has, but afterIsMemberExist (asked for by tests inside of its process only), and of bbolt's own
+# All that etcd 3.7.5's server has, but afterIsMemberExist (asked for by tests inside of its process only), and of bbolt's own
 # those that mean something without mmap: not mapError, unmapError, mlockError, munlockError and resizeFileError.
 NAMES = """afterCommit afterStartDBTxn afterWritebackBuf applyAfterOpenSnapshot applyBeforeOpenSnapshot
 beforeApplyOneConfChange beforeApplyOneEntryNormal beforeBucketPut beforeCheckpointInLeaseRenew beforeCommit
@@ -23,7 +23,7 @@ compactAfterSetFinishedCompact compactBeforeCommitBatch compactBeforeCommitSched
 compactBeforeSetFinishedCompact defragBeforeCopy defragBeforeRename defragdbFail defragOpenFileError lackOfDiskSpace
 raftAfterApplySnap raftAfterSave raftAfterSaveSnap raftAfterWALRelease raftBeforeAdvance raftBeforeApplySnap
 raftBeforeFollowerSend raftBeforeLeaderSend raftBeforeSave raftBeforeSaveSnap raftBeforeWALSaveSnaphot
-raftDropHeartbeat walAfterSync walBeforeSync""".split()
+raftDropHeartbeat snapDBDirSyncError snapDBRenameBeforeDirSync walAfterSync walBeforeSync""".split()
 
 # A panic at these is a crash in the middle of a write; nothing acknowledged before may be lost by it.
 AT_A_PUT = ["beforeBucketPut", "beforeSyncDataPages", "raftBeforeSave", "raftAfterSave", "raftBeforeLeaderSend",
