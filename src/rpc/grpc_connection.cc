@@ -41,7 +41,7 @@ GrpcConnection::GrpcConnection(std::shared_ptr<NetLoop> loop, std::shared_ptr<Se
       options_(std::move(options)),
       stream_(std::move(stream)),
       peer_(new_peer(*loop_, *core_, *options_, *stream_, *this), PeerInfo::release),
-      session_(http2::Role::kServer, *this, session_options(*options_, Intake::stream_window_for(*core_->budget))),
+      session_(http2::Role::kServer, *this, session_options(*options_, Intake::stream_window_for(*core_->budget, peer_->inflow))),
       intake_(*this, peer_->inflow, account(), loop_->timers()),
       send_monitor_(loop_->timers(), *stream_, account()),
       unblocked_(loop_->io()),

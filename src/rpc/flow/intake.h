@@ -1,6 +1,6 @@
 // Flow control for the requests of one HTTP/2 connection. While its Inflow is not throttled, every frame goes straight to the
-// session, every byte is credited as it arrives, and a single large request gets credit for all of its rest. While it is, the
-// connection finishes requests rather than begins them:
+// session, every byte is credited as it arrives, and large requests get extra credit as far as Inflow::acquire_credit() allows.
+// While it is, the connection finishes requests rather than begins them:
 //
 //   - Windows are narrow, and uploads get credit one after the other, as far as the Inflow has room for all of their rest.
 //     Clients send a frame of each request in turn, so otherwise thousands would grow and none would end.
@@ -69,7 +69,7 @@ class Upload {
   http2::StreamId id_ = 0;
   State state_ = State::kFree;
   uint8_t queue_ = 0;  // which of the intake's, if kQueued
-  bool is_wide_ = false, is_restored_ = false, has_all_credit_ = false, is_complete_ = false;
+  bool is_wide_ = false, is_restored_ = false, is_complete_ = false;
   Reservation memory_{Use::kRequest};
   size_t missing_ = 0, credit_ = 0;
   size_t size_ = 0;              // what it will hold once nothing is missing; 0 from then on
@@ -86,7 +86,7 @@ class Intake {
   Intake& operator=(const Intake&) = delete;
 
   // The window that streams start with while the connection is not throttled.
-  static uint32_t stream_window_for(const MemoryBudget& budget);
+  static uint32_t stream_window_for(const MemoryBudget& budget, const Inflow& inflow);
 
   // As Inflow::read_limit().
   size_t read_limit() { return inflow_.read_limit(admitted_bytes_); }
@@ -117,7 +117,7 @@ class Intake {
   Inflow& inflow_;
   const MemoryAccount& account_;
   net::TimerQueue& timers_;
-  const uint32_t wide_window_bytes_, narrow_window_bytes_;
+  const uint32_t wide_window_bytes_, first_window_bytes_, narrow_window_bytes_;  // in descending order
   bool is_narrow_ = false;
   bool is_overdue_ = false;  // the backlog is to advance in any case
   bool is_lacking_ = false;  // in this turn, something has found no memory

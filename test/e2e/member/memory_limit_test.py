@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Members with a memory limit of 128 MiB and 100,000 keys stay below it, under floods of writes and through outages.
 
-By default they get the limit as a flag, and their anonymous memory is sampled. If CGROUP names a directory of the memory
-controller (v1 or v2) in which the test may create groups, each member runs in a group with that limit instead, and the kernel
-enforces it. SCALE multiplies the load."""
+By default they get the limit as a flag, and their anonymous memory and the unread bytes of their client sockets are sampled. If
+CGROUP names a directory of the memory controller (v1 or v2) in which the test may create groups, each member runs in a group
+with that limit instead, and the kernel enforces it. SCALE multiplies the load."""
 
+import collections
 import json
 import os
 import tempfile
@@ -29,6 +30,14 @@ NEW_TIMELINE = "starting a new one with a full copy"
 
 def revision_of(member: harness.Member) -> int:
     return int(member.status()["header"]["revision"])
+
+
+def unread_bytes_by_port() -> collections.Counter[int]:
+    unread = collections.Counter()
+    for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
+        _, local_address, _, _, queues, _ = line.split(maxsplit=5)
+        unread[int(local_address.partition(":")[2], 16)] += int(queues.partition(":")[2], 16)
+    return unread
 
 
 @harness.only_ours("Memory limit")
@@ -57,9 +66,11 @@ class Limited(unittest.TestCase):
         return self.cluster
 
     def sample(self, stopped: threading.Event) -> None:
-        while not stopped.wait(0.01):
+        while not stopped.wait(0.05):
+            unread = unread_bytes_by_port()
             for member in self.cluster.members:
-                self.peaks[member.name] = max(self.peaks[member.name], anonymous_bytes(member.process))
+                held = anonymous_bytes(member.process) + unread[int(member.client_url.rpartition(":")[2])]
+                self.peaks[member.name] = max(self.peaks[member.name], held)
 
     def flood(self, members: list[harness.Member], writers: int, value_bytes: int, total_bytes: int) -> None:
         """Overwrites a few keys, and checks that no put was refused."""
@@ -84,6 +95,9 @@ class Limited(unittest.TestCase):
         member.restart()
         self.assertNotIn(WARNING, member.log.text())
         self.check_memory()
+
+    def test_a_thousand_connections_that_write_at_once(self) -> None:
+        self.flood(self.start(size=1).members, writers=1000, value_bytes=200_000, total_bytes=300 * MB)
 
     def test_an_outage_of_the_backup_location_and_a_restart_during_it(self) -> None:
         folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))

@@ -95,6 +95,30 @@ TEST_CASE("inflow: the credit of many large requests is bounded, and returns whe
   CHECK(credit_of(rig.upload(kSize, kSent)) >= kSize - kSent);
 }
 
+TEST_CASE("inflow: a connection that arrives among many starts with small windows") {
+  constexpr size_t kSmallWindow = 16 << 10, kWideWindow = 64 << 10;
+  InflowRig rig;
+  for (int i = 0; i < 255; ++i) rig.connect();
+  rig.run_for(5ms, 1ms);
+  const auto credit_after = [&rig](size_t sent) {
+    const Sender& sender = rig.upload(500'000, sent);
+    return sender.client->session().send_window(sender.id);
+  };
+  CHECK(credit_after(0) <= kSmallWindow);
+  SUBCASE("one round trip later it has credit for all of a request") { CHECK(credit_after(15'000) >= 485'000); }
+  SUBCASE("its small requests need no room") {
+    rig.use_up_room();
+    rig.upload(1000, 1000);
+    CHECK(rig.held.size() == 1);
+  }
+  SUBCASE("connections that have ended do not count") {
+    rig.senders.clear();
+    rig.connect();
+    rig.run_for(200ms, 1ms);
+    CHECK(credit_after(0) == kWideWindow - rpc::kMessagePrefixBytes);
+  }
+}
+
 TEST_CASE("inflow: slow uploads leave a part of the reserve to a fast one") {
   InflowRig rig;
   rig.use_up_room();
