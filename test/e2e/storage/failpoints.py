@@ -149,11 +149,11 @@ class Sleeps(unittest.TestCase):
 
 class Returns(unittest.TestCase):
     def test_a_commit_that_fails_stops_the_member_and_loses_nothing(self):
-        with Points() as member:
-            member.ctl("put", "a", "1")
+        with Points("--backend-batch-interval=2s") as member:
             for name in ("lackOfDiskSpace", "beforeWriteMetaError"):
+                member.ctl("put", "a", name)
                 member.point(name, f'return("made to fail by {name}")')
-                member.ctl("put", "a", name, check=False)
+                member.ctl("put", "b", name, check=False)  # The commit of the first put may have stopped the member.
                 self.assertNotEqual(member.wait(), 0)
                 self.assertIn(f"made to fail by {name}", member.log.text())
                 member.start()
