@@ -101,12 +101,12 @@ void InflowScheduler::close_stalled(base::Instant now) {
   chosen->close("it has stalled while others wait for its memory");
 }
 
-// The n-th connection gets an n-th of a quarter of the budget, so the sum grows with the logarithm of their number. A budget of
+// The n-th connection gets an n-th of an eighth of the budget, so the sum grows with the logarithm of their number. A budget of
 // the full size means that memory is plentiful, and then a round trip is worth more.
 size_t InflowScheduler::next_window_bytes_max() const {
-  constexpr size_t kWindowBytesMin = 8 << 10, kPipelinesPerQuarter = 4;
+  constexpr size_t kWindowBytesMin = 8 << 10, kPipelinesPerEighth = 2;
   if (budget_.limit_bytes() >= kMemoryBudgetDefaultMax) return SIZE_MAX;
-  return std::max(kWindowBytesMin, kPipelinesPerQuarter * arbiter_.pipeline_bytes() / (inflow_count_ + 1));
+  return std::max(kWindowBytesMin, kPipelinesPerEighth * arbiter_.pipeline_bytes() / (inflow_count_ + 1));
 }
 
 // --- Inflow ---

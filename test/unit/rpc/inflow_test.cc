@@ -98,7 +98,7 @@ TEST_CASE("inflow: the credit of many large requests is bounded, and returns whe
 TEST_CASE("inflow: a connection that arrives among many starts with small windows") {
   constexpr size_t kSmallWindow = 16 << 10, kWideWindow = 64 << 10;
   InflowRig rig;
-  for (int i = 0; i < 255; ++i) rig.connect();
+  for (int i = 0; i < 127; ++i) rig.connect();
   rig.run_for(5ms, 1ms);
   const auto credit_after = [&rig](size_t sent) {
     const Sender& sender = rig.upload(500'000, sent);
