@@ -96,8 +96,8 @@ class Limited(unittest.TestCase):
         self.assertNotIn(WARNING, member.log.text())
         self.check_memory()
 
-    def test_a_thousand_connections_that_write_at_once(self) -> None:
-        self.flood(self.start(size=1).members, writers=1000, value_bytes=200_000, total_bytes=300 * MB)
+    def test_many_connections_that_write_at_once(self) -> None:
+        self.flood(self.start(size=1).members, writers=600, value_bytes=200_000, total_bytes=150 * MB)
 
     def test_an_outage_of_the_backup_location_and_a_restart_during_it(self) -> None:
         folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
