@@ -25,6 +25,7 @@ COMPILED, SOURCES = REFERENCE.parent / "test", REFERENCE.parent / "tests"
 SECONDS_MAX = 600  # of one test
 
 BBOLT = "edits or reads the bbolt database; test/README.md names its equivalent"
+NO_SNAPSHOT = "expects a snapshot where a connected follower gets entries; test/README.md names its equivalent"
 LEFT_OUT = {
     "TestBreakConsistentIndexNewerThanSnapshot": BBOLT,
     "TestCompactHashCheckDetectCorruption": BBOLT,
@@ -35,13 +36,16 @@ LEFT_OUT = {
     "TestForceNewCluster_MemberCount": BBOLT,
     "TestPeriodicCheckDetectsCorruption": BBOLT,
     "TestRestoreCompactionRevBump": BBOLT,
+    "TestRecoverSnapshotBackend": NO_SNAPSHOT,
+    "TestSnapDBDirSyncErrorRecovery": NO_SNAPSHOT,
+    "TestSnapDBReceiveCrashWindow": NO_SNAPSHOT,
     "TestNoMetricsMissing": "expects the metrics of Go's runtime",
     "TestV2DeprecationNotYet": "expects a refusal of --v2-deprecation=not-yet, which we accept; see man/differences.md",
     "TestAuthority": "reads the debug output of Go's HTTP/2 library",
 }
 SUBTESTS_LEFT_OUT = "^TestHTTPLivezReadyzHandler$/corrupt"  # for the same reason as BBOLT
 WITH_FAILPOINTS = re.compile(r"Test(DefragNoSpace|FailoverOnDefrag|Issue20271|LeaseRevoke(_\w+|DuringRenew)"
-                             r"|RecoverSnapshotBackend|Reproduce(17780|19406)|ResumeCompactionOnTombstone|SnapDB\w+)")
+                             r"|Reproduce(17780|19406)|ResumeCompactionOnTombstone)")
 # Some tests need an address other than the loopback's, and one of them finds it by the default route. It leads nowhere.
 NETWORK = """ip link set lo up; ip link add near type veth peer name far; ip address add 192.0.2.1/24 dev near
   ip link set near up; ip link set far up; [ "$0" != TestEtcdPeerLocalAddr ] || ip route add default dev near; exec "$@" """

@@ -10,6 +10,7 @@ import time
 import unittest
 
 import harness
+from harness.large_store import SHORT_LOG, shorten_log
 
 # All that etcd 3.7.5's server has, but afterIsMemberExist (asked for by tests inside of its process only), and of bbolt's own
 # those that mean something without mmap: not mapError, unmapError, mlockError, munlockError and resizeFileError.
@@ -110,6 +111,40 @@ class Panics(unittest.TestCase):
             member.ctl("put", "a", "1")
             for name in AT_A_DEFRAG:
                 self.crash_at(name, member, lambda: member.ctl("defrag", check=False, seconds=20))
+
+
+class Snapshots(unittest.TestCase):
+    def fall_behind(self, points):
+        """Starts a follower that needs a snapshot, with these failpoints."""
+        cluster = self.enterContext(harness.Cluster(*SHORT_LOG))
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        follower.stop()
+        shorten_log(leader, 100)
+        follower.environment = {"GOFAIL_FAILPOINTS": points}
+        follower.launch()
+        follower.environment = {}
+        return cluster, follower
+
+    def crash_and_catch_up(self, name):
+        cluster, follower = self.fall_behind(f"{name}=panic")
+        self.assertEqual(follower.wait(), 2)
+        self.assertIn("panic: failpoint panic", follower.log.text())
+        cluster.put("a", "1", at=follower.start())
+        cluster.wait_for_equal_hashes()
+        return follower
+
+    def test_a_crash_before_the_folder_is_synced(self):
+        self.crash_and_catch_up("snapDBRenameBeforeDirSync")
+
+    def test_a_crash_before_the_snapshot_is_opened(self):
+        follower = self.crash_and_catch_up("applyBeforeOpenSnapshot")
+        self.assertIn("Recovering from snapshot backend", follower.log.text())
+
+    def test_a_failed_sync_of_the_folder(self):
+        cluster, follower = self.fall_behind('snapDBDirSyncError=1*return("made to fail")')
+        cluster.put("a", "1", at=follower)
+        cluster.wait_for_equal_hashes()
+        self.assertRegex(follower.log.text(), "failed to save incoming database snapshot.*made to fail")
 
 
 class Sleeps(unittest.TestCase):
