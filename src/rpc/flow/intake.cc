@@ -39,6 +39,7 @@ void Upload::begin(Intake& intake, const MemoryAccount& account, http2::StreamId
   intake_ = &intake;
   id_ = id;
   is_wide_ = is_restored_ = false;
+  grown_bytes_ = 0;
   memory_.bind(account);
 }
 
@@ -50,7 +51,8 @@ void Upload::keep_window_wide() {
 // The difference lasts, so it also makes up for any later narrowing.
 void Upload::restore_window() {
   if (std::exchange(is_restored_, true)) return;
-  intake_->connection_.session().widen_window(id_, intake_->wide_window_bytes_ - intake_->narrow_window_bytes_);
+  const size_t bytes = intake_->wide_window_bytes_ - intake_->narrow_window_bytes_ - grown_bytes_;
+  intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(bytes));
 }
 
 void Upload::set_missing(size_t bytes) {
@@ -76,18 +78,25 @@ void Upload::expect(size_t missing, size_t credit) {
   if (!intake_->is_narrow_ && !is_wide_ && extra_credit_ == 0) credit_rest();
 }
 
-// Otherwise a large request would take a round trip for each window. Credit cannot be taken back, so a connection gets all of
-// the rest for one request at a time, and only far from its limit; its other requests get a wide window. A stream would keep
-// the credit for its later messages.
+// Otherwise a large request would take a round trip for each window. Credit cannot be taken back, so a connection gets this for
+// one request at a time, and only far from its limit. A stream would keep the wider window for its later messages.
 void Upload::credit_rest() {
   constexpr size_t kArrivedBytesMin = 16 << 10;
   Inflow& inflow = intake_->inflow_;
   const size_t window = intake_->first_window_bytes_;
   if (memory_.bytes() < std::min(kArrivedBytesMin, window / 2) || size_ <= window) return;
-  const size_t bytes = inflow.expected_bytes > missing_ ? std::min(missing_, intake_->wide_window_bytes_ - window) : missing_;
-  if (bytes == 0 || !inflow.acquire_credit(bytes)) return;
-  extra_credit_ = bytes;
-  intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(bytes));
+  if (inflow.expected_bytes > missing_ || !inflow.acquire_credit(missing_)) return grow_window();
+  extra_credit_ = missing_;
+  intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(missing_));
+}
+
+// A small first window grows to the wide one, whatever other clients do. It grows only by what has arrived beyond the
+// connection's guarantee, which the budget bounds.
+void Upload::grow_window() {
+  const size_t arrived = memory_.bytes() - std::min(memory_.bytes(), intake_->inflow_.guaranteed_bytes());
+  const size_t growth = std::min<size_t>(arrived, intake_->wide_window_bytes_ - intake_->first_window_bytes_);
+  if (is_restored_ || growth <= grown_bytes_) return;
+  intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(growth - std::exchange(grown_bytes_, growth)));
 }
 
 void Upload::await_memory(size_t bytes) {

@@ -64,6 +64,7 @@ class Upload {
   void set_missing(size_t bytes);
   void restore_window();
   void credit_rest();
+  void grow_window();
 
   Intake* intake_ = nullptr;
   http2::StreamId id_ = 0;
@@ -74,6 +75,7 @@ class Upload {
   size_t missing_ = 0, credit_ = 0;
   size_t size_ = 0;              // what it will hold once nothing is missing; 0 from then on
   size_t extra_credit_ = 0;      // from Inflow::acquire_credit(), until nothing is missing
+  size_t grown_bytes_ = 0;       // what grow_window() has added
   size_t unanswered_bytes_ = 0;  // its part of the connection's
 };
 

@@ -106,6 +106,12 @@ TEST_CASE("inflow: a connection that arrives among many starts with small window
   };
   CHECK(credit_after(0) <= kSmallWindow);
   SUBCASE("one round trip later it has credit for all of a request") { CHECK(credit_after(15'000) >= 485'000); }
+  SUBCASE("its window grows although stalled uploads hold all credit") {
+    for (int i = 0; i < 3; ++i) credit_after(15'000);
+    const size_t credit = credit_after(100'000);
+    CHECK(credit >= kWideWindow / 2);
+    CHECK(credit <= kWideWindow);
+  }
   SUBCASE("its small requests need no room") {
     rig.use_up_room();
     rig.upload(1000, 1000);
