@@ -77,7 +77,6 @@ void Defragmenter::begin() {
                                     {"current-db-size", base::size_text(size_before_)},
                                     {"current-db-size-in-use-bytes", in_use_before_},
                                     {"current-db-size-in-use", base::size_text(in_use_before_)}});
-  FAILPOINT(defragBeforeCopy);  // nothing is rewritten yet
   slices_ = std::make_unique<storage::Slices>(engine_, kDefragmentSliceBytes);
   more_ = lacks_space_ = false;
   if (size_before_ - in_use_before_ < kDeadBytesMin + in_use_before_ / 16) {
@@ -104,6 +103,7 @@ void Defragmenter::compact(const storage::Slices::Range& range) {
 }
 
 void Defragmenter::on_copied() {
+  FAILPOINT(defragBeforeCopy);  // No slice is rewritten yet. A sleep in begin() would hold back the new health status.
   if (const std::optional<std::string> text = FAILPOINT_TEXT(defragdbFail)) return fail(Status(base::Code::kUnknown, *text));
   on_slice();
 }
