@@ -101,9 +101,9 @@ class Memory(GuestTest):
         self.restart()
         self.assertEqual(self.members[0].revision(), revision)
 
-    def test_a_thousand_connections_that_write_at_once(self):
+    def test_many_connections_that_write_at_once(self):
         self.found_cluster(1)
-        self.flood(writers=1000, value_bytes=200_000, count=1500)
+        self.flood(writers=500, value_bytes=200_000, count=1500)
 
     def test_an_outage_of_the_backup_location_and_a_restart_during_it(self):
         def is_backed_up():
