@@ -1,6 +1,7 @@
 #include "cli/server/server_main.h"
 
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <cctype>
@@ -112,6 +113,15 @@ void lock_memory() {
   base::log::exit_fatal("memory cannot be locked", {{"error", std::string(std::strerror(errno))}});
 }
 
+// Where transparent huge pages are always on, as in Debian, the kernel fills the holes that the allocator has returned.
+// A small memory limit has no room for that.
+void disable_huge_pages_if_limited(const cluster::Config& config) {
+  const auto is_small = [](uint64_t limit_bytes) { return limit_bytes > 0 && limit_bytes < (uint64_t{1} << 30); };
+  if (is_small(config.memory_limit_bytes) || is_small(base::usable_memory_bytes())) {
+    (void)::prctl(PR_SET_THP_DISABLE, 1L, 0L, 0L, 0L);
+  }
+}
+
 // Like etcd, revision mode reads "5m" as 300 billion revisions and so never compacts.
 void check_compaction_unit(const cluster::Config& config) {
   const std::string& retention = config.auto_compaction_retention_text;
@@ -177,6 +187,7 @@ int server_main(int argc, char** argv) {
     base::log::exit_fatal("failed to start etcd", {{"error", ready}});
   }
   check_compaction_unit(config);
+  disable_huge_pages_if_limited(config);
   if (config.memory_mlock) lock_memory();
   if (!config.set_explicitly.contains("net-threads")) config.net_threads = default_net_threads(base::usable_cpus());
   cli::run(config, line.ready_file);

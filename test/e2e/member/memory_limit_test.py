@@ -96,6 +96,10 @@ class Limited(unittest.TestCase):
         self.assertNotIn(WARNING, member.log.text())
         self.check_memory()
 
+    def test_transparent_huge_pages_are_off(self) -> None:
+        with harness.Member(f"--memory-limit-bytes={LIMIT}") as member:
+            self.assertNotIn("THP_enabled:\t1", Path(f"/proc/{member.process.pid}/status").read_text())
+
     def test_many_connections_that_write_at_once(self) -> None:
         self.flood(self.start(size=1).members, writers=600, value_bytes=200_000, total_bytes=150 * MB)
 
