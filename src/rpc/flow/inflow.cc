@@ -101,8 +101,8 @@ void InflowScheduler::close_stalled(base::Instant now) {
   chosen->close("it has stalled while others wait for its memory");
 }
 
-// The n-th connection gets an n-th of an eighth of the budget, so the sum grows with the logarithm of their number. A budget of
-// the full size means that memory is plentiful, and then a round trip is worth more.
+// The n-th connection gets an n-th of an eighth of the budget, so the sum grows logarithmically until the minimum applies.
+// A budget of the full size means that memory is plentiful, and then a round trip is worth more.
 size_t InflowScheduler::next_window_bytes_max() const {
   constexpr size_t kWindowBytesMin = 8 << 10, kPipelinesPerEighth = 2;
   if (budget_.limit_bytes() >= kMemoryBudgetDefaultMax) return SIZE_MAX;
