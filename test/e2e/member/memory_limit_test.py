@@ -66,7 +66,7 @@ class Limited(unittest.TestCase):
         return self.cluster
 
     def sample(self, stopped: threading.Event) -> None:
-        while not stopped.wait(0.05):
+        while not stopped.wait(0.01):
             unread = unread_bytes_by_port()
             for member in self.cluster.members:
                 held = anonymous_bytes(member.process) + unread[int(member.client_url.rpartition(":")[2])]
