@@ -33,8 +33,9 @@ def revision_of(member: harness.Member) -> int:
 
 
 def unread_bytes_by_port() -> collections.Counter[int]:
-    unread = collections.Counter()
-    for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
+    """Empty if the kernel does not list its sockets."""
+    unread, sockets = collections.Counter(), Path("/proc/net/tcp")
+    for line in sockets.read_text().splitlines()[1:] if sockets.exists() else []:
         _, local_address, _, _, queues, _ = line.split(maxsplit=5)
         unread[int(local_address.partition(":")[2], 16)] += int(queues.partition(":")[2], 16)
     return unread
@@ -58,9 +59,9 @@ class Limited(unittest.TestCase):
         self.peaks = {member.name: 0 for member in self.cluster.members}
         self.enterContext(self.cluster)
         stopped = threading.Event()
-        sampler = threading.Thread(target=self.sample, args=(stopped,))
-        sampler.start()
-        self.addCleanup(sampler.join)
+        self.sampler = threading.Thread(target=self.sample, args=(stopped,))
+        self.sampler.start()
+        self.addCleanup(self.sampler.join)
         self.addCleanup(stopped.set)
         put_keys(self.cluster.leader(), KEYS)
         return self.cluster
@@ -86,6 +87,7 @@ class Limited(unittest.TestCase):
     def check_memory(self) -> None:
         print(self.id(), {name: f"{peak // MB} MiB" for name, peak in self.peaks.items()}, flush=True)
         self.check_all_run()
+        self.assertTrue(self.sampler.is_alive(), "the peaks are current")
         if not harness.SANITIZED:
             self.assertLess(max(self.peaks.values()), LIMIT - CODE_BYTES)
 
