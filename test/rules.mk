@@ -120,7 +120,9 @@ $(ARM64_ROOT)/complete: packaging/sysroot packaging/rules.mk
 arm64: deps-arm64  ## cross-compile for ARM64 into build/arm64; run the unit and script tests and a member under qemu-user; slow
 	@$(MAKE) --no-print-directory $(ARM64_ROOT)/complete
 	@$(MAKE) --no-print-directory CROSS=aarch64-linux-gnu SYSROOT=$(abspath $(ARM64_ROOT)) OUT=build/arm64 emulated-tests
-EMULATOR = qemu-$(firstword $(subst -, ,$(CROSS))) -L $(SYSROOT)
+# Each function signs its return address. With ARM's own cipher for that, emulation is much slower than with qemu's hash.
+ARM64_CPU := -cpu max,pauth-impdef=on
+EMULATOR = qemu-$(firstword $(subst -, ,$(CROSS))) $(if $(filter aarch64%,$(CROSS)),$(ARM64_CPU)) -L $(SYSROOT)
 # qemu-user fills /proc/self/stat with zeros, so the test of the process metrics cannot pass under it.
 NOT_EMULATED := --test-case-exclude=metrics:*own?figures
 emulated-tests: all $(MODULE_TESTS)
