@@ -48,8 +48,7 @@ class Runner {
 };
 
 void Runner::run(StateMachine& machine) {
-  const uint64_t usable_bytes = base::usable_memory_bytes();
-  if (config_.memory_limit_bytes == 0 || config_.memory_limit_bytes > usable_bytes) config_.memory_limit_bytes = usable_bytes;
+  config_.memory_limit_bytes = base::effective_memory_limit_bytes(config_.memory_limit_bytes);
   // Ports are bound before the data directory is touched, so a member that is started twice fails here and does no harm.
   if (const Failure failure = ports_.bind(config_); !failure.error.ok()) return machine.step(failure);
   ports_.fill_in_advertised(&config_.advertise_client_urls);

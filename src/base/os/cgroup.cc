@@ -134,4 +134,9 @@ uint64_t usable_memory_bytes(const CgroupLimits& limits) {
   return std::min(physical, limits.memory_bytes.value_or(physical));
 }
 
+uint64_t effective_memory_limit_bytes(uint64_t configured_bytes, const CgroupLimits& limits) {
+  const uint64_t usable_bytes = usable_memory_bytes(limits);
+  return configured_bytes == 0 ? usable_bytes : std::min(configured_bytes, usable_bytes);
+}
+
 }  // namespace base

@@ -24,5 +24,7 @@ unsigned affinity_cpus();
 unsigned usable_cpus(const CgroupLimits& limits = read_cgroup_limits());
 // The machine's physical memory, or the memory limit if that is lower.
 uint64_t usable_memory_bytes(const CgroupLimits& limits = read_cgroup_limits());
+// usable_memory_bytes(), or `configured_bytes` if that is lower and not 0.
+uint64_t effective_memory_limit_bytes(uint64_t configured_bytes, const CgroupLimits& limits = read_cgroup_limits());
 
 }  // namespace base

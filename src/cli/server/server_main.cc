@@ -116,8 +116,8 @@ void lock_memory() {
 // Where transparent huge pages are always on, as in Debian, the kernel fills the holes that the allocator has returned.
 // A small memory limit has no room for that.
 void disable_huge_pages_if_limited(const cluster::Config& config) {
-  const auto is_small = [](uint64_t limit_bytes) { return limit_bytes > 0 && limit_bytes < (uint64_t{1} << 30); };
-  if (is_small(config.memory_limit_bytes) || is_small(base::usable_memory_bytes())) {
+  constexpr uint64_t kHugePagesLimitBytesMin = uint64_t{1} << 30;
+  if (base::effective_memory_limit_bytes(config.memory_limit_bytes) < kHugePagesLimitBytesMin) {
     (void)::prctl(PR_SET_THP_DISABLE, 1L, 0L, 0L, 0L);
   }
 }

@@ -85,4 +85,10 @@ TEST_CASE("cgroup: a limit counts only where it is below what the machine has") 
   CHECK(base::usable_memory_bytes({{}, uint64_t{1} << 60}) == base::usable_memory_bytes({}));
 }
 
+TEST_CASE("cgroup: a configured memory limit counts only where it is below the group's") {
+  CHECK(base::effective_memory_limit_bytes(0, {{}, 4096}) == 4096);
+  CHECK(base::effective_memory_limit_bytes(4095, {{}, 4096}) == 4095);
+  CHECK(base::effective_memory_limit_bytes(4097, {{}, 4096}) == 4096);
+}
+
 }  // namespace
