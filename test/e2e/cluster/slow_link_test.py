@@ -2,17 +2,14 @@
 """A follower takes entries more slowly than the leader sends them."""
 
 import unittest
-from pathlib import Path
 
 import harness
-
-SOCKETS = Path("/proc/net/tcp")
+from harness.socket_queues import SOCKETS, socket_queues
 
 
 def queued_bytes(port: int) -> int:
     """The longest send queue among the connections that were accepted on `port`."""
-    rows = [line.split() for line in SOCKETS.read_text().splitlines()[1:]]
-    return max((int(row[4].split(":")[0], 16) for row in rows if row[1].endswith(f":{port:04X}")), default=0)
+    return max((one.unsent_bytes for one in socket_queues() if one.local_port == port), default=0)
 
 
 class SlowLink(unittest.TestCase):

@@ -5,7 +5,6 @@ By default they get the limit as a flag, and their anonymous memory and the unre
 CGROUP names a directory of the memory controller (v1 or v2) in which the test may create groups, each member runs in a group
 with that limit instead, and the kernel enforces it. SCALE multiplies the load."""
 
-import collections
 import json
 import os
 import tempfile
@@ -18,6 +17,7 @@ from harness.backup_load import backup_lag
 from harness.etcdutl import utl
 from harness.health_reports import doctor
 from harness.large_store import overwrite, put_keys
+from harness.socket_queues import socket_queues
 from harness.stalled_clients import MB, anonymous_bytes
 
 LIMIT = 128 * MB
@@ -30,15 +30,6 @@ NEW_TIMELINE = "starting a new one with a full copy"
 
 def revision_of(member: harness.Member) -> int:
     return int(member.status()["header"]["revision"])
-
-
-def unread_bytes_by_port() -> collections.Counter[int]:
-    """Empty if the kernel does not list its sockets."""
-    unread, sockets = collections.Counter(), Path("/proc/net/tcp")
-    for line in sockets.read_text().splitlines()[1:] if sockets.exists() else []:
-        _, local_address, _, _, queues, _ = line.split(maxsplit=5)
-        unread[int(local_address.partition(":")[2], 16)] += int(queues.partition(":")[2], 16)
-    return unread
 
 
 @harness.only_ours("Memory limit")
@@ -68,9 +59,10 @@ class Limited(unittest.TestCase):
 
     def sample(self, stopped: threading.Event) -> None:
         while not stopped.wait(0.01):
-            unread = unread_bytes_by_port()
+            sockets = socket_queues()
             for member in self.cluster.members:
-                held = anonymous_bytes(member.process) + unread[int(member.client_url.rpartition(":")[2])]
+                port = int(member.client_url.rpartition(":")[2])
+                held = anonymous_bytes(member.process) + sum(one.unread_bytes for one in sockets if one.local_port == port)
                 self.peaks[member.name] = max(self.peaks[member.name], held)
 
     def flood(self, members: list[harness.Member], writers: int, value_bytes: int, total_bytes: int) -> None:
