@@ -32,6 +32,10 @@ def revision_of(member: harness.Member) -> int:
     return int(member.status()["header"]["revision"])
 
 
+def allows_huge_pages(pid: int) -> bool:
+    return "THP_enabled:\t1" in Path(f"/proc/{pid}/status").read_text()
+
+
 @harness.only_ours("Memory limit")
 class Limited(unittest.TestCase):
     def limit(self, member: harness.Member) -> None:
@@ -90,9 +94,11 @@ class Limited(unittest.TestCase):
         self.assertNotIn(WARNING, member.log.text())
         self.check_memory()
 
-    def test_transparent_huge_pages_are_off(self) -> None:
-        with harness.Member(f"--memory-limit-bytes={LIMIT}") as member:
-            self.assertNotIn("THP_enabled:\t1", Path(f"/proc/{member.process.pid}/status").read_text())
+    @unittest.skipUnless(allows_huge_pages(os.getpid()), "transparent huge pages are off already")
+    def test_transparent_huge_pages_are_off_below_one_gibibyte(self) -> None:
+        for limit_bytes, expected in ((1024 * MB - 1, False), (1024 * MB, True)):
+            with harness.Member(f"--memory-limit-bytes={limit_bytes}") as member:
+                self.assertEqual(allows_huge_pages(member.process.pid), expected, limit_bytes)
 
     def test_many_connections_that_write_at_once(self) -> None:
         self.flood(self.start(size=1).members, writers=600, value_bytes=200_000, total_bytes=150 * MB)
