@@ -213,7 +213,7 @@ test-acceptance: deps-interop  ## etcd's own acceptance tests, or those of ARGS=
 	@$(MAKE) --no-print-directory all reference
 	@$(MAKE) --no-print-directory FAILPOINTS=1 all
 	@$(E2E_ENV) ETCD_FAILPOINTS_BIN=$(abspath $(OUT)/failpoints/bin) test/e2e/interop/acceptance.py $(ARGS)
-interop: deps-interop  ## what needs Go and Python: twin tests, differential runs, client libraries, the fresh machine
+interop: deps-interop  ## what needs Go and Python: twin tests, differential runs, client libraries
 	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
 	@$(E2E_ENV) test/e2e/interop/run all
 interop-quick:  ## the part of interop that fits in ten minutes and installs nothing

@@ -17,7 +17,7 @@ import time
 import harness
 from harness.bare_debian import BASE, ENVIRONMENT, RELEASE, inside, machine, remove
 
-SECONDS_MAX = 2400
+SECONDS_MAX = 3900  # what CI has for the test command
 
 
 def readme_command(name):
