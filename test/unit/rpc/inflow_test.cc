@@ -24,9 +24,9 @@ struct Sender {
   size_t bytes_per_step = 0;
 };
 
-// The reserve is 2 MiB. "/t.T/Hold" keeps its calls.
+// The default reserve is 2 MiB. "/t.T/Hold" keeps its calls.
 struct InflowRig {
-  InflowRig() {
+  explicit InflowRig(size_t budget_bytes = size_t{16} << 20) : budget(std::make_shared<rpc::MemoryBudget>(budget_bytes)) {
     world.handlers_per_turn = 20;
     options.message_bytes_max = 4 << 20;
     server->set_memory_budget(budget);
@@ -67,7 +67,7 @@ struct InflowRig {
   sim::SimClock clock{base::RealClock().now() - 1min};  // behind the real time, so that timers fire as soon as they are due
   rpc_test::World world;
   rpc::ServerOptions options;
-  const std::shared_ptr<rpc::MemoryBudget> budget = std::make_shared<rpc::MemoryBudget>(size_t{16} << 20);
+  const std::shared_ptr<rpc::MemoryBudget> budget;
   rpc::Reservation others{budget, rpc::Use::kRequest};
   decltype(world.make_server()) server = world.make_server(rpc::ServerOptions(), &clock);
   std::vector<rpc::UnaryCall> held;
@@ -123,6 +123,24 @@ TEST_CASE("inflow: a connection that arrives among many starts with small window
     rig.run_for(200ms, 1ms);
     CHECK(credit_after(0) == kWideWindow - rpc::kMessagePrefixBytes);
   }
+}
+
+TEST_CASE("inflow: under a budget of the full size, a late connection starts with the same window as the first") {
+  const auto shrinks = [](size_t budget_bytes) {
+    InflowRig rig(budget_bytes);
+    const auto next_window = [&rig] {
+      rpc_test::Client& client = rig.connect();
+      const http2::StreamId id = client.call("/t.T/Hold", "", {}, true);  // A message's prefix would earn it credit.
+      rig.run_for(20ms, 1ms);
+      return client.session().send_window(id);
+    };
+    const auto first = next_window();
+    for (int i = 0; i < 600; ++i) rig.connect();
+    rig.run_for(5ms, 1ms);
+    return next_window() < first;
+  };
+  CHECK(shrinks(rpc::kMemoryBudgetDefaultMax - 1));
+  CHECK_FALSE(shrinks(rpc::kMemoryBudgetDefaultMax));
 }
 
 TEST_CASE("inflow: slow uploads leave a part of the reserve to a fast one") {
