@@ -13,7 +13,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import Cluster, Member, wait_until
+from harness import Cluster, Member, preload, wait_until
 from harness.auth_client import User, enable
 from harness.backup_load import backup_lag
 from harness.etcdutl import UTL, config_file_flag, utl
@@ -489,9 +489,7 @@ class Keys(RecoveryCase):
             self.assertNotIn("Password", saved[:100])
 
     def test_a_folder_without_hard_links(self):
-        shim = self.dir / "shim.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-x", "c", "-o", shim, "-"], input=NO_LINKS_SHIM, text=True, check=True)
-        with Member(self.flag, environment={"LD_PRELOAD": str(shim), "ASAN_OPTIONS": "verify_asan_link_order=0"}) as member:
+        with Member(self.flag, environment=preload.build(self.dir / "shim.so", NO_LINKS_SHIM)) as member:
             wait_until_backed_up(member)
             member.ctl("put", "key", "value")
             wait_until_backed_up(member)

@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import Cluster, Member
+from harness import Cluster, Member, preload
 from harness.etcdutl import UTL, config_file_flag, utl
 from harness.store_damage import DAMAGES, SMALL_LOG, WAITING, contents, fill, put, stop, wait_for_line
 
@@ -59,10 +59,8 @@ class Restores(unittest.TestCase):
             member.ctl("snapshot", "save", self.saved)
 
     def fault(self, at, number):
-        if not self.shim.exists():
-            subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", self.shim, "-", "-ldl"], input=SHIM, text=True, check=True)
         # The .snap file is the last that a restore builds.
-        environment = {"LD_PRELOAD": str(self.shim), "ASAN_OPTIONS": "verify_asan_link_order=0", "FROM": ".snap", "AT": str(at)}
+        environment = preload.build(self.shim, SHIM) | {"FROM": ".snap", "AT": str(at)}
         return environment | ({"SIGNAL": str(int(number))} if number else {})
 
     def restore(self, member, *arguments, **options):

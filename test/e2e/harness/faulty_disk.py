@@ -1,12 +1,9 @@
 """A disk that slows down, stalls or is full on demand, for members started with its environment (test/torture/faults.c). It
 does not work with real etcd, whose programs load no shared libraries."""
 
-import os
-import subprocess
-import unittest
 from pathlib import Path
 
-import harness
+from harness import preload
 
 SOURCE = Path(__file__).resolve().parents[2] / "torture/faults.c"
 CONTROL_BYTES, FULL, SLOW, READS = 4, 1, 2, 3
@@ -15,18 +12,15 @@ SLOW_UNIT_MS = 10
 STALLED = 255
 
 
-def build(library, source=SOURCE):
-    if harness.is_ours() and harness.is_static():
-        raise unittest.SkipTest("the static program loads no preloaded library")
-    subprocess.run([os.environ.get("CC", "cc"), "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
+def build(library):
+    return preload.build(library, SOURCE.read_text())
 
 
 class FaultyDisk:
     def __init__(self, folder):
         library, self.control = Path(folder, "faults.so"), Path(folder, "faults")
-        build(library)
         self.control.write_bytes(bytes(CONTROL_BYTES))
-        self.environment = {"LD_PRELOAD": str(library), "TORTURE_FAULTS": str(self.control)}
+        self.environment = build(library) | {"TORTURE_FAULTS": str(self.control)}
 
     def stall(self):
         """Blocks every sync until slow_down()."""

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """The default of --net-threads, and a cluster whose client connections are served by network threads."""
 
-import os
 import signal
 import subprocess
 import tempfile
@@ -9,6 +8,7 @@ import unittest
 from pathlib import Path
 
 import harness
+from harness import preload
 from harness.raw_grpc import Connection, field
 
 # Makes a process believe that it may run on CPUS processors, whatever the machine has.
@@ -44,14 +44,10 @@ class Default(unittest.TestCase):
     def setUpClass(cls):
         folder = tempfile.TemporaryDirectory(prefix="etcd-e2e-")
         cls.addClassCleanup(folder.cleanup)
-        cls.shim = f"{folder.name}/affinity.so"
-        subprocess.run([os.environ.get("CC", "cc"), "-shared", "-fPIC", "-o", cls.shim, "-xc", "-"], input=AFFINITY_SHIM,
-                       text=True, check=True)
+        cls.shim = preload.build(Path(folder.name, "affinity.so"), AFFINITY_SHIM)
 
     def member(self, cpus, *flags, **environment):
-        # AddressSanitizer refuses a library that is loaded before its own.
-        asan = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
-        environment.update(LD_PRELOAD=self.shim, CPUS=str(cpus), ASAN_OPTIONS=asan)
+        environment.update(self.shim, CPUS=str(cpus))
         return MemberWithDefault(*flags, environment=environment)
 
     def test_it_follows_the_usable_cpus(self):

@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import etcdutl, faulty_disk, seccomp
+from harness import etcdutl, preload, seccomp
 
 OFD_LOCKS = [("fcntl", 1, command) for command in (fcntl.F_OFD_GETLK, fcntl.F_OFD_SETLK, fcntl.F_OFD_SETLKW)]
 # fcntl and prctl are not optional, and only one kind of lock may be missing at a time.
@@ -77,11 +77,9 @@ class Locks(Host):
         self.limits = seccomp.refusing(errno.ENOSYS, "flock")
         self.check_everything()
 
-    @unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library")
     def test_where_both_kinds_conflict_as_on_smb(self):
         library = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")), "smb_locks.so")
-        faulty_disk.build(library, Path(__file__).with_name("smb_locks.c"))
-        self.environment = {"LD_PRELOAD": str(library)}
+        self.environment = preload.build(library, Path(__file__).with_name("smb_locks.c").read_text())
         self.check_everything()
 
     @harness.only_ours("Hosts that lack")
