@@ -56,8 +56,7 @@ MODULE_TESTS := $(patsubst %,$(OUT)/test/unit_%,$(SLOW_MODULES) $(filter-out $(S
   $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
 UNIT_PROGRAMS := $(SIM) $(MODULE_TESTS) $(DAMAGE)
 SHORT_SIM := "$(SIM) '-tc=cluster: every promise*'"
-# The stalled disk is a preloaded library, which a sanitizer does not allow.
-E2E_TESTS := $(filter-out $(if $(SAN),%/stalled_disk_test.py),$(sort $(wildcard test/e2e/*/*_test.py)))
+E2E_TESTS := $(sort $(wildcard test/e2e/*/*_test.py))
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
 ZONES_SAMPLE := "test/e2e/in_zones test/e2e/api/kv_test.py KeyValue"
 ZONES_TESTS := $(ZONES_SAMPLE) $(foreach name,api/watch api/lock auth/auth,"test/e2e/in_zones test/e2e/$(name)_test.py")

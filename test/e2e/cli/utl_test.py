@@ -241,7 +241,6 @@ class StoppedMember(unittest.TestCase):
             self.assertNotIn(" %", self.utl(*command).stderr)
 
     @harness.only_ours("Progress of etcdutl")
-    @unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library")
     def test_long_reads_show_their_bytes(self):
         disk = FaultyDisk(self.dir)
         with harness.Member() as member:
@@ -262,7 +261,6 @@ class StoppedMember(unittest.TestCase):
                 self.assertIn(b" MB read", shown, command)
 
     @harness.only_ours("Progress of etcdutl")
-    @unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library")
     def test_phases_without_a_percentage_show_their_time(self):
         disk = FaultyDisk(self.dir)
         with harness.Member() as member:

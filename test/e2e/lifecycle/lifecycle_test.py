@@ -126,7 +126,6 @@ class Lifecycle(unittest.TestCase):
             self.assertIn("was replaced while the member ran", member.log.lines[-1])
             self.assertFalse((store_of(member) / "DAMAGED").exists())
 
-    @unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library")
     def test_damage_on_a_full_disk_is_repaired_once_there_is_room(self):
         disk = FaultyDisk(self.folder())
         with Cluster() as cluster:

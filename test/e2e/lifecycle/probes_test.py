@@ -45,7 +45,6 @@ class Probes(unittest.TestCase):
     def check_read(self, connection):
         self.assertEqual(json.loads(connection.getresponse().read())["kvs"][0]["value"], "dmFsdWU=")
 
-    @unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library")
     def test_while_a_go_directory_is_imported(self):
         disk = FaultyDisk(self.enterContext(tempfile.TemporaryDirectory()))
         with Member() as member:

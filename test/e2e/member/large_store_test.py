@@ -24,7 +24,7 @@ REMAINING_BYTES, BLOB = 2, 3  # of a SnapshotResponse
 DIGEST_BYTES = 32
 
 
-@unittest.skipIf(harness.SANITIZED, "a sanitizer allows no preloaded library, and has its own allocator")
+@unittest.skipIf(harness.SANITIZED, "a sanitizer has its own allocator")
 class LargeStore(unittest.TestCase):
     def start_alone(self, *flags):
         """A cluster of one member, and that member's disk."""

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """A disk that stalls during a sync: reads are still served, on a single member and on each member of a cluster."""
 
-import os
 import select
 import tempfile
 import unittest
@@ -26,7 +25,6 @@ def is_answered(connection, stream):
     return False
 
 
-@unittest.skipIf(os.environ.get("SANITIZER"), "its runtime must be the first library of a process")
 class StalledDisk(unittest.TestCase):
     def setUp(self):
         folder = tempfile.TemporaryDirectory(prefix="etcd-e2e-")
