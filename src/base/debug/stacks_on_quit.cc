@@ -5,10 +5,12 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <charconv>
 #include <csignal>
 #include <string_view>
 
+#include "base/debug/executable_offset.h"
 #include "base/debug/thread_stacks.h"
 
 namespace base {
@@ -19,7 +21,24 @@ constexpr int kStackWaitMs = 1000;  // for all threads together
 
 void print(std::string_view text) { (void)!::write(STDERR_FILENO, text.data(), text.size()); }
 
-// Addresses inside this program are printed as offsets, because it exports no symbols.
+// Appends `prefix` and the address in hexadecimal, and returns the new end.
+char* append_address(char* out, std::string_view prefix, uintptr_t address) {
+  out = std::ranges::copy(prefix, out).out;
+  return std::to_chars(out, out + 2 * sizeof address, address, 16).ptr;
+}
+
+// In the format of backtrace_symbols_fd(), which knows no offsets in a static program.
+void print_frame(void* frame) {
+  const std::optional<uintptr_t> offset = executable_offset(frame);
+  if (!offset) return ::backtrace_symbols_fd(&frame, 1, STDERR_FILENO);
+  constexpr size_t kNameBytesMax = 256, kAddressesBytesMax = 48;
+  char line[kNameBytesMax + kAddressesBytesMax];  // for one write, which a log line cannot split
+  char* end = std::ranges::copy(std::string_view(program_invocation_name).substr(0, kNameBytesMax), line).out;
+  end = append_address(end, "(+0x", *offset);
+  end = append_address(end, ")[0x", reinterpret_cast<uintptr_t>(frame));
+  print({line, std::ranges::copy(std::string_view("]\n"), end).out});
+}
+
 void print_stack(const ThreadStack& stack) {
   char id[16];
   ThreadStack::NameBuffer name;
@@ -29,7 +48,7 @@ void print_stack(const ThreadStack& stack) {
   print(stack.name(name));
   print("\n");
   if (stack.depth == 0) return print("no answer: the thread blocks signals or is busy in the kernel\n");
-  ::backtrace_symbols_fd(stack.frames, stack.depth, STDERR_FILENO);
+  for (int i = 0; i < stack.depth; ++i) print_frame(stack.frames[i]);
 }
 
 extern "C" void print_all_stacks(int) {
@@ -45,6 +64,7 @@ extern "C" void print_all_stacks(int) {
 
 void print_stacks_on_quit() {
   prepare_thread_stacks();
+  (void)executable_offset(nullptr);  // The first call takes a lock.
   struct sigaction action{};
   action.sa_handler = print_all_stacks;
   (void)::sigaction(SIGQUIT, &action, nullptr);

@@ -8,13 +8,16 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdlib>
-#include <sstream>
+
+#include "base/bytes.h"
+#include "base/debug/executable_offset.h"
 
 namespace web {
 namespace {
 
-const int kExecutableMarker = 0;  // its address tells dladdr() which object is the executable
+std::string file_and_offset(const char* file, uint64_t offset) { return std::string(file) + "+0x" + base::hex(offset); }
 
 std::string demangle(std::string_view mangled) {
   const std::string text(mangled);
@@ -53,7 +56,6 @@ const T* Symbolizer::array_at(uint64_t offset, uint64_t count) const {
 void Symbolizer::read_symbol_table() {
   const auto* header = array_at<Elf64_Ehdr>(0, 1);
   if (header == nullptr || !file_.starts_with(ELFMAG) || header->e_ident[EI_CLASS] != ELFCLASS64) return;
-  is_pie_ = header->e_type == ET_DYN;
   const auto* sections = array_at<Elf64_Shdr>(header->e_shoff, header->e_shnum);
   if (sections == nullptr) return;
   for (const Elf64_Shdr* table = sections; table != sections + header->e_shnum; ++table) {
@@ -83,17 +85,15 @@ std::string_view Symbolizer::find_in_executable(uint64_t symbol_address) const {
 }
 
 std::string Symbolizer::find(const void* address) const {
-  Dl_info info, executable;
-  if (dladdr(address, &info) == 0) return {};
-  const uint64_t offset = static_cast<const char*>(address) - static_cast<const char*>(info.dli_fbase);
-  if (dladdr(&kExecutableMarker, &executable) != 0 && executable.dli_fbase == info.dli_fbase) {
-    const std::string_view name = find_in_executable(is_pie_ ? offset : reinterpret_cast<uint64_t>(address));
-    if (!name.empty()) return demangle(name);
+  if (const std::optional<uintptr_t> offset = base::executable_offset(address)) {
+    const std::string_view name = find_in_executable(*offset);
+    return name.empty() ? file_and_offset(program_invocation_name, *offset) : demangle(name);
   }
+  Dl_info info;
+  if (dladdr(address, &info) == 0) return {};
   if (info.dli_sname != nullptr) return demangle(info.dli_sname);
-  std::ostringstream out;
-  out << (info.dli_fname == nullptr ? "?" : info.dli_fname) << "+0x" << std::hex << offset;
-  return std::move(out).str();
+  const uint64_t offset = static_cast<const char*>(address) - static_cast<const char*>(info.dli_fbase);
+  return file_and_offset(info.dli_fname == nullptr ? "?" : info.dli_fname, offset);
 }
 
 }  // namespace web

@@ -30,7 +30,6 @@ class Symbolizer {
   std::string_view find_in_executable(uint64_t symbol_address) const;
 
   std::string_view file_;
-  bool is_pie_ = false;                      // symbol addresses are relative to the load address
   std::vector<const Elf64_Sym*> functions_;  // by address
   std::string_view string_table_;
 };

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import harness
 from harness.certificates import Authority
+from harness.stack_names import check_stack_names
 
 STATIC = (harness.BIN if harness.is_static() else harness.BIN.parent / "static/bin").absolute() / "etcd"
 TRAP = "#include <unistd.h>\n__attribute__((constructor)) static void trap(void) { _exit(99); }\n"
@@ -56,6 +57,9 @@ class Static(unittest.TestCase):
     @unittest.skipUnless(MAY_UNSHARE, "needs mount and network namespaces")
     def test_the_hosts_file_is_not_read_if_nsswitch_conf_leaves_it_out(self):
         self.assertIn("no such host", self.look_up("passwd: files\nhosts: dns # files\n", "listed.example.test"))
+
+    def test_stacks_have_function_names(self):
+        check_stack_names(self, STATIC)
 
     def test_a_cpu_profile_is_refused(self):
         self.set_trap("libprofiler.so.0")
