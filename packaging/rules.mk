@@ -77,7 +77,8 @@ settings: all  ## add new server flags to packaging/etcd.default and etcd.conf.y
 	packaging/settings $(OUT)/bin/etcd packaging
 install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs, manual, completions, systemd unit, its user
 	install -d $(BINDIR) $(MANDIR)/man1 $(DOCDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/lib/sysusers.d $(SHARE)/etcd
-	install -m 755 -s $(OUT)/bin/etcd $(BINDIR)/etcd
+	install -m 755 $(OUT)/bin/etcd $(BINDIR)/etcd
+	strip --strip-debug $(BINDIR)/etcd
 	for name in $(NAMES); do ln -sfn etcd $(BINDIR)/$$name; done
 	install -m 644 man/*.1 $(MANDIR)/man1/
 	install -m 644 $(MANUAL) $(DOCDIR)/

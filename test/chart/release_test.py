@@ -16,6 +16,7 @@ from helm import EVERYTHING, of_kind, render, require
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
 from harness import container_image  # noqa: E402
+from harness.stack_names import check_stack_names  # noqa: E402
 import harness  # noqa: E402
 
 RELEASE = Path(os.environ.get("RELEASE", harness.TOP / "build/release")).resolve()
@@ -62,6 +63,13 @@ class Release(unittest.TestCase):
                                   capture_output=True, text=True)
             self.assertEqual(done.returncode, 1, done.stderr)
             self.assertIn("missing.db", done.stderr)
+
+    def test_the_stacks_of_the_tarball_and_the_package_have_function_names(self):
+        run("tar", "-C", self.folder, "--strip-components=1", "-xf", released("*.tar.gz"))
+        run("dpkg-deb", "--extract", released("*.deb"), self.folder / "deb")
+        for program in ("etcd", "deb/usr/bin/etcd"):
+            with self.subTest(program):
+                check_stack_names(self, self.folder / program)
 
     def test_a_member_runs_from_the_unpacked_image(self):
         run("tar", "-C", self.folder, "-xf", self.archive)

@@ -10,6 +10,7 @@ import unittest
 from pathlib import Path
 
 import harness
+from harness.stack_names import check_stack_names
 
 OUT = harness.BIN.parent
 
@@ -33,6 +34,7 @@ class Install(unittest.TestCase):
                 self.assertEqual(os.readlink(prefix / "bin" / name), "etcd")
             version = subprocess.run([prefix / "bin/etcdctl", "version"], capture_output=True, text=True, check=True).stdout
             self.assertIn("3.7.5", version)
+            check_stack_names(self, prefix / "bin/etcd")
             for page in ("etcd.1", "etcd-gateway.1", "etcd-grpc-proxy.1", "etcdctl.1", "benchmark.1"):
                 self.assertEqual((prefix / "share/man/man1" / page).read_text(), (harness.TOP / "man" / page).read_text())
             for page in (harness.TOP / "man").glob("*.md"):
