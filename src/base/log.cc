@@ -25,6 +25,7 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
+#include "base/debug/thread_stacks.h"
 #include "base/json/writer.h"
 #include "base/log_handler.h"
 #include "base/log_sinks.h"
@@ -182,6 +183,7 @@ class Outputs final : public spdlog::sinks::base_sink<spdlog::details::null_mute
 void block_signals() {
   sigset_t all;
   sigfillset(&all);
+  sigdelset(&all, stack_signal());
   (void)pthread_sigmask(SIG_BLOCK, &all, nullptr);
 }
 

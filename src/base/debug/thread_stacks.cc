@@ -21,8 +21,6 @@ constexpr std::string_view kTaskFolder = "/proc/self/task/";
 ThreadStack stack_slots[kStackThreadsMax];
 std::atomic<size_t> stack_slots_used{0};
 
-int stack_signal() { return SIGRTMIN + 6; }
-
 extern "C" void record_own_stack(int) {
   const int saved = errno;
   const pid_t self = ::gettid();
@@ -65,6 +63,8 @@ std::string_view ThreadStack::name(NameBuffer& buffer) const {
   ::close(file);
   return {buffer.data(), size > 0 ? static_cast<size_t>(size) - 1 : 0};  // without the newline
 }
+
+int stack_signal() { return SIGRTMIN + 6; }
 
 void prepare_thread_stacks() {
   void* frame = nullptr;

@@ -23,6 +23,9 @@ struct ThreadStack {
   std::atomic<int> depth{0};  // 0 until the thread has responded; written after `frames`
 };
 
+// A thread must not block this signal.
+int stack_signal();
+
 // Installs the handler. Call it outside of signal handlers, before request_thread_stacks(); further calls change nothing.
 void prepare_thread_stacks();
 
