@@ -243,8 +243,9 @@ std::string variables_json(const std::string& raft_status) {
   memory.field("HeapSys", mapped);
   memory.field("HeapIdle", figures.heap_free_bytes);
   memory.field("HeapInuse", in_use);
+  memory.field("HeapReleased", figures.heap_free_bytes);  // None of it is resident.
   for (const char* name :
-       {"HeapReleased", "HeapObjects", "StackInuse", "StackSys", "MSpanInuse", "MSpanSys", "MCacheInuse", "MCacheSys",
+       {"HeapObjects", "StackInuse", "StackSys", "MSpanInuse", "MSpanSys", "MCacheInuse", "MCacheSys",
         "BuckHashSys", "GCSys", "OtherSys", "NextGC", "LastGC", "PauseTotalNs", "NumGC", "NumForcedGC", "GCCPUFraction"}) {
     memory.field(name, 0);
   }

@@ -179,6 +179,7 @@ class Gateway(unittest.TestCase):
         self.assertEqual(variables["raft.status"]["raftState"], "StateLeader")
         self.assertIn("--enable-pprof", variables["cmdline"])
         self.assertGreater(variables["memstats"]["HeapAlloc"], 0)
+        self.assertEqual(variables["memstats"]["HeapReleased"], variables["memstats"]["HeapIdle"])
         self.assertIn(b"profile", self.member.get("/debug/pprof/")[2])
         for name in (b"goroutine", b"threadcreate"):  # `go tool pprof` reads all lines up to the list of files
             stacks = self.member.get("/debug/pprof/" + name.decode())[2].split(b"\n---")[0].split(b"\n")
