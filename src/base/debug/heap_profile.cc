@@ -114,6 +114,8 @@ size_t stack_of(Samples& samples, void* const* frames, size_t count) {
 }  // namespace
 
 void start() {
+  static std::mutex starting;
+  const std::lock_guard lock(starting);
   if (g_running.load()) return;
   void* frame = nullptr;
   (void)backtrace(&frame, 1);  // Loads what it needs now.

@@ -2,6 +2,7 @@
 // behaviour: etcd server/etcdmain/grpc_proxy.go.
 #include <cstdio>
 
+#include "base/debug/heap_profile.h"
 #include "base/log.h"
 #include "base/os/cgroup.h"
 #include "cli/grpc_proxy/grpc_proxy_main.h"
@@ -276,6 +277,7 @@ int run(const Options& options, const std::vector<std::string>& command_line) {
   (void)base::log::configure(log);
   base::log::info("Running: ", {{"args", command_line}});
   net::raise_descriptor_limit();
+  if (options.enable_pprof) base::heap_profile::start();
   return Process(options).run();
 }
 

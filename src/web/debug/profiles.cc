@@ -155,6 +155,7 @@ void Profiles::serve(std::shared_ptr<HttpCall> call, const Target& target, const
     return finish(text_page(symbols_page(std::string_view(post ? body : target.raw_query).substr(0, kSymbolBytesMax))));
   }
   if (name == "heap" || name == "allocs") {
+    base::heap_profile::start();  // An embedded member samples its host's allocations only once it has been asked to.
     std::string profile = base::heap_profile::text() + "\nMAPPED_LIBRARIES:\n" + read_file("/proc/self/maps");
     if (target.value("debug") != "" && target.value("debug") != "0") return finish(text_page(std::move(profile)));
     HttpResponse response = with_body("application/octet-stream", std::move(profile));

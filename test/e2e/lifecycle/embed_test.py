@@ -123,6 +123,15 @@ class Embedded(unittest.TestCase):
         self.assertEqual(host.ask("stop")[2], descriptors)
         host.end()
 
+    def test_a_member_serves_a_heap_profile(self):
+        member = Member("--enable-pprof")
+        self.addCleanup(member.remove)
+        host = Host(self, member.command()[1:])
+        host.start()
+        self.assertRegex(member.get("/debug/pprof/heap")[2], rb"^heap profile: \d+")
+        self.assertEqual(host.ask("stop")[0], "stopped")
+        host.end()
+
     def test_a_member_stops_while_it_waits(self):
         for flags, line in (((), "starting etcd server"), (("--initial-cluster-state=auto",), "waiting to start")):
             member = self.cluster(*flags).members[0]
