@@ -38,6 +38,11 @@ const Span* find_original_elsewhere(std::span<const Span> spans, const Span& fir
   return &first < &*original || std::ranges::any_of(spans, shares_address) ? nullptr : &*original;
 }
 
+bool shares_id_or_address(const Span& a, const Span& b) {
+  if (a.cluster_id == b.cluster_id) return true;
+  return a.provenance && b.provenance && a.provenance->writer.has_any_url(b.provenance->writer.member_urls);
+}
+
 bool is_restored(const Span& older, const Span& newer) {
   if (has_lineage(older) && has_lineage(newer)) {
     const ClusterIdentity& writer = newer.provenance->writer;
@@ -70,8 +75,9 @@ std::optional<size_t> predecessor_of_last(std::span<const Span> spans) {
     const Span* replacement = find_replacement(spans[i], spans.first(spans.size() - 1));
     return replacement != nullptr ? static_cast<size_t>(replacement - spans.data()) : i;
   }
+  const Neighbours neighbours(newer, spans);
   for (size_t i = spans.size() - 1; i-- > 0;) {
-    if (!were_concurrent(spans[i], newer)) return i;
+    if (!were_concurrent(spans[i], newer) && !neighbours.have_written(spans[i])) return i;
   }
   return std::nullopt;
 }
@@ -129,6 +135,21 @@ StartOrder::Start StartOrder::start_of(const Span& span) const {
 bool StartOrder::is_before(const Span& a, const Span& b) const {
   const bool began_together = a.provenance && b.provenance && sequence_of(a) == sequence_of(b);
   return !began_together && start_of(a) < start_of(b);
+}
+
+Neighbours::Neighbours(Span own, std::span<const Span> spans, const std::function<bool(const Span&)>& is_running)
+    : own_(std::move(own)) {
+  for (const Span& span : spans) {
+    if (span.cluster_id != own_.cluster_id && is_running(span)) running_.push_back(span);
+  }
+}
+
+Neighbours::Neighbours(const Span& own, std::span<const Span> spans)
+    : Neighbours(own, spans, [&own](const Span& span) { return were_concurrent(span, own); }) {}
+
+bool Neighbours::have_written(const Span& span) const {
+  const auto is_writer = [&span](const Span& other) { return shares_id_or_address(span, other); };
+  return !is_writer(own_) && std::ranges::any_of(running_, is_writer);
 }
 
 Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const SpanReader& span_of) {
@@ -235,10 +256,15 @@ Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t clus
   if (!spans.ok()) return spans;
   std::vector<Span> dismissed;
   while (const std::optional<Rewind> rewind = find_rewind(*spans)) {
+    const auto start_over = std::ranges::find_if(*spans, [&own = rewind->start_over](const Span& span) {
+      return span.cluster_id == own.cluster_id && span.id == own.id;
+    });
+    const Neighbours neighbours(*start_over, {spans->begin(), start_over});
     // The earlier ones too, or they would count as lost once this one is pruned.
     for (Span& span : *spans) {
       const bool is_lost = span.cluster_id == rewind->lost.cluster_id && span.id == rewind->lost.id;
-      if (!span.is_dismissed && (is_lost || !were_concurrent(span, rewind->start_over))) {
+      const bool is_foreign = were_concurrent(span, rewind->start_over) || neighbours.have_written(span);
+      if (!span.is_dismissed && (is_lost || !is_foreign)) {
         const std::string name = file_name(span.cluster_id, span.id, kDismissedMarker);
         if (Status written = archive.store().replace(name, "\n"); !written.ok()) return written;
         span.is_dismissed = true;

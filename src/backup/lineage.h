@@ -42,6 +42,21 @@ class StartOrder {
   std::vector<const Provenance*> complete_;  // those that list all earlier timelines, newest first
 };
 
+// The other clusters that run beside a timeline at its URL. Their earlier data is not that timeline's to lose.
+class Neighbours {
+ public:
+  // Keeps no reference to its arguments. `is_running` is asked about the timelines of other clusters.
+  Neighbours(Span own, std::span<const Span> spans, const std::function<bool(const Span&)>& is_running);
+  // Those that grew after `own` had started.
+  Neighbours(const Span& own, std::span<const Span> spans);
+  // True if `span` has the cluster id or a member address of a neighbour, and neither of the own cluster.
+  bool have_written(const Span& span) const;
+
+ private:
+  Span own_;
+  std::vector<Span> running_;
+};
+
 // The timelines of `clusters`, oldest first. Errors: those of `span_of`.
 using SpanReader = std::function<base::Result<Span>(const Timeline&)>;
 base::Result<std::vector<Span>> read_spans(std::span<const Cluster> clusters, const SpanReader& span_of);

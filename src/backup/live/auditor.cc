@@ -234,7 +234,11 @@ Status Auditor::check_ancestry(Archive& archive, const std::vector<Cluster>& clu
     if (replacement != nullptr) related.insert(replacement->cluster_id);
   }
   // An idle neighbour at this URL looks like a predecessor until its next heartbeat.
-  std::erase_if(*spans, [&](const Span& span) { return !related.contains(span.cluster_id) && !has_ended(span, now_ms); });
+  const auto is_running = [&](const Span& span) { return !related.contains(span.cluster_id) && !has_ended(span, now_ms); };
+  const Neighbours neighbours(own, *spans, is_running);
+  std::erase_if(*spans, [&](const Span& span) {
+    return is_running(span) || (!related.contains(span.cluster_id) && neighbours.have_written(span));
+  });
   result.rewind = find_rewind(*spans);
   return {};
 }

@@ -213,6 +213,24 @@ class OldVolumes(RecoveryCase):
             self.assertNotIn("has lost data", member.log.text())
 
 
+class Neighbour(RecoveryCase):
+    def test_it_does_not_miss_the_earlier_data_of_a_running_cluster(self):
+        with Member(AUTO, self.flag) as member:
+            member.ctl("put", "key", "value")
+            wait_until_backed_up(member)
+            member.stop()
+            self.succeeds("restore", self.config_of(member))
+            wait_until_backed_up(member.start())
+            with Member(self.flag, "--initial-cluster-token=other") as neighbour:
+                wait_until("its full copy", lambda: "has a new full copy" in neighbour.log.text(), SECONDS_MAX)
+                self.succeeds("backup", "list", self.url)
+                member.ctl("put", "later", "value")
+                wait_until_backed_up(member)
+                self.succeeds("backup", "list", self.url)
+                wait_until_backed_up(neighbour)
+                self.assertNotIn("has lost data", neighbour.log.text())
+
+
 class Drill(RecoveryCase):
     def test_a_drill_that_wrote_last_is_not_restored_in_place_of_the_cluster(self):
         with Member(AUTO, self.flag) as real:

@@ -98,6 +98,28 @@ TEST_CASE("lineage: a cluster at other addresses may be a drill, however long af
   CHECK(check_not_drill(spans, 7).ok());
 }
 
+TEST_CASE("lineage: an empty cluster does not rewind the earlier timelines of a running neighbour") {
+  // Cluster 5 has run at "first". Then an empty one starts at `own_url`, while another one runs.
+  const auto is_rewound = [](uint64_t running_id, const char* running_url, const char* own_url) {
+    std::vector<Span> spans;
+    const auto start = [&spans](uint64_t id, const char* url, Span span) {
+      span.cluster_id = id;
+      span.provenance = next_provenance({id, id == 6, {url_digest(url)}, {url_digest(url)}}, spans);
+      spans.push_back(std::move(span));
+    };
+    start(5, "first", timeline(0, 100, 1, 500));
+    start(running_id, running_url, timeline(110, 150, 500, 600));
+    start(7, own_url, timeline(200, 300, 1, 5));
+    spans[1].end_ms = spans[2].end_ms;
+    return find_rewind(spans).has_value();
+  };
+  CHECK_FALSE(is_rewound(5, "moved", "second"));
+  CHECK_FALSE(is_rewound(6, "first", "second"));
+  CHECK(is_rewound(6, "drill", "first"));
+  CHECK(is_rewound(6, "drill", "second"));
+  CHECK(is_rewound(6, "first", "first"));  // such as localhost on two machines
+}
+
 TEST_CASE("lineage: timelines of an earlier release keep their place among ours") {
   std::vector<Span> started;
   for (const uint64_t id : {8u, 7u, 6u, 5u}) {
