@@ -42,13 +42,15 @@ std::string_view Symbolizer::find_in_executable(uint64_t symbol_address) const {
 }
 
 std::string Symbolizer::find(const void* address) const {
-  if (const std::optional<uintptr_t> offset = base::executable_offset(address)) {
-    const std::string_view name = find_in_executable(*offset);
-    return name.empty() ? file_and_offset(program_invocation_name, *offset) : demangle(name);
-  }
+  const std::optional<uintptr_t> own_offset = base::executable_offset(address);
+  const std::string_view name = own_offset ? find_in_executable(*own_offset) : std::string_view();
+  if (!name.empty()) return demangle(name);
+  // Libraries and stripped executables still name the functions that they export.
   Dl_info info;
-  if (dladdr(address, &info) == 0) return {};
-  if (info.dli_sname != nullptr) return demangle(info.dli_sname);
+  const bool is_loaded = dladdr(address, &info) != 0;
+  if (is_loaded && info.dli_sname != nullptr) return demangle(info.dli_sname);
+  if (own_offset) return file_and_offset(program_invocation_name, *own_offset);
+  if (!is_loaded) return {};
   const uint64_t offset = static_cast<const char*>(address) - static_cast<const char*>(info.dli_fbase);
   return file_and_offset(info.dli_fname == nullptr ? "?" : info.dli_fname, offset);
 }

@@ -8,8 +8,11 @@ import json
 import re
 import socket
 import struct
+import subprocess
+import tempfile
 import time
 import unittest
+from pathlib import Path
 
 import harness
 from harness import gateway_cases
@@ -195,6 +198,16 @@ class Gateway(unittest.TestCase):
             self.assertRegex(profile, rb"^heap profile: \d+: \d+ \[\d+: \d+\] @ heap_v2/524288\n")
             self.assertIn(b"MAPPED_LIBRARIES:\n", profile)
         self.assertEqual(self.member.get("/debug/pprof/nothing")[0], 404)
+
+    @unittest.skipIf(harness.is_static() or harness.SANITIZED, "this program does not export operator new")
+    def test_a_stripped_program_names_its_exported_functions(self):
+        program = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")), "etcd")
+        subprocess.run(["strip", "-o", program, harness.BIN / "etcd"], check=True)
+        offset = re.search(r"(?m)^(\w+) T _Znwm$", subprocess.check_output(["nm", "-D", program], text=True))[1]
+        with harness.Member("--enable-pprof", program=program) as member:
+            start = re.search(rf"(?m)^(\w+)-.*{re.escape(str(program))}$", member.get("/debug/pprof/heap")[2].decode())[1]
+            address = int(start, 16) + int(offset, 16) + 1
+            self.assertIn(b"operator new", member.get(f"/debug/pprof/symbol?{address:#x}")[2])
 
     @unittest.skipIf(harness.is_static(), "the static program cannot load the profiler")
     def test_cpu_profile(self):
