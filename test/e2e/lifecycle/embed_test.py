@@ -16,6 +16,7 @@ from pathlib import Path
 
 import harness
 from harness import Cluster, Member, wait_until
+from harness.heap_profile import check_heap_profile
 from harness.store_damage import REPAIRED, contents, damage_value, put, text
 
 ANY_PORT = "http://127.0.0.1:0"
@@ -128,7 +129,7 @@ class Embedded(unittest.TestCase):
         self.addCleanup(member.remove)
         host = Host(self, member.command()[1:])
         host.start()
-        self.assertRegex(member.get("/debug/pprof/heap")[2], rb"^heap profile: \d+")
+        check_heap_profile(self, member.client_url, member.ctl)
         self.assertEqual(host.ask("stop")[0], "stopped")
         host.end()
 

@@ -16,6 +16,7 @@ import harness
 from harness import certificates, wait_until, watch_client
 from harness.auth_client import User, enable
 from harness.grpc_proxy import Proxy
+from harness.heap_profile import check_heap_profile
 from harness.raw_grpc import DATA, END_HEADERS, HEADERS, Connection, call_headers, field, fields, frame, grpc
 from harness.watch_client import PROGRESS, create
 
@@ -412,7 +413,7 @@ class GrpcProxyTest(unittest.TestCase):
             self.assertIn("etcd_server_has_leader 1", proxy.get("/metrics")[1])
             self.assertIn("etcd_grpc_proxy_cache_hits_total", proxy.get("/proxy/metrics")[1])
             self.assertIn("goroutine", proxy.get("/debug/pprof/")[1])
-            self.assertRegex(proxy.get("/debug/pprof/heap?debug=1")[1], r"^heap profile: \d+")
+            check_heap_profile(self, proxy.url, proxy.ctl)
             self.assertEqual(proxy.get("/version"), (404, "404 page not found\n"))
             member.kill()
             status, body = proxy.get("/health")
