@@ -72,7 +72,7 @@ const TimelineEnd* recorded_end(const Span& older, const Span& newer) {
       older.provenance && older.provenance->writer.incarnation != newer.provenance->writer.incarnation;
   if (older.cluster_id == newer.cluster_id && !is_other_incarnation) return nullptr;
   for (const TimelineEnd& end : newer.provenance->ends) {
-    if (end.cluster_id == older.cluster_id && end.id == older.id) return &end;
+    if (is_same_timeline(end, older)) return &end;
   }
   return nullptr;
 }

@@ -43,6 +43,8 @@ struct Span {
   int64_t previous_end_ms = 0;
   std::optional<Provenance> provenance;
 };
+// Each is a Span, a Timeline or a TimelineEnd.
+bool is_same_timeline(const auto& a, const auto& b) { return a.cluster_id == b.cluster_id && a.id == b.id; }
 // "TIMELINE from revision 1 (TIME) to revision 7 (TIME)".
 std::string span_text(const Span& span);
 // True if it has no writer at `now_ms`.

@@ -26,21 +26,20 @@ bool has_lineage(const Span& span) { return span.provenance && span.provenance->
 
 uint64_t sequence_of(const Span& span) { return span.provenance ? span.provenance->sequence : 0; }
 
+bool shares_id_or_address(const Span& a, const Span& b) {
+  if (a.cluster_id == b.cluster_id) return true;
+  return a.provenance && b.provenance && a.provenance->writer.has_any_url(b.provenance->writer.member_urls);
+}
+
 // The first timeline whose data counts and whose addresses are known, if the cluster that starts with `first` is another one,
 // and had no member at any address of that timeline's cluster.
 const Span* find_original_elsewhere(std::span<const Span> spans, const Span& first) {
   const auto original = std::ranges::find_if(spans, [](const Span& span) { return span.provenance && !span.is_dismissed; });
   if (original == spans.end() || original->cluster_id == first.cluster_id || !first.provenance) return nullptr;
-  const std::vector<uint64_t>& urls = first.provenance->writer.member_urls;
   const auto shares_address = [&](const Span& span) {
-    return span.cluster_id == original->cluster_id && span.provenance && span.provenance->writer.has_any_url(urls);
+    return span.cluster_id == original->cluster_id && shares_id_or_address(span, first);
   };
   return &first < &*original || std::ranges::any_of(spans, shares_address) ? nullptr : &*original;
-}
-
-bool shares_id_or_address(const Span& a, const Span& b) {
-  if (a.cluster_id == b.cluster_id) return true;
-  return a.provenance && b.provenance && a.provenance->writer.has_any_url(b.provenance->writer.member_urls);
 }
 
 bool is_restored(const Span& older, const Span& newer) {
@@ -126,7 +125,7 @@ StartOrder::StartOrder(std::span<const Span> spans) {
 // A provenance lists a bounded number of timelines, so the searches for all timelines together are linear.
 StartOrder::Start StartOrder::start_of(const Span& span) const {
   if (span.provenance) return {span.provenance->sequence, span.start_ms};
-  const auto is_span = [&span](const TimelineEnd& end) { return end.cluster_id == span.cluster_id && end.id == span.id; };
+  const auto is_span = [&span](const TimelineEnd& end) { return is_same_timeline(end, span); };
   const auto had_not_seen = [&is_span](const Provenance* other) { return std::ranges::none_of(other->ends, is_span); };
   const auto last = std::ranges::find_if(complete_, had_not_seen);
   return {last == complete_.end() ? 0 : (*last)->sequence, span.start_ms};
@@ -256,13 +255,12 @@ Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t clus
   if (!spans.ok()) return spans;
   std::vector<Span> dismissed;
   while (const std::optional<Rewind> rewind = find_rewind(*spans)) {
-    const auto start_over = std::ranges::find_if(*spans, [&own = rewind->start_over](const Span& span) {
-      return span.cluster_id == own.cluster_id && span.id == own.id;
-    });
+    const auto start_over =
+        std::ranges::find_if(*spans, [&own = rewind->start_over](const Span& span) { return is_same_timeline(span, own); });
     const Neighbours neighbours(*start_over, {spans->begin(), start_over});
     // The earlier ones too, or they would count as lost once this one is pruned.
     for (Span& span : *spans) {
-      const bool is_lost = span.cluster_id == rewind->lost.cluster_id && span.id == rewind->lost.id;
+      const bool is_lost = is_same_timeline(span, rewind->lost);
       const bool is_foreign = were_concurrent(span, rewind->start_over) || neighbours.have_written(span);
       if (!span.is_dismissed && (is_lost || !is_foreign)) {
         const std::string name = file_name(span.cluster_id, span.id, kDismissedMarker);

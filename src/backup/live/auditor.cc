@@ -222,12 +222,11 @@ Result<Span> Auditor::span_of(Archive& archive, const Timeline& timeline, const 
 
 Status Auditor::check_ancestry(Archive& archive, const std::vector<Cluster>& clusters, int64_t now_ms, AuditResult& result) {
   const Span& own = result.span;
-  const auto is_own = [&own](const auto& other) { return other.cluster_id == own.cluster_id && other.id == own.id; };
   Result<std::vector<Span>> spans = read_spans(clusters, [&](const Timeline& timeline) -> Result<Span> {
-    return is_own(timeline) ? Result<Span>(own) : span_of(archive, timeline, end_of_listing(timeline));
+    return is_same_timeline(timeline, own) ? Result<Span>(own) : span_of(archive, timeline, end_of_listing(timeline));
   });
   if (!spans.ok()) return spans.status();
-  while (!is_own(spans->back())) spans->pop_back();
+  while (!is_same_timeline(spans->back(), own)) spans->pop_back();
   std::set<uint64_t> related{own.cluster_id};
   for (const Span& span : *spans) {
     const Span* replacement = span.cluster_id == own.cluster_id ? find_replacement(span, *spans) : nullptr;
