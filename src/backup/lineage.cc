@@ -63,7 +63,7 @@ bool starts_over(const Span& older, const Span& newer) {
 }
 
 // The position of the timeline that the last one follows. A second writer's timeline may lie between the two.
-std::optional<size_t> predecessor_of_last(std::span<const Span> spans) {
+std::optional<size_t> predecessor_of_last(std::span<const Span> spans, const Neighbours& neighbours) {
   const Span& newer = spans.back();
   const Span* previous = nullptr;  // of the same cluster
   for (size_t i = spans.size() - 1; i-- > 0;) {
@@ -74,7 +74,6 @@ std::optional<size_t> predecessor_of_last(std::span<const Span> spans) {
     const Span* replacement = find_replacement(spans[i], spans.first(spans.size() - 1));
     return replacement != nullptr ? static_cast<size_t>(replacement - spans.data()) : i;
   }
-  const Neighbours neighbours(newer, spans);
   for (size_t i = spans.size() - 1; i-- > 0;) {
     if (!were_concurrent(spans[i], newer) && !neighbours.have_written(spans[i])) return i;
   }
@@ -143,8 +142,18 @@ Neighbours::Neighbours(Span own, std::span<const Span> spans, const std::functio
   }
 }
 
-Neighbours::Neighbours(const Span& own, std::span<const Span> spans)
-    : Neighbours(own, spans, [&own](const Span& span) { return were_concurrent(span, own); }) {}
+// A timeline that overlaps any of the own ones also overlaps the own one that started right before or after it.
+Neighbours::Neighbours(std::span<const Span> spans) : own_(spans.back()) {
+  size_t after_own = 0;
+  for (size_t next_own = 0; next_own < spans.size(); ++next_own) {
+    if (!shares_id_or_address(spans[next_own], own_)) continue;
+    for (const Span& other : spans.subspan(after_own, next_own - after_own)) {
+      const bool began_beside = after_own > 0 && were_concurrent(spans[after_own - 1], other);
+      if (began_beside || were_concurrent(other, spans[next_own])) running_.push_back(other);
+    }
+    after_own = next_own + 1;
+  }
+}
 
 bool Neighbours::have_written(const Span& span) const {
   const auto is_writer = [&span](const Span& other) { return shares_id_or_address(span, other); };
@@ -222,14 +231,17 @@ Result<std::optional<Span>> find_replacement(Archive& archive, const Span& older
 }
 
 std::optional<Rewind> find_rewind(std::span<const Span> spans) {
+  if (spans.empty()) return std::nullopt;
+  Neighbours neighbours(spans);
   std::optional<Rewind> found;
   while (spans.size() > 1) {
-    const std::optional<size_t> before = predecessor_of_last(spans);
+    const std::optional<size_t> before = predecessor_of_last(spans, neighbours);
     if (!before) break;
     const Span &older = spans[*before], &newer = spans.back();
     if (older.is_dismissed || is_restored(older, newer)) break;
     if (loses_data(older, newer) && (!found || older.last_revision > found->lost.last_revision)) found = Rewind{older, newer};
     spans = spans.first(*before + 1);
+    if (!shares_id_or_address(older, newer)) neighbours = Neighbours(spans);
   }
   return found;
 }
@@ -255,9 +267,7 @@ Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t clus
   if (!spans.ok()) return spans;
   std::vector<Span> dismissed;
   while (const std::optional<Rewind> rewind = find_rewind(*spans)) {
-    const auto start_over =
-        std::ranges::find_if(*spans, [&own = rewind->start_over](const Span& span) { return is_same_timeline(span, own); });
-    const Neighbours neighbours(*start_over, {spans->begin(), start_over});
+    const Neighbours neighbours(*spans);
     // The earlier ones too, or they would count as lost once this one is pruned.
     for (Span& span : *spans) {
       const bool is_lost = is_same_timeline(span, rewind->lost);

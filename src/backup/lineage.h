@@ -47,8 +47,8 @@ class Neighbours {
  public:
   // Keeps no reference to its arguments. `is_running` is asked about the timelines of other clusters.
   Neighbours(Span own, std::span<const Span> spans, const std::function<bool(const Span&)>& is_running);
-  // Those that grew after `own` had started.
-  Neighbours(const Span& own, std::span<const Span> spans);
+  // Those that ever ran at the same time as the cluster of the last of `spans`. REQUIRES: `spans` is not empty.
+  explicit Neighbours(std::span<const Span> spans);
   // True if `span` has the cluster id or a member address of a neighbour, and neither of the own cluster.
   bool have_written(const Span& span) const;
 

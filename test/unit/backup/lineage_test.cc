@@ -120,6 +120,18 @@ TEST_CASE("lineage: an empty cluster does not rewind the earlier timelines of a 
   CHECK(is_rewound(6, "first", "first"));  // such as localhost on two machines
 }
 
+TEST_CASE("lineage: clusters that have run side by side lose only their own data") {
+  for (const uint64_t emptied : {5u, 6u}) {
+    for (const bool is_other_dismissed : {false, true}) {
+      std::vector<Span> spans{timeline(0, 100, 1, 50), timeline(50, 110, 1, 70), timeline(200, 300, 1, 5)};
+      spans[1].cluster_id = 6;
+      spans[2].cluster_id = emptied;
+      spans[emptied == 5 ? 1 : 0].is_dismissed = is_other_dismissed;
+      CHECK(find_rewind(spans).value_or(Rewind()).lost.cluster_id == emptied);
+    }
+  }
+}
+
 TEST_CASE("lineage: timelines of an earlier release keep their place among ours") {
   std::vector<Span> started;
   for (const uint64_t id : {8u, 7u, 6u, 5u}) {
