@@ -103,11 +103,9 @@ std::string describe_clusters(std::span<const Span> spans) {
 }
 
 // All timelines up to the cluster's newest one. Empty if there is nothing to compare.
-Result<std::vector<Span>> read_ancestry(Archive& archive, uint64_t cluster_id) {
-  const Result<std::vector<Cluster>> clusters = archive.clusters();
-  if (!clusters.ok()) return clusters.status();
-  if (clusters->size() == 1 && clusters->front().timelines.size() == 1) return std::vector<Span>();
-  Result<std::vector<Span>> spans = read_spans(archive, *clusters);
+Result<std::vector<Span>> read_ancestry(Archive& archive, std::span<const Cluster> clusters, uint64_t cluster_id) {
+  if (clusters.size() == 1 && clusters.front().timelines.size() == 1) return std::vector<Span>();
+  Result<std::vector<Span>> spans = read_spans(archive, clusters);
   while (spans.ok() && !spans->empty() && spans->back().cluster_id != cluster_id) spans->pop_back();
   return spans;
 }
@@ -247,23 +245,29 @@ std::optional<Rewind> find_rewind(std::span<const Span> spans) {
 }
 
 Result<std::optional<Rewind>> find_rewind(Archive& archive, uint64_t cluster_id) {
-  const Result<std::vector<Span>> spans = read_ancestry(archive, cluster_id);
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  const Result<std::vector<Span>> spans = read_ancestry(archive, *clusters, cluster_id);
   if (!spans.ok()) return spans.status();
-  return find_rewind(*spans);
+  std::optional<Rewind> found = find_rewind(*spans);
+  if (found) found->is_url_shared = clusters->size() > 1;
+  return found;
 }
 
 std::string rewind_text(const Rewind& rewind) {
   const Span& lost = rewind.lost;
-  const bool is_same_cluster = lost.cluster_id == rewind.start_over.cluster_id;
-  const std::string cluster = is_same_cluster ? "" : " --cluster-id " + base::hex(lost.cluster_id);
-  const std::string successor = is_same_cluster ? "" : " --cluster-id " + base::hex(rewind.start_over.cluster_id);
+  const bool is_only_cluster = !rewind.is_url_shared && lost.cluster_id == rewind.start_over.cluster_id;
+  const std::string cluster = is_only_cluster ? "" : " --cluster-id " + base::hex(lost.cluster_id);
+  const std::string successor = is_only_cluster ? "" : " --cluster-id " + base::hex(rewind.start_over.cluster_id);
   return "the cluster is behind its backup: it started empty or on old volumes, without the backup's data up to " +
          revision_text(lost.last_revision, lost.end_ms) + "; restore that with" + cluster + " --timeline " +
          timeline_text(lost.id) + ", or give it up with `etcdutl backup dismiss URL" + successor + "`";
 }
 
 Result<std::vector<Span>> dismiss_lost_timelines(Archive& archive, uint64_t cluster_id) {
-  Result<std::vector<Span>> spans = read_ancestry(archive, cluster_id);
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  Result<std::vector<Span>> spans = read_ancestry(archive, *clusters, cluster_id);
   if (!spans.ok()) return spans;
   std::vector<Span> dismissed;
   while (const std::optional<Rewind> rewind = find_rewind(*spans)) {

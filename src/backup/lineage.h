@@ -76,8 +76,9 @@ const Span* find_replacement(const Span& older, std::span<const Span> spans);
 base::Result<std::optional<Span>> find_replacement(Archive& archive, const Span& older);
 
 struct Rewind {
-  Span lost;        // the timeline with the data
-  Span start_over;  // the timeline that began without it
+  Span lost;                   // the timeline with the data
+  Span start_over;             // the timeline that began without it
+  bool is_url_shared = false;  // the URL has several clusters, so the remedies must name theirs
 };
 // The rewind that the last of `spans` descends from; of several, the one that lost the highest revision.
 std::optional<Rewind> find_rewind(std::span<const Span> spans);

@@ -239,6 +239,7 @@ Status Auditor::check_ancestry(Archive& archive, const std::vector<Cluster>& clu
     return is_running(span) || (!related.contains(span.cluster_id) && neighbours.have_written(span));
   });
   result.rewind = find_rewind(*spans);
+  if (result.rewind) result.rewind->is_url_shared = clusters.size() > 1;
   return {};
 }
 

@@ -52,9 +52,10 @@ Status read_newest_copy(Archive& archive, const Timeline& timeline, Position& po
 }  // namespace
 
 Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, size_t age, int64_t live_ms) {
-  const Result<Cluster> cluster = archive.list_cluster(cluster_id);
-  if (!cluster.ok()) return cluster.status();
-  const size_t count = cluster->timelines.size();
+  const Result<std::vector<Cluster>> clusters = archive.clusters();
+  if (!clusters.ok()) return clusters.status();
+  const auto cluster = std::ranges::find(*clusters, cluster_id, &Cluster::id);
+  const size_t count = cluster == clusters->end() ? 0 : cluster->timelines.size();
   if (age >= count) return std::optional<Tail>();
   const Timeline& timeline = cluster->timelines[count - 1 - age];
   const Result<Span> span = read_span(archive, timeline);
@@ -67,6 +68,7 @@ Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_id, siz
     tail.replacement = *replacement;
   }
   tail.has_older = age + 1 < count;
+  tail.is_url_shared = clusters->size() > 1;
   tail.position.previous_end_ms = span->previous_end_ms;
   Status read = read_last_file(archive, timeline, tail);
   if (read.ok()) read = read_newest_copy(archive, timeline, tail.position);

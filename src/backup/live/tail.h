@@ -27,8 +27,9 @@ struct Position {
 
 struct Tail {
   Span span;
-  bool has_older = false;   // the cluster has an older timeline
-  base::Status unreadable;  // why the last file cannot be read; the fields below are then empty
+  bool has_older = false;      // the cluster has an older timeline
+  bool is_url_shared = false;  // the URL has other clusters too
+  base::Status unreadable;     // why the last file cannot be read; the fields below are then empty
   Position position;
   std::optional<Span> replacement;  // of the cluster that was restored in this timeline's place
   std::string fingerprint;          // of the last `fingerprint_entries` entries; zeros if unknown

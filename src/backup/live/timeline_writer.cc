@@ -229,7 +229,7 @@ void TimelineWriter::check_for_rewind(const Tail& tail) {
   own.first_term = state.term;
   own.is_unrelated = true;
   own.provenance = Provenance{member_.identity()};
-  if (loses_data(tail.span, own)) rewind_ = Rewind{tail.span, own};
+  if (loses_data(tail.span, own)) rewind_ = Rewind{tail.span, own, tail.is_url_shared};
 }
 
 // Everything before the new timeline's start is only in its first full copy.

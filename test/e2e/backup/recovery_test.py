@@ -66,6 +66,9 @@ class RecoveryCase(unittest.TestCase):
         self.assertNotEqual(done.returncode, 0, done.stdout)
         return done.stderr
 
+    def dismiss_as_advised(self, finding):
+        return self.succeeds(*re.search(r"`etcdutl (backup dismiss[^`]*)`", finding)[1].replace("URL", self.url).split())
+
     def timelines(self):
         return [line.split()[-1] for line in utl("backup", "list", self.url).stdout.splitlines()[1:]]
 
@@ -121,8 +124,7 @@ class StartedOver(RecoveryCase):
                 member.ctl("put", "key", value)
             member.flags.append("--initial-cluster-token=other")  # from its next start on
             self.start_over(member)
-            advice = re.search(r"`etcdutl (backup dismiss[^`]*)`", member.ctl("doctor", check=False).stdout)[1]
-            self.assertIn("dismissed", self.succeeds(*advice.replace("URL", self.url).split()))
+            self.assertIn("dismissed", self.dismiss_as_advised(member.ctl("doctor", check=False).stdout))
             wait_until_backed_up(member)
 
     def test_a_restore_to_a_lower_revision_is_no_alert(self):
@@ -206,7 +208,7 @@ class OldVolumes(RecoveryCase):
     def test_they_may_be_chosen(self):
         with Member(AUTO, self.flag) as member:
             finding = self.restore_and_put_back(member, lambda: self.succeeds("restore", self.config_of(member)), Member.stop)
-            self.succeeds(*re.search(r"`etcdutl (backup dismiss[^`]*)`", finding)[1].replace("URL", self.url).split())
+            self.dismiss_as_advised(finding)
             wait_until_backed_up(member)
             member.restart()
             wait_until_backed_up(member)
@@ -229,6 +231,27 @@ class Neighbour(RecoveryCase):
                 self.succeeds("backup", "list", self.url)
                 wait_until_backed_up(neighbour)
                 self.assertNotIn("has lost data", neighbour.log.text())
+
+    def test_a_cluster_that_starts_empty_misses_and_dismisses_only_its_own_data(self):
+        members = []
+        for token in "ab":
+            members.append(self.enterContext(Member(self.flag, f"--initial-cluster-token={token}")))
+            wait_until_backed_up(members[-1])
+        for member in members:
+            member.ctl("put", "key", member.client_url)
+            wait_until_backed_up(member)
+            member.stop()
+            shutil.rmtree(member.data_dir)
+        for member in members:
+            member.start()
+        for member in reversed(members):
+            self.assertTrue(member.log.wait_for("the backup has a new full copy", SECONDS_MAX), member.log.text())
+            finding = member.ctl("doctor", check=False).stdout
+            choice = re.search(r"restore that with ([^,]*),", finding)[1].split()
+            self.assertEqual(re.findall(r"dismissed (\S+)", self.dismiss_as_advised(finding)), choice[-1:])
+            member.stop()
+            self.succeeds("restore", self.config_of(member), *choice)
+            self.assertEqual(value_at(member.start()), member.client_url)
 
 
 class Drill(RecoveryCase):
