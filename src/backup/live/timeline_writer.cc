@@ -172,9 +172,12 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
   const HistoryMatch match = tail.unreadable.ok() ? compare_with_log(tail, member_.log(), applied) : HistoryMatch::kForeign;
   const Header& last = tail.position.last;
   // Continuing a replaced timeline would hide that it had ended before the restore. A new one shows the rewind (lineage.h).
-  if (match == HistoryMatch::kOurs && tail.replacement && !foreign_.has_grown()) {
+  // New writes in a dismissed timeline would never be reported as lost.
+  if (match == HistoryMatch::kOurs && (tail.replacement || tail.span.is_dismissed) && !foreign_.has_grown()) {
     if (age > 0) return;  // wait_for_foreign() starts it
-    return restart_timeline(Status(Code::kFailedPrecondition, "the cluster was restored after this member's data was written"));
+    const char* reason = tail.replacement ? "the cluster was restored after this member's data was written"
+                                          : "the timeline of this member's data was dismissed";
+    return restart_timeline(Status(Code::kFailedPrecondition, reason));
   }
   if (match == HistoryMatch::kOurs) {
     VERIFY(last.last <= applied && last.cluster_id == member_.cluster_id());  // invariant 2

@@ -127,6 +127,17 @@ class StartedOver(RecoveryCase):
             self.assertIn("dismissed", self.dismiss_as_advised(member.ctl("doctor", check=False).stdout))
             wait_until_backed_up(member)
 
+    def test_is_reported_for_writes_that_followed_a_dismissal_by_another_cluster(self):
+        with Member(self.flag) as member:
+            member.ctl("put", "earlier", "value")
+            wait_until_backed_up(member)
+            member.stop()
+            with Member(self.flag, "--initial-cluster-token=other") as other:
+                wait_until("it is behind its backup", lambda: backup_metric(other, "rewound"), SECONDS_MAX)
+                self.dismiss_as_advised(other.ctl("doctor", check=False).stdout)
+            wait_until_backed_up(member.start())
+            self.start_over(member)
+
     def test_a_restore_to_a_lower_revision_is_no_alert(self):
         with Member(self.flag) as member:
             wait_until_backed_up(member)
