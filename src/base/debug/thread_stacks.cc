@@ -25,7 +25,11 @@ extern "C" void record_own_stack(int) {
   const int saved = errno;
   const pid_t self = ::gettid();
   for (ThreadStack& slot : std::span(stack_slots, stack_slots_used.load())) {
-    if (slot.thread == self && slot.depth == 0) slot.depth = ::backtrace(slot.frames, ThreadStack::kFramesMax);
+    if (slot.thread != self || slot.depth != 0) continue;
+    void* frames[ThreadStack::kFramesMax];
+    const int depth = ::backtrace(frames, ThreadStack::kFramesMax);
+    std::copy_n(frames, depth, slot.frames);
+    slot.depth = depth;
   }
   errno = saved;
 }
@@ -78,6 +82,7 @@ void prepare_thread_stacks() {
 void request_thread_stacks() {
   stack_slots_used = list_threads();
   for (const ThreadStack& stack : thread_stacks()) (void)::tgkill(::getpid(), stack.thread, stack_signal());
+  record_own_stack(0);  // In a signal handler, the caller may get its own signal only after it has returned.
 }
 
 std::span<const ThreadStack> thread_stacks() { return {stack_slots, stack_slots_used.load()}; }

@@ -19,8 +19,8 @@ struct ThreadStack {
   std::string_view name(NameBuffer& buffer) const;
 
   std::atomic<pid_t> thread{0};
-  void* frames[kFramesMax] = {};
-  std::atomic<int> depth{0};  // 0 until the thread has responded; written after `frames`
+  std::atomic<void*> frames[kFramesMax] = {};  // SIGQUIT can start a collection while a profile page reads the previous one
+  std::atomic<int> depth{0};                   // 0 until the thread has responded; written after `frames`
 };
 
 // A thread must not block this signal.

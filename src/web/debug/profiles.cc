@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <fstream>
 #include <sstream>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/debug/heap_profile.h"
@@ -108,7 +109,7 @@ std::string stacks_page() {
   const Symbolizer names;
   std::string out = "goroutine profile: total " + std::to_string(base::thread_stacks().size()) + "\n";
   for (const base::ThreadStack& stack : base::thread_stacks()) {
-    const std::span<void* const> frames(stack.frames, static_cast<size_t>(stack.depth.load()));
+    const std::vector<void*> frames(stack.frames, stack.frames + stack.depth.load());
     base::ThreadStack::NameBuffer name;
     out += "1 @";
     for (void* frame : frames) out += " " + hex_address(frame);
