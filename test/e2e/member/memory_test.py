@@ -29,7 +29,7 @@ from harness.watch_client import DELETE, PUT, TXN, Watch, create, put_op, txn_of
 BUDGET = 64 * MB
 UNREPORTED_MAX = 40 * MB  # calls, connections, the store's caches, and what the allocator keeps
 VALUES = 4  # of 1 MB
-READERS = 48
+READERS = 12 if harness.SANITIZED else 48  # A sanitizer build copies slowly, and its growth is not measured.
 KV, LEASE, ELECTION = "/etcdserverpb.KV/", "/etcdserverpb.Lease/", "/v3electionpb.Election/"
 WATCH, SNAPSHOT = "/etcdserverpb.Watch/Watch", "/etcdserverpb.Maintenance/Snapshot"
 REFUSED_STREAM = struct.pack(">I", 7)  # which clients report as Unavailable
