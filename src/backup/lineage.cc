@@ -42,6 +42,12 @@ const Span* find_original_elsewhere(std::span<const Span> spans, const Span& fir
   return &first < &*original || std::ranges::any_of(spans, shares_address) ? nullptr : &*original;
 }
 
+// True if `span`, which is one of `spans`, is the first of its cluster there, but was not when it started.
+bool follows_pruned_timeline(const Span& span, std::span<const Span> spans) {
+  return span.provenance && std::ranges::count(span.provenance->ends, span.cluster_id, &TimelineEnd::cluster_id) > 0 &&
+         &span == &*std::ranges::find(spans, span.cluster_id, &Span::cluster_id);
+}
+
 bool is_restored(const Span& older, const Span& newer) {
   if (has_lineage(older) && has_lineage(newer)) {
     const ClusterIdentity& writer = newer.provenance->writer;
@@ -145,9 +151,11 @@ Neighbours::Neighbours(std::span<const Span> spans) : own_(spans.back()) {
   size_t after_own = 0;
   for (size_t next_own = 0; next_own < spans.size(); ++next_own) {
     if (!shares_id_or_address(spans[next_own], own_)) continue;
+    // Pruning removes the overlaps, but it happens only while the cluster misses nobody's data.
+    const bool is_pruned = after_own < next_own && follows_pruned_timeline(spans[next_own], spans);
     for (const Span& other : spans.subspan(after_own, next_own - after_own)) {
       const bool began_beside = after_own > 0 && were_concurrent(spans[after_own - 1], other);
-      if (began_beside || were_concurrent(other, spans[next_own])) running_.push_back(other);
+      if (is_pruned || began_beside || were_concurrent(other, spans[next_own])) running_.push_back(other);
     }
     after_own = next_own + 1;
   }

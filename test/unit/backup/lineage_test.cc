@@ -132,6 +132,24 @@ TEST_CASE("lineage: clusters that have run side by side lose only their own data
   }
 }
 
+TEST_CASE("lineage: pruning does not turn a stopped neighbour's data into lost data") {
+  std::vector<Span> spans;
+  for (Span span : {timeline(0, 40, 1, 50), timeline(50, 90, 1, 70), timeline(200, 300, 50, 60)}) {
+    if (spans.size() == 1) span.cluster_id = 6;
+    const uint64_t id = span.cluster_id;
+    span.provenance = next_provenance({id, false, {id}, {id}}, spans);
+    spans.push_back(std::move(span));
+  }
+  spans[0].end_ms = spans[1].end_ms;
+  CHECK_FALSE(find_rewind(spans));
+  CHECK_FALSE(find_rewind(std::span(spans).subspan(1)));
+  // The folder of an earlier cluster at the same addresses is never pruned.
+  spans[0].cluster_id = 4;
+  spans[0].end_ms = spans[0].start_ms;
+  spans[0].is_dismissed = true;
+  CHECK_FALSE(find_rewind(spans));
+}
+
 TEST_CASE("lineage: timelines of an earlier release keep their place among ours") {
   std::vector<Span> started;
   for (const uint64_t id : {8u, 7u, 6u, 5u}) {
