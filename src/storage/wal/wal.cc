@@ -741,7 +741,9 @@ bool Wal::has_space_for_next(io::Disk& disk, const std::string& dir, bool purges
   const Result<std::vector<std::string>> names = disk.list(dir);
   if (!names.ok()) return false;
   const auto is_segment = [](const std::string& name) { return wal::parse_segment_name(name).has_value(); };
-  const auto is_next = [](const std::string& name) { return name == "0.tmp" || name == "1.tmp" || name == kSpareName; };
+  const auto is_next = [](const std::string& name) {
+    return name == "0.tmp" || name == "1.tmp" || name == kOldName || name == kSpareName;
+  };
   return std::ranges::any_of(*names, is_next) || (purges && std::ranges::count_if(*names, is_segment) > 1);
 }
 

@@ -174,7 +174,8 @@ class Wal {
                                     base::Index unread = base::Index(UINT64_MAX), size_t held_max = kWalSegmentsHeldMax);
   // Removes the recycled segment if the writer has prepared its next one already.
   static base::Status drop_surplus_spare(io::Disk& disk, const std::string& dir);
-  // Whether the folder holds the space for the next segment: prepared, recycled or, if `purges`, as an old segment.
+  // Whether the folder holds the space for the next segment: prepared, in any step of recycling or, if `purges`, as an old
+  // segment.
   static bool has_space_for_next(io::Disk& disk, const std::string& dir, bool purges);
 
  private:

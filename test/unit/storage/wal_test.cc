@@ -606,6 +606,25 @@ TEST_CASE("wal: old segments are released and purged from the oldest on") {
   CHECK(*disk.list(kWalDir) == std::vector<std::string>{names.back(), "spare.tmp"});
 }
 
+TEST_CASE("wal: an old segment counts as the space of the next one at every step of its recycling") {
+  const QuietLog quiet;
+  for (uint64_t step = 0;; ++step) {
+    CAPTURE(step);
+    io::MemDisk disk;
+    const auto log = create(disk, small_segments());
+    uint64_t index = 0;
+    while (log->locked_segments() < 2) REQUIRE(save(*log, {entry(++index, 1, std::string(1000, 'x'))}, {}).ok());
+    REQUIRE(log->release_to(Index(index + 2)).ok());
+    disk.lose_power_after(step);
+    if (Wal::purge(disk, kWalDir, 1, log->first_locked()).ok() && !disk.lost_power()) {
+      CHECK(step > 2);
+      break;
+    }
+    disk.power_cut([] { return true; });  // leaves the folder as it was in that step
+    CHECK(Wal::has_space_for_next(disk, kWalDir, /*purges=*/true));
+  }
+}
+
 TEST_CASE("wal: a segment that nobody needs becomes a new one, whenever the power fails") {
   const QuietLog quiet;
   for (uint64_t seed = 0; seed < 60; ++seed) {
