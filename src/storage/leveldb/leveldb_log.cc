@@ -152,8 +152,7 @@ class Checker {
   // LevelDB deletes unused tables only after its first writes. On a full disk those writes would fail, because the output of a
   // compaction that ran out of space has taken all of it.
   Status free_space_if_low() {
-    const Result<uint64_t> available = disk_.free_bytes(dir_);
-    if (!available.ok() || *available >= kCrowdedDiskBytes) return {};
+    if (!is_disk_crowded(disk_, dir_)) return {};
     for (auto name = names_.begin(); name != names_.end();) {
       const bool is_unused = name->ends_with(".ldb") && !manifest_.tables.contains(std::strtoull(name->c_str(), nullptr, 10));
       if (is_unused) {
@@ -236,5 +235,10 @@ class Checker {
 }  // namespace
 
 Result<LevelDbFiles> check_leveldb(io::Disk& disk, const std::string& dir) { return Checker(disk, dir).run(); }
+
+bool is_disk_crowded(io::Disk& disk, const std::string& dir) {
+  const Result<uint64_t> available = disk.free_bytes(dir);
+  return available.ok() && *available < kCrowdedDiskBytes;
+}
 
 }  // namespace storage

@@ -29,5 +29,7 @@ base::Result<LevelDbFiles> check_leveldb(io::Disk& disk, const std::string& dir)
 
 // With less free space a disk counts as nearly full: one compaction can need half of this.
 inline constexpr uint64_t kCrowdedDiskBytes = 256u << 20;
+// False if the disk cannot be measured.
+bool is_disk_crowded(io::Disk& disk, const std::string& dir);
 
 }  // namespace storage

@@ -9,6 +9,7 @@
 #include "base/verify.h"
 #include "io/big_files.h"
 #include "io/real_disk.h"
+#include "storage/leveldb/leveldb_log.h"
 #include "storage/recovery_advice.h"
 
 namespace storage {
@@ -450,7 +451,7 @@ bool ValueFiles::is_hard_linked(uint32_t file) const {
 }
 
 Status ValueFiles::reuse_or_remove() {
-  if (holds_files_ || unused_.empty()) return {};
+  if (holds_files_ || (unused_.empty() && spares_.empty())) return {};
   uint64_t spare = 0, live = 0;
   for (const Spare& file : spares_) spare += file.size;
   for (const auto& file : files_) live += file.second.live;
@@ -467,6 +468,10 @@ Status ValueFiles::reuse_or_remove() {
     if (spare <= std::max(live, kSparesMin * options_.value_file_bytes) && !is_hard_linked(file.number)) continue;
     if (Status done = remove_spare().status(); !done.ok()) return done;
     spare -= file.size;
+  }
+  // Spares count as used space, so a short disk would refuse writes that fit.
+  while (!spares_.empty() && is_disk_crowded(disk_, dir_)) {
+    if (Status done = remove_spare().status(); !done.ok()) return done;
   }
   return {};
 }

@@ -92,7 +92,7 @@ class ValueFiles {
 
   // While held, no file is recycled or deleted, because a power cut may bring back older rows.
   void hold_files(bool hold) { holds_files_ = hold; }
-  // Keeps unused files as spares, up to the size of the live data, and deletes the rest.
+  // Keeps unused files as spares, up to the size of the live data and while the disk has room, and deletes the rest.
   base::Status reuse_or_remove();
   // Deletes one spare; false if there is none.
   base::Result<bool> remove_spare();

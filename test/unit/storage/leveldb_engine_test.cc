@@ -1433,3 +1433,22 @@ TEST_CASE("leveldb: a running member frees an unused value file in slices, and c
   disk.power_cut(rng);
   CHECK(rows_of(*open(disk)) == rows);
 }
+
+TEST_CASE("leveldb: an unused value file is kept for reuse only while the disk has room") {
+  const QuietLog quiet;
+  using storage::kCrowdedDiskBytes;
+  constexpr uint64_t kValueBytes = 4u << 20;
+  for (const auto& [free_bytes, is_kept] :
+       {std::pair(kCrowdedDiskBytes + kValueBytes, true), std::pair(kCrowdedDiskBytes - kValueBytes, false)}) {
+    CAPTURE(free_bytes);
+    io::MemDisk disk;
+    const auto engine = std::move(LevelDbEngine::open(disk, kDir).value());
+    WriteBatch written, erased;
+    written.put("old", std::string(kValueBytes, 'o'));
+    erased.erase("old");
+    REQUIRE(engine->write(written, true).ok());
+    disk.set_capacity(io::MemDisk::kDefaultCapacityBytes - disk.free_bytes(kDir).value() + free_bytes);
+    REQUIRE(engine->write(erased, true).ok());
+    CHECK(disk.stat(io::join(kDir, "00000001.values")).ok() == is_kept);
+  }
+}
