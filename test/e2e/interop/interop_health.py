@@ -20,6 +20,13 @@ from harness.health_reports import (
 GO = str(Path(os.environ["ETCD_REFERENCE"]) / "etcd")
 
 
+def reports_only_link(report, one, other):
+    """Once both ends have noticed, the order of their IDs decides at which of them the finding stands."""
+    found = [(finding["check"], finding["where"], finding["what"]) for finding in report["findings"]]
+    return report["failures_tolerated"] == 0 and found in (
+        [("peer_link_down", near.name, f"has no connection to {far.name}")] for near, far in ((one, other), (other, one)))
+
+
 class GoMembers(HealthCase):
     def test_a_partition(self):
         with partitionable_cluster(programs=[GO] * 3) as (cluster, cut_off):
@@ -60,7 +67,7 @@ class GoMembers(HealthCase):
             for asked in cluster.members:
                 wait_until(f"a no from {asked.name}", lambda: not can_stop(leader, asked))
             self.assertIn("not all connected", leader.ctl("member", "can-stop", leader.name, check=False).stdout)
-            self.expect(lambda: doctor(leader), {("peer_link_down", ours.name)}, 0)
+            wait_until("a report of that link", lambda: reports_only_link(doctor(leader), go, ours))
             ports[go].held = ports[ours].held = None
             wait_until("can-stop", lambda: can_stop(leader, leader))
 
