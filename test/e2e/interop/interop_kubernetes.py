@@ -287,7 +287,8 @@ class KubernetesTest(unittest.TestCase):
         member = self.member().start()
         wait_until("the kubelet's probes", member.is_ready)
         self.start_api("--event-ttl=5s", "--etcd-compaction-interval=5s", "--etcd-db-metric-poll-interval=1s")
-        self.part("kube-controller-manager")
+        # The nodes send no heartbeats. By default they would be tainted within a minute, and get no more pods.
+        self.part("kube-controller-manager", "--node-monitor-grace-period=1h")
         self.part("kube-scheduler")
         self.start_clients()
         for node in range(3):
