@@ -54,7 +54,8 @@ TEXT_TESTS := test/tidy/tidy test/tidy/canary test/torture/history_test.py
 SLOW_MODULES := storage backup datadir
 MODULE_TESTS := $(patsubst %,$(OUT)/test/unit_%,$(SLOW_MODULES) $(filter-out $(SLOW_MODULES),$(UNIT_MODULES))) \
   $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
-UNIT_PROGRAMS := $(SIM) $(MODULE_TESTS) $(DAMAGE)
+# The simulator has one thread. ThreadSanitizer can find nothing in it, and would take gigabytes and much of an hour for that.
+UNIT_PROGRAMS := $(if $(findstring thread,$(SAN)),,$(SIM)) $(MODULE_TESTS) $(DAMAGE)
 SHORT_SIM := "$(SIM) '-tc=cluster: every promise*'"
 E2E_TESTS := $(sort $(wildcard test/e2e/*/*_test.py))
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
