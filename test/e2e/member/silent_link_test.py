@@ -60,7 +60,9 @@ class Readiness(HealthCase):
 
     def test_a_single_member_is_ready_at_once(self):
         with Member() as member:
-            self.assertEqual(member.get("/readyz?peers&verbose")[::2], member.get("/readyz?verbose")[::2])
+            with_peers, plain = (member.get(f"/readyz?{query}") for query in ("peers&verbose", "verbose"))
+            self.assertEqual(with_peers[0], plain[0])
+            self.assertCountEqual(with_peers[2].splitlines(), plain[2].splitlines())  # Go etcd lists them in random order.
             self.assertTrue(is_ready(member))
 
 
