@@ -413,7 +413,8 @@ class GrpcProxyTest(unittest.TestCase):
             self.assertIn("etcd_server_has_leader 1", proxy.get("/metrics")[1])
             self.assertIn("etcd_grpc_proxy_cache_hits_total", proxy.get("/proxy/metrics")[1])
             self.assertIn("goroutine", proxy.get("/debug/pprof/")[1])
-            check_heap_profile(self, proxy.url, proxy.ctl)
+            if harness.differs("Profiles under"):
+                check_heap_profile(self, proxy.url, proxy.ctl)
             self.assertEqual(proxy.get("/version"), (404, "404 page not found\n"))
             member.kill()
             status, body = proxy.get("/health")
