@@ -41,6 +41,15 @@ class Qualify(unittest.TestCase):
             "good": ["passed", "3", "0", "1", "needs root"], "bad": ["failed", "2", "1", "0", ""],
             "crash": ["failed", "2", "1", "0", "exit code 3"], "ships": ["passed", "1", "0", "0", ""]}))
 
+    def test_the_reason_of_a_subtest_follows_its_parameters(self):
+        row = qualify.judge("skipped a.b (trust={'flags': ('x',)}): needs root (or sudo): ask\n1 passed, 0 failed", 0, 1)
+        self.assertEqual(row.notes, "needs root (or sudo): ask")
+
+    def test_a_row_names_only_the_most_frequent_reasons(self):
+        reasons = [f"rare {i}" for i in range(qualify.REASONS_MAX + 2)] + ["usual"] * 2
+        notes = qualify.judge("".join(f"skipped a.b: {reason}\n" for reason in reasons), 0, 1).notes.split("; ")
+        self.assertEqual((notes[0], notes[qualify.REASONS_MAX:]), ("usual", ["3 more reasons in the log"]))
+
     def test_a_missing_program_is_the_reason_for_a_skip(self):
         self.assertEqual(self.qualify({"good": GOOD}, needs=("sh", "no-such-program")),
                          (1, [], {"good": ["skipped", "", "", "", "needs no-such-program"]}))
