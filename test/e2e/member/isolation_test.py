@@ -32,6 +32,8 @@ MB = 1024 * 1024
 REQUEST_BYTES = 'etcd_server_memory_budget_used_bytes{kind="requests"}'
 FLOOD = 6000
 RUNNING_MAX = 4096  # writes that a member proposes while none is applied
+# After a stall of three heartbeat intervals, a leader renews no lease until its followers confirm it, which paused ones cannot.
+RARE_HEARTBEATS = "--heartbeat-interval=5000"
 
 
 def metric(member, name):
@@ -99,7 +101,8 @@ class Isolation(unittest.TestCase):
 
     def test_others_overtake_a_flood(self):
         # The followers are paused while the queue fills. The long election timeout keeps the leader and the requests alive.
-        with harness.Cluster(f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", "--enable-v2") as cluster:
+        flags = f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", RARE_HEARTBEATS, "--enable-v2"
+        with harness.Cluster(*flags) as cluster:
             leader, followers = cluster.leader(), cluster.followers()
             lease = leader.ctl("lease", "grant", "600").stdout.split()[1]
             for follower in followers:
@@ -157,7 +160,7 @@ class Isolation(unittest.TestCase):
     def test_keep_alives_overtake_a_flood_of_tiny_requests_on_their_own_connection(self):
         flags = f"--net-threads={self.NET_THREADS}", "--election-timeout=50000", f"--memory-budget-bytes={64 * MB}"
         count, renewal = 18_000, frame(DATA, 0, 1, grpc(field(1, 7)))
-        with harness.Cluster(*flags, size=2) as cluster:
+        with harness.Cluster(*flags, RARE_HEARTBEATS, size=2) as cluster:
             leader, follower = cluster.leader(), cluster.followers()[0]
             with Connection(leader.client_url, window=2 ** 30, seconds=120) as client:
                 leader.get("/v3/lease/grant", "POST", json.dumps({"ID": 7, "TTL": 600}))
