@@ -78,6 +78,11 @@ class PeerPages(unittest.TestCase):
         cls.cluster.put("a", "1")
         cls.lease = int(cls.cluster.ctl("lease", "grant", "600").stdout.split()[1], 16)
         cls.cluster.wait_for_equal_hashes()
+
+        def storage_is_current():
+            versions = json.loads(ask(cls.real.peer_url, "GET", "/version", {}, None)[2])
+            return versions["storage"] == versions["etcdcluster"]
+        harness.wait_until("Go etcd has raised its storage version", storage_is_current)
         _, headers, body = ask(cls.real.peer_url, "GET", "/members", {}, None)
         cls.cluster_id = headers["x-etcd-cluster-id"]
         cls.ids = {member["name"]: member["id"] for member in json.loads(body)}
