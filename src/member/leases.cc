@@ -203,10 +203,7 @@ void Leases::on_applied() {
 // A quorum's confirmation from before a stall, or from during a leadership transfer, does not prove that we still lead.
 void Leases::tick(Instant now) {
   const auto late = kTicksMissedMax * std::chrono::milliseconds(parts_.config.heartbeat_ms);
-  if ((last_tick_ != Instant() && now - last_tick_ > late) || parts_.is_transferring()) {
-    stalled_ = true;
-    stalled_at_ = now;
-  }
+  if ((last_tick_ != Instant() && now - last_tick_ > late) || parts_.is_transferring()) on_stall(now);
   last_tick_ = now;
   (void)lessor_now();
   const auto expire = [now](std::vector<Wait>& waits, const Status& status) {

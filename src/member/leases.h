@@ -97,6 +97,11 @@ class Leases final : public mvcc::LeaseRegistry {
   void on_cluster_version();
   void on_applied();
   void tick(base::Instant now);  // of raft's clock
+  // Another member may have been elected unnoticed. No lease is renewed until a quorum confirms us again.
+  void on_stall(base::Instant now) {
+    stalled_ = true;
+    stalled_at_ = now;
+  }
   void stop();
 
   // --- requests of clients ---

@@ -302,6 +302,7 @@ void Node::tick() {
   expire_waits(now);
   admission_->tick();
   access_->tick(now);
+  if (driver_->paused_by_failpoint()) leases_->on_stall(now);
   leases_->tick(now);
   leader_guard_->tick(now, !is_leaderless());
   quota_->tick(now);

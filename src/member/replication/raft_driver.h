@@ -102,6 +102,8 @@ class RaftDriver final : public peer::Events {
   // Connects to the other members.
   void start_peers();
   void tick();
+  // A sleeping failpoint stops the whole Raft loop.
+  bool paused_by_failpoint() const { return before_save_.closed() || wal_->paused_by_failpoint(); }
   // Starts an election at once if this member is the only voter and not yet the leader.
   void campaign_if_alone();
   // See raft::Raft::accept_low_terms().
@@ -245,8 +247,6 @@ class RaftDriver final : public peer::Events {
   void flush_outbox();
   void observe_heartbeat(base::NodeId to);
   void log_leader(base::NodeId from, base::NodeId to);
-  // A sleeping failpoint stops the whole Raft loop.
-  bool paused_by_failpoint() const { return before_save_.closed() || wal_->paused_by_failpoint(); }
 
   const Parts parts_;
   const cluster::Config& config_ = parts_.config;

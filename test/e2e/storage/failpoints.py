@@ -11,6 +11,7 @@ import unittest
 
 import harness
 from harness.large_store import SHORT_LOG, shorten_log
+from harness.stalled_clients import metric
 
 # All that etcd 3.7.5's server has, but afterIsMemberExist (asked for by tests inside of its process only), and of bbolt's own
 # those that mean something without mmap: not mapError, unmapError, mlockError, munlockError and resizeFileError.
@@ -159,6 +160,21 @@ class Sleeps(unittest.TestCase):
             self.assertLess(time.monotonic() - began, 3)
             member.point("raftBeforeSave", "")
             member.ctl("get", "a", "--consistency=l")
+
+    def test_a_replaced_leader_whose_saving_sleeps_renews_no_lease(self):
+        cluster = harness.Cluster()
+        addresses = {member: f"127.0.0.1:{harness.free_port()}" for member in cluster.members}
+        for member, address in addresses.items():
+            member.environment = {"GOFAIL_HTTP": address}
+        with cluster:
+            old, others = cluster.leader(), cluster.followers()
+            lease = old.ctl("lease", "grant", "600").stdout.split()[1]
+            answer = harness.http_request(f"http://{addresses[old]}", "/raftBeforeSave", "PUT", 'sleep("60s")')
+            self.assertEqual(answer[0], 204)
+            harness.wait_until("another member leads", lambda: any(metric(other, "etcd_server_is_leader") for other in others))
+            request = json.dumps({"ID": str(int(lease, 16))})
+            self.assertIn(b"timed out", harness.http_request(old.client_url, "/v3/lease/keepalive", "POST", request)[2])
+            self.assertIn(b'"TTL":"600"', harness.http_request(others[0].client_url, "/v3/lease/keepalive", "POST", request)[2])
 
     def test_applying_that_sleeps_holds_up_reads_that_wait_for_it(self):
         with Points() as member:
