@@ -42,6 +42,8 @@ MAPS = "/api/v1/namespaces/work/configmaps"
 MERGE = "application/merge-patch+json"
 MAP_COUNT = 300
 WRITERS = 4
+# The scheduler and the controller manager exit if they cannot renew their lease for 10 s, and no kubelet restarts them here.
+LONG_LEADERSHIP = ("--leader-elect-lease-duration=120s", "--leader-elect-renew-deadline=100s")
 
 
 def own_network():
@@ -288,8 +290,8 @@ class KubernetesTest(unittest.TestCase):
         wait_until("the kubelet's probes", member.is_ready)
         self.start_api("--event-ttl=5s", "--etcd-compaction-interval=5s", "--etcd-db-metric-poll-interval=1s")
         # The nodes send no heartbeats. By default they would be tainted within a minute, and get no more pods.
-        self.part("kube-controller-manager", "--node-monitor-grace-period=1h")
-        self.part("kube-scheduler")
+        self.part("kube-controller-manager", "--node-monitor-grace-period=1h", *LONG_LEADERSHIP)
+        self.part("kube-scheduler", *LONG_LEADERSHIP)
         self.start_clients()
         for node in range(3):
             self.make_node(f"node{node}")
