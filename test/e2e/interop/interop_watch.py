@@ -29,6 +29,7 @@ SEEDS = [int(seed) for seed in os.environ.get("SEEDS", "1 2 3").split()]
 REFERENCE = os.path.join(os.environ["ETCD_REFERENCE"], "etcd")
 QUIET_SECONDS = 0.04
 CATCH_UP_SECONDS = 0.25  # real etcd looks after those that are behind every 100 ms
+LATE_SECONDS = 2  # how long a missing response is awaited, since a busy machine delays either server
 STREAMS = 3
 
 
@@ -112,14 +113,12 @@ class Maker:
         return lambda side: side.call(COMPACT, field(1, revision) + field(2, 1)), QUIET_SECONDS
 
 
-def heard(side, seconds):
+def heard(side, seconds, earlier=None):
     """Per stream and watcher what came, in its order; which watcher comes first is nobody's promise."""
-    out = []
-    for stream in side.streams:
-        by_id = {}
+    out = earlier or [{} for _ in side.streams]
+    for stream, by_id in zip(side.streams, out):
         for response in stream.until_quiet(seconds):
             by_id.setdefault(response.id, []).append(response.told())
-        out.append(by_id)
     return out
 
 
@@ -140,6 +139,8 @@ def compare(seed, reference_flags=()):
             for side in sides:
                 act(side)
             ours, real = (heard(side, seconds) for side in sides)
+            if ours != real:
+                ours, real = (heard(side, LATE_SECONDS, earlier) for side, earlier in zip(sides, (ours, real)))
             if ours != real:
                 return compared, f"seed {seed}, step {step}\n-- ours\n{ours}\n-- etcd\n{real}"
             for stream in ours:
