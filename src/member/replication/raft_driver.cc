@@ -479,6 +479,7 @@ void RaftDriver::request_read_index(std::string context) {
 
 // Handles everything that arrived since the last turn as one batch.
 void RaftDriver::turn() {
+  if (paused_by_failpoint() && leader_ != raft_->raft().leader()) handle_ready();  // A real stall hides no new leader either.
   if (paused_by_failpoint()) return;
   step_early_appends(raft_->raft().log().last_index());  // The log may have room again.
   // 1. Raft's output: messages leave, new entries are queued for the WAL and committed ones for the store.

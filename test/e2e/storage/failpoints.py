@@ -161,21 +161,6 @@ class Sleeps(unittest.TestCase):
             member.point("raftBeforeSave", "")
             member.ctl("get", "a", "--consistency=l")
 
-    def test_a_replaced_leader_whose_saving_sleeps_renews_no_lease(self):
-        cluster = harness.Cluster()
-        addresses = {member: f"127.0.0.1:{harness.free_port()}" for member in cluster.members}
-        for member, address in addresses.items():
-            member.environment = {"GOFAIL_HTTP": address}
-        with cluster:
-            old, others = cluster.leader(), cluster.followers()
-            lease = old.ctl("lease", "grant", "600").stdout.split()[1]
-            answer = harness.http_request(f"http://{addresses[old]}", "/raftBeforeSave", "PUT", 'sleep("60s")')
-            self.assertEqual(answer[0], 204)
-            harness.wait_until("another member leads", lambda: any(metric(other, "etcd_server_is_leader") for other in others))
-            request = json.dumps({"ID": str(int(lease, 16))})
-            self.assertIn(b"timed out", harness.http_request(old.client_url, "/v3/lease/keepalive", "POST", request)[2])
-            self.assertIn(b'"TTL":"600"', harness.http_request(others[0].client_url, "/v3/lease/keepalive", "POST", request)[2])
-
     def test_applying_that_sleeps_holds_up_reads_that_wait_for_it(self):
         with Points() as member:
             member.point("beforeApplyOneEntryNormal", "1*sleep(2000)")
@@ -196,6 +181,33 @@ class Sleeps(unittest.TestCase):
             member.ctl("lease", "revoke", lease)
             renew.join()
             self.assertIn("requested lease not found", status[0].stdout + status[0].stderr)
+
+
+class LeaderWhoseSavingSleeps(unittest.TestCase):
+    def setUp(self):
+        cluster = harness.Cluster()
+        addresses = {member: f"127.0.0.1:{harness.free_port()}" for member in cluster.members}
+        for member, address in addresses.items():
+            member.environment = {"GOFAIL_HTTP": address}
+        self.enterContext(cluster)
+        self.leader, self.others = cluster.leader(), cluster.followers()
+        self.lease = int(self.leader.ctl("lease", "grant", "600").stdout.split()[1], 16)
+        answer = harness.http_request(f"http://{addresses[self.leader]}", "/raftBeforeSave", "PUT", 'sleep("60s")')
+        self.assertEqual(answer[0], 204)
+
+    def renew(self):
+        return harness.http_request(self.leader.client_url, "/v3/lease/keepalive", "POST", json.dumps({"ID": self.lease}))[2]
+
+    def test_it_forwards_renewals_to_its_successor(self):
+        harness.wait_until("it no longer leads", lambda: not metric(self.leader, "etcd_server_is_leader"))
+        self.assertIn(b'"TTL":"600"', self.renew())
+        self.assertEqual(metric(self.leader, "etcd_debugging_lease_renewed_total"), 0)
+        self.assertEqual(sum(metric(other, "etcd_debugging_lease_renewed_total") for other in self.others), 1)
+
+    def test_it_renews_nothing_while_it_hears_of_no_other_member(self):
+        for other in self.others:
+            other.kill()
+        harness.wait_until("a renewal fails", lambda: b'"error"' in self.renew())
 
 
 class Returns(unittest.TestCase):
