@@ -117,7 +117,15 @@ Fiber::Fiber(std::function<void()> work) : context_(std::make_unique<Context>())
 
 Fiber::~Fiber() {
   VERIFY(t_current != context_.get());
-#if defined(ETCD_TSAN)
+#if defined(ETCD_ASAN)
+  // ASan frees a fiber's fake stack, several megabytes, only when the fiber is left for good.
+  if (Context& context = *context_; !context.ended && context.own_fake_stack != nullptr) {
+    __sanitizer_start_switch_fiber(&context.caller_fake_stack, context.stack + kGuardBytes, kStackBytes);
+    __sanitizer_finish_switch_fiber(context.own_fake_stack, &context.caller_stack, &context.caller_stack_bytes);
+    __sanitizer_start_switch_fiber(nullptr, context.caller_stack, context.caller_stack_bytes);
+    __sanitizer_finish_switch_fiber(context.caller_fake_stack, nullptr, nullptr);
+  }
+#elif defined(ETCD_TSAN)
   __tsan_destroy_fiber(context_->own_tsan);
 #endif
   (void)::munmap(context_->stack, kStackBytes + kGuardBytes);

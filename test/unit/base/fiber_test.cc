@@ -7,6 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "base/debug/process_metrics.h"
+#include "base/sanitizers.h"
+
 using base::Fiber;
 
 TEST_CASE("fiber: work resumes where it stopped, with its stack intact") {
@@ -91,3 +94,18 @@ TEST_CASE("fiber: the end of a wait is reported, unless the fiber was resumed be
   wakes.back()();
   CHECK(ready == 1);
 }
+
+#if defined(ETCD_ASAN)
+TEST_CASE("fiber: destroying an unfinished fiber frees its fake stack") {
+  constexpr size_t kFibers = 500;
+  const uint64_t before = base::metrics::read_process_figures().virtual_bytes;
+  for (size_t i = 0; i < kFibers; ++i) {
+    Fiber fiber([] {
+      const std::string on_fake_stack = "local";
+      Fiber::pause();
+    });
+    CHECK_FALSE(fiber.resume());
+  }
+  CHECK(base::metrics::read_process_figures().virtual_bytes < before + kFibers * Fiber::kStackBytes);
+}
+#endif
