@@ -115,7 +115,8 @@ class Chart(KubeletTest):
     def check_keys(self, *keys):
         for pod in self.MEMBERS:
             self.assertEqual(self.ctl(pod, "get --prefix '' --keys-only").split(), sorted(keys), pod)
-        self.assertEqual([pod["status"]["containerStatuses"][0]["restartCount"] for pod in self.members().values()], [0, 0, 0])
+        pods = self.cluster.wait("a list of the pods", self.members)  # A failed request gives an empty one.
+        self.assertEqual([pod["status"]["containerStatuses"][0]["restartCount"] for pod in pods.values()], [0, 0, 0])
 
     def lose_volumes(self, *pods):
         """No pod starts again before all have stopped."""
