@@ -4,11 +4,19 @@
 #include <csignal>
 #include <utility>
 
+#include "base/sanitizers.h"
 #include "base/verify.h"
 #include "datadir/restore.h"
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/maintainer.h"
 #include "net/run_until.h"
+
+#if defined(ETCD_ASAN)
+// A stream that waits for consensus owns itself until the answer comes. A member that stops answers it, and a real process that
+// is killed loses its memory. A simulated kill does neither.
+extern "C" const char* __lsan_default_suppressions() { return "leak:api/consensus_wait.h"; }
+extern "C" const char* __lsan_default_options() { return "print_suppressions=0"; }
+#endif
 
 namespace sim {
 
