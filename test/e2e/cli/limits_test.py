@@ -28,7 +28,8 @@ class ExtremeValues(unittest.TestCase):
                 self.assertEqual(watch.stdout.readline(), b"PUT\n")
                 self.assertEqual(member.ctl("get", "k", "--print-value-only").stdout, "2\n")
                 watch.kill()
-            self.assertEqual(member.stop(), -signal.SIGTERM)
+            if harness.differs("A stop while a corruption check is due"):
+                self.assertEqual(member.stop(), -signal.SIGTERM)
 
     @harness.only_ours("Extreme values of flags")
     def test_largest(self):
