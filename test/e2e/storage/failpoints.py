@@ -207,7 +207,7 @@ class LeaderWhoseSavingSleeps(unittest.TestCase):
     def test_it_renews_nothing_while_it_hears_of_no_other_member(self):
         for other in self.others:
             other.kill()
-        harness.wait_until("a renewal fails", lambda: b'"error"' in self.renew())
+        harness.wait_until("a renewal times out", lambda: b"etcdserver: request timed out" in self.renew())
 
 
 class Returns(unittest.TestCase):
