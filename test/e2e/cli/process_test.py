@@ -14,6 +14,11 @@ import harness
 from harness import raw_grpc
 
 
+def wait_for_signal_handlers(member):
+    """Go etcd installs them after it is ready and before this line. An earlier SIGTERM kills it without a shutdown."""
+    assert member.log.wait_for("notifying init daemon", 10), member.log.text()
+
+
 class Life(unittest.TestCase):
     def test_data_directory_is_private_and_locked(self):
         with harness.Member() as member:
@@ -52,6 +57,7 @@ class Life(unittest.TestCase):
         for number in (signal.SIGTERM, signal.SIGINT):
             with self.subTest(number), harness.Member() as member:
                 member.ctl("put", "a", "b")
+                wait_for_signal_handlers(member)
                 self.assertEqual(member.stop(number), -number)
                 self.assertIn("received signal; shutting down", member.log.text())
                 self.assertIn("closed etcd server", member.log.text())
@@ -80,6 +86,7 @@ class Life(unittest.TestCase):
         with harness.Member() as member:
             # READY does not wait for it.
             self.assertIsNotNone(member.log.wait_for("set initial cluster version", 10), member.log.text())
+            wait_for_signal_handlers(member)
             member.stop()
             objects = member.log_objects()
         for line in objects:
