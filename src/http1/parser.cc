@@ -2,12 +2,6 @@
 // the host in an absolute target counts. Where a message ends is for nobody to argue about: framing stays strict.
 #include "http1/parser.h"
 
-#if __has_include(<llhttp.h>)
-#include <llhttp.h>
-#else
-#include <llhttp/llhttp.h>
-#endif
-
 #include <absl/strings/ascii.h>
 
 #include <algorithm>
@@ -16,14 +10,13 @@
 #include "base/text/scheme.h"
 #include "base/text/trimmed.h"
 #include "base/verify.h"
+#include "http1/token.h"
 
 namespace http1 {
 namespace {
 
-constexpr size_t kHeadEndBytes = 4;     // CR LF CR LF
 constexpr size_t kBlankBytesMax = 4;    // behind a body; as many as Go passes over
 constexpr size_t kIdleHeadBytesMax = 16 << 10;  // an idle connection does not keep a longer one
-constexpr const char* kHeaderTooLarge = "header too large";
 constexpr int kBadRequest = 400;
 constexpr int kPayloadTooLarge = 413;
 constexpr int kFieldsTooLarge = 431;
@@ -62,13 +55,22 @@ std::optional<uint64_t> parse_chunk_size(std::string_view line) {
   return value;
 }
 
-bool is_token_char(char c) {
-  constexpr std::string_view kMarks = "!#$%&'*+-.^_`|~";
-  return absl::ascii_isalnum(c) || kMarks.find(c) != kMarks.npos;
+bool is_control_char(char c) { return (static_cast<uint8_t>(c) < 0x20 && c != '\t') || c == 0x7f; }
+bool has_control_char(std::string_view s) { return std::any_of(s.begin(), s.end(), is_control_char); }
+
+// Removes the text up to the first space from `line`, with that space, and returns it.
+std::string_view take_word(std::string_view* line) {
+  const std::string_view word = line->substr(0, line->find(' '));
+  line->remove_prefix(std::min(word.size() + 1, line->size()));
+  return word;
 }
 
-bool has_control_char(std::string_view s) {
-  return std::any_of(s.begin(), s.end(), [](char c) { return (static_cast<uint8_t>(c) < 0x20 && c != '\t') || c == 0x7f; });
+// The four forms of RFC 9112 3.2: a path, a URL, a host for CONNECT, and an asterisk.
+bool is_request_target(std::string_view method, std::string_view target) {
+  if (target.empty() || target.find('\t') != target.npos) return false;
+  if (target.starts_with('/') || target == "*" || method == "CONNECT") return true;
+  const std::optional<base::SchemeCut> url = base::cut_scheme(target);
+  return url && is_token(url->scheme);
 }
 
 // "GET http://host/path": the host in the target counts, whatever the field says (RFC 9112 3.2.2).
@@ -111,81 +113,7 @@ bool Head::has_token(std::string_view name, std::string_view token) const {
   return false;
 }
 
-// Collects what llhttp finds in one head. Bodies never reach llhttp: it is stopped at the end of the fields.
-struct Parser::HeadReader {
-  explicit HeadReader(Role role) {
-    llhttp_settings_init(&settings);
-    settings.on_url = [](llhttp_t* p, const char* at, size_t n) { return self(p)->add(self(p)->out->target, at, n); };
-    settings.on_status = [](llhttp_t* p, const char* at, size_t n) { return self(p)->add(self(p)->out->reason, at, n); };
-    settings.on_header_field = [](llhttp_t* p, const char* at, size_t n) { return self(p)->add_name(at, n); };
-    // Counted where a name ends, not where it begins: a bad one is the same fault however its bytes were cut.
-    settings.on_header_field_complete = [](llhttp_t* p) {
-      self(p)->too_many_fields = self(p)->out->fields.size() > self(p)->fields_max;
-      return static_cast<int>(self(p)->too_many_fields ? HPE_USER : HPE_OK);
-    };
-    settings.on_header_value = [](llhttp_t* p, const char* at, size_t n) { return self(p)->add_value(at, n); };
-    settings.on_headers_complete = [](llhttp_t* p) {
-      self(p)->complete = true;
-      return static_cast<int>(HPE_PAUSED);
-    };
-    llhttp_init(&parser, role == Role::kServer ? HTTP_REQUEST : HTTP_RESPONSE, &settings);
-    parser.data = this;
-    // frame_body() judges these fields, whatever their order.
-    llhttp_set_lenient_chunked_length(&parser, 1);
-    llhttp_set_lenient_transfer_encoding(&parser, 1);
-  }
-
-  void begin(Head* head, size_t fields_max_now) {
-    llhttp_reset(&parser);
-    out = head;
-    fields_max = fields_max_now;
-    has_method = parser.type != HTTP_REQUEST;
-    complete = false;
-    in_value = true;  // So that the first name opens a field.
-    too_many_fields = false;
-  }
-
-  // Go takes any token as a method, and llhttp only those that it knows. So it gets a substitute with the same syntax.
-  void give_method() {
-    const std::string_view known = out->method == "CONNECT" || out->method == "PRI" ? std::string_view(out->method) : "GET";
-    has_method = llhttp_execute(&parser, known.data(), known.size()) == HPE_OK;
-    VERIFY(has_method);
-  }
-
-  static HeadReader* self(llhttp_t* p) { return static_cast<HeadReader*>(p->data); }
-
-  static int add(std::string& to, const char* at, size_t n) {
-    to.append(at, n);
-    return 0;
-  }
-  int add_name(const char* at, size_t n) {
-    if (in_value) {
-      out->fields.emplace_back();
-      in_value = false;
-    }
-    std::string& name = out->fields.back().first;
-    for (size_t i = 0; i < n; ++i) name.push_back(absl::ascii_tolower(at[i]));
-    return 0;
-  }
-  int add_value(const char* at, size_t n) {
-    in_value = true;
-    return add(out->fields.back().second, at, n);
-  }
-
-  llhttp_settings_t settings;
-  llhttp_t parser;
-  Head* out = nullptr;
-  size_t fields_max = 0;
-  bool has_method = false;
-  bool complete = false;
-  bool in_value = true;
-  bool too_many_fields = false;
-  size_t blanks_left = 0;  // line ends that may stand before the next head
-};
-
-Parser::Parser(Role role, Limits limits) : role_(role), limits_(limits), reader_(std::make_unique<HeadReader>(role)) {}
-
-Parser::~Parser() = default;
+Parser::Parser(Role role, Limits limits) : role_(role), limits_(limits) {}
 
 Event Parser::next(std::string_view* input) {
   for (;;) {
@@ -201,21 +129,23 @@ Event Parser::next(std::string_view* input) {
 Event Parser::step(std::string_view* input) {
   switch (state_) {
     case State::kBetween:
-      if (head_bytes_ > kIdleHeadBytesMax) (void)std::exchange(head_, Head());
-      for (size_t& left = reader_->blanks_left; left > 0 && !input->empty(); --left) {
+      if (head_bytes_ > kIdleHeadBytesMax) {
+        (void)std::exchange(head_, Head());
+        line_.shrink_to_fit();
+      }
+      for (; blanks_left_ > 0 && !input->empty(); --blanks_left_) {
         if (input->front() != '\r' && input->front() != '\n') break;
         input->remove_prefix(1);
       }
       if (input->empty()) return Event::kNeedMore;
       head_ = Head();
       head_bytes_ = 0;
-      head_end_matched_ = 0;
       body_taken_ = 0;
-      reader_->begin(&head_, limits_.fields_max);
-      state_ = State::kHead;
+      state_ = State::kStartLine;
       return Event::kNeedMore;
-    case State::kHead:
-      return read_head(input);
+    case State::kStartLine:
+    case State::kFields:
+      return read_head_line(input);
     case State::kStartBody:
       state_ = after_head_;
       return Event::kNeedMore;
@@ -230,7 +160,7 @@ Event Parser::step(std::string_view* input) {
     case State::kTrailers:
       return read_trailers(input);
     case State::kMessageEnd:
-      reader_->blanks_left = role_ == Role::kServer && (head_.method == "POST" || body_taken_ > 0) ? kBlankBytesMax : 0;
+      blanks_left_ = role_ == Role::kServer && (head_.method == "POST" || body_taken_ > 0) ? kBlankBytesMax : 0;
       state_ = head_.keep_alive ? State::kBetween : State::kClosed;
       return Event::kEnd;
     case State::kClosed:
@@ -243,70 +173,74 @@ Event Parser::step(std::string_view* input) {
   return Event::kError;
 }
 
-// Gives llhttp the bytes up to the empty line that ends the head. It is told of CR LF where only LF stands.
-Event Parser::read_head(std::string_view* input) {
-  for (; !reader_->has_method; ++head_bytes_, input->remove_prefix(1)) {
+// A control character is refused before its line ends, because a peer that speaks TLS may never send a line feed.
+Event Parser::read_head_line(std::string_view* input) {
+  for (;;) {
     if (input->empty()) return Event::kNeedMore;
-    if (head_bytes_ == limits_.head_bytes_max) return fail(kFieldsTooLarge, kHeaderTooLarge);
-    if (input->front() == ' ' && head_bytes_ > 0) {
-      reader_->give_method();
-      break;
-    }
-    if (!is_token_char(input->front())) return fail(kBadRequest, "malformed header: invalid method");
-    head_.method += input->front();
+    if (head_bytes_++ == limits_.head_bytes_max) return fail(kFieldsTooLarge, "header too large");
+    const char c = input->front();
+    input->remove_prefix(1);
+    if (c == '\n') break;
+    if (line_.ends_with('\r')) return fail(kBadRequest, "carriage return within a line of the header");
+    if (c != '\r' && is_control_char(c)) return fail(kBadRequest, "malformed header: control character");
+    line_.push_back(c);
   }
-  // Why a byte cannot be the next one; null: it can. No line continues the one before.
-  const auto trouble_with = [this](char c) -> const char* {
-    if (head_bytes_ == limits_.head_bytes_max) return kHeaderTooLarge;
-    if (head_bytes_ == 0 && (c == '\r' || c == '\n')) return "empty line before the message";
-    if (head_end_matched_ == 2 && (c == ' ' || c == '\t')) return "folded header field";
-    if (head_end_matched_ % 2 == 1 && c != '\n') return "carriage return within a line of the header";
-    return nullptr;
-  };
-  const char* trouble = nullptr;
-  size_t taken = 0, given = 0;
-  llhttp_errno_t result = HPE_OK;
-  const auto give = [&](size_t end) {
-    result = llhttp_execute(&reader_->parser, input->data() + given, end - given);
-    given = end;
-  };
-  for (; taken < input->size() && head_end_matched_ < kHeadEndBytes; ++taken, ++head_bytes_) {
-    const char c = (*input)[taken];
-    trouble = trouble_with(c);
-    if (trouble != nullptr) break;
-    const bool ends_line = c == '\r' || c == '\n';
-    if (c == '\n' && head_end_matched_ % 2 == 0) {
-      give(taken);
-      if (result == HPE_OK) result = llhttp_execute(&reader_->parser, "\r", 1);
-      ++head_end_matched_;
-    }
-    head_end_matched_ = ends_line ? head_end_matched_ + 1 : 0;
-  }
-  const bool ended = head_end_matched_ == kHeadEndBytes;
-  if (result == HPE_OK) give(taken);
-  input->remove_prefix(taken);
-  if (reader_->too_many_fields) return fail(kFieldsTooLarge, "too many header fields");
-  if (reader_->complete != ended || (!ended && result != HPE_OK)) return fail_head(result);
-  if (trouble != nullptr) return fail(trouble == kHeaderTooLarge ? kFieldsTooLarge : kBadRequest, trouble);
-  return ended ? finish_head() : Event::kNeedMore;
+  if (line_.ends_with('\r')) line_.pop_back();
+  const Event event = parse_head_line(line_);
+  line_.clear();
+  return event;
 }
 
-Event Parser::fail_head(int llhttp_result) {
-  if (role_ == Role::kServer && reader_->parser.method == HTTP_PRI) return fail(kBadRequest, "no HTTP/2 on this port");
-  const int status = llhttp_result == HPE_INVALID_VERSION ? kVersionNotSupported : kBadRequest;
-  const char* reason = llhttp_get_error_reason(&reader_->parser);
-  return fail(status, std::string("malformed header: ") + (reason != nullptr ? reason : "unexpected end"));
+Event Parser::parse_head_line(std::string_view line) {
+  if (state_ == State::kFields) return line.empty() ? finish_head() : parse_field(line);
+  if (line.empty()) return fail(kBadRequest, "empty line before the message");
+  state_ = State::kFields;
+  return role_ == Role::kServer ? parse_request_line(line) : parse_status_line(line);
+}
+
+// "GET /path HTTP/1.1"
+Event Parser::parse_request_line(std::string_view line) {
+  if (line == "PRI * HTTP/2.0") return fail(kBadRequest, "no HTTP/2 on this port");
+  head_.method = take_word(&line);
+  head_.target = take_word(&line);
+  if (!is_token(head_.method)) return fail(kBadRequest, "malformed header: invalid method");
+  if (!is_request_target(head_.method, head_.target)) return fail(kBadRequest, "malformed header: invalid URL");
+  return parse_version(line);
+}
+
+// "HTTP/1.1 200 OK"; the phrase is optional.
+Event Parser::parse_status_line(std::string_view line) {
+  if (parse_version(take_word(&line)) == Event::kError) return Event::kError;
+  line = base::trimmed(line, " ");
+  const std::string_view code = take_word(&line);
+  const std::optional<uint64_t> status = parse_length(code);
+  if (!status || code.size() != 3) return fail(kBadRequest, "malformed header: invalid status code");
+  head_.status = static_cast<int>(*status);
+  head_.reason = line;
+  return Event::kNeedMore;
+}
+
+Event Parser::parse_version(std::string_view text) {
+  const bool is_version = text.size() == 8 && text.starts_with("HTTP/") && absl::ascii_isdigit(text[5]) && text[6] == '.' &&
+                          absl::ascii_isdigit(text[7]);
+  if (!is_version) return fail(kBadRequest, "malformed header: invalid HTTP version");
+  if (text != "HTTP/1.0" && text != "HTTP/1.1") return fail(kVersionNotSupported, "unsupported HTTP version");
+  head_.version_minor = text.back() - '0';
+  return Event::kNeedMore;
+}
+
+// "Name: value"
+Event Parser::parse_field(std::string_view line) {
+  if (line.front() == ' ' || line.front() == '\t') return fail(kBadRequest, "folded header field");
+  const size_t colon = line.find(':');
+  if (colon == line.npos || !is_token(line.substr(0, colon))) return fail(kBadRequest, "malformed header: invalid field name");
+  if (head_.fields.size() == limits_.fields_max) return fail(kFieldsTooLarge, "too many header fields");
+  head_.fields.emplace_back(line.substr(0, colon), base::trimmed(line.substr(colon + 1), " \t"));
+  absl::AsciiStrToLower(&head_.fields.back().first);
+  return Event::kNeedMore;
 }
 
 Event Parser::finish_head() {
-  const llhttp_t& parsed = reader_->parser;
-  if (parsed.http_major != 1 || parsed.http_minor > 1) return fail(kVersionNotSupported, "unsupported HTTP version");
-  head_.version_minor = parsed.http_minor;
-  head_.status = parsed.status_code;
-  for (auto& [name, value] : head_.fields) {
-    value = std::string(base::trimmed(value, " \t"));
-    if (has_control_char(value)) return fail(kBadRequest, "control character in a header field");
-  }
   if (role_ == Role::kServer && head_.version_minor == 1) {
     const auto hosts = std::count_if(head_.fields.begin(), head_.fields.end(), [](const auto& f) { return f.first == "host"; });
     if (hosts == 0) return fail(kBadRequest, "missing required Host header");
@@ -434,7 +368,7 @@ Event Parser::read_trailers(std::string_view* input) {
   trailer_bytes_ += line.size() + 2;
   if (trailer_bytes_ > limits_.head_bytes_max) return fail(kFieldsTooLarge, "trailers too large");
   const size_t colon = line.find(':');
-  const bool named = colon != line.npos && colon > 0 && std::all_of(line.begin(), line.begin() + colon, is_token_char);
+  const bool named = colon != line.npos && is_token(line.substr(0, colon));
   if (!named || has_control_char(line)) return fail(kBadRequest, "malformed trailer");
   return Event::kNeedMore;
 }

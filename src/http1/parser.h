@@ -1,5 +1,5 @@
-// HTTP/1.1 without I/O: bytes in, events out, for either side of a connection. llhttp reads the start line and the header
-// fields; line ends, framing and bodies are ours and strict, so that nobody can smuggle a request past a proxy before us:
+// HTTP/1.1 without I/O: bytes in, events out, for either side of a connection. Framing and bodies are strict,
+// so that nobody can smuggle a request past a proxy before us:
 // CRLF only, no folded fields, never both Content-Length and Transfer-Encoding, chunk sizes in plain hexadecimal.
 // Everything is bounded by Limits. Source: RFC 9112, with the answers of Go's net/http where they differ.
 //
@@ -15,7 +15,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -63,7 +62,6 @@ struct Head {
 class Parser {
  public:
   explicit Parser(Role role, Limits limits = {});
-  ~Parser();
   Parser(const Parser&) = delete;
   Parser& operator=(const Parser&) = delete;
 
@@ -96,7 +94,8 @@ class Parser {
  private:
   enum class State {
     kBetween,
-    kHead,
+    kStartLine,
+    kFields,
     kStartBody,
     kBodyOfLength,
     kBodyUntilClose,
@@ -108,12 +107,15 @@ class Parser {
     kClosed,
     kFailed
   };
-  struct HeadReader;  // llhttp and what it collects
 
   Event step(std::string_view* input);
-  Event read_head(std::string_view* input);
+  Event read_head_line(std::string_view* input);
+  Event parse_head_line(std::string_view line);
+  Event parse_request_line(std::string_view line);
+  Event parse_status_line(std::string_view line);
+  Event parse_version(std::string_view text);
+  Event parse_field(std::string_view line);
   Event finish_head();
-  Event fail_head(int llhttp_result);
   Event frame_body();
   Event read_body(std::string_view* input);
   Event read_chunk_size(std::string_view* input);
@@ -127,14 +129,13 @@ class Parser {
   Limits limits_;
   State state_ = State::kBetween;
   State after_head_ = State::kMessageEnd;
-  std::unique_ptr<HeadReader> reader_;
   Head head_;
   std::string_view body_;
   size_t head_bytes_ = 0;
-  size_t head_end_matched_ = 0;  // how much of CR LF CR LF ends what was read so far
+  size_t blanks_left_ = 0;  // line ends that may stand before the next head
   uint64_t body_left_ = 0;
   uint64_t body_taken_ = 0;
-  std::string line_;  // an unfinished chunk-size or trailer line
+  std::string line_;  // an unfinished line of a head, a chunk size or a trailer
   size_t trailer_bytes_ = 0;
   bool answers_head_ = false;
   int interim_responses_ = 0;

@@ -6,6 +6,8 @@
 #include <cstdio>
 #include <ctime>
 
+#include "http1/token.h"
+
 namespace http1 {
 namespace {
 
@@ -52,13 +54,6 @@ constexpr Phrase kPhrases[] = {{100, "Continue"},
                                {503, "Service Unavailable"},
                                {504, "Gateway Timeout"},
                                {505, "HTTP Version Not Supported"}};
-
-bool is_token(std::string_view name) {
-  constexpr std::string_view kMarks = "!#$%&'*+-.^_`|~";
-  return !name.empty() && std::all_of(name.begin(), name.end(), [&](char c) {
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || kMarks.find(c) != kMarks.npos;
-  });
-}
 
 void append_harmless(std::string_view value, std::string& out) {
   for (char c : value) out.push_back(c == '\r' || c == '\n' || c == '\0' ? ' ' : c);
