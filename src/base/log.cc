@@ -1,12 +1,6 @@
 #include "base/log.h"
 
 #include <absl/strings/ascii.h>
-#include <pthread.h>
-#include <signal.h>
-#include <spdlog/async.h>
-#include <spdlog/async_logger.h>
-#include <spdlog/details/thread_pool.h>
-#include <spdlog/sinks/base_sink.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,7 +10,6 @@
 #include <charconv>
 #include <chrono>
 #include <cmath>
-#include <condition_variable>
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
@@ -25,11 +18,11 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
-#include "base/debug/thread_stacks.h"
 #include "base/json/writer.h"
 #include "base/log_handler.h"
 #include "base/log_sinks.h"
 #include "base/log_time.h"
+#include "base/log_writer.h"
 #include "base/side_log.h"
 #include "base/text/quote.h"
 #include "base/text/scheme.h"
@@ -123,100 +116,12 @@ class Sampler {
 
 // --- outputs -----------------------------------------------------------------------------------------------------------------
 
-spdlog::level::level_enum to_spdlog(Level level) {
-  switch (level) {
-    case Level::kDebug: return spdlog::level::debug;
-    case Level::kInfo: return spdlog::level::info;
-    case Level::kWarn: return spdlog::level::warn;
-    case Level::kError: return spdlog::level::err;
-    case Level::kDPanic:
-    case Level::kPanic:
-    case Level::kFatal: return spdlog::level::critical;
-  }
-  return spdlog::level::info;
-}
-
-Level from_spdlog(spdlog::level::level_enum level) {
-  switch (level) {
-    case spdlog::level::debug: return Level::kDebug;
-    case spdlog::level::warn: return Level::kWarn;
-    case spdlog::level::err: return Level::kError;
-    case spdlog::level::critical: return Level::kFatal;
-    default: return Level::kInfo;
-  }
-}
-
-// The sinks that one thread writes to: a single one, or stderr and stdout if their lines could interleave.
-using SinkGroup = std::vector<std::unique_ptr<Sink>>;
-
-// Runs in spdlog's thread: hands whole lines to our outputs and reports how far it is.
-class Outputs final : public spdlog::sinks::base_sink<spdlog::details::null_mutex> {
- public:
-  explicit Outputs(std::vector<std::unique_ptr<Sink>> sinks) : sinks_(std::move(sinks)) {}
-
-  // Waits until `flushes` calls of flush have passed; false: they did not in time.
-  bool wait_for(uint64_t flushes, std::chrono::steady_clock::time_point deadline) {
-    std::unique_lock lock(mutex_);
-    return passed_.wait_until(lock, deadline, [&] { return flushed_ >= flushes; });
-  }
-
- private:
-  void sink_it_(const spdlog::details::log_msg& message) override {
-    line_.assign(message.payload.data(), message.payload.size());
-    line_ += '\n';
-    for (const auto& output : sinks_) (void)output->write(from_spdlog(message.level), line_);
-  }
-  void flush_() override {
-    const std::lock_guard lock(mutex_);
-    ++flushed_;
-    passed_.notify_all();
-  }
-
-  const std::vector<std::unique_ptr<Sink>> sinks_;
-  std::string line_;
-  std::mutex mutex_;
-  std::condition_variable passed_;
-  uint64_t flushed_ = 0;
-};
-
-// Signals are for the threads that wait for them; and a pipe whose reader left is an error here, not the end.
-void block_signals() {
-  sigset_t all;
-  sigfillset(&all);
-  sigdelset(&all, stack_signal());
-  (void)pthread_sigmask(SIG_BLOCK, &all, nullptr);
-}
-
-// A queue, the thread that empties it, and where it writes. REQUIRES of the constructor: it may throw, if there is no thread.
-struct Writer {
-  Writer(std::vector<std::unique_ptr<Sink>> sinks, size_t queue_lines_max)
-      : pool(std::make_shared<spdlog::details::thread_pool>(queue_lines_max, 1, block_signals)),
-        outputs(std::make_shared<Outputs>(std::move(sinks))),
-        logger(std::make_shared<spdlog::async_logger>("etcd", outputs, pool, spdlog::async_overflow_policy::overrun_oldest)) {
-    logger->set_level(spdlog::level::trace);
-    logger->flush_on(spdlog::level::off);
-  }
-  void write(Level level, std::string_view line) const {
-    logger->log(to_spdlog(level), spdlog::string_view_t(line.data(), line.size()));
-  }
-
-  const std::shared_ptr<spdlog::details::thread_pool> pool;
-  const std::shared_ptr<Outputs> outputs;
-  const std::shared_ptr<spdlog::async_logger> logger;
-  std::atomic<uint64_t> flushes{0};
-};
-
 // Waits for all writers at once, so that a blocked one takes no time from the others. False: one of them is blocked.
 template <class Kind>
 bool flush_all(const std::vector<std::unique_ptr<Kind>>& writers) {
   const auto deadline = std::chrono::steady_clock::now() + kFlushWaitMax;
-  std::vector<uint64_t> flushes;
-  for (const auto& writer : writers) {
-    flushes.push_back(++writer->flushes);
-    writer->logger->flush();
-  }
   bool all_passed = true;
-  for (size_t i = 0; i < writers.size(); ++i) all_passed = writers[i]->outputs->wait_for(flushes[i], deadline) && all_passed;
+  for (const auto& writer : writers) all_passed = writer->flush(deadline) && all_passed;
   return all_passed;
 }
 
@@ -275,7 +180,7 @@ void emit(Pipeline* pipeline, Level level, std::string_view logger, std::string_
 
 // At most once a second a line says what this output has lost.
 void tell_drops(const Pipeline& pipeline, MainWriter& writer, int64_t at_ns) {
-  const size_t dropped = writer.pool->overrun_counter();
+  const size_t dropped = writer.lines_dropped();
   const size_t told = writer.drops_told.load(std::memory_order_relaxed);
   const int64_t last = writer.told_at_ns.load(std::memory_order_relaxed);
   if (dropped == told || at_ns - last < std::chrono::nanoseconds(kDropNoticeEvery).count()) return;
@@ -616,7 +521,7 @@ uint64_t lines_dropped() {
   Pipeline* const pipeline = g_pipeline.load(std::memory_order_acquire);
   if (pipeline == nullptr) return 0;
   uint64_t dropped = 0;
-  for (const auto& writer : pipeline->writers) dropped += writer->pool->overrun_counter();
+  for (const auto& writer : pipeline->writers) dropped += writer->lines_dropped();
   return dropped;
 }
 
@@ -673,9 +578,9 @@ class CountingSink final : public Sink {
   std::atomic<std::chrono::steady_clock::time_point> next_warning_{};
 };
 
-// The writer's queue has room for all admitted lines and one flush, so it never drops a line that is not counted.
+// The writer's queue has room for all admitted lines, so it never drops a line that is not counted.
 struct SideWriter : Writer {
-  SideWriter(SinkGroup sinks, CountingSink& sink) : Writer(std::move(sinks), SideLog::kQueueLinesMax + 1), counting(sink) {}
+  SideWriter(SinkGroup sinks, CountingSink& sink) : Writer(std::move(sinks), SideLog::kQueueLinesMax), counting(sink) {}
   CountingSink& counting;  // owned by the writer
 };
 

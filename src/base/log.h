@@ -1,7 +1,7 @@
 // zap-compatible structured log: one JSON object a line,
 //   {"level":"info","ts":"2026-01-02T03:04:05.678901Z","caller":"member/applier.cc:73","msg":"...","key":value,...}
 // Any thread may write; a line is written whole. Tools match `msg` and field names: feature map 11.2 lists those.
-// Until configure() a line goes to stderr in the calling thread; after it a thread of its own (spdlog's) writes, so that a slow
+// Until configure() a line goes to stderr in the calling thread; after it a thread of its own writes, so that a slow
 // disk or a pipe nobody reads never holds up the member: past kQueueLinesMax waiting lines the oldest are dropped, and a line
 // says how many. Nothing here throws. Unlike zap there are no stack traces.
 #pragma once
