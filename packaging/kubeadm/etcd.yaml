@@ -20,7 +20,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: etcd
-      image: localhost/etcd:3.7.5-4
+      image: localhost/etcd:3.7.5-5
       imagePullPolicy: IfNotPresent
       command:
         - etcd
