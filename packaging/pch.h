@@ -1,13 +1,11 @@
 // The precompiled header: headers that most files use. Each file still includes what it needs.
 #include <google/protobuf/arena.h>
-#include <google/protobuf/generated_message_reflection.h>
 #include <google/protobuf/map.h>
 #include <google/protobuf/message.h>
 #include <google/protobuf/repeated_field.h>
 #include <algorithm>
 #include <array>
 #include <asio.hpp>
-#include <asio/experimental/as_tuple.hpp>
 #include <atomic>
 #include <charconv>
 #include <chrono>

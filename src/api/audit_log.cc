@@ -128,7 +128,9 @@ std::vector<std::string> all_audited_methods() {
     const auto* file = google::protobuf::DescriptorPool::generated_pool()->FindFileByName(proto);
     for (int s = 0; file != nullptr && s < file->service_count(); ++s) {
       const auto& service = *file->service(s);
-      for (int m = 0; m < service.method_count(); ++m) all.push_back(service.name() + "/" + service.method(m)->name());
+      for (int m = 0; m < service.method_count(); ++m) {
+        all.push_back(std::string(service.name()) + "/" + std::string(service.method(m)->name()));
+      }
     }
   }
   return all;

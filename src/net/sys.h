@@ -4,7 +4,9 @@
 #include <sys/socket.h>
 
 #include <asio.hpp>
+#if ASIO_VERSION < 102400
 #include <asio/experimental/as_tuple.hpp>
+#endif
 #include <string>
 
 #include "base/text/errno_text.h"

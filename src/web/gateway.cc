@@ -458,7 +458,7 @@ GatewayRoutes::GatewayRoutes() {
   for (const RouteName& name : kRoutes) {
     const google::protobuf::MethodDescriptor* method = find_method(name);
     GatewayRoute& route = routes_["/v3/" + std::string(name.path)];
-    route.method = "/" + method->service()->full_name() + "/" + method->name();
+    route.method = "/" + std::string(method->service()->full_name()) + "/" + std::string(method->name());
     route.request = &types_.get(*method->input_type());
     route.response = &types_.get(*method->output_type());
     route.client_streams = method->client_streaming();

@@ -16,7 +16,7 @@ using google::protobuf::MethodDescriptor;
 using Json = nlohmann::json;
 
 // "etcdserverpbRangeRequest", "WatchCreateRequestFilterType": as grpc-gateway names them.
-std::string type_name(const std::string& full_name) {
+std::string type_name(std::string_view full_name) {
   std::string out;
   for (const char c : full_name) {
     if (c != '.') out += c;
@@ -24,7 +24,7 @@ std::string type_name(const std::string& full_name) {
   return out;
 }
 
-Json reference(const std::string& full_name) { return {{"$ref", "#/definitions/" + type_name(full_name)}}; }
+Json reference(std::string_view full_name) { return {{"$ref", "#/definitions/" + type_name(full_name)}}; }
 
 class SchemaRegistry {
  public:
@@ -103,7 +103,7 @@ std::string swagger_document(const std::vector<SwaggerPath>& paths, const std::s
         {"name", "body"}, {"in", "body"}, {"required", true}, {"schema", schemas.schema_of(*method.input_type())}};
     const Json responses = {{"200", {{"description", "A successful response."}, {"schema", response}}},
                             {"default", {{"description", "An error."}, {"schema", reference("rpcStatus")}}}};
-    std::string id = method.service()->name() + "_" + method.name();
+    std::string id = std::string(method.service()->name()) + "_" + std::string(method.name());
     const int uses = ++ids[id];
     if (uses > 1) id += std::to_string(uses);  // a method may have more than one path
     path_items[path.path] = {{"post",

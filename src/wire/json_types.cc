@@ -56,7 +56,7 @@ JsonTypes::JsonTypes() = default;
 JsonTypes::~JsonTypes() = default;
 
 const JsonType& JsonTypes::get(const pb::Descriptor& descriptor) {
-  std::unique_ptr<JsonType>& slot = types_[descriptor.full_name()];
+  std::unique_ptr<JsonType>& slot = types_[std::string(descriptor.full_name())];
   if (slot) return *slot;  // Perhaps still being filled: messages may contain themselves.
   slot = std::make_unique<JsonType>();
   JsonType& type = *slot;
@@ -67,7 +67,7 @@ const JsonType& JsonTypes::get(const pb::Descriptor& descriptor) {
     JsonField& field = type.fields[static_cast<size_t>(i)];
     field.name = from.name();
     field.json_name = from.json_name();
-    field.out_name = '"' + from.name() + "\":";
+    field.out_name = '"' + field.name + "\":";
     field.number = static_cast<uint32_t>(from.number());
     field.kind = kind_of(from);
     field.repeated = from.is_repeated();
@@ -83,7 +83,7 @@ const JsonType& JsonTypes::get(const pb::Descriptor& descriptor) {
 }
 
 const JsonEnum& JsonTypes::get(const pb::EnumDescriptor& descriptor) {
-  std::unique_ptr<JsonEnum>& slot = enums_[descriptor.full_name()];
+  std::unique_ptr<JsonEnum>& slot = enums_[std::string(descriptor.full_name())];
   if (slot) return *slot;
   slot = std::make_unique<JsonEnum>();
   for (int i = 0; i < descriptor.value_count(); ++i) {

@@ -1,7 +1,6 @@
 // The hand codec against protobuf: both take the same bytes or both refuse, they read the same, and writing gives the same.
 // First byte: which message; the rest is the message.
 #include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/stubs/logging.h>
 
 #include <algorithm>
 #include <cstdint>
@@ -106,8 +105,6 @@ void compare_internal(std::string_view bytes) {
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  static const bool quiet = google::protobuf::SetLogHandler(nullptr) != nullptr;
-  (void)quiet;
   if (size == 0) return 0;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
   switch (data[0] % 8) {

@@ -1,6 +1,6 @@
 #include "base/text/size_text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <array>
 #include <cmath>

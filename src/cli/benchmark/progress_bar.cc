@@ -1,6 +1,6 @@
 #include "cli/benchmark/progress_bar.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 

@@ -1,51 +1,35 @@
 #include "cli/benchmark/watch_fleet.h"
 
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
-
 #include "net/spawn.h"
 #include "rpc/client/channel.h"
+#include "wire/reader.h"
 
 namespace cli::benchmark {
 
 using base::Code;
 using base::Result;
 using base::Status;
-using google::protobuf::internal::WireFormatLite;
 
 namespace {
 
 constexpr std::string_view kWatch = "/etcdserverpb.Watch/Watch";
 
-uint32_t varint_tag(int field) { return WireFormatLite::MakeTag(field, WireFormatLite::WIRETYPE_VARINT); }
-
 }  // namespace
 
 Result<WatchMessage> scan_watch_response(std::string_view bytes) {
   using etcdserverpb::WatchResponse;
-  google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(bytes.data()), static_cast<int>(bytes.size()));
-  static const uint32_t kId = varint_tag(WatchResponse::kWatchIdFieldNumber);
-  static const uint32_t kCreated = varint_tag(WatchResponse::kCreatedFieldNumber);
-  static const uint32_t kCanceled = varint_tag(WatchResponse::kCanceledFieldNumber);
-  static const uint32_t kEvents =
-      WireFormatLite::MakeTag(WatchResponse::kEventsFieldNumber, WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
+  wire::Reader in(bytes, /*depth_left=*/1);
   WatchMessage message;
-  bool good = true;
-  while (good) {
-    const uint32_t tag = in.ReadTag();
-    if (tag == 0) break;
-    uint64_t number = 0;
-    if (tag == kId || tag == kCreated || tag == kCanceled) {
-      good = in.ReadVarint64(&number);
-      if (tag == kId) message.watch_id = static_cast<int64_t>(number);
-      if (tag == kCreated) message.created = number != 0;
-      if (tag == kCanceled) message.canceled = number != 0;
-    } else {
-      good = WireFormatLite::SkipField(&in, tag);
-      if (tag == kEvents) ++message.events;
+  for (uint32_t tag = 0; in.next(&tag);) {
+    switch (tag) {
+      case wire::varint_tag(WatchResponse::kWatchIdFieldNumber): message.watch_id = in.take_int64(); break;
+      case wire::varint_tag(WatchResponse::kCreatedFieldNumber): message.created = in.take_bool(); break;
+      case wire::varint_tag(WatchResponse::kCanceledFieldNumber): message.canceled = in.take_bool(); break;
+      case wire::bytes_tag(WatchResponse::kEventsFieldNumber): ++message.events; [[fallthrough]];
+      default: in.skip(tag);
     }
   }
-  if (!good || !in.ConsumedEntireMessage()) {
+  if (!in.ok()) {
     return Status(Code::kInternal, "grpc: failed to unmarshal the received message");
   }
   return message;

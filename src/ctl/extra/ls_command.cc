@@ -1,5 +1,5 @@
 // ls and tree share one walk. ls prints entries as they arrive; tree collects them first.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <ostream>

@@ -1,6 +1,6 @@
 #include "ctl/extra/readable.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

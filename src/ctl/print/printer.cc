@@ -1,7 +1,7 @@
 #include "ctl/print/printer.h"
 
 #include <absl/strings/str_join.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

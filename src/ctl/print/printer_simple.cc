@@ -1,10 +1,11 @@
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <ostream>
 
 #include "cli/text.h"
 #include "client/key_requests.h"
 #include "ctl/print/printer.h"
+#include "wire/message_text.h"
 
 namespace ctl {
 namespace {
@@ -45,7 +46,7 @@ class SimplePrinter final : public Printer {
       } else if (op.has_response_range()) {
         (void)range(op.response_range());
       } else {
-        out() << "unexpected response " << op.ShortDebugString() << "\n";
+        out() << "unexpected response " << wire::message_text(op) << "\n";
       }
     }
     return Exit();

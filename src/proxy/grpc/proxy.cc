@@ -79,7 +79,7 @@ void Proxy::add_services(rpc::Server& server) {
       const google::protobuf::ServiceDescriptor& service = *file->service(i);
       for (int k = 0; k < service.method_count(); ++k) {
         const google::protobuf::MethodDescriptor& method = *service.method(k);
-        const std::string path = "/" + service.full_name() + "/" + method.name();
+        const std::string path = "/" + std::string(service.full_name()) + "/" + std::string(method.name());
         const bool streams = method.client_streaming() || method.server_streaming();
         const bool quick = !streams && std::ranges::count(kQuickServices, std::string_view(service.full_name())) > 0;
         if (path == "/etcdserverpb.KV/Range") {

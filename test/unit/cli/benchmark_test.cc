@@ -7,6 +7,7 @@
 #include "cli/benchmark/progress_bar.h"
 #include "cli/benchmark/report.h"
 #include "rpc.pb.h"
+#include "wire/message_text.h"
 
 namespace cli::benchmark {
 namespace {
@@ -29,7 +30,7 @@ TEST_CASE("kubernetes: the rates of 100,000 nodes") {
 TEST_CASE("kubernetes: a write is guarded by the mod revision and reads the key if the guard fails") {
   etcdserverpb::TxnRequest txn;
   REQUIRE(txn.ParseFromString(kubernetes::guarded_write("k", 0, "v", 7)));
-  CHECK(txn.ShortDebugString() ==
+  CHECK(wire::message_text(txn) ==
         R"(compare { target: MOD key: "k" mod_revision: 0 } success { request_put { key: "k" value: "v" lease: 7 } } )"
         R"(failure { request_range { key: "k" } })");
   REQUIRE(txn.ParseFromString(kubernetes::guarded_write("k", 5, std::nullopt, 0)));

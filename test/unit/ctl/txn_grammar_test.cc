@@ -4,6 +4,8 @@
 
 #include <sstream>
 
+#include "wire/message_text.h"
+
 namespace ctl {
 namespace {
 
@@ -32,7 +34,7 @@ TEST_CASE("compares: what lines mean") {
     etcdserverpb::Compare compare;
     const Exit exit = parse_compare(row.line, compare);
     CHECK(exit.error == "");
-    CHECK(compare.ShortDebugString() == row.compare);
+    CHECK(wire::message_text(compare) == row.compare);
   }
 }
 
@@ -101,7 +103,7 @@ TEST_CASE("requests: what lines mean") {
     etcdserverpb::RequestOp request;
     const Exit exit = parse(row.line, request);
     CHECK(exit.error == "");
-    CHECK(request.ShortDebugString() == row.request);
+    CHECK(wire::message_text(request) == row.request);
   }
   etcdserverpb::RequestOp request;
   CHECK(parse("put k --prev-kv", request, "from\nstdin").code == kExitOk);

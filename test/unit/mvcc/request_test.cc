@@ -3,6 +3,7 @@
 
 #include "fixture.h"
 #include "mvcc/range_stream.h"
+#include "wire/message_text.h"
 
 using namespace mvcc_test;
 using etcdserverpb::CompactionRequest;
@@ -35,7 +36,7 @@ Status check(Op op, const std::string& text, size_t txn_ops_max = 128) {
 template <class Response, class Request>
 std::string say(Fixture& f, Op op, const std::string& text, mvcc::Answer answer = mvcc::Answer::kWanted) {
   const auto response = f.execute<Response>(op, read<Request>(text), answer);
-  return response.ok() ? response->ShortDebugString() : std::string(response.status().text());
+  return response.ok() ? wire::message_text(*response) : std::string(response.status().text());
 }
 std::string say_txn(Fixture& f, const std::string& text) { return say<TxnResponse, TxnRequest>(f, Op::kTxn, text); }
 
@@ -323,7 +324,7 @@ TEST_CASE("request: compares") {
     // All have to hold, whatever their order.
     for (const char* other : {"compare { key: 'b' version: 1 } ", "compare { key: 'b' version: 9 } "}) {
       const bool all = row.yes && std::string_view(other).find('9') == std::string_view::npos;
-      for (const std::string& both : {other + request.ShortDebugString(), request.ShortDebugString() + " " + other}) {
+      for (const std::string& both : {other + wire::message_text(request), wire::message_text(request) + " " + other}) {
         const auto of_both = f.execute<TxnResponse>(Op::kTxn, read<TxnRequest>(both));
         REQUIRE(of_both.ok());
         CHECK(of_both->succeeded() == all);
@@ -615,7 +616,7 @@ TEST_CASE("request: ranges") {
     const auto opened = mvcc::open_range(*f.store, bytes);
     REQUIRE(opened.ok());
     CHECK(opened->reader == nullptr);
-    CHECK(parse_reply<RangeResponse>(opened->reply).ShortDebugString() == response->ShortDebugString());
+    CHECK(wire::message_text(parse_reply<RangeResponse>(opened->reply)) == wire::message_text(*response));
   }
   f.compact(4);
   CHECK(f.range(read<RangeRequest>("key: 'a' revision: 3")).status().text() == kCompacted);
@@ -629,11 +630,11 @@ TEST_CASE("request: keys_only leaves out the value alone") {
   leases.keys[5];
   Fixture f(&leases);
   f.put("a", "1", 5);
-  CHECK(f.range(read<RangeRequest>("key: 'a' keys_only: true"))->ShortDebugString() ==
+  CHECK(wire::message_text(*f.range(read<RangeRequest>("key: 'a' keys_only: true"))) ==
         "header { revision: 2 } kvs { key: \"a\" create_revision: 2 mod_revision: 2 version: 1 lease: 5 } count: 1");
-  CHECK(f.range(read<RangeRequest>("key: 'a' keys_only: true sort_target: VALUE"))->ShortDebugString() ==
+  CHECK(wire::message_text(*f.range(read<RangeRequest>("key: 'a' keys_only: true sort_target: VALUE"))) ==
         "header { revision: 2 } kvs { key: \"a\" create_revision: 2 mod_revision: 2 version: 1 lease: 5 } count: 1");
-  CHECK(f.range(read<RangeRequest>("key: 'a' keys_only: true sort_target: MOD sort_order: DESCEND"))->ShortDebugString() ==
+  CHECK(wire::message_text(*f.range(read<RangeRequest>("key: 'a' keys_only: true sort_target: MOD sort_order: DESCEND"))) ==
         "header { revision: 2 } kvs { key: \"a\" create_revision: 2 mod_revision: 2 version: 1 lease: 5 } count: 1");
 }
 
@@ -655,7 +656,7 @@ TEST_CASE("request: a read-only transaction runs on a store that cannot be chang
       read<TxnRequest>("compare { key: 'a' version: 2 } failure { request_range { key: 'a' } }").SerializeAsString();
   const auto reply = mvcc::execute_read(*f.store, Op::kTxn, request);
   REQUIRE(reply.ok());
-  CHECK(parse_reply<TxnResponse>(*reply).ShortDebugString() ==
+  CHECK(wire::message_text(parse_reply<TxnResponse>(*reply)) ==
         "header { revision: 2 } responses { response_range { header { revision: 2 } kvs { key: \"a\" create_revision: 2 "
         "mod_revision: 2 version: 1 value: \"1\" } count: 1 } }");
 }

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "rpc.pb.h"
+#include "wire/message_text.h"
 
 namespace {
 
@@ -133,7 +134,7 @@ TEST_CASE("json: what a request's fields may look like") {
     CAPTURE(row.json);
     etcdserverpb::RangeRequest request;
     const base::Status status = read(row.json, &request);
-    CHECK((status.ok() ? request.ShortDebugString() : std::string(status.text())) == row.text);
+    CHECK((status.ok() ? wire::message_text(request) : std::string(status.text())) == row.text);
   }
 }
 

@@ -13,8 +13,8 @@ TEST_CASE("method kind: of etcd's methods, only these reads may run twice") {
   const google::protobuf::FileDescriptor& file = *etcdserverpb::RangeRequest::descriptor()->file();
   for (int service = 0; service < file.service_count(); ++service) {
     for (int method = 0; method < file.service(service)->method_count(); ++method) {
-      const std::string& name = file.service(service)->method(method)->name();
-      const MethodKind kind = wire::method_kind("/" + file.service(service)->full_name() + "/" + name);
+      const std::string name(file.service(service)->method(method)->name());
+      const MethodKind kind = wire::method_kind("/" + std::string(file.service(service)->full_name()) + "/" + name);
       if (kind != MethodKind::kRunOnce) repeatable[name] = kind;
     }
   }

@@ -1,5 +1,5 @@
 // benchmark kubernetes: checks the flags, prepares the cluster, runs the measurement and prints the report.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <deque>
