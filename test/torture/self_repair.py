@@ -17,7 +17,6 @@ import sys
 import tempfile
 import time
 from collections import Counter
-from importlib.machinery import SourceFileLoader
 from pathlib import Path
 
 import torture
@@ -26,7 +25,7 @@ from gateway import Gateway, Refused, Unknown, encode, revision_of
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
 import harness  # noqa: E402
 
-damage_files = SourceFileLoader("damage_files", str(harness.TOP / "test/damage/files")).load_module()
+damage_files = harness.load_script(harness.TOP / "test/damage/files")
 
 FLAGS = ["--initial-cluster-state=auto", "--scrub-interval=1s", "--snapshot-count=500", "--snapshot-catchup-entries=100"]
 # Patterns below member/. A round damages one file that matches one of them.

@@ -5,7 +5,8 @@ Black box: the same tests run against real etcd. Which programs are used is told
   ETCD_SERVER         the server instead of $ETCD_BIN/etcd
   ETCD_CTL            the client instead of $ETCD_BIN/etcdctl
   ETCD_TEST_PROGRAMS  folder of the compiled test clients (default build/test)
-  ETCD_TEST_NET_THREADS  --net-threads of each member of ours whose test does not choose it (default: the member's own)
+  ETCD_TEST_NET_THREADS  --net-threads of each member of ours whose test does not choose it (default: see net_threads)
+  FULL_SIZE           if set, tests take the larger of their two sizes
   ETCD_TWIN_OF        in a twin run, where ETCD_BIN is Go etcd's folder: the folder of our programs (twins.py)
   SANITIZER           what a sanitizer build has in it, as `make SAN=...` sets it; else empty
 A wait is a wait for a line of the log, for the end of a process or for bytes on a socket, with a limit; what can only be asked
@@ -16,7 +17,6 @@ import concurrent.futures
 import ctypes
 import fcntl
 import http.client
-import importlib.machinery
 import json
 import os
 import random
@@ -32,9 +32,11 @@ import tempfile
 import threading
 import time
 import unittest
+import zlib
 from pathlib import Path
 
 from harness import twins
+from harness.scripts import load_script
 
 TOP = Path(__file__).resolve().parents[3]
 BIN = Path(os.environ.get("ETCD_BIN", TOP / "build/bin"))
@@ -51,6 +53,18 @@ READY = "ready to serve client requests"
 # For tests that depend on one leader: a member that stalls for less than that time causes no election.
 STEADY_3S = "--election-timeout=3000"
 STEADY_5S = "--election-timeout=5000"
+
+
+def sized(small, full):
+    """The size, count or sample for `make test`, or that for `make test-full-size`. Both must take the same paths."""
+    return full if os.environ.get("FULL_SIZE") else small
+
+
+def net_threads():
+    """A fixed half of the test files have network threads and the others none, on any machine. None for other scripts."""
+    name = Path(sys.argv[0]).name
+    by_name = str(zlib.crc32(name.encode()) % 2 * 2) if name.endswith("_test.py") else None
+    return os.environ.get("ETCD_TEST_NET_THREADS") or by_name
 
 
 def is_ours():
@@ -191,7 +205,7 @@ class Member:
                 f"--initial-cluster={self.name}={self.peer_url}"] + self.net_threads_flag() + self.flags
 
     def net_threads_flag(self):
-        count = os.environ.get("ETCD_TEST_NET_THREADS")
+        count = net_threads()
         ours = is_ours() and os.path.realpath(self.program) == os.path.realpath(BIN / "etcd")
         return [f"--net-threads={count}"] if count and ours and "ETCD_NET_THREADS" not in self.environment else []
 
@@ -484,7 +498,7 @@ def run_server(*flags, environment=None, seconds=START_SECONDS_MAX, cwd=None):
 
 def cases_of(path):
     """The module of the test file test/e2e/`path`, for a test that runs the same cases in another setting."""
-    return importlib.machinery.SourceFileLoader(Path(path).stem, str(TOP / "test/e2e" / path)).load_module()
+    return load_script(TOP / "test/e2e" / path)
 
 
 class Result(unittest.TextTestResult):

@@ -11,6 +11,13 @@ def openssl(*arguments, stdin=""):
         raise AssertionError(f"openssl {arguments}: {done.stderr}")
 
 
+def validity(days):
+    """Options of `openssl x509`; below 0: expired. The releases that have -not_after refuse a negative -days."""
+    if days < 0 and b"-not_after" in subprocess.check_output(["openssl", "x509", "-help"], stderr=subprocess.STDOUT):
+        return "-not_before", "20000101000000Z", "-not_after", "20010101000000Z"
+    return "-days", days
+
+
 P256 = ("ecparam", "-name", "prime256v1", "-genkey", "-noout")
 
 
@@ -28,7 +35,8 @@ class Authority:
         self.key = self.folder / f"{name}.key"
         self.serial = 1000
         openssl("ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", self.key)
-        openssl("req", "-x509", "-new", "-key", self.key, "-days", "30", "-subj", f"/CN={name}", "-out", self.file)
+        openssl("req", "-x509", "-new", "-key", self.key, "-days", "30", "-subj", f"/CN={name}", "-out", self.file,
+                "-addext", "keyUsage=critical,digitalSignature,keyCertSign,cRLSign")  # Python 3.13 requires it.
 
     def intermediate(self, name):
         """An authority that this one signed."""
@@ -45,7 +53,7 @@ class Authority:
 
     def sign(self, name, common_name="", names="", usage="serverAuth,clientAuth", days=30, subject=None, key_usage="",
              algorithm=P256):
-        """The certificate's file and the key's; `days` below 0: it was over before it began. `algorithm`: what openssl is told,
+        """The certificate's file and the key's; `days` below 0: it has expired. `algorithm`: what openssl is told,
         to make the key."""
         key, request, extensions, file = (self.folder / f"{name}.{end}" for end in ("key", "csr", "ext", "crt"))
         if algorithm[0] == "genrsa":
@@ -56,8 +64,8 @@ class Authority:
         given = {"extendedKeyUsage": usage, "keyUsage": key_usage, "subjectAltName": names}
         extensions.write_text("[x]\n" + "".join(f"{name}={value}\n" for name, value in given.items() if value))
         self.serial += 1
-        openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", self.serial, "-days", days,
-                "-extfile", extensions, "-extensions", "x", "-out", file)
+        openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", self.serial,
+                *validity(days), "-extfile", extensions, "-extensions", "x", "-out", file)
         return file, key
 
     def backdate(self, file, key, days_ago, days_left):

@@ -64,8 +64,8 @@ class Twins:
         certificates.openssl("genpkey", "-algorithm", *kind, "-out", key)
         certificates.openssl("req", "-new", "-key", key, "-subj", self.SUBJECT, "-out", request)
         by = ["-CA", authority[0], "-CAkey", authority[1]] if authority else ["-signkey", key]
-        certificates.openssl("x509", "-req", "-in", request, *by, "-set_serial", self.count, "-days", days, f"-{digest}",
-                             "-extfile", settings, "-out", file)
+        certificates.openssl("x509", "-req", "-in", request, *by, "-set_serial", self.count, *certificates.validity(days),
+                             f"-{digest}", "-extfile", settings, "-out", file)
         return file, key
 
     def bundle(self, *authorities):

@@ -8,12 +8,11 @@ import signal
 import subprocess
 import tempfile
 import unittest
-from importlib.machinery import SourceFileLoader
 from pathlib import Path
 
 import harness
 
-qualify = SourceFileLoader("qualify", str(harness.TOP / "test/qualify")).load_module()
+qualify = harness.load_script(harness.TOP / "test/qualify")
 GOOD = "echo 'skipped a.b: needs root'; echo 3 passed, 0 failed, 1 skipped"
 
 

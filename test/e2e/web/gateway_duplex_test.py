@@ -53,7 +53,7 @@ class Http2Stream:
 
     def __init__(self, member, path, headers):
         def wrap(plain):
-            context = ssl.create_default_context()
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
             context.set_alpn_protocols(["h2"])
             return context.wrap_socket(plain)
