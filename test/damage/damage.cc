@@ -31,13 +31,14 @@
 #include "rpc.pb.h"
 #include "sim/harness/sim_loop.h"
 #include "storage/bolt/buckets.h"
+#include "unit/sized.h"
 
 namespace {
 
 using base::Result;
 using base::Status;
 
-constexpr uint64_t kFlipsDefault = 300;
+const uint64_t kFlipsDefault = sized(60, 300);
 constexpr size_t kLongValueBytes = 200;
 constexpr uint64_t kValueFileBytes = 32 << 10;
 constexpr int kPutsSettled = 400, kPutsLate = 40, kKeys = 60;

@@ -189,12 +189,12 @@ class Load(WatchStreams):
     def test_a_crowd_of_watchers_shares_one_stream(self):
         watch = self.watch()
         before = self.rss_mb()
-        request = create(b"crowd")
-        for _ in range(540):  # in batches that fit the server's window
+        request, batches = create(b"crowd"), harness.sized(135, 540)
+        for _ in range(batches):  # in batches that fit the server's window
             watch.send_many([request] * 500)
             self.assertFalse(any([watch.next(60).canceled for _ in range(500)]))
         if not harness.SANITIZED and harness.differs("Uncommitted entries and queues"):
-            self.assertLess(self.rss_mb() - before, 100)
+            self.assertLess(self.rss_mb() - before, 100 * batches / 540)
         self.put(b"other")  # served meanwhile
         watch.close()
 

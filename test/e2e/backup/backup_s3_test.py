@@ -15,6 +15,7 @@ from pathlib import Path
 import harness
 from harness.backup_load import Writers, backup_lag
 from harness.etcdutl import UTL, utl
+from harness.large_store import SMALL_CACHES
 from harness.s3_mock import KEY_ID, SECRET, Bucket
 
 
@@ -30,9 +31,9 @@ class S3(unittest.TestCase):
         self.bucket.__enter__()
         self.addCleanup(self.bucket.__exit__)
 
-    def member(self):
+    def member(self, *flags):
         """A member that backs up to the bucket and has started doing so."""
-        member = harness.Member(f"--backup-url={self.bucket.url}", environment=self.bucket.environment)
+        member = harness.Member(f"--backup-url={self.bucket.url}", *flags, environment=self.bucket.environment)
         self.addCleanup(member.remove)
         member.start()
         harness.wait_until("the backup has begun", lambda: backup_lag(member) == 0)
@@ -131,20 +132,20 @@ class S3(unittest.TestCase):
                                  cluster.leader().hash(revision)[0])
 
     def test_writes_during_an_outage_are_backed_up_without_a_gap(self):
-        member = self.member()
+        member = self.member(*harness.sized([SMALL_CACHES], []))
         self.bucket.failure_mode = "busy"
         member.ctl("put", "a", "1")
         harness.wait_until("the backup lags", lambda: (backup_lag(member) or 0) > 2.5)
         then = datetime.now(timezone.utc)
         # More than the log in memory keeps for the backup.
         done = subprocess.run([harness.BIN / "etcd", "benchmark", f"--endpoints={member.client_url}", "--clients=64", "put",
-                               "--val-size=30000", "--total=10000"], capture_output=True, text=True, check=False)
+                               "--val-size=30000", f"--total={harness.sized(1000, 10000)}"], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
         member.kill()
         member.start()
         member.ctl("put", "a", "2")
         self.bucket.failure_mode = None
-        harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0, seconds=120)  # 300 MB, at low priority
+        harness.wait_until("it is in the backup", lambda: backup_lag(member) == 0, seconds=120)  # at low priority
         self.assertEqual(len({name.rsplit("/", 1)[0] for name in self.bucket.objects}), 1)
         self.assertEqual(self.restored_hash(), member.hash()[0])
         # Write times are known even though the member has restarted since.

@@ -84,7 +84,7 @@ class Embedded(unittest.TestCase):
         host = Host(self, *([*member.command()[1:], *ANY_CLIENT_PORT, f"--net-threads={i}"]
                             for i, member in enumerate(cluster.members)))
         descriptor_counts = []
-        for number in range(int(os.environ.get("ROUNDS", 50))):
+        for number in range(int(os.environ.get("ROUNDS", harness.sized(10, 50)))):
             urls = host.start()
             url = urls[number % 3]
             wait_until("a put", lambda: post(url, "/v3/kv/put", {"key": text(b"key%d" % number)}))

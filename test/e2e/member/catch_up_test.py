@@ -10,6 +10,7 @@ from pathlib import Path
 import harness
 from harness import Cluster, wait_until
 from harness.lagging_member import FLAGS, Writer, compacted_to
+from harness.large_store import SMALL_CACHES
 from harness.splice import splice
 
 
@@ -59,14 +60,14 @@ def leave_behind(cluster, leader, lagging):
 class CatchUp(unittest.TestCase):
     @harness.only_ours("Log kept for followers")
     def test_one_snapshot_although_much_is_written_during_the_transfer(self):
-        cluster = Cluster(*FLAGS, "--max-wals=1")
+        cluster = Cluster(*FLAGS, "--max-wals=1", *harness.sized([SMALL_CACHES], []))
         leader, _, lagging = cluster.members
         gate = SnapshotGate(lagging)
         with cluster:
             leave_behind(cluster, leader, lagging)
             lagging.launch()
             self.assertTrue(gate.holding.wait(harness.START_SECONDS_MAX))
-            for _ in range(230):  # 320 MB: more than a leader keeps in memory for any reason
+            for _ in range(harness.sized(25, 230)):  # 35 or 320 MB: more than a leader keeps in memory for any reason
                 leader.ctl("put", "big", "--command-timeout=60s", stdin="x" * 1_400_000)
             gate.opened.set()
             cluster.wait_for_equal_hashes(120)

@@ -465,8 +465,7 @@ class DifferentResponses(BudgetCase):
         }
 
     def check_rows(self, rows, sample):
-        """CI runs only the rows in `sample`."""
-        for name in sample if os.environ.get("CI") else rows:
+        for name in harness.sized(sample, rows):
             with self.bounded(f"different: {name}", BUDGET + 4 * MB) as check, contextlib.ExitStack() as stack:
                 for i in range(1, self.COUNT):
                     stack.enter_context(contextlib.closing(rows[name](i)))
@@ -506,7 +505,7 @@ class DifferentResponses(BudgetCase):
         self.member = cluster.followers()[0]
         self.url, self.processes = self.member.client_url, [self.member.process]
         self.fill()
-        if not os.environ.get("CI"):
+        if harness.sized(False, True):  # Only rows outside of the sample need them.
             self.fill_leases()
         for command in "user add root:secret", "user grant-role root root", "auth enable":
             self.member.ctl(*command.split())

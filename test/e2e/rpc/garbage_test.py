@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Whatever bytes come to any port, the member goes on: noise, requests and frames that are nearly right, streams of other
-members that turn into something else. The bytes are drawn from SEED (default 1); GARBAGE_ROUNDS (default 150) says how many
+members that turn into something else. The bytes are drawn from SEED (default 1); GARBAGE_ROUNDS says how many
 connections each kind gets."""
 
 import json
@@ -35,7 +35,7 @@ from harness.raw_grpc import (
 )
 
 SEED = int(os.environ.get("SEED", 1))
-ROUNDS = int(os.environ.get("GARBAGE_ROUNDS", 150))
+ROUNDS = int(os.environ.get("GARBAGE_ROUNDS", harness.sized(40, 150)))
 READ_SECONDS = 0.2  # what comes back is only looked at so that nothing blocks
 METHODS = ["/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn",
            "/etcdserverpb.KV/Compact", "/etcdserverpb.KV/RangeStream", "/etcdserverpb.Watch/Watch",

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """kill -9 at random moments under load: nothing acknowledged is lost, no revision goes back, the hash survives the replay.
 
-KILLS=500 makes it long (default 30), SEED=n repeats one. What is checked after each restart is in crash_client.cc.
+KILLS=500 makes it long, SEED=n repeats one. What is checked after each restart is in crash_client.cc.
 """
 
 import os
@@ -12,7 +12,7 @@ import unittest
 
 import harness
 
-KILLS = int(os.environ.get("KILLS", "30"))
+KILLS = int(os.environ.get("KILLS", harness.sized(6, 30)))
 SEED = int(os.environ.get("SEED", "0")) or random.SystemRandom().randrange(1, 1 << 31)
 WORKERS = 64
 ACKS_BEFORE_KILL_MAX = 3000

@@ -14,6 +14,7 @@
 #include "ctl/commands/contender.h"
 #include "sim/checks/checkers.h"
 #include "sim/harness/seeds.h"
+#include "unit/sized.h"
 
 namespace sim {
 namespace {
@@ -262,7 +263,7 @@ TEST_CASE("programs: clients, proxies, locks and the mirror keep their guarantee
 }
 
 TEST_CASE("programs: reads through leasing proxies are linearizable") {
-  run_seeds(3, [](uint64_t seed) {
+  run_seeds(sized(2, 3), [](uint64_t seed) {
     ProgramPlan plan = plan_with_all_faults(seed);
     plan.workload.has_leasing = true;
     if (seed % 2 == 1) {

@@ -12,6 +12,7 @@
 #include "sim/harness/clients.h"
 #include "sim/harness/cluster.h"
 #include "sim/harness/three.h"
+#include "unit/sized.h"
 
 namespace {
 
@@ -104,7 +105,7 @@ TEST_CASE("slow disk: a linearizable read waits for no write, alone, at the lead
 // A committed entry is applied before the local WAL has it. If it reached the engine first, the member could not restart.
 TEST_CASE("slow disk: a member that loses power during a write recovers all acknowledged writes") {
   base::log::set_level(base::log::Level::kPanic);
-  for (uint64_t seed = 1; seed <= 10; ++seed) {
+  for (uint64_t seed = 1; seed <= sized(3, 10); ++seed) {
     CAPTURE(seed);
     sim::Cluster cluster(seed, 3);
     cluster.start_all();

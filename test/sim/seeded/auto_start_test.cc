@@ -10,6 +10,7 @@
 #include "sim/harness/auto_start_hosts.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/seeds.h"
+#include "unit/sized.h"
 
 namespace sim {
 namespace {
@@ -516,7 +517,7 @@ constexpr std::array<Scenario, 20> kScenarios = {{{"founding under faults", foun
 
 TEST_CASE("cluster: every automatic start ends in one cluster with all writes, or in members that wait") {
   (void)foreign_backup();
-  for (const uint64_t seed : chosen_seeds(kAutoStartSeeds)) {
+  for (const uint64_t seed : chosen_seeds(sized(kScenarios.size(), kAutoStartSeeds))) {
     const Scenario& scenario = kScenarios[seed % kScenarios.size()];
     base::Rng rng(seed);
     const size_t founders = scenario.founders != 0 ? scenario.founders : rng.one_in(4) ? 5 : 3;

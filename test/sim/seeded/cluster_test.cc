@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "sim/harness/probe.h"
 #include "sim/harness/run.h"
+#include "unit/sized.h"
 
 namespace {
 
@@ -51,7 +52,7 @@ TEST_CASE("cluster: every promise is kept, whatever happens to members, disks an
   base::log::set_level(base::log::Level::kPanic);
   const uint64_t one = number("SEED", 0);
   const uint64_t first = one != 0 ? one : number("FROM", 1);
-  const uint64_t count = one != 0 ? 1 : number("SEEDS", kSeedsOfACheck);
+  const uint64_t count = one != 0 ? 1 : number("SEEDS", sized(12, kSeedsOfACheck));
   if (one != 0 && std::getenv("LOG") != nullptr) base::log::set_level(base::log::Level::kInfo);
   sim::Verdict total;
   const auto began = std::chrono::steady_clock::now();

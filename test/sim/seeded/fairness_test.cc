@@ -6,6 +6,7 @@
 #include "member/admission/admission.h"
 #include "member/errors.h"
 #include "sim/harness/three.h"
+#include "unit/sized.h"
 
 namespace {
 
@@ -141,7 +142,7 @@ void run_flood(uint64_t seed) {
 }  // namespace
 
 TEST_CASE("fairness: no client starves and queues stay bounded, under a flood and across a leader change") {
-  for (uint64_t seed = 1; seed <= 5; ++seed) {
+  for (uint64_t seed = 1; seed <= sized(1, 5); ++seed) {
     CAPTURE(seed);
     run_flood(seed);
   }

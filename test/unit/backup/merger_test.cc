@@ -5,6 +5,7 @@
 
 #include "backup/check.h"
 #include "test_backup.h"
+#include "unit/sized.h"
 
 using base::Index;
 
@@ -61,11 +62,11 @@ TEST_CASE("merger: a merged timeline is intact and can be continued") {
   CHECK(report.files == 1 + 5);
 }
 
-TEST_CASE("merger: one chunk a second for 40 days leaves a bounded number of files") {
+TEST_CASE("merger: one chunk a second for many days leaves a bounded number of files") {
   std::vector<ArchiveFile> timeline;
   size_t most = 0;
-  constexpr size_t kDays = 40;  // then only files of the highest level are added, one in three days
-  for (size_t i = 0; i < kDays * 86'400; ++i) {
+  const size_t days = sized(4, 40);  // then only files of the highest level are added, one in three days
+  for (size_t i = 0; i < days * 86'400; ++i) {
     timeline.push_back(chunks(1, 0, 300)[0]);
     while (const auto next = next_to_merge(timeline)) {
       ArchiveFile merged = timeline[next->first];
@@ -77,7 +78,7 @@ TEST_CASE("merger: one chunk a second for 40 days leaves a bounded number of fil
     }
     most = std::max(most, timeline.size());
   }
-  CHECK(most < 3 * kMergedFiles + kDays);
+  CHECK(most < 3 * kMergedFiles + days);
 }
 
 TEST_CASE("merger: damage is reported once and not touched") {

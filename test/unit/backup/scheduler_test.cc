@@ -9,6 +9,7 @@
 #include "backup/prune.h"
 #include "sim_cluster.h"
 #include "temporary_folder.h"
+#include "unit/sized.h"
 
 using namespace std::chrono_literals;
 
@@ -139,7 +140,7 @@ TEST_CASE("scheduler: two minutes after sabotage, the backup is restorable or th
   const char* chosen = std::getenv("SEED");
   const uint64_t first = chosen != nullptr ? std::strtoull(chosen, nullptr, 10) : 1;
   const std::vector<Sabotage> all = sabotages();
-  for (uint64_t seed = first; seed < first + (chosen != nullptr ? 1 : 3 * all.size()); ++seed) {
+  for (uint64_t seed = first; seed < first + (chosen != nullptr ? 1 : sized(1, 3) * all.size()); ++seed) {
     base::Rng rng(seed);
     const Sabotage& sabotage = all[seed % all.size()];
     const bool is_idle = rng.one_in(3), changes_leader = rng.one_in(2), leader_has_flag = !rng.one_in(4);

@@ -30,6 +30,7 @@
 #include "storage/memory_engine.h"
 #include "storage/salvage/overlay_engine.h"
 #include "unit/quiet_log.h"
+#include "unit/sized.h"
 #include "unit/storage/wait_for_merges.h"
 #include "wire/codec.h"
 
@@ -67,11 +68,11 @@ LevelDbOptions small() {
 // SEEDS=20000 for a long look.
 uint64_t seeds(uint64_t otherwise) {
   const char* text = std::getenv("SEEDS");
-  return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
+  return text == nullptr ? sized(otherwise / 8, otherwise) : std::strtoull(text, nullptr, 10);
 }
 
-// A run that SEEDS has shortened checks the data, but cannot be expected to reach every kind of outcome.
-bool has_few_seeds() { return seeds(UINT64_MAX) < 1000; }
+// A short run checks the data, but cannot be expected to reach every kind of outcome.
+bool has_few_seeds() { return seeds(1000) < 1000; }
 
 std::unique_ptr<LevelDbEngine> open(io::Disk& disk, const LevelDbOptions& options = small()) {
   auto engine = LevelDbEngine::open(disk, kDir, options);
