@@ -9,7 +9,8 @@
 #   FAILPOINTS=1   with etcd's failpoints (build/failpoints)
 #   CLANG=1        clang++-19 instead of g++ (build/clang)
 #   CROSS=triplet  for another machine, such as aarch64-linux-gnu, with its libraries below SYSROOT=dir; see make arm64
-#   WERROR=1       a warning is an error; the default when CI is set
+#   WERROR=1       a warning is an error, as in .ci/run
+#   CXX=compiler   also CPPFLAGS, CXXFLAGS, LDFLAGS, PROTOC, PKG_CONFIG and PKG_CONFIG_PATH, from the environment too
 #   OUT=dir        where the results go
 #   V=1            print the commands
 
@@ -17,7 +18,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -ec
 .DEFAULT_GOAL := all
 .SECONDARY:
-MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),-j$(shell nproc))
+MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),-j$(shell packaging/jobs))
 VERSION := 3.7.5
 # etcd's version and the number of our own release: the version of the Debian package and the tag of the image.
 PACKAGE_VERSION := $(VERSION)-$(shell sed -n 's/.* kRelease = \([0-9]*\);/\1/p' src/cluster/version.h)
@@ -25,10 +26,17 @@ PACKAGE_VERSION := $(VERSION)-$(shell sed -n 's/.* kRelease = \([0-9]*\);/\1/p' 
 # --- compiler and flags ---
 KIND := $(if $(DEV),/dev)$(if $(COVERAGE),/coverage)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))
 OUT ?= build$(KIND)$(if $(FAILPOINTS),/failpoints)$(if $(CLANG),/clang)
-USE_CLANG := $(CLANG)$(DEV)
-CXX := $(if $(USE_CLANG),clang++-19,$(CROSS:%=%-)g++)
-CC := $(if $(USE_CLANG),clang-19,$(CROSS:%=%-)gcc)
-MACHINE := $(or $(CROSS),$(shell cc -print-multiarch 2>/dev/null))
+ifneq ($(CLANG)$(DEV),)
+CXX := clang++-19
+else ifneq ($(CROSS),)
+CXX := $(CROSS)-g++
+CPPFLAGS += --sysroot=$(SYSROOT)
+export PKG_CONFIG_SYSROOT_DIR := $(SYSROOT)
+export PKG_CONFIG_LIBDIR := $(SYSROOT)/usr/lib/$(CROSS)/pkgconfig:$(SYSROOT)/usr/share/pkgconfig
+endif
+PROTOC ?= protoc
+USE_CLANG := $(findstring clang,$(CXX) $(shell $(CXX) --version 2>/dev/null))
+MACHINE := $(shell $(CXX) -dumpmachine 2>/dev/null)
 CCACHE := $(shell command -v ccache)
 export CCACHE_SLOPPINESS = pch_defines,time_macros
 export CCACHE_PCH_EXTSUM = true
@@ -36,7 +44,6 @@ export CCACHE_NOHASHDIR = true
 export CCACHE_DEPEND = true
 
 OPT ?= $(if $(DEV),-O0,$(if $(SAN),-O1,-O2))
-WERROR ?= $(CI)
 WARN := -Wall -Wextra -Wshadow -Wno-missing-field-initializers $(if $(WERROR),-Werror)
 # False alarms. g++ 12: two in coroutines, one for any file of a unity group. clang: std::stable_sort of libstdc++ 12.
 WARN += $(if $(USE_CLANG),-Wno-deprecated-declarations,-Wno-mismatched-new-delete -Wno-dangling-pointer -Wno-subobject-linkage)
@@ -52,15 +59,18 @@ HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_A
 INSTRUMENT := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all) \
   $(if $(COVERAGE),-fprofile-instr-generate -fcoverage-mapping -Xclang -mllvm -Xclang -runtime-counter-relocation)
 # packaging/asio_library.cc compiles Asio. Version 1.22 does not detect clang's C++20 coroutines by itself.
-DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -DSPDLOG_COMPILED_LIB -DSPDLOG_FMT_EXTERNAL \
+# fmt is used as headers, because Debian 12 has no archive of it for the static programs.
+DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -DFMT_HEADER_ONLY \
   -D_FILE_OFFSET_BITS=64 $(if $(USE_CLANG),-DASIO_HAS_CO_AWAIT) $(if $(SAN),-DETCD_DVERIFY) \
   $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen
-CFLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -isystem /usr/share/include
+CODE_FLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT)
 # g++ collects its garbage only beyond 1 GB, which saves 4 % of its time.
 GC := $(if $(USE_CLANG),,--param=ggc-min-heapsize=1000000)
 # Without -fvisibility-inlines-hidden, LevelDB and protobuf would call our cold copies of std::string's functions.
-CXXFLAGS = -std=c++20 -fvisibility-inlines-hidden $(GC) $(CFLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(DEFINES) -Isrc -I$(GEN)
+ALL_CXXFLAGS = -fvisibility-inlines-hidden $(GC) $(CODE_FLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(CXXFLAGS) $(SOURCE_FLAGS)
+# What any tool needs to read the sources. They come last, because some environments put an older -std into CXXFLAGS.
+SOURCE_FLAGS = -std=c++20 $(DEFINES) -Isrc -I$(GEN) $(CPPFLAGS) $(LIBRARY_CFLAGS)
 # An object is hot or cold. Cold code gets -Og, which takes 40 % less time to compile than -O2. Whatever is installed, packed or
 # measured has no cold code: with SHIP, the same groups become other objects, which differ from hot ones only in pch.h.
 SHIPPING := install install-library deb deb-package dist dist-tarball release test-release test-guest \
@@ -73,14 +83,17 @@ LEVEL := hot
 COLD_LEVEL := $(if $(DEV)$(SAN),hot,cold)
 FLAGS_cold := -Og -DETCD_COLD
 FLAGS_ship := -DETCD_COLD
-LDFLAGS := $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack $(if $(DEV),-fuse-ld=mold)
+ALL_LDFLAGS = $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -pthread -pie -Wl,-z,relro,-z,now,-z,noexecstack,--as-needed \
+  $(if $(DEV),-fuse-ld=mold) $(CXXFLAGS) $(LDFLAGS)
 
-# Debian 12 ships llhttp as sources, Debian 13 as a library. Later releases of Abseil merge some of these libraries.
-LLHTTP_SRC := $(wildcard /usr/share/llhttp)
-ABSL := $(foreach name,raw_hash_set hash city low_level_hash throw_delegate strings raw_logging_internal time time_zone, \
-  $(if $(wildcard $(SYSROOT)/usr/lib/$(MACHINE)/libabsl_$(name).*),-labsl_$(name)))
-LDLIBS := $(if $(SAN),,-lmimalloc) -lleveldb -lsnappy -lnghttp2 $(if $(LLHTTP_SRC),,-lllhttp) \
-  -lprotobuf -lspdlog -lfmt -lyaml -lcares -ledit -lssl -lcrypto -lcrypt -lz -ldeflate -lpugixml $(ABSL)
+# The libraries of packaging/dependencies.txt. Before make 4.4, $(shell) does not see variables from the command line.
+quoted = '$(subst ','\'',$(1))'
+DEPS_VARIABLES := CXX CPPFLAGS CXXFLAGS PROTOC PKG_CONFIG PKG_CONFIG_PATH PKG_CONFIG_LIBDIR PKG_CONFIG_SYSROOT_DIR
+DEPS := $(strip $(foreach name,$(DEPS_VARIABLES),$(if $($(name)),$(name)=$(call quoted,$($(name)))))) packaging/deps
+# pkg-config takes a second for Abseil, so it is asked once, and only if something is built.
+LIBRARY_CFLAGS = $(eval LIBRARY_CFLAGS := $(if $(COUNTING),,$(shell $(DEPS) cflags)))$(LIBRARY_CFLAGS)
+LIBRARY_LIBS = $(eval LIBRARY_LIBS := $(if $(COUNTING),,$(filter-out -lmimalloc,$(shell $(DEPS) libs))))$(LIBRARY_LIBS)
+ALL_LDLIBS = $(if $(SAN),,-lmimalloc) $(LIBRARY_LIBS) $(LDLIBS)
 
 Q := $(if $(V),,@)
 # Starts each recipe: prints one short line and makes the target's folder.
@@ -104,25 +117,29 @@ HOT := src/cli/benchmark/% src/cli/utl/snapshot_status_command.cc src/lifecycle/
 NAMES := $(shell sed -n 's/^ *{"\([a-z]*\)", *"[^"]*", *[a-z_:]*_main}.*/\1/p' src/main.cc | grep -v '^etcd$$')
 
 .PHONY: all help run cluster clean FORCE
-all: $(OUT)/bin/etcd  ## build the programs into build/bin
+all: $(OUT)/bin/etcd $(OUT)/compile_commands.json  ## build the programs into build/bin
 run: deps  ## install dependencies, build, and run a member on the default ports with its data in ./default.etcd
 	@$(MAKE) --no-print-directory all
-	@exec $(OUT)/bin/etcd $(ARGS)
-cluster: deps  ## the same for the three members of the Procfile: clients at 127.0.0.1:2379, 22379, 32379
+	@exec packaging/run $(OUT)/bin/etcd $(ARGS)
+cluster: deps  ## like run, for the three members of the Procfile: clients at 127.0.0.1:2379, 22379, 32379
 	@$(MAKE) --no-print-directory all
 	@trap 'kill $$(jobs -p) 2>/dev/null; wait' EXIT; trap exit INT TERM; \
 	  while IFS=: read -r name line; do sh -c "exec$$line" & done < <(grep -v '^#' Procfile); wait
 clean:  ## remove build/
 	rm -rf build
+COMMON_TARGETS := run test all cluster check install deb dist release clean
+targets = sed -n 's/^\($(1)\):.*  \#\# \(.*\)/  \1\t\2/p' Makefile */rules.mk | expand -t 20
 help:  ## list the targets
-	@printf 'usage: make [TARGET] [VARIABLE=value]...\n\nvariables\n'
-	@sed -n 's/^#   \([A-Z]*=\)/  \1/p' Makefile */rules.mk
-	@printf '\ntargets\n'
-	@sed -n 's/^\([a-z][a-z0-9-]*\):.*  ## \(.*\)/  \1\t\2/p' Makefile */rules.mk | expand -t 20
+	@printf 'usage: make [TARGET] [VARIABLE=value]...\n\ncommon targets\n'
+	@$(foreach name,$(COMMON_TARGETS),$(call targets,$(name));)
+	@printf '\nvariables\n'
+	@sed -n 's/^#   \([A-Z_]*=\)/  \1/p' Makefile */rules.mk
+	@printf '\nother targets\n'
+	@$(call targets,[a-z][a-z0-9-]*) | grep -v $(COMMON_TARGETS:%=-e '^  % ')
 
 define link
 $(call begin,LINK,$@)
-$(Q)$(CXX) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LDLIBS)
+$(Q)$(CXX) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(ALL_LDLIBS)
 endef
 
 # --- objects and libraries ---
@@ -146,6 +163,12 @@ $(OUT)/unity/%.cc: $(if $(COUNTING),,FORCE)
 LINKED_AS := $(OUT)/linked-as
 $(LINKED_AS): $(if $(COUNTING),,FORCE)
 	$(call update,echo SHIP=$(if $(filter -ship,$(COLD_SUFFIX)),1))
+# Another compiler, other flags or other versions of the libraries are checked first, and rebuild everything.
+TOOLCHAIN := $(OUT)/toolchain-checked
+$(OUT)/toolchain: $(if $(COUNTING),,FORCE)
+	$(call update,echo $(call quoted,$(CXX) $(CPPFLAGS) $(CXXFLAGS) $(LDFLAGS)); $(DEPS) versions 2>/dev/null || true)
+$(TOOLCHAIN): $(OUT)/toolchain
+	@$(DEPS) check && cp $< $@
 $(OUT)/obj/unity/%-cold.o: private LEVEL := $(COLD_LEVEL)
 $(OUT)/obj/unity/%-ship.o: private LEVEL := ship
 
@@ -154,7 +177,6 @@ PB_CC := $(PROTOS:proto/%.proto=$(GEN)/%.pb.cc)
 OBJECTS_wire := $(PB_CC:$(GEN)/%.cc=$(OUT)/obj/gen/%.o)
 # Every unit refers to Asio, through the precompiled header.
 OBJECTS_base := $(OUT)/obj/packaging/asio_library.o
-OBJECTS_http1 := $(if $(LLHTTP_SRC),$(patsubst %,$(OUT)/obj/llhttp/%.o,api http llhttp))
 LEFT_OUT := $(if $(FAILPOINTS),,$(call objects,src/base/failpoint))
 $(foreach m,$(MODULES),$(eval OBJECTS_$(m) += $(filter-out $(LEFT_OUT),$(call objects,src/$(m)))))
 $(foreach m,$(MODULES),$(eval $(OUT)/lib/lib$(m).a: $(OBJECTS_$(m))))
@@ -177,17 +199,17 @@ PCH_USE = $(if $(USE_CLANG),-include-pch $(call pch_of,$(LEVEL)),-include $(base
 $(call pch_of,cold): private LEVEL := cold
 $(call pch_of,ship): private LEVEL := ship
 $(filter %-ship.o,$(OBJECTS)): $(call pch_of,ship)
-$(PCH) $(call pch_of,ship): packaging/pch.h $(GEN)/rpc.pb.h
+$(PCH) $(call pch_of,ship): packaging/pch.h $(GEN)/rpc.pb.h $(TOOLCHAIN)
 	$(call begin,PCH,$@)
 	$(Q)cp $< $(@D)/pch.h
-	$(Q)$(CXX) $(CXXFLAGS) $(if $(USE_CLANG),-fpch-instantiate-templates -Xclang -fno-pch-timestamp) -x c++-header -o $@ $<
+	$(Q)$(CXX) $(ALL_CXXFLAGS) $(if $(USE_CLANG),-fpch-instantiate-templates -Xclang -fno-pch-timestamp) -x c++-header -o $@ $<
 	$(Q)cat $^ | sha256sum > $@.sum
 
 define compile
 $(call begin,CXX,$*)
-$(Q)$(CCACHE) $(CXX) $(CXXFLAGS) $(PCH_USE) -MMD -MP -c -o $@ $<
+$(Q)$(CCACHE) $(CXX) $(ALL_CXXFLAGS) $(PCH_USE) -MMD -MP -c -o $@ $<
 endef
-$(OUT)/obj/unity/%.o: private CXXFLAGS += -I.
+$(OUT)/obj/unity/%.o: private SOURCE_FLAGS += -I.
 $(OUT)/obj/unity/%.o: $(OUT)/unity/%.cc $(PCH) | generated
 	$(compile)
 $(OUT)/obj/gen/%.o: private WARN := -w  # protoc's code, not ours
@@ -195,22 +217,25 @@ $(OUT)/obj/gen/%.o: $(GEN)/%.cc $(PCH) | generated
 	$(compile)
 $(OUT)/obj/%.o: %.cc $(PCH) | generated
 	$(compile)
-$(OUT)/obj/llhttp/%.o: $(LLHTTP_SRC)/%.c
-	$(call begin,CC,$<)
-	$(Q)$(CCACHE) $(CC) $(CFLAGS) -I/usr/share/include/llhttp -c -o $@ $<
 
 # --- generated sources ---
 PAGE_TEXTS := $(patsubst src/web/page/%,$(GEN)/page/%.inc,$(wildcard src/web/page/*))
 .PHONY: generated
 generated: $(PB_CC) $(PAGE_TEXTS)
 
+# For clangd and `make lint`. clangd finds it in build/. Both skip the generated headers as system headers.
+$(OUT)/compile_commands.json: $(TOOLCHAIN) Makefile $(call sources,src test) | generated
+	@packaging/compile_commands $(CXX) $(SOURCE_FLAGS) -Itest -isystem $(GEN) -DASIO_HAS_CO_AWAIT > $@
+
 # Only files whose text changed are replaced, so that one changed message does not rebuild everything.
 # The dry run that counts the steps cannot see that, so it ignores the stamp's time unless a schema is newer.
 NEWER_PROTOS = $(shell find $(PROTOS) -newer $(GEN)/protoc.stamp 2>&1)
 $(PB_CC) $(PB_CC:.cc=.h): $(if $(COUNTING),$(if $(NEWER_PROTOS),,|)) $(GEN)/protoc.stamp ;
-$(GEN)/protoc.stamp: $(PROTOS)
+$(GEN)/protoc-version: $(if $(COUNTING),,FORCE) | $(TOOLCHAIN)
+	$(call update,$(PROTOC) --version)
+$(GEN)/protoc.stamp: $(PROTOS) $(GEN)/protoc-version
 	$(call begin,PROTO,$(GEN))
-	$(Q)new=$$(mktemp -d); protoc -Iproto --cpp_out=$$new $(PROTOS); \
+	$(Q)new=$$(mktemp -d); $(PROTOC) -Iproto --cpp_out=$$new $(PROTOS); \
 	  for file in $$new/*; do cmp -s $$file $(GEN)/$${file##*/} || cp $$file $(GEN)/; done; rm -r $$new; touch $@
 
 # The console's files, as string literals.

@@ -1,62 +1,38 @@
 # Dependencies, installation and packages. Included by the Makefile.
 
 # --- dependencies ---
-# Nothing else in the tree installs anything. A | separates the names that a package has in different Debian releases.
-LLHTTP_DEV := $(if $(LLHTTP_SRC),node-llhttp,$(if $(wildcard /usr/include/llhttp.h),libllhttp-dev,libllhttp-dev|node-llhttp))
-DEPS_LIBRARIES := libprotobuf-dev libasio-dev libssl-dev libnghttp2-dev libmimalloc-dev libleveldb-dev libsnappy-dev \
-  libabsl-dev libcli11-dev nlohmann-json3-dev libyaml-dev libspdlog-dev libc-ares-dev libcrypt-dev libedit-dev zlib1g-dev \
-  libdeflate-dev libpugixml-dev
-DEPS_BUILD := ca-certificates g++ protobuf-compiler $(DEPS_LIBRARIES) $(LLHTTP_DEV) libgoogle-perftools4t64|libgoogle-perftools4
-DEPS_STATIC := $(DEPS_BUILD) dpkg-dev
-DEPS_TEST := $(DEPS_STATIC) doctest-dev python3 git procps openssl curl clang-format-19 shellcheck flake8 mypy pkgconf
-DEPS_BENCH := $(DEPS_TEST) nghttp2-client valgrind strace libfuse3-dev e2fsprogs
-DEPS_CLANG := $(DEPS_TEST) clang-19 libclang-rt-19-dev llvm-19 mold clang-tidy-22
-DEPS_CHART := $(DEPS_TEST) python3-yaml iproute2 skopeo umoci
-DEPS_BROWSER := $(DEPS_TEST) chromium chromium-driver python3-selenium libnss3-tools fonts-dejavu-core
-DEPS_ARM64 := $(DEPS_TEST) g++-aarch64-linux-gnu qemu-user
-DEPS_GUEST := $(DEPS_TEST) qemu-system-x86 kmod e2fsprogs xfsprogs
-DEPS_INTEROP := $(DEPS_TEST) python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container \
-  iproute2 python3-hpack
-
-# $(call install,PACKAGES) installs the missing ones. Of alternative names it takes the first that apt knows, or else the last.
-# The package lists are updated only if the first attempt fails.
-install = @is_there() { [ "$$(dpkg-query -W -f '$${db:Status-Status}' "$$1" 2>/dev/null)" = installed ]; }; \
-  has() { for one in $${1//|/ }; do is_there $$one && return; done; return 1; }; \
-  missing=$$(for p in $(foreach package,$(1),'$(package)'); do has "$$p" || echo "$$p"; done); \
-  [ -z "$$missing" ] && exit 0; \
-  names() { for all in $$missing; do for p in $${all//|/ }; do [ -n "$$(apt-cache madison $$p 2>/dev/null)" ] && break; done; \
-    echo $$p; done; }; \
-  root=; [ "$$(id -u)" = 0 ] || root=sudo; \
-  get="$$root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends"; \
-  echo "  DEPS  installing:" $$missing; \
-  $$get $$(names) || { $$root apt-get update && $$get $$(names); }
-
-.PHONY: deps deps-static deps-test deps-bench deps-clang deps-fuzz deps-chart deps-browser deps-model deps-arm64 deps-guest deps-interop
-deps:  ## install what the build needs and is missing (Debian packages; sudo only if needed)
-	$(call install,$(DEPS_BUILD))
-deps-static:  ## ... and what the static programs need, with the source of Debian's mimalloc in build/mimalloc
-	$(call install,$(DEPS_STATIC))
-	@packaging/source libmimalloc-dev $(MIMALLOC)
+# packaging/dependencies.txt has what the build and `make test` need. The other targets need Debian, and these packages.
+.PHONY: deps deps-static deps-test deps-bench deps-lint deps-clang deps-fuzz deps-chart deps-browser deps-model deps-arm64
+.PHONY: deps-guest deps-interop deps-builds
+deps:  ## check what the build needs, and install what is missing with apt (sudo only if needed)
+	@$(DEPS) install build
 deps-test:  ## ... and what the tests need
-	$(call install,$(DEPS_TEST))
+	@$(DEPS) install test
+deps-static: deps  ## ... and what the static programs need, with the source of Debian's mimalloc in build/mimalloc
+	@$(DEPS) apt ca-certificates dpkg-dev libzstd-dev
 	@packaging/source libmimalloc-dev $(MIMALLOC)
-deps-bench:  ## ... and what the benchmarks need
-	$(call install,$(DEPS_BENCH))
-deps-clang:  ## ... and what DEV=1, lint, sanitize and fuzz need
-	$(call install,$(DEPS_CLANG))
+deps-bench: deps-test  ## ... and what the benchmarks need
+	@$(DEPS) apt nghttp2-client valgrind strace libfuse3-dev e2fsprogs procps
+deps-lint: deps-test  ## ... and what lint needs
+	@$(DEPS) apt clang-format-19 clang-tidy-22 shellcheck flake8 mypy
+deps-clang: deps-test  ## ... and what DEV=1, sanitize and fuzz need
+	@$(DEPS) apt clang-19 libclang-rt-19-dev llvm-19 mold
 deps-fuzz: deps-clang
-deps-chart:  ## ... and what test-chart needs (Helm, promtool, Compose and Kubernetes are not installed)
-	$(call install,$(DEPS_CHART))
-deps-browser:  ## ... and what test-browser needs
-	$(call install,$(DEPS_BROWSER))
+deps-chart: deps-test  ## ... and what test-chart needs (Helm, promtool, Compose and Kubernetes are not installed)
+	@$(DEPS) apt python3-yaml iproute2 skopeo umoci procps
+deps-browser: deps-test  ## ... and what test-browser needs
+	@$(DEPS) apt chromium chromium-driver python3-selenium libnss3-tools fonts-dejavu-core
 deps-model:  ## ... and what model needs
-	$(call install,gcc libc6-dev spin)
-deps-arm64:  ## ... and what arm64 needs
-	$(call install,$(DEPS_ARM64))
-deps-guest:  ## ... and what test-guest needs
-	$(call install,$(DEPS_GUEST))
-deps-interop:  ## ... and what interop needs (Go itself is not installed)
-	$(call install,$(DEPS_INTEROP))
+	@$(DEPS) apt gcc libc6-dev spin
+deps-arm64: deps-test  ## ... and what arm64 needs
+	@$(DEPS) apt g++-aarch64-linux-gnu qemu-user
+deps-guest: deps-test  ## ... and what test-guest needs
+	@$(DEPS) apt qemu-system-x86 kmod e2fsprogs xfsprogs
+deps-interop: deps-test  ## ... and what interop needs (Go itself is not installed)
+	@$(DEPS) apt python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container iproute2 \
+	  python3-hpack procps
+deps-builds:  ## ... and what test-builds needs (micromamba is not installed)
+	@$(DEPS) apt python3 git debootstrap buildah
 
 # --- installation ---
 PREFIX ?= /usr/local
@@ -115,7 +91,7 @@ install-library: $(LIBRARY)  ## install the header, static library and pkg-confi
 	install -m 644 src/lifecycle/server.h $(INCLUDEDIR)/
 	install -m 644 $(LIBRARY) $(LIBDIR)/
 	sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@VERSION@|$(VERSION)|' \
-	  -e 's|@LIBS@|$(strip $(INSTRUMENT) $(filter-out -lmimalloc,$(LDLIBS))) -pthread|' packaging/etcd.pc > $(LIBDIR)/pkgconfig/etcd.pc
+	  -e 's|@LIBS@|$(strip $(INSTRUMENT) $(LIBRARY_LIBS)) -pthread|' packaging/etcd.pc > $(LIBDIR)/pkgconfig/etcd.pc
 	chmod 644 $(LIBDIR)/pkgconfig/etcd.pc
 
 # --- the static programs ---
@@ -126,19 +102,22 @@ $(MIMALLOC)/unpacked:
 	$(Q)packaging/source libmimalloc-dev $(@D)
 $(OUT)/obj/mimalloc.o: $(MIMALLOC)/unpacked
 	$(call begin,CC,mimalloc)
-	$(Q)$(CC) $(CFLAGS) -O2 -w -DNDEBUG -DMI_MALLOC_OVERRIDE -fno-builtin-malloc -ftls-model=initial-exec -I$(MIMALLOC)/include \
+	$(Q)$(CC) $(CODE_FLAGS) $(CFLAGS) -O2 -w -DNDEBUG -DMI_MALLOC_OVERRIDE -fno-builtin-malloc -ftls-model=initial-exec -I$(MIMALLOC)/include \
 	  -c -o $@.tmp $(MIMALLOC)/src/static.c
 	$(Q)objcopy $(WEAKEN_NEW) $@.tmp $@ && rm $@.tmp
 
 # The linker warns of each function that could load a library. packaging/static_libs.cc keeps them from doing so.
-STATIC_LDLIBS := $(filter-out -lmimalloc -lspdlog -lfmt $(ABSL),$(LDLIBS)) -ltinfo -lbsd -lmd
+# The pkg-config file of Debian's libedit leaves out libmd. packaging/sbom reads the list of the linker's inputs.
+STATIC_LDLIBS = $(filter-out -lmimalloc,$(shell $(DEPS) libs --static)) -lmd
 $(STATIC): $(PROGRAM) $(OUT)/obj/packaging/static_libs.o $(OUT)/obj/mimalloc.o $(LINKED_AS)
 	$(call begin,LINK,$@)
 	$(Q)said=$$($(CXX) -static-pie -pthread -Wl,--build-id=none,--wrap=dlopen,-z,relro,-z,now,-z,noexecstack -o $@ \
-	  $(filter %.o,$^) -Wl,--start-group /usr/lib/$(MACHINE)/libabsl_*.a -Wl,--end-group $(STATIC_LDLIBS) 2>&1) || \
+	  $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(STATIC_LDLIBS) -Wl,--end-group,-t,-t 2>&1 > $(OUT)/static/inputs) || \
 	  { echo "$$said" >&2; exit 1; }
 	$(Q)for name in $(NAMES); do ln -sfn etcd $(@D)/$$name; done
 
+# The time of all packed files. A tree that is no git checkout has the time of its commit as the time of its files.
+SOURCE_DATE_EPOCH ?= $(shell [ -e .git ] && git log -1 --format=%ct 2>/dev/null || stat --format=%Y Makefile)
 .PHONY: static dist-tarball
 static: deps-static  ## link the programs statically, as for the tarball and the image, into build/static/bin
 	@$(MAKE) --no-print-directory $(STATIC)
@@ -146,13 +125,13 @@ dist: deps-static  ## static programs that run on any Linux: build/etcd-vVERSION
 	@$(MAKE) --no-print-directory dist-tarball
 dist-tarball: $(STATIC)
 	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
-	$(Q)packaging/dist $(OUT) $(PACKAGE_VERSION) $<
+	$(Q)packaging/dist $(OUT) $(PACKAGE_VERSION) $< $(SOURCE_DATE_EPOCH)
 
 .PHONY: release test-release
-release: deps-static  ## the Debian package, the tarball, the chart package and an OCI image archive, with checksums: build/release
-	$(call install,python3 git)
+release: deps-static  ## the Debian package, the tarball, the chart package, an OCI image archive and an SBOM: build/release
+	@$(DEPS) apt python3
 	@$(MAKE) --no-print-directory deb-package dist-tarball
-	@packaging/release $(OUT) $(PACKAGE_VERSION)
+	@packaging/release $(OUT) $(PACKAGE_VERSION) $(SOURCE_DATE_EPOCH)
 test-release: deps-chart  ## make a release, check its files and run a member from its image; needs root and Helm
 	@$(MAKE) --no-print-directory release
 	@RELEASE=$(OUT)/release $(E2E_ENV) test/run test/chart/release_test.py

@@ -1,51 +1,16 @@
 // Code that only the static build (`make static`) needs.
 //
-// Debian ships spdlog and fmt only as shared libraries and headers, so the parts in use are compiled here from the headers.
-// This file also locates the system's CA certificates, since the linked OpenSSL looks only in Debian's location, and it
+// It locates the system's CA certificates, since the linked OpenSSL looks only in Debian's location, and it
 // keeps the program from loading libraries: they would bring the host's C library into a process that already has one.
-#include <fmt/format-inl.h>
 #include <nss.h>
 #include <openssl/crypto.h>
 #include <openssl/x509.h>
-#include <spdlog/async.h>
-#include <spdlog/async_logger-inl.h>
-#include <spdlog/common-inl.h>
-#include <spdlog/details/backtracer-inl.h>
-#include <spdlog/details/log_msg-inl.h>
-#include <spdlog/details/log_msg_buffer-inl.h>
-#include <spdlog/details/null_mutex.h>
-#include <spdlog/details/os-inl.h>
-#include <spdlog/details/periodic_worker-inl.h>
-#include <spdlog/details/registry-inl.h>
-#include <spdlog/details/thread_pool-inl.h>
-#include <spdlog/logger-inl.h>
-#include <spdlog/pattern_formatter-inl.h>
-#include <spdlog/sinks/ansicolor_sink-inl.h>
-#include <spdlog/sinks/base_sink-inl.h>
-#include <spdlog/sinks/sink-inl.h>
-#include <spdlog/spdlog-inl.h>
 #include <unistd.h>
 
 #include <cstdlib>
 #include <fstream>
-#include <mutex>
 #include <sstream>
 #include <string>
-
-template class spdlog::sinks::base_sink<std::mutex>;
-template class spdlog::sinks::base_sink<spdlog::details::null_mutex>;
-template class spdlog::sinks::ansicolor_sink<spdlog::details::console_mutex>;
-template class spdlog::sinks::ansicolor_stdout_sink<spdlog::details::console_mutex>;
-
-FMT_BEGIN_NAMESPACE
-namespace detail {
-template FMT_API void buffer<char>::append(const char*, const char*);
-template FMT_API void vformat_to(buffer<char>&, string_view, basic_format_args<FMT_BUFFER_CONTEXT(char)>, locale_ref);
-template FMT_API auto thousands_sep_impl(locale_ref) -> thousands_sep_result<char>;
-template FMT_API auto decimal_point_impl(locale_ref) -> char;
-template FMT_API auto locale_ref::get<std::locale>() const -> std::locale;
-}  // namespace detail
-FMT_END_NAMESPACE
 
 namespace {
 

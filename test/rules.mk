@@ -1,26 +1,29 @@
 # Test programs and the targets that run them. Included by the Makefile.
 #
 #   REFERENCE=dir  real etcd's programs, for interop and bench (default build/reference; `make reference` builds them with Go)
-#   UNSANITIZED=modules     leave their unit tests out of `make sanitize`
+#   FULL_SIZE=1    tests take their full sizes and numbers of seeds
 
 # --- programs ---
-$(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private CXXFLAGS += -Itest
+# doctest's fast asserts compile a sixth faster. An exception inside one ends its test case, and not only the assert.
+$(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private SOURCE_FLAGS += -Itest -DDOCTEST_CONFIG_SUPER_FAST_ASSERTS
 $(OUT)/obj/test/%.o $(OUT)/obj/unity/test/%.o: private LEVEL := $(COLD_LEVEL)
 $(OUT)/obj/test/bench/%.o: private LEVEL := hot
 DOCTEST_MAIN := $(OUT)/obj/test/unit/main.o
 
-# test/unit/MOD and test/script/MOD each become one program, $(OUT)/test/unit_MOD and script_MOD.
-UNIT_MODULES := $(filter $(MODULES),$(notdir $(wildcard test/unit/*)))
-SCRIPT_MODULES := $(filter $(MODULES),$(notdir $(wildcard test/script/*)))
-define test_program  # kind, module
+# One program has all unit and script tests, because each link takes seconds. It runs once for each folder.
+UNIT := $(OUT)/test/unit
+UNIT_FOLDERS := $(wildcard $(MODULES:%=test/unit/%) $(MODULES:%=test/script/%))
+$(UNIT): $(DOCTEST_MAIN) $(call objects,$(UNIT_FOLDERS)) $(LEFT_OUT) $(LIBS)
+	$(link)
+# `make unit-MOD` and `make script-MOD` build only what that module needs.
+define module_program  # kind, module
 $(OUT)/test/$(1)_$(2): $(DOCTEST_MAIN) $(call objects,test/$(1)/$(2)) $(LIBS_$(2))
 	$$(link)
 .PHONY: $(1)-$(2)
 $(1)-$(2): $(OUT)/test/$(1)_$(2)
 	$(Q)$$< --no-intro
 endef
-$(foreach m,$(UNIT_MODULES),$(eval $(call test_program,unit,$(m))))
-$(foreach m,$(SCRIPT_MODULES),$(eval $(call test_program,script,$(m))))
+$(foreach f,$(UNIT_FOLDERS),$(eval $(call module_program,$(word 2,$(subst /, ,$(f))),$(notdir $(f)))))
 $(OUT)/test/unit_base: $(LEFT_OUT)
 
 SIM := $(OUT)/test/sim
@@ -30,19 +33,26 @@ DAMAGE := $(OUT)/test/damage
 $(DAMAGE): $(OUT)/obj/test/damage/damage.o $(LIBS)
 	$(link)
 CLIENT_SOURCES := $(wildcard test/e2e/*/*_client.cc)
-CLIENTS := $(patsubst %.cc,$(OUT)/test/%,$(notdir $(CLIENT_SOURCES)))
+ALL_CLIENTS := $(patsubst %.cc,$(OUT)/test/%,$(notdir $(CLIENT_SOURCES)))
+CLIENTS := $(filter-out %/differential_client,$(ALL_CLIENTS))
 $(foreach file,$(CLIENT_SOURCES),$(eval $(OUT)/test/$(notdir $(file:.cc=)): $(OUT)/obj/$(file:.cc=.o) $(LIBS)))
-$(CLIENTS):
+$(ALL_CLIENTS):
 	$(link)
 BENCHES := $(patsubst test/bench/%.cc,$(OUT)/test/bench_%,$(wildcard test/bench/*.cc))
 $(BENCHES): $(OUT)/test/bench_%: $(OUT)/obj/test/bench/%.o $(LIBS)
 	$(link)
-# Each fuzz target is built twice: replay_NAME runs the saved inputs and some mutations, fuzz_NAME searches with libFuzzer.
+# Each fuzz target is built twice: `replay NAME` runs the saved inputs and some mutations, fuzz_NAME searches with libFuzzer.
 FUZZERS := $(patsubst test/fuzz/%_fuzz.cc,%,$(wildcard test/fuzz/*_fuzz.cc))
-REPLAYS := $(FUZZERS:%=$(OUT)/test/replay_%)
-$(REPLAYS): $(OUT)/test/replay_%: $(OUT)/obj/test/fuzz/%_fuzz.o $(OUT)/obj/test/fuzz/replay/main.o $(LIBS)
+REPLAY := $(OUT)/test/replay
+$(OUT)/obj/test/replay/%.o: private SOURCE_FLAGS += -DLLVMFuzzerTestOneInput=fuzz_$*
+$(OUT)/obj/test/replay/%.o: test/fuzz/%_fuzz.cc $(PCH) | generated
+	$(compile)
+$(OUT)/obj/test/fuzz/replay/main.o $(OUT)/compile_commands.json: private SOURCE_FLAGS += \
+  '-DFUZZ_TARGETS=$(foreach name,$(FUZZERS),TARGET($(name)))'
+$(OUT)/obj/test/fuzz/replay/main.o: test/fuzz
+$(REPLAY): $(FUZZERS:%=$(OUT)/obj/test/replay/%.o) $(OUT)/obj/test/fuzz/replay/main.o $(LIBS)
 	$(link)
-$(OUT)/test/fuzz_%: private LDFLAGS += -fsanitize=fuzzer
+$(OUT)/test/fuzz_%: private ALL_LDFLAGS += -fsanitize=fuzzer
 $(FUZZERS:%=$(OUT)/test/fuzz_%): $(OUT)/test/fuzz_%: $(OUT)/obj/test/fuzz/%_fuzz.o $(LIBS)
 	$(link)
 MUTANTS_CHECKED := $(OUT)/obj/mutants-checked
@@ -50,18 +60,19 @@ MUTANTS_CHECKED := $(OUT)/obj/mutants-checked
 # --- running them ---
 REFERENCE ?= build/reference
 TEXT_TESTS := test/tidy/tidy test/tidy/canary test/torture/history_test.py
-# The slowest programs start first, so that no core is idle while the last one runs.
-SLOW_MODULES := storage backup datadir
-MODULE_TESTS := $(patsubst %,$(OUT)/test/unit_%,$(SLOW_MODULES) $(filter-out $(SLOW_MODULES),$(UNIT_MODULES))) \
-  $(SCRIPT_MODULES:%=$(OUT)/test/script_%)
+MODULE_TESTS := $(UNIT_FOLDERS:%="$(UNIT) -sf=*%/*")
 # The simulator has one thread. ThreadSanitizer can find nothing in it, and would take gigabytes and much of an hour for that.
-UNIT_PROGRAMS := $(if $(findstring thread,$(SAN)),,$(SIM)) $(MODULE_TESTS) $(DAMAGE)
+SIM_FOLDERS := $(if $(findstring thread,$(SAN)),,$(sort $(dir $(wildcard test/sim/*/*_test.cc))))
+SIM_TESTS := $(SIM_FOLDERS:%="$(SIM) -sf=*%*")
+INPUT_TESTS := $(DAMAGE) $(FUZZERS:%="$(REPLAY) %")
+TEST_PROGRAMS := $(if $(SIM_TESTS),$(SIM)) $(UNIT) $(DAMAGE) $(REPLAY)
 SHORT_SIM := "$(SIM) '-tc=cluster: every promise*'"
-E2E_TESTS := $(sort $(wildcard test/e2e/*/*_test.py))
+PACKAGE_TESTS := $(patsubst %,test/e2e/packaging/%_test.py,install static)
+E2E_TESTS := $(filter-out $(PACKAGE_TESTS),$(sort $(wildcard test/e2e/*/*_test.py)))
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
 ZONES_SAMPLE := "test/e2e/in_zones test/e2e/api/kv_test.py KeyValue"
 ZONES_TESTS := $(ZONES_SAMPLE) $(foreach name,api/watch api/lock auth/auth,"test/e2e/in_zones test/e2e/$(name)_test.py")
-# End-to-end tests also run against the static programs. `make test` runs the sample.
+# End-to-end tests also run against the static programs. `make test-packages` runs the sample.
 ON_STATIC = env ETCD_BIN=$(abspath $(dir $(STATIC)))
 STATIC_SAMPLE = "$(ON_STATIC) test/e2e/api/kv_test.py KeyValue" "$(ON_STATIC) test/e2e/net/name_lookup_test.py" \
   "$(ON_STATIC) test/e2e/storage/missing_features_test.py Calls"
@@ -72,28 +83,36 @@ SAN_ENV = $(if $(SAN),SANITIZER=$(SAN) UBSAN_OPTIONS=print_stacktrace=1 \
 E2E_ENV = $(SAN_ENV) PYTHONPATH=$(abspath test/e2e) ETCD_BIN=$(abspath $(OUT)/bin) \
   ETCD_TEST_PROGRAMS=$(abspath $(OUT)/test) ETCD_REFERENCE=$(abspath $(REFERENCE)/bin)
 
-.PHONY: test test-programs check tidy lint unit script e2e e2e-zones e2e-static
-test: deps-test  ## install dependencies, build, and run all tests that need no real etcd
+.PHONY: test test-programs test-full-size test-packages check tidy lint unit script e2e e2e-zones e2e-static
+test: deps-test  ## install dependencies, build, and test every behaviour of the program, at small sizes
 	@$(MAKE) --no-print-directory test-programs
-	@$(E2E_ENV) test/run $(TEXT_TESTS) $(UNIT_PROGRAMS) $(REPLAYS) $(E2E_TESTS) $(ZONES_SAMPLE) \
-	  $(if $(SAN),,$(STATIC_SAMPLE))
-test-programs: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS) $(BENCHES) $(MUTANTS_CHECKED) $(if $(SAN),,$(STATIC))
-# Three at a time for two cores, because the tests of sockets and timeouts mostly wait.
-check: $(SIM) $(MODULE_TESTS)  ## before each commit: tidy, unit and script tests, a short simulation
-	@$(SAN_ENV) SEEDS=$${SEEDS:-20} test/run -j 3 $(TEXT_TESTS) $(SHORT_SIM) $(filter-out $(SIM),$^)
-tidy:  ## the rules of the tree (includes, banned calls, dead files), and format and lint of new files
-	$(Q)test/tidy/tidy
-lint: deps-clang  ## clang-tidy over new files; takes minutes
-	@$(MAKE) --no-print-directory generated
-	$(Q)test/tidy/lint --tidy
-unit: $(UNIT_MODULES:%=unit-%)  ## unit tests; unit-MOD runs those of one module
-script: $(SCRIPT_MODULES:%=script-%)  ## script tests; script-MOD runs those of one module
+	@$(E2E_ENV) test/run $(TEXT_TESTS) $(SIM_TESTS) $(MODULE_TESTS) $(INPUT_TESTS) $(E2E_TESTS) $(ZONES_SAMPLE)
+test-programs: all $(TEST_PROGRAMS) $(CLIENTS)
+with_sizes = $(shell grep -rl '\bsized(.*)' --include='*_test.*' $(1))
+test-full-size: test-programs  ## the tests that have two sizes, at the larger one
+	@$(E2E_ENV) FULL_SIZE=1 test/run $(patsubst %,"$(SIM) -sf=*%",$(call with_sizes,test/sim)) \
+	  $(patsubst %,"$(UNIT) -sf=*%",$(call with_sizes,test/unit)) $(INPUT_TESTS) $(call with_sizes,test/e2e)
+test-packages: deps-test  ## the static programs, installation and the Debian package; needs Debian
+	@$(MAKE) --no-print-directory all
+	@$(MAKE) --no-print-directory static
+	@$(E2E_ENV) test/run $(PACKAGE_TESTS) $(STATIC_SAMPLE)
+check: $(SIM) $(UNIT)  ## before each commit: the tree's rules, installed linters, unit and script tests, a short simulation
+	@$(SAN_ENV) test/run $(TEXT_TESTS) test/tidy/lint $(SHORT_SIM) $(MODULE_TESTS)
+tidy:  ## the rules of the tree (includes, banned calls, dead files), and those quick linters that are installed
+	$(Q)test/run test/tidy/tidy test/tidy/lint
+lint: deps-lint  ## all linters over new files; also compiles the mutants and the programs that `make test` leaves out
+	@$(MAKE) --no-print-directory $(OUT)/compile_commands.json $(MUTANTS_CHECKED) $(BENCHES) $(ALL_CLIENTS)
+	$(Q)test/tidy/lint --tidy $(OUT)/compile_commands.json
+unit: $(UNIT)  ## unit tests; unit-MOD runs those of one module
+	@$(SAN_ENV) test/run $(patsubst %,"$(UNIT) -sf=*%/*",$(filter test/unit/%,$(UNIT_FOLDERS)))
+script: $(UNIT)  ## script tests; script-MOD runs those of one module
+	$(Q)$< --no-intro '-sf=*test/script/*'
 e2e: all $(CLIENTS)  ## end-to-end tests; for one: make e2e E2E_TESTS=test/e2e/api/kv_test.py
 	@$(E2E_ENV) test/run $(E2E_TESTS)
 e2e-zones: all $(CLIENTS)  ## some of them at a follower of three members: ROUND_TRIP_MS=20 apart, SYNC_MS=10 more per sync
 	@$(E2E_ENV) test/run $(ZONES_TESTS)
 e2e-static: $(STATIC) $(CLIENTS)  ## all of them against the static programs
-	@$(E2E_ENV) $(ON_STATIC) test/run $(E2E_TESTS)
+	@$(E2E_ENV) $(ON_STATIC) test/run $(E2E_TESTS) test/e2e/packaging/static_test.py
 
 .PHONY: qualify
 qualify:  ## all that CI does not run, on the program as it ships; takes hours and resumes; PARTS="name..." runs only those
@@ -106,16 +125,15 @@ test-browser: deps-browser  ## the console in Chromium, with TLS and authenticat
 
 # Members that start, stop and crash find the bugs of object lifetimes.
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process datadir/restart lifecycle/shutdown storage/crash lifecycle/embed)
-SANITIZED_MODULE_TESTS := $(filter-out $(UNSANITIZED:%=$(OUT)/test/unit_%),$(MODULE_TESTS))
 .PHONY: sanitize sanitized-tests
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory DEV=1 UNITY=module SAN=address,undefined sanitized-tests
-sanitized-tests: all $(SIM) $(SANITIZED_MODULE_TESTS) $(CLIENTS)
-	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(SANITIZED_MODULE_TESTS) $(SANITIZED_E2E)
+sanitized-tests: all $(SIM) $(UNIT) $(CLIENTS)
+	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(MODULE_TESTS) $(SANITIZED_E2E)
 
 ARM64_ROOT := build/arm64/sysroot
-$(ARM64_ROOT)/complete: packaging/sysroot packaging/rules.mk
-	packaging/sysroot $(@D) arm64 $(DEPS_LIBRARIES) $(if $(LLHTTP_SRC),,libllhttp-dev) doctest-dev && touch $@
+$(ARM64_ROOT)/complete: packaging/sysroot packaging/dependencies.txt
+	packaging/sysroot $(@D) arm64 $$(packaging/deps packages 'link|header|test') && touch $@
 .PHONY: arm64 emulated-tests
 arm64: deps-arm64  ## cross-compile for ARM64 into build/arm64; run the unit and script tests and a member under qemu-user; slow
 	@$(MAKE) --no-print-directory $(ARM64_ROOT)/complete
@@ -125,25 +143,25 @@ ARM64_CPU := -cpu max,pauth-impdef=on
 EMULATOR = qemu-$(firstword $(subst -, ,$(CROSS))) $(if $(filter aarch64%,$(CROSS)),$(ARM64_CPU)) -L $(SYSROOT)
 # qemu-user fills /proc/self/stat with zeros, so the test of the process metrics cannot pass under it.
 NOT_EMULATED := --test-case-exclude=metrics:*own?figures
-emulated-tests: all $(MODULE_TESTS)
-	@$(E2E_ENV) ETCD_EMULATOR='$(EMULATOR)' test/run -t 3600 $(MODULE_TESTS:%='$(EMULATOR) % $(NOT_EMULATED)') \
-	  test/e2e/packaging/emulated.py
+emulated-tests: all $(UNIT)
+	@$(E2E_ENV) ETCD_EMULATOR='$(EMULATOR)' test/run -t 3600 \
+	  $(UNIT_FOLDERS:%='$(EMULATOR) $(UNIT) -sf=*%/* $(NOT_EMULATED)') test/e2e/packaging/emulated.py
 
 PROFILES := $(abspath $(OUT)/profiles)
 .PHONY: coverage coverage-report
 coverage: deps-clang  ## line coverage of each folder, for the simulator and for all tests; slow
 	@$(MAKE) --no-print-directory DEV=1 COVERAGE=1 OPT=-O1 coverage-report
-coverage-report: all $(UNIT_PROGRAMS) $(REPLAYS) $(CLIENTS)
+coverage-report: export FULL_SIZE := 1
+coverage-report: test-programs
 	@rm -rf $(PROFILES)
 	-@LLVM_PROFILE_FILE=$(PROFILES)/sim/%m%c.profraw test/run $(SIM)
-	-@LLVM_PROFILE_FILE=$(PROFILES)/other/%m%c.profraw $(E2E_ENV) test/run $(filter-out $(SIM),$(UNIT_PROGRAMS)) $(REPLAYS) \
-	  $(filter-out %/install_test.py,$(E2E_TESTS))
-	@test/coverage $(PROFILES) $(OUT)/bin/etcd $(UNIT_PROGRAMS)
+	-@LLVM_PROFILE_FILE=$(PROFILES)/other/%m%c.profraw $(E2E_ENV) test/run $(MODULE_TESTS) $(INPUT_TESTS) $(E2E_TESTS)
+	@test/coverage $(PROFILES) $(OUT)/bin/etcd $(TEST_PROGRAMS)
 
 # --- simulation ---
 .PHONY: sim sim-night sim-mutants
 sim: $(SIM)  ## a whole cluster on one thread in virtual time; SEED=n replays one run
-	@$< --no-intro
+	@FULL_SIZE=1 $< --no-intro
 sim-night: $(SIM)  ## the same with new seeds until stopped; failing seeds go to test/sim/regressions.txt
 	$(Q)test/sim/night $<
 # Copies of some sources with planted bugs are linked in front of the libraries. The originals are compiled alone,
@@ -159,14 +177,14 @@ model: deps-model  ## check the Raft model of test/model with spin, and that eac
 sim-mutants:  ## show that the simulator finds each bug of test/sim/mutants, or those of MUTANTS="name..."; slow
 	$(Q)test/sim/mutants/plant $(OUT)/mutants
 	$(Q)$(MAKE) --no-print-directory ALONE="$(MUTANT_FILES)" WERROR= $(OUT)/test/sim_mutants
-	$(Q)test/sim/mutants/hunt $(OUT)/test/sim_mutants $(MUTANTS)
-# `make test` only checks that the copies still compile, as one unit and without generating code.
+	$(Q)FULL_SIZE=1 test/sim/mutants/hunt $(OUT)/test/sim_mutants $(MUTANTS)
+# `make lint` only checks that the copies still compile, as one unit and without generating code.
 $(MUTANTS_CHECKED): private LEVEL := $(COLD_LEVEL)
 $(MUTANTS_CHECKED): $(filter-out src/switch.cc,$(MUTANT_FILES)) $(wildcard test/sim/mutants/*) $(PCH) | generated
 	$(call begin,CHECK,test/sim/mutants)
 	$(Q)test/sim/mutants/plant $(OUT)/mutants
 	$(Q)printf '#include "%s"\n' $(MUTANT_FILES) > $(OUT)/mutants/all.cc
-	$(Q)$(CXX) $(CXXFLAGS) $(PCH_USE) -w -fsyntax-only -MMD -MP -MT $@ -MF $@.d $(OUT)/mutants/all.cc && touch $@
+	$(Q)$(CXX) $(ALL_CXXFLAGS) $(PCH_USE) -w -fsyntax-only -MMD -MP -MT $@ -MF $@.d $(OUT)/mutants/all.cc && touch $@
 
 # --- fuzzing and damage ---
 FUZZ_SECONDS ?= 60
@@ -205,7 +223,7 @@ failpoints:  ## a build with etcd's failpoints in build/failpoints, and their te
 	@$(E2E_ENV) ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/storage/failpoints.py
 
 # --- comparison with real etcd ---
-.PHONY: reference test-acceptance interop interop-quick twins raft-scripts fresh-machine
+.PHONY: reference test-acceptance interop interop-quick twins raft-scripts
 .PHONY: bench bench-cluster bench-zones bench-instructions
 reference:  ## build real etcd 3.7.5, 3.6 and 3.5 with Go into build/reference, for interop and bench
 	@test/e2e/interop/build_reference $(REFERENCE)
@@ -214,10 +232,10 @@ test-acceptance: deps-interop  ## etcd's own acceptance tests, or those of ARGS=
 	@$(MAKE) --no-print-directory FAILPOINTS=1 all
 	@$(E2E_ENV) ETCD_FAILPOINTS_BIN=$(abspath $(OUT)/failpoints/bin) test/e2e/interop/acceptance.py $(ARGS)
 interop: deps-interop  ## what needs Go and Python: twin tests, differential runs, client libraries
-	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
+	@$(MAKE) --no-print-directory all $(ALL_CLIENTS) $(UNIT) reference
 	@$(E2E_ENV) test/e2e/interop/run all
 interop-quick:  ## the part of interop that fits in ten minutes and installs nothing
-	@$(MAKE) --no-print-directory all $(CLIENTS) $(filter %/script_raft,$(UNIT_PROGRAMS)) reference
+	@$(MAKE) --no-print-directory all $(ALL_CLIENTS) $(UNIT) reference
 	@$(E2E_ENV) test/e2e/interop/run quick
 twins:  ## the part of interop that runs the end-to-end tests against Go etcd; for one: TWINS=test/e2e/api/kv_test.py
 	@$(MAKE) --no-print-directory all $(CLIENTS) reference
@@ -236,7 +254,14 @@ bench-zones: deps-bench  ## the same across zones, with slow disks, TLS and auth
 bench-instructions: deps-bench  ## instructions per Range and per Put, counted by callgrind
 	@$(MAKE) --no-print-directory all
 	@$(E2E_ENV) test/bench/instructions
-fresh-machine: deps-interop  ## the README's commands in a bare Debian, the package in a booted one (debootstrap; needs root)
-	@PYTHONPATH=$(abspath test/e2e) test/e2e/interop/interop_fresh_machine.py
+
+# --- on fresh systems, from debootstrap ---
+.PHONY: test-builds test-service fresh-machine
+fresh-machine:  ## test-builds for Debian 12, then test-service
+	@$(MAKE) --no-print-directory test-builds BUILDS=debian_12
+	@$(MAKE) --no-print-directory test-service
+test-builds: deps-builds  ## the README's ways to build, or BUILDS="debian_12 debian_13 conda container"; needs root
+	@PYTHONPATH=$(abspath test/e2e) test/e2e/packaging/builds.py $(BUILDS)
+test-service: deps-interop  ## the Debian package in a booted Debian; needs root
 	@$(MAKE) --no-print-directory deb
 	@$(E2E_ENV) test/e2e/interop/interop_service.py

@@ -40,7 +40,8 @@ class Release(unittest.TestCase):
 
     def test_each_file_has_its_checksum(self):
         checked = run("sha256sum", "--check", "SHA256SUMS", cwd=RELEASE).splitlines()
-        self.assertCountEqual(checked, [f"{released(end).name}: OK" for end in ("*.deb", "*.tar.gz", "*.tgz", "*.oci.tar")])
+        patterns = "*.deb", "*.tar.gz", "*.tgz", "*.oci.tar", "*.cdx.json"
+        self.assertCountEqual(checked, [f"{released(pattern).name}: OK" for pattern in patterns])
 
     def test_the_chart_package_renders_like_the_chart(self):
         self.assertEqual(render(EVERYTHING, chart=released("*.tgz")), render(EVERYTHING))

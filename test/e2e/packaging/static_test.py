@@ -3,6 +3,7 @@
 
 A library that a host's configuration names is replaced by a trap, which ends the process that loads it."""
 
+import json
 import subprocess
 import tempfile
 import unittest
@@ -57,6 +58,13 @@ class Static(unittest.TestCase):
     @unittest.skipUnless(MAY_UNSHARE, "needs mount and network namespaces")
     def test_the_hosts_file_is_not_read_if_nsswitch_conf_leaves_it_out(self):
         self.assertIn("no such host", self.look_up("passwd: files\nhosts: dns # files\n", "listed.example.test"))
+
+    def test_the_sbom_names_the_libraries_inside(self):
+        document = json.loads(subprocess.check_output([harness.TOP / "packaging/sbom", STATIC.parents[1] / "inputs", "1-2"]))
+        versions = {component["name"]: component["version"] for component in document["components"]}
+        direct = subprocess.check_output([harness.TOP / "packaging/deps", "packages", "link|header"], text=True).split()
+        self.assertEqual({*direct, "libc6-dev", "libbsd-dev"} - set(versions), set())
+        self.assertTrue(f"OpenSSL {versions['libssl-dev'].split('-')[0]} ".encode() in STATIC.read_bytes())
 
     def test_stacks_have_function_names(self):
         check_stack_names(self, STATIC)

@@ -1,7 +1,6 @@
-// Runs one fuzz target without libFuzzer: every saved input of test/fuzz/corpus/NAME, where NAME comes from the program's
-// own name (replay_NAME), then a fixed number of mutations of them from a fixed seed. So a target that a change breaks is
-// seen by `make test`, with the normal compiler. A failing input stops the process, as it does under libFuzzer; its number is
-// the last line printed.
+// `replay NAME` runs one fuzz target without libFuzzer: every saved input of test/fuzz/corpus/NAME, then a fixed number of
+// mutations of them from a fixed seed. So a target that a change breaks is seen by `make test`, with the normal compiler.
+// A failing input stops the process, as it does under libFuzzer; its number is the last line printed.
 #include <algorithm>
 #include <cstdint>
 #include <cstdio>
@@ -9,15 +8,23 @@
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <map>
 #include <string>
 #include <vector>
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size);
-extern "C" __attribute__((weak)) int LLVMFuzzerInitialize(int* argc, char*** argv);
+#include "unit/sized.h"
+
+// The Makefile renames each target's LLVMFuzzerTestOneInput to fuzz_NAME, and lists the names in FUZZ_TARGETS.
+#define TARGET(name) extern "C" int fuzz_##name(const uint8_t* data, size_t size);
+FUZZ_TARGETS
+#undef TARGET
 
 namespace {
 
-constexpr size_t kMutationsMax = 4000;
+#define TARGET(name) {#name, fuzz_##name},
+const std::map<std::string, int (*)(const uint8_t*, size_t)> kTargets = {FUZZ_TARGETS};
+
+const size_t kMutationsMax = sized(400, 4000);
 constexpr size_t kInputBytesMax = 64 * 1024;
 constexpr const char* kCorpus = "test/fuzz/corpus/";
 
@@ -60,14 +67,17 @@ std::string mutate(std::string input, uint64_t& state) {
   return input;
 }
 
-void run_one(const std::string& input) { LLVMFuzzerTestOneInput(reinterpret_cast<const uint8_t*>(input.data()), input.size()); }
-
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (LLVMFuzzerInitialize) LLVMFuzzerInitialize(&argc, &argv);
-  const std::string program = std::filesystem::path(argv[0]).filename();
-  const std::string target = program.substr(program.find('_') + 1);
+  const std::string target = argc == 2 ? argv[1] : "";
+  if (!kTargets.contains(target)) {
+    fprintf(stderr, "usage: replay NAME, for test/fuzz/NAME_fuzz.cc\n");
+    return 2;
+  }
+  const auto run_one = [fuzz = kTargets.at(target)](const std::string& input) {
+    fuzz(reinterpret_cast<const uint8_t*>(input.data()), input.size());
+  };
   std::vector<std::string> inputs = saved_inputs(target);
   setvbuf(stdout, nullptr, _IOLBF, 0);
   for (size_t i = 0; i < inputs.size(); ++i) {

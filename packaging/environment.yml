@@ -1,0 +1,38 @@
+# A compiler and all libraries from conda-forge, for a Linux whose own are missing or too old. It needs no root.
+#   micromamba create -y -f packaging/environment.yml      or: conda env create -f packaging/environment.yml
+#   micromamba run -n etcd make run
+# Versions are not pinned, so this is also how the project tests current compilers and libraries.
+name: etcd
+channels:
+  - conda-forge
+  - nodefaults
+dependencies:
+  - gcc
+  - gxx
+  - binutils
+  - make
+  - pkgconf
+  - asio
+  - c-ares
+  - cli11
+  - fmt
+  - leveldb
+  - libabseil
+  - libdeflate
+  - libedit
+  - libnghttp2
+  - libprotobuf
+  - libxcrypt
+  - mimalloc
+  - nlohmann_json
+  - openssl
+  - pugixml
+  - snappy
+  - yaml
+  - zlib
+  # For `make test`
+  - curl
+  - doctest
+  - git
+  - gperftools
+  - python

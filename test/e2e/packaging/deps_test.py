@@ -1,0 +1,79 @@
+#!/usr/bin/env python3
+"""packaging/deps, with a table of its own, and with shell scripts in place of apt and sudo."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+import harness
+
+TABLE = """link  first   1.10  libfirst-dev   first
+link  second  2.3   libsecond-dev  second  second.h SECOND_VERSION
+"""
+PROGRAMS = "cat cp cut dirname env grep id sed sort xargs pkgconf pkg-config".split()
+PC = "Name: first\nDescription:\nVersion: {}\nCflags: -DFIRST\nLibs: -lfirst1\n"
+
+
+class Deps(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        shutil.copy(harness.TOP / "packaging/deps", self.folder)
+        for path in filter(None, map(shutil.which, PROGRAMS)):
+            (self.folder / Path(path).name).symlink_to(path)
+        self.write({"dependencies.txt": TABLE, "second.h": "#define SECOND_VERSION 203\n", "calls": ""})
+
+    def write(self, files):
+        for name, text in files.items():
+            (self.folder / name).write_text(text)
+            (self.folder / name).chmod(0o755)
+
+    def offer(self, version, updated=True):
+        """apt has this version of libfirst-dev, at once or after an update."""
+        policy = f"libfirst-dev:\n  Installed: (none)\n  Candidate: 1:{version}-3\n"
+        self.write({"sudo": '#!/bin/sh\nexec "$@"\n', "apt-cache": "#!/bin/sh\ncat lists\n", "mirror": policy,
+                    "lists": policy if updated else "", "package": PC.format(version),
+                    "apt-get": '#!/bin/sh\nshift 2; echo "$@" >> calls\n'
+                               'if [ $1 = update ]; then cp mirror lists; else cp package first.pc; fi\n'})
+
+    def deps(self, *arguments, code=0):
+        compiler = shutil.which(os.environ.get("CXX", "g++").split()[-1])
+        environment = {"PATH": self.folder, "PKG_CONFIG_PATH": self.folder, "CXX": compiler, "CXXFLAGS": "-I."}
+        done = subprocess.run(["./deps", *arguments], cwd=self.folder, env=environment, capture_output=True, text=True)
+        self.assertEqual(done.returncode, code, done.stderr)
+        return done.stdout + done.stderr
+
+    def apt_calls(self):
+        return (self.folder / "calls").read_text().splitlines()
+
+    def test_libraries_that_are_present_are_used_without_apt(self):
+        self.offer("2.0")
+        self.write({"first.pc": PC.format("1.10")})
+        self.assertEqual((self.deps("install", "build"), self.apt_calls()), ("", []))
+        self.assertEqual(self.deps("cflags").split(), ["-DFIRST"])
+        self.assertCountEqual(self.deps("libs").split(), ["-lfirst1", "-lsecond"])
+
+    def test_only_the_missing_package_is_installed(self):
+        self.offer("1.10", updated=False)
+        self.deps("install", "build")
+        self.assertEqual(self.apt_calls(), ["update", "install -y --no-install-recommends libfirst-dev"])
+
+    def test_nothing_is_installed_if_a_package_is_too_old(self):
+        self.offer("1.9")
+        self.assertRegex(self.deps("install", "build", code=1), r"first +1.10 or later +apt has 1.9-3")
+        self.assertEqual(self.apt_calls(), [])
+
+    def test_without_apt_it_names_what_is_missing_and_both_ways_out(self):
+        (self.folder / "second.h").unlink()
+        self.assertRegex(self.deps("install", "build", code=1),
+                         r"first .* not found\n +second .* not found\n.*\n.*Containerfile.*\n.*environment.yml")
+
+    def test_old_libraries_are_refused(self):
+        self.write({"first.pc": PC.format("1.9.7"), "second.h": "#define SECOND_VERSION 202\n"})
+        self.assertRegex(self.deps("check", code=1), r"first .* found 1.9.7\n +second +2.3 or later +found an older one")
+
+
+if __name__ == "__main__":
+    harness.main(only_ours="Manual and packages")
