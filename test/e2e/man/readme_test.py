@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the README, the manual and the contributor guides: make targets, links, paths, and the README's put and get."""
+"""Checks the README, the manual and the contributor guides: make targets, links, paths, and the README's tour of the modes."""
 
 import os
 import re
@@ -35,14 +35,11 @@ class Readme(unittest.TestCase):
         text = "\n".join(PAGES.values())
         commands = re.findall(r"`((?:[A-Z]+=\S+ )*make [^`]*)`", text.replace("\n", " ")) + \
             [line for block in blocks(text) for line in block.splitlines() if line.startswith("make ")]
-        targets = {word.replace("unit-MOD", "unit-base").replace("script-MOD", "script-raft")
-                   for command in commands for word in shlex.split(command) if "=" not in word} - {"make"}
+        targets = {re.sub(r"^(unit|script)-(MOD|mvcc)$", r"\1", word) for command in commands
+                   for word in shlex.split(command) if "=" not in word and not word.startswith("-")} - {"make"}
         self.assertGreater(len(targets), 10)
-        for target in sorted(targets):
-            with self.subTest(target):
-                asked = subprocess.run(["make", "-C", harness.TOP, "-n", "-q", target], env=environment, text=True,
-                                       capture_output=True)
-                self.assertNotIn("No rule to make target", asked.stderr)
+        listed = subprocess.check_output(["make", "-C", harness.TOP, "help"], env=environment, text=True)
+        self.assertEqual(targets - set(re.findall(r"^  ([a-z]\S*)", listed, re.MULTILINE)), set())
 
     def test_links(self):
         for page, text in PAGES.items():
@@ -76,15 +73,39 @@ class Readme(unittest.TestCase):
         rules = re.findall(r"- alert: (\w+)", (harness.TOP / "packaging/monitoring/alerts.yml").read_text())
         self.assertEqual(sorted(re.findall(r"^\| `(Etcd\w+)`", PAGES[MAN / "monitoring.md"], re.MULTILINE)), sorted(rules))
 
-    def test_put_and_get_as_written(self):
-        block = next(block for block in blocks(README) if "etcdctl" in block)
-        with harness.Member() as member:
-            printed = ""
-            for line in block.strip().splitlines():
-                words = line.split()
-                self.assertEqual(words[0], "build/bin/etcdctl")
-                printed += member.ctl(*words[1:]).stdout
-        self.assertEqual(printed, "OK\ngreeting\nhello\n")
+    def start(self, command, **options):
+        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return harness.Output(process.stdout)
+
+    def test_the_tour_of_the_modes(self):
+        """As written, but on free ports. procfile_test.py has its last step."""
+        member = harness.Member()
+        self.addCleanup(member.remove)
+        tour = re.search(r"```console\n(.*?)\$ kill ", README, re.DOTALL)[1]
+        tour = tour.replace(":23790", f":{harness.free_port()}").replace("127.0.0.1:2379", member.client_url.split("//")[1])
+        options = {"cwd": member.root, "env": harness.clean_environment({"ETCDCTL_ENDPOINTS": member.client_url})}
+        for line, shown in re.findall(r"^\$ etcd (.*)\n([^$]*)", tour, re.MULTILINE):
+            command = [harness.SERVER, *shlex.split(line, comments=True)]
+            if command[-1] != "&":
+                done = subprocess.run(command, capture_output=True, text=True, timeout=harness.COMMAND_SECONDS_MAX, **options)
+                self.assertEqual(done.returncode, 0, done.stderr)
+                self.assertRegex(done.stdout, rf"(?s)\A\n?{'.*'.join(map(re.escape, shown.split('...')))}\Z")
+                continue
+            output = self.start(command[:-1] + (member.command()[1:] if command[1] == "server" else []), **options)
+            harness.wait_until(line, lambda: output.text() == shown.strip() if shown else "ready to " in output.text())
+        with harness.Member(data_dir=member.root / "restored.etcd") as restored:
+            self.assertEqual(restored.ctl("get", "greeting").stdout, "greeting\nhello\n")
+
+    def test_make_run_has_a_readable_log_and_ends_with_a_first_command(self):
+        member = harness.Member()
+        self.addCleanup(member.remove)
+        output = self.start([harness.TOP / "packaging/run", *member.command()], env=harness.clean_environment())
+        line = output.wait_for("Try it", harness.START_SECONDS_MAX)
+        self.assertRegex(output.text(), rf"\tinfo\t.*{harness.READY}")
+        self.assertIn(f"Console   {member.client_url}/ui/", output.text())
+        self.assertEqual(subprocess.check_output(line.split()[2:], text=True, env=harness.clean_environment()), "OK\n")
 
 
 if __name__ == "__main__":

@@ -23,6 +23,7 @@ class Procfile:
         ports = {port: str(harness.free_port()) for port in sorted(set(re.findall(r"127\.0\.0\.1:(\d+)", text)))}
         text = re.sub(r"127\.0\.0\.1:(\d+)", lambda found: f"127.0.0.1:{ports[found[1]]}", text)
         text = text.replace("build/bin/etcd", harness.SERVER).replace("--data-dir build/", f"--data-dir {scratch}/")
+        self.text = text
         lines = [line.split(":", 1) for line in text.splitlines() if line and not line.startswith("#")]
         self.commands = {name: command.strip() for name, command in lines}
         self.members = [name for name in self.commands if name != "gateway"]
@@ -58,6 +59,18 @@ class ProcfileTest(unittest.TestCase):
         flags = dict(re.findall(r"--(\S+) (\S+)", line))
         url, token = flags["initial-advertise-peer-urls"], flags["initial-cluster-token"]
         self.assertEqual(hashlib.sha1((url + token).encode()).hexdigest()[:16], "8211f1d0f64f3269")
+
+    @unittest.skipUnless(shutil.which("goreman"), "goreman is not installed")
+    def test_goreman_start(self):
+        scratch = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        procfile = Procfile(scratch)
+        (scratch / "Procfile").write_text(procfile.text)
+        goreman = self.enterContext(subprocess.Popen(["goreman", "-rpc-server=false", "start"], cwd=scratch,
+                                                     stdout=subprocess.DEVNULL, env=harness.clean_environment()))
+        self.addCleanup(goreman.send_signal, signal.SIGINT)
+        wait_until("a put", lambda: harness.ctl("put", "key", "value", endpoint=procfile.gateway, check=False).returncode == 0)
+        for url in procfile.urls.values():
+            self.assertEqual(harness.ctl("get", "key", endpoint=url).stdout, "key\nvalue\n")
 
     def test_three_members_of_which_one_is_killed_and_comes_back(self):
         scratch = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))
