@@ -48,28 +48,29 @@ def remove(root):
     call("rm", "-rf", "--one-file-system", root)
 
 
-def machine(name):
-    """A bare Debian below BASE with a clone of HEAD in /etcd."""
-    bare, root = BASE / RELEASE, BASE / name
+def machine(name, release=RELEASE):
+    """A bare Debian below BASE with a shallow clone of HEAD in /etcd."""
+    BASE.mkdir(parents=True, exist_ok=True)
+    bare, root = BASE / release, BASE / name
     if not (bare / "etc/debian_version").exists():
         remove(bare)
         with open(BASE / "debootstrap.log", "wb") as log:
-            call("debootstrap", "--variant=minbase", "--include=make,git,ca-certificates", RELEASE, bare, MIRROR,
+            call("debootstrap", "--variant=minbase", "--include=make,git,ca-certificates", release, bare, MIRROR,
                  stdout=log, stderr=log)
         security = MIRROR.removesuffix("/debian") + "/debian-security"
-        (bare / "etc/apt/sources.list").write_text(f"deb {MIRROR} {RELEASE} main\ndeb {MIRROR} {RELEASE}-updates main\n"
-                                                   f"deb {security} {RELEASE}-security main\n")
+        (bare / "etc/apt/sources.list").write_text(f"deb {MIRROR} {release} main\ndeb {MIRROR} {release}-updates main\n"
+                                                   f"deb {security} {release}-security main\n")
     remove(root)
     call("cp", "-a", bare, root)
     for path in ("etc/resolv.conf", "etc/hosts"):
         shutil.copy("/" + path, root / path)
-    call("git", "clone", "-q", "--no-hardlinks", f"file://{TOP}", root / "etcd")
+    call("git", "clone", "-q", "--depth=1", f"file://{TOP}", root / "etcd")
     return root
 
 
-def inside(root, command):
+def inside(root, command, output=subprocess.PIPE):
     """Starts it as a user of that machine would; what it starts dies with it."""
     environment = ENVIRONMENT | {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
     words = ["unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child",
              "sh", "-c", MOUNTS, root, command]
-    return subprocess.Popen(words, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    return subprocess.Popen(words, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)

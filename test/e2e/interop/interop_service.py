@@ -104,7 +104,6 @@ MAY_LOCK = "[Service]\nCapabilityBoundingSet=CAP_IPC_LOCK\nAmbientCapabilities=C
 def main():
     package, = OUT.glob("etcd_*.deb")
     needs = subprocess.run(["dpkg-deb", "--field", package, "Depends"], capture_output=True, text=True, check=True).stdout
-    bare_debian.BASE.mkdir(parents=True, exist_ok=True)
     root = bare_debian.machine("service")
     names = [name.split()[0] for name in needs.split(",")]
     install(root, "systemd-sysv", "dbus", "etcd-server", "etcd-client", *names)

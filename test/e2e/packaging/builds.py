@@ -1,0 +1,133 @@
+#!/usr/bin/env python3
+"""The README's ways to build, each on a bare Debian from debootstrap. Each ends with a member that answers a put and a get.
+
+usage: builds.py [debian_12 | debian_13 | conda | container]...     needs root and the default ports; nothing named: all
+
+Each gets the sources of HEAD, so what is not committed does not count. The output of the commands goes to build/fresh/NAME.log.
+MIRROR=url names another Debian mirror, and KEEP=1 leaves the systems below build/fresh.
+"""
+
+import contextlib
+import json
+import os
+import re
+import shlex
+import shutil
+import ssl
+import subprocess
+import time
+import unittest
+from pathlib import Path
+
+import harness
+from harness import bare_debian, container_image
+
+SECONDS_MAX = 3900  # what CI has for the test command
+IMAGE_FILES = ["etc/ssl/certs/ca-certificates.crt", "usr/local/bin/etcd", "usr/local/bin/etcdctl", "usr/local/bin/etcdutl"]
+
+
+def readme_commands(name):
+    """The lines of the README's block after the line <!-- NAME -->."""
+    return re.search(rf"<!-- {name} -->\s*```sh\n(.*?)```", (harness.TOP / "README.md").read_text(), re.DOTALL)[1].splitlines()
+
+
+(RUN,), (TEST,) = readme_commands("run"), readme_commands("test")
+
+
+class Builds(unittest.TestCase):
+    def install_system(self, release):
+        name = self.id().rpartition(".test_")[2]
+        self.root = bare_debian.machine(name, release)
+        self.log = bare_debian.BASE / f"{name}.log"
+        self.log.write_text("")
+        if not os.environ.get("KEEP"):
+            self.addCleanup(bare_debian.remove, self.root)
+
+    @contextlib.contextmanager
+    def started(self, command):
+        """Yields the process, and a function that returns its output so far."""
+        began, offset = time.monotonic(), self.log.stat().st_size
+        with open(self.log, "ab") as log, bare_debian.inside(self.root, command, log) as process:
+            try:
+                yield process, lambda: self.log.read_bytes()[offset:].decode(errors="replace")
+            finally:
+                process.kill()
+        print(f"\n  {time.monotonic() - began:5.0f} s  {command}", end=" ", flush=True)
+
+    def shell(self, command, code=0):
+        with self.started(command) as (process, output):
+            self.assertEqual(process.wait(SECONDS_MAX), code, f"{command}; {self.log} ends with:\n{output()[-5000:]}")
+            return output()
+
+    def check_member(self, command, program="build/bin/etcd", ready="The member is ready"):
+        with self.started(command) as (process, output):
+            harness.wait_until("a member", lambda: process.poll() is not None or ready in output(), SECONDS_MAX)
+            self.assertIsNone(process.poll(), output()[-5000:])
+            self.shell(f"({program} ctl put greeting hello && {program} ctl get greeting) > /tmp/answers")
+        self.assertEqual((self.root / "tmp/answers").read_text(), "OK\ngreeting\nhello\n")
+
+    def check_tests(self, command):
+        total = self.shell(command).splitlines()[-1]
+        self.assertRegex(total, r"^[1-9]\d* passed, 0 failed, \d+ skipped$")
+        print(f"-> {total}", end=" ")
+
+    def test_debian_12(self):
+        """As a user with sudo, from a tarball."""
+        self.install_system("bookworm")
+        self.shell("apt-get update && apt-get install -y sudo && apt-get purge -y git && rm -r .git /var/lib/apt/lists/* && "
+                   "useradd -m builder && echo 'builder ALL=NOPASSWD: ALL' > /etc/sudoers.d/builder && chown -R builder .")
+        self.check_member(f"runuser -u builder -- {RUN}")
+        self.assertTrue((self.root / "etcd/default.etcd/member").is_dir())
+        self.check_tests(f"runuser -u builder -- {TEST}")
+
+    def test_debian_13(self):
+        """As root, from a shallow clone, with the test command first."""
+        self.install_system("trixie")
+        self.check_tests(TEST)
+        self.check_member(RUN)
+        self.shell("make release && cd build/release && sha256sum --check SHA256SUMS")
+        self.check_tests("make SHIP=1 test-packages")
+
+    def test_conda(self):
+        """On a system without apt, a compiler or libraries."""
+        self.install_system("bookworm")
+        (self.root / "usr/bin/apt-get").unlink()
+        create, run = readme_commands("conda")
+        self.assertIn(create, self.shell(RUN, code=2))
+        shutil.copy(shutil.which("micromamba"), self.root / "usr/local/bin")
+        shutil.copy(ssl.get_default_verify_paths().cafile, self.root / "etc/ssl/certs/ca-certificates.crt")  # for a proxy
+        self.shell(create)
+        self.check_member(run)
+        self.check_tests(run.replace(RUN, TEST))
+
+    def test_container(self):
+        """With buildah in place of Docker, and the bare system as the base image."""
+        self.install_system("trixie")
+        storage = self.root / "var/lib/containers"
+
+        def buildah(*words, stdout=subprocess.PIPE, **options):
+            command = ["buildah", f"--root={storage}", f"--runroot={storage}/run", "--storage-driver=vfs", *words]
+            return (subprocess.run(command, text=True, check=True, stdout=stdout, **options).stdout or "").strip()
+
+        base = buildah("from", "scratch")
+        buildah("add", base, bare_debian.BASE / "trixie", "/")
+        buildah("commit", "--quiet", "--rm", base, "localhost/base")
+        docker, build, *arguments = shlex.split(readme_commands("container")[0])
+        self.assertEqual(docker, "docker")
+        with open(self.log, "ab") as log:
+            buildah(build, "--isolation=chroot", "--format=docker", "--pull-never", "--build-arg=BASE=localhost/base",
+                    *arguments, cwd=self.root / "etcd", stdout=log, stderr=log)
+
+        config = json.loads(buildah("inspect", "--type=image", "etcd"))["Docker"]["config"]
+        self.assertEqual(dict(setting.split("=", 1) for setting in config["Env"]), container_image.ENVIRONMENT)
+        self.assertEqual(config["Healthcheck"]["Test"], ["CMD", *container_image.HEALTH_CHECK])
+        files = Path(buildah("mount", buildah("from", "--pull-never", "etcd")))
+        self.assertEqual(sorted(str(path.relative_to(files)) for path in files.rglob("*") if not path.is_dir()), IMAGE_FILES)
+        user, group = config["User"].split(":")
+        in_image = (f"env -i {shlex.join(config['Env'])} /usr/bin/unshare --root=/{files.relative_to(self.root)} "
+                    f"--wd={config['WorkingDir']} --setuid={user} --setgid={group}")
+        self.check_member(f"{in_image} {shlex.join(config['Cmd'])}", f"{in_image} etcd", harness.READY)
+
+
+if __name__ == "__main__":
+    harness.main()
