@@ -330,18 +330,20 @@ def http_request(url, path, method="GET", body=None, headers=None, seconds=COMMA
 
 
 LOOK_SECONDS = 0.03
+LOOK_SECONDS_MAX = 0.2
 
 
 def wait_until(what, condition, seconds=30):
-    """The first true value of condition(), which is asked at an interval."""
-    deadline = time.monotonic() + seconds * PATIENCE
+    """The first true value of condition(), which is asked at an interval. That grows, because many looks start a process."""
+    began = time.monotonic()
+    deadline = began + seconds * PATIENCE
     while True:
         value = condition()
         if value:
             return value
         if time.monotonic() > deadline:
             raise AssertionError(f"not within {seconds} s: {what}")
-        time.sleep(LOOK_SECONDS)
+        time.sleep(min(LOOK_SECONDS + (time.monotonic() - began) / 10, LOOK_SECONDS_MAX))
 
 
 class Cluster:

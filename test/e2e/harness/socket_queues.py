@@ -1,9 +1,12 @@
 """The bytes that the kernel holds in IPv4 TCP sockets. See proc_net(5) for the format."""
 
+import re
 from pathlib import Path
 from typing import NamedTuple
 
 SOCKETS = Path("/proc/net/tcp")
+# The local port, the remote address, the state, and queues that are not both empty.
+ROW = re.compile(r":(\w{4}) \w{8}:\w{4} \w\w (?!0{8}:0{8})(\w{8}):(\w{8})")
 
 
 class Queues(NamedTuple):
@@ -13,10 +16,6 @@ class Queues(NamedTuple):
 
 
 def socket_queues() -> list[Queues]:
-    """Empty if the kernel does not list its sockets."""
-    found = []
-    for line in SOCKETS.read_text().splitlines()[1:] if SOCKETS.exists() else []:
-        _, local_address, _, _, queues, _ = line.split(maxsplit=5)
-        unsent, unread = queues.split(":")
-        found.append(Queues(int(local_address.partition(":")[2], 16), int(unsent, 16), int(unread, 16)))
-    return found
+    """Of the sockets that hold any bytes. Empty if the kernel does not list its sockets."""
+    rows = ROW.findall(SOCKETS.read_text()) if SOCKETS.exists() else []
+    return [Queues(*(int(number, 16) for number in row)) for row in rows]

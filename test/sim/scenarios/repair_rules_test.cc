@@ -11,6 +11,7 @@
 #include "sim/harness/files.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/three.h"
+#include "unit/sized.h"
 
 namespace sim {
 namespace {
@@ -62,7 +63,7 @@ TEST_CASE("repair: a power cut at any step leaves a member that repairs itself a
   group.put_keys(2);  // The database is ahead of the log.
   const std::unique_ptr<io::MemDisk> original = damaged.disk().clone();
   bool was_cut = true;
-  for (uint64_t step = 0; was_cut; ++step) {
+  for (uint64_t step = 0; was_cut; step += sized(5, 1)) {
     CAPTURE(step);
     damaged.replace_disk(original->clone());
     damaged.disk().lose_power_after(step);

@@ -95,9 +95,10 @@ TEST_CASE("cluster: what failed once") {
   base::log::set_level(base::log::Level::kPanic);
   std::ifstream file("test/sim/regressions.txt");
   REQUIRE(file.is_open());
+  uint64_t count = 0;
   for (std::string line; std::getline(file, line);) {
     sim::Plan plan;
-    if (line.starts_with("#") || !parse_line(line, &plan)) continue;
+    if (line.starts_with("#") || !parse_line(line, &plan) || count++ % sized(4, 1) != 0) continue;
     const sim::Verdict verdict = sim::run(plan);
     CHECK_MESSAGE(verdict.failure.empty(), line, ": ", verdict.failure);
   }

@@ -20,6 +20,7 @@
 #include "member/maintenance/defragmenter.h"
 #include "sim/harness/files.h"
 #include "sim/harness/sim_member.h"
+#include "unit/sized.h"
 
 namespace {
 
@@ -27,8 +28,8 @@ using base::Status;
 
 constexpr uint64_t kSeed = 11;
 constexpr uint64_t kEvents = 1500;       // of the loop, in a run
-constexpr uint64_t kStrideDefault = 41;  // a few seconds
-constexpr uint64_t kRestoreStrideDefault = 5;
+const uint64_t kStrideDefault = sized(127, 41);  // a few seconds
+const uint64_t kRestoreStrideDefault = sized(17, 5);
 constexpr int kInFlightMax = 4;
 constexpr int kKeys = 5;
 constexpr size_t kAllSubsetsPieces = 5;  // up to so many pieces: each subset

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "member/leases.h"
 #include "sim/harness/sim_member.h"
+#include "unit/sized.h"
 
 namespace {
 
@@ -200,7 +201,7 @@ TEST_CASE("power cuts: no lease ends early, nor late beyond a bound, nor comes b
   const char* one = std::getenv("SEED");
   if (one != nullptr) return (void)run_lease_seed(std::strtoull(one, nullptr, 10));
   const char* many = std::getenv("SEEDS");
-  const uint64_t seeds = many != nullptr ? std::strtoull(many, nullptr, 10) : 40;
+  const uint64_t seeds = many != nullptr ? std::strtoull(many, nullptr, 10) : sized(8, 40);
   size_t ended = 0;
   for (uint64_t seed = 1; seed <= seeds; ++seed) ended += run_lease_seed(seed);
   CHECK(ended > 10 * seeds);

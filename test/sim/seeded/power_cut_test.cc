@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "sim/harness/sim_member.h"
+#include "unit/sized.h"
 
 namespace {
 
@@ -125,6 +126,6 @@ TEST_CASE("power cuts: nothing acknowledged is lost, no revision goes back") {
   const char* one = std::getenv("SEED");
   if (one != nullptr) return run_seed(std::strtoull(one, nullptr, 10));
   const char* many = std::getenv("SEEDS");
-  const uint64_t seeds = many != nullptr ? std::strtoull(many, nullptr, 10) : 40;
+  const uint64_t seeds = many != nullptr ? std::strtoull(many, nullptr, 10) : sized(8, 40);
   for (uint64_t seed = 1; seed <= seeds; ++seed) run_seed(seed);
 }

@@ -17,6 +17,7 @@
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/memory_engine.h"
 #include "unit/quiet_log.h"
+#include "unit/sized.h"
 
 namespace {
 
@@ -128,7 +129,7 @@ TEST_CASE("snapshot installer: the store holds the database's rows, and only tho
 
 TEST_CASE("snapshot installer: the power fails at each change of the disk, also during recovery") {
   uint64_t cuts = 0;
-  for (uint64_t n = 0;; ++n) {
+  for (uint64_t n = 0;; n += n < 12 ? 1 : sized(7, 1)) {
     CAPTURE(n);
     Scene scene;
     set_up(scene, n);

@@ -17,6 +17,7 @@
 #include "storage/bolt/writer.h"
 #include "storage/keyspace.h"
 #include "storage/memory_engine.h"
+#include "unit/sized.h"
 
 using base::Code;
 using base::Result;
@@ -185,7 +186,7 @@ TEST_CASE("bolt: the file is little larger than its rows, whatever their size") 
 
 TEST_CASE("bolt: any number of leaves gives branches of two children at least") {
   // About 240 children fit a branch: the numbers around its multiples are where the last branch would be left with one.
-  for (size_t leaves = 1; leaves <= 520; ++leaves) {
+  for (size_t leaves = 1; leaves <= sized(260, 520); ++leaves) {
     CAPTURE(leaves);
     Database database = empty_database();
     for (size_t i = 0; i < leaves * 2; ++i) database["lease"][revision(i)] = std::string(1900, 'v');
