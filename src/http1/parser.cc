@@ -68,9 +68,14 @@ std::string_view take_word(std::string_view* line) {
 // The four forms of RFC 9112 3.2: a path, a URL, a host for CONNECT, and an asterisk.
 bool is_request_target(std::string_view method, std::string_view target) {
   if (target.empty() || target.find('\t') != target.npos) return false;
-  if (target.starts_with('/') || target == "*" || method == "CONNECT") return true;
-  const std::optional<base::SchemeCut> url = base::cut_scheme(target);
-  return url && is_token(url->scheme);
+  if (target.starts_with('/') || target == "*") return true;
+  if (method != "CONNECT") {
+    const std::optional<base::SchemeCut> url = base::cut_scheme(target);
+    if (!url || !absl::ascii_isalpha(target.front()) || !is_word_with("+-.", url->scheme)) return false;
+    target = url->rest;
+  }
+  const std::string_view authority = target.substr(0, target.find_first_of("/?"));
+  return authority.empty() || is_word_with("-._~%!$&'()*+,;=:@[]", authority);  // RFC 3986 3.2
 }
 
 // "GET http://host/path": the host in the target counts, whatever the field says (RFC 9112 3.2.2).
@@ -271,7 +276,7 @@ Event Parser::frame_body() {
     if (name == "content-length") {
       const std::optional<uint64_t> length = parse_length(value);
       if (!length) return fail(kBadRequest, "bad Content-Length");
-      if (head_.content_length && *head_.content_length != *length) return fail(kBadRequest, "different Content-Lengths");
+      if (value != head_.find(name)) return fail(kBadRequest, "different Content-Lengths");
       head_.content_length = length;
     } else if (name == "transfer-encoding") {
       if (has_coding || !equals_ignoring_case(value, "chunked")) return fail(kNotImplemented, "Unsupported transfer encoding");

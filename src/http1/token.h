@@ -8,10 +8,12 @@
 
 namespace http1 {
 
-inline bool is_token(std::string_view text) {
-  static constexpr std::string_view kMarks = "!#$%&'*+-.^_`|~";
-  const auto is_token_char = [](char c) { return absl::ascii_isalnum(c) || kMarks.find(c) != kMarks.npos; };
-  return !text.empty() && std::ranges::all_of(text, is_token_char);
+// Whether `text` is not empty and has only letters, digits and `marks`.
+inline bool is_word_with(std::string_view marks, std::string_view text) {
+  return !text.empty() &&
+         std::ranges::all_of(text, [marks](char c) { return absl::ascii_isalnum(c) || marks.find(c) != marks.npos; });
 }
+
+inline bool is_token(std::string_view text) { return is_word_with("!#$%&'*+-.^_`|~", text); }
 
 }  // namespace http1
