@@ -80,9 +80,9 @@ base::Result<Member> read_leaf(const nlohmann::json& member, const char* name) {
 }
 
 // Null if there is no such field.
-const nlohmann::json& field_at(const nlohmann::json& json, const std::string& pointer) {
+const nlohmann::json& field_at(const nlohmann::json& json, std::string_view pointer) {
   static const nlohmann::json kNull;
-  const nlohmann::json::json_pointer at(pointer);
+  const nlohmann::json::json_pointer at{std::string(pointer)};
   return json.contains(at) ? json.at(at) : kNull;
 }
 

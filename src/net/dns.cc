@@ -1,6 +1,7 @@
 // c-ares tells which sockets it waits on and for how long; the loop waits for them and tells it what came.
 #include "net/dns.h"
 
+#define CARES_NO_DEPRECATED  // c-ares 1.18 lacks the successors of three functions.
 #include <ares.h>
 #include <arpa/inet.h>
 #include <arpa/nameser.h>

@@ -68,7 +68,7 @@ SpanExporter::Send SpanExporter::to_collector(asio::io_context& home, const base
   return [channel, &clock, &encoder, collector](const Batch& batch, const Done& done) {
     const auto bytes = std::make_shared<std::string>();
     const auto encode = [batch, bytes, compresses = collector.gzip] {
-      batch->SerializeToString(bytes.get());
+      *bytes = batch->SerializeAsString();
       if (compresses) *bytes = gzip(*bytes);
     };
     encoder.submit(encode, [channel, &clock, bytes, done, collector] {
