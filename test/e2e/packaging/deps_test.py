@@ -10,7 +10,8 @@ from pathlib import Path
 
 import harness
 
-TABLE = """link  first   1.10  libfirst-dev   first
+TABLE = """tool  g++     12    g++            c++
+link  first   1.10  libfirst-dev   first
 link  second  2.3   libsecond-dev  second  second.h SECOND_VERSION
 """
 PROGRAMS = "cat cp cut dirname env grep id sed sort xargs pkgconf pkg-config".split()
@@ -38,9 +39,10 @@ class Deps(unittest.TestCase):
                     "apt-get": '#!/bin/sh\nshift 2; echo "$@" >> calls\n'
                                'if [ $1 = update ]; then cp mirror lists; else cp package first.pc; fi\n'})
 
-    def deps(self, *arguments, code=0):
+    def deps(self, *arguments, code=0, **variables):
         compiler = shutil.which(os.environ.get("CXX", "g++").split()[-1])
-        environment = {"PATH": self.folder, "PKG_CONFIG_PATH": self.folder, "CXX": compiler, "CXXFLAGS": "-I."}
+        environment = {"PATH": self.folder, "PKG_CONFIG_PATH": self.folder, "CXX": compiler,
+                       "CXXFLAGS": "-I'no such' -I."} | variables
         done = subprocess.run(["./deps", *arguments], cwd=self.folder, env=environment, capture_output=True, text=True)
         self.assertEqual(done.returncode, code, done.stderr)
         return done.stdout + done.stderr
@@ -69,6 +71,19 @@ class Deps(unittest.TestCase):
         (self.folder / "second.h").unlink()
         self.assertRegex(self.deps("install", "build", code=1),
                          r"first .* not found\n +second .* not found\n.*\n.*Containerfile.*\n.*environment.yml")
+
+    def test_a_wrong_compiler_or_flag_is_named_and_installs_nothing(self):
+        self.offer("2.0")
+        self.write({"old-g++": "#!/bin/sh\necho 11.4.0\n"})
+        for name, value in ("CXX", "absent-g++"), ("CXX", "old-g++"), ("CXXFLAGS", "-mbogus"):
+            self.assertIn(value, self.deps("install", "build", code=1, **{name: value}))
+        self.assertEqual(self.apt_calls(), [])
+
+    def test_protoc_must_match_its_library(self):
+        self.write({"first.pc": PC.format("2"), "protobuf.pc": PC.format("35.1.0"),
+                    "protoc": "#!/bin/sh\necho libprotoc 3.21.12\n", "new-protoc": "#!/bin/sh\necho libprotoc 35.1\n"})
+        self.assertIn("Set PROTOC", self.deps("check", code=1))
+        self.deps("check", PROTOC="new-protoc")
 
     def test_old_libraries_are_refused(self):
         self.write({"first.pc": PC.format("1.9.7"), "second.h": "#define SECOND_VERSION 202\n"})
