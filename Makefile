@@ -18,7 +18,9 @@ SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -ec
 .DEFAULT_GOAL := all
 .SECONDARY:
-MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),-j$(shell packaging/jobs))
+# Parallel by default, unless the environment has a -j, or `clean` would race with another goal.
+JOBS_FLAG := $(if $(filter -j% clean,$(shell printenv MAKEFLAGS) $(MAKECMDGOALS)),,-j$(shell packaging/jobs))
+MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),$(JOBS_FLAG))
 VERSION := 3.7.5
 # etcd's version and the number of our own release: the version of the Debian package and the tag of the image.
 PACKAGE_VERSION := $(VERSION)-$(shell sed -n 's/.* kRelease = \([0-9]*\);/\1/p' src/cluster/version.h)
