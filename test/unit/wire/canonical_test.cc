@@ -235,7 +235,7 @@ TEST_CASE("canonical: requests use only the kinds of fields that the encoder kno
     const FieldDescriptor& field = *open.back();
     open.pop_back();
     CAPTURE(field.full_name());
-    const std::string type = field.type_name();
+    const std::string type(field.type_name());
     CHECK(std::set<std::string>{"message", "string", "bytes", "bool", "enum", "int32", "int64", "uint32", "uint64"}.contains(
         type));
     CHECK_FALSE(field.is_packable());
