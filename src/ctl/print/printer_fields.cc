@@ -4,6 +4,7 @@
 #include "base/text/quote.h"
 #include "ctl/print/printer.h"
 #include "member/backup_service.h"
+#include "wire/message_text.h"
 
 namespace ctl {
 namespace {
@@ -46,7 +47,7 @@ class FieldsPrinter final : public Printer {
       } else if (op.has_response_range()) {
         (void)range(op.response_range());
       } else {
-        text("Unknown", op.ShortDebugString());
+        text("Unknown", wire::message_text(op));
       }
     }
     return Exit();

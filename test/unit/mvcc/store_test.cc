@@ -2,6 +2,7 @@
 #include "fixture.h"
 #include "mvcc/range_reader.h"
 #include "mvcc/range_stream.h"
+#include "wire/message_text.h"
 
 using namespace mvcc_test;
 
@@ -104,11 +105,11 @@ TEST_CASE("store: reads rows as etcd writes them") {
   request.set_range_end(std::string(1, '\0'));
   request.set_revision(8);
   CHECK(
-      f.range(request)->ShortDebugString() ==
+      wire::message_text(*f.range(request)) ==
       "header { revision: 1000000009 } kvs { key: \"a\" create_revision: 3 mod_revision: 7 version: 4 value: \"v\" } count: 1");
   request.set_revision(0);
   CHECK(
-      f.range(request)->ShortDebugString() ==
+      wire::message_text(*f.range(request)) ==
       "header { revision: 1000000009 } kvs { key: \"b\" create_revision: 9 mod_revision: 9 version: 1 value: \"w\" } count: 1");
   CHECK(f.put("a", "again") == 1'000'000'010);
 }
