@@ -137,6 +137,8 @@ TEST_CASE("memory budget: a medium request overtakes the large ones of its conne
   client->call("/t.T/Hold", rpc_test::framed(std::string(kMediumBytes, 'm')));
   size_t overtaken_by = 0;
   const auto has_arrived = [&] {
+    // The client sends all that the server allows. Else the order would be nghttp2's, which in newer releases is oldest first.
+    for (int i = 0; i < 500; ++i) client->turn();
     if (std::ranges::any_of(rig.held, [&](const rpc::UnaryCall& call) { return call.request().size() == kMediumBytes; })) {
       return true;
     }
