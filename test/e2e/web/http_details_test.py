@@ -66,7 +66,7 @@ class Tls(unittest.TestCase):
     def setUpClass(cls):
         authority = Authority(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
         pair = authority.sign("server", "", LOCAL)
-        cls.trust = functools.partial(harness.Credentials, authority.file, pair)
+        cls.trust = staticmethod(functools.partial(harness.Credentials, authority.file, pair))
         cls.member = cls.enterClassContext(
             harness.Member(f"--cert-file={pair[0]}", f"--key-file={pair[1]}", credentials=cls.trust()))
 
