@@ -32,6 +32,7 @@ ifneq ($(CLANG)$(DEV),)
 CXX := clang++-19
 else ifneq ($(CROSS),)
 CXX := $(CROSS)-g++
+CC := $(CROSS)-gcc
 CPPFLAGS += --sysroot=$(SYSROOT)
 export PKG_CONFIG_SYSROOT_DIR := $(SYSROOT)
 export PKG_CONFIG_LIBDIR := $(SYSROOT)/usr/lib/$(CROSS)/pkgconfig:$(SYSROOT)/usr/share/pkgconfig
