@@ -94,7 +94,7 @@ class Kill(unittest.TestCase):
             shutil.copytree(member.data_dir, member.root / "before")
             member.flags = ["--election-timeout=10", "--heartbeat-interval=2", "--snapshot-count=100",
                             "--snapshot-catchup-entries=1", "--backend-batch-limit=100"]
-            for _ in range(8):  # An election in the wrong moment is a matter of luck.
+            for _ in range(harness.sized(2, 8)):  # An election in the wrong moment is a matter of luck.
                 member.start()
                 self.assertEqual(member.hash(), before)
                 member.kill()

@@ -12,6 +12,7 @@
 #include "unit/mvcc/fixture.h"
 #include "unit/mvcc/image_text.h"
 #include "unit/quiet_log.h"
+#include "unit/sized.h"
 
 using mvcc_test::Fixture;
 
@@ -60,7 +61,7 @@ void damage(io::MemDisk& disk, const std::string& path, base::Rng& rng) {
 
 TEST_CASE("index files: after any crash they load to the same index as the rows") {
   size_t loaded = 0, merged = 0;
-  for (uint64_t seed = 0; seed < 150; ++seed) {
+  for (uint64_t seed = 0; seed < sized(37, 150); ++seed) {
     CAPTURE(seed);
     base::Rng rng(seed);
     io::MemDisk disk;
@@ -105,8 +106,8 @@ TEST_CASE("index files: after any crash they load to the same index as the rows"
       }
     }
   }
-  CHECK(loaded > 500);
-  CHECK(merged > 20);
+  CHECK(loaded > sized(125, 500));
+  CHECK(merged > sized(5, 20));
 }
 
 TEST_CASE("index files: a rewritten chain is short, and loads to the same index as the rows") {
@@ -227,7 +228,7 @@ TEST_CASE("index files: files that are ahead of the last commit are dropped") {
 TEST_CASE("index files: intact files always load, and damage to any file never changes the index") {
   const QuietLog quiet;
   size_t used_prefix = 0, scanned = 0;
-  for (uint64_t seed = 0; seed < 200; ++seed) {
+  for (uint64_t seed = 0; seed < sized(50, 200); ++seed) {
     CAPTURE(seed);
     base::Rng rng(seed);
     const auto up_to = [&rng](uint64_t most) { return static_cast<size_t>(1 + rng.below(most)); };
@@ -262,8 +263,8 @@ TEST_CASE("index files: intact files always load, and damage to any file never c
     damage(disk, io::join("/m", names[rng.one_in(2) ? names.size() - 1 : rng.below(names.size())]), rng);
     ++(loads(fixture.engine, disk, options) ? used_prefix : scanned);
   }
-  CHECK(used_prefix > 20);
-  CHECK(scanned > 20);
+  CHECK(used_prefix > sized(5, 20));
+  CHECK(scanned > sized(5, 20));
 }
 
 TEST_CASE("index files: a chain is neither loaded nor extended across a compaction that it missed") {

@@ -5,6 +5,7 @@
 #include "mvcc/txn.h"
 #include "unit/mvcc/fixture.h"
 #include "unit/mvcc/random_requests.h"
+#include "unit/sized.h"
 
 namespace deferred_test {
 namespace {
@@ -47,7 +48,7 @@ struct Pending {
 
 TEST_CASE("deferred reply: equals the inline response, whatever is written and compacted meanwhile") {
   size_t deferred = 0, failed = 0;
-  for (uint64_t seed = 1; seed <= 6; ++seed) {
+  for (uint64_t seed = 1; seed <= sized(2, 6); ++seed) {
     CAPTURE(seed);
     Requests requests(seed);
     Member inline_member(64u << 20), answering(seed % 2 == 0 ? 0 : 64u << 20), silent(0);
@@ -89,8 +90,8 @@ TEST_CASE("deferred reply: equals the inline response, whatever is written and c
     CHECK(answering.f.hash(last)->hash == silent.f.hash(last)->hash);
     CHECK(answering.leases.keys == inline_member.leases.keys);
   }
-  CHECK(deferred > 100);
-  CHECK(failed > 10);
+  CHECK(deferred > sized(33, 100));
+  CHECK(failed > sized(3, 10));
 }
 
 TEST_CASE("deferred reply: a guarded update with a get of the largest value is answered inline") {

@@ -4,6 +4,7 @@
 #include "model.h"
 #include "mvcc/range_reader.h"
 #include "mvcc/range_stream.h"
+#include "unit/sized.h"
 
 using namespace mvcc_test;
 
@@ -270,7 +271,7 @@ class History {
 }  // namespace
 
 TEST_CASE("model: random histories, compactions, restarts and slow readers") {
-  for (uint64_t seed = 1; seed <= 12; ++seed) {
+  for (uint64_t seed = 1; seed <= sized(4, 12); ++seed) {
     CAPTURE(seed);
     mvcc::Options options;
     options.hot_bytes_max = seed % 3 == 0 ? 0 : seed % 3 == 1 ? 4096 : 1 << 20;

@@ -8,6 +8,7 @@
 #include <set>
 
 #include "unit/mvcc/watch_fixture.h"
+#include "unit/sized.h"
 
 using mvcc_test::Fixture;
 using mvcc_test::Sink;
@@ -344,7 +345,7 @@ class Story {
 
 TEST_CASE("watch model: each watcher hears what it asked for, whatever happens around it") {
   uint64_t events = 0, compacted = 0, progress = 0;
-  for (uint64_t seed = 1; seed <= 150; ++seed) {
+  for (uint64_t seed = 1; seed <= sized(30, 150); ++seed) {
     CAPTURE(seed);
     Story story(seed);
     story.run(900);
@@ -353,7 +354,7 @@ TEST_CASE("watch model: each watcher hears what it asked for, whatever happens a
     progress += story.progress();
   }
   // The stories are about something.
-  CHECK(events > 10'000);
-  CHECK(compacted > 100);
-  CHECK(progress > 1'000);
+  CHECK(events > sized(2000, 10'000));
+  CHECK(compacted > sized(20, 100));
+  CHECK(progress > sized(200, 1'000));
 }

@@ -9,6 +9,7 @@
 
 #include "base/rng.h"
 #include "unit/raft/support.h"
+#include "unit/sized.h"
 
 using namespace raft;
 
@@ -330,7 +331,7 @@ class Chaos {
 
 TEST_CASE("raft: safety under trouble, progress in peace") {
   size_t history = 0, leaders = 0, conf_changes = 0, follower_reads = 0;
-  for (uint64_t seed = 1; seed <= 280; ++seed) {
+  for (uint64_t seed = 1; seed <= sized(56, 280); ++seed) {
     CAPTURE(seed);
     Chaos chaos(seed, 1 + seed % 5, seed % 2 == 0);
     chaos.trouble();
@@ -342,8 +343,8 @@ TEST_CASE("raft: safety under trouble, progress in peace") {
   }
   // The trouble was not so bad that nothing happened.
   MESSAGE(history, " entries, ", leaders, " leaders, ", conf_changes, " conf changes, ", follower_reads, " follower reads");
-  CHECK(history > 8000);
-  CHECK(leaders > 1000);
-  CHECK(conf_changes > 300);
-  CHECK(follower_reads > 1000);
+  CHECK(history > sized(1600, 8000));
+  CHECK(leaders > sized(200, 1000));
+  CHECK(conf_changes > sized(60, 300));
+  CHECK(follower_reads > sized(200, 1000));
 }

@@ -13,6 +13,7 @@
 #include "storage/leveldb/seal.h"
 #include "storage/memory_engine.h"
 #include "storage/pending.h"
+#include "unit/sized.h"
 
 using base::Code;
 using base::Instant;
@@ -179,7 +180,7 @@ TEST_CASE("backend: after a failed commit its rows stay visible and no other beg
 }
 
 TEST_CASE("backend: model of random puts, erases, views, iterations and commits") {
-  for (uint64_t seed = 0; seed < 60; ++seed) {
+  for (uint64_t seed = 0; seed < sized(12, 60); ++seed) {
     CAPTURE(seed);
     base::Rng rng(seed);
     MemoryEngine engine;

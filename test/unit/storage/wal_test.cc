@@ -13,6 +13,7 @@
 #include "storage/wal/record.h"
 #include "storage/wal/salvage_reader.h"
 #include "unit/quiet_log.h"
+#include "unit/sized.h"
 
 using base::Code;
 using base::Index;
@@ -189,7 +190,7 @@ TEST_CASE("wal: what is written comes back, over many segments and restarts") {
 TEST_CASE("wal: after a power cut at any moment nothing synced is lost and the log opens") {
   const QuietLog quiet;
   uint64_t torn = 0, whole = 0, partial = 0;
-  for (uint64_t seed = 0; seed < 1500; ++seed) {
+  for (uint64_t seed = 0; seed < sized(150, 1500); ++seed) {
     CAPTURE(seed);
     Rng rng(seed);
     io::MemDisk disk;
@@ -233,14 +234,14 @@ TEST_CASE("wal: after a power cut at any moment nothing synced is lost and the l
       story.state = contents.state.empty() ? HardState{Term(1), NodeId(7), Index(0)} : contents.state;
     }
   }
-  CHECK((torn > 50 && whole > 50 && partial > 50));
+  CHECK((torn > sized(5, 50) && whole > sized(5, 50) && partial > sized(5, 50)));
 }
 
 // The process whose sync failed stops itself and is started again on the same machine, which loses its power later.
 TEST_CASE("wal: what was readable after a failed sync and was built upon stays") {
   const QuietLog quiet;
   uint64_t built_upon = 0;
-  for (uint64_t seed = 0; seed < 1500; ++seed) {
+  for (uint64_t seed = 0; seed < sized(150, 1500); ++seed) {
     CAPTURE(seed);
     Rng rng(seed);
     io::MemDisk disk;
@@ -274,14 +275,14 @@ TEST_CASE("wal: what was readable after a failed sync and was built upon stays")
     REQUIRE(contents.entries.size() == story.entries.size());
     REQUIRE(is_prefix(story.entries, contents.entries));
   }
-  CHECK(built_upon > 1000);
+  CHECK(built_upon > sized(100, 1000));
 }
 
 // The member refuses a log that was cut short: so nothing but that may look like it.
 TEST_CASE("wal: no failed sync, no full disk and no power cut, in a start either, makes a log that seems to be cut short") {
   const QuietLog quiet;
   uint64_t torn = 0, full = 0, cut_in_start = 0;
-  for (uint64_t seed = 0; seed < 3000; ++seed) {
+  for (uint64_t seed = 0; seed < sized(300, 3000); ++seed) {
     CAPTURE(seed);
     Rng rng(seed);
     io::MemDisk disk;
@@ -325,7 +326,7 @@ TEST_CASE("wal: no failed sync, no full disk and no power cut, in a start either
       }
     }
   }
-  CHECK((torn > 500 && full > 500 && cut_in_start > 500));
+  CHECK((torn > sized(50, 500) && full > sized(50, 500) && cut_in_start > sized(50, 500)));
 }
 
 TEST_CASE("wal: a torn last record is cut off") {
@@ -371,7 +372,7 @@ TEST_CASE("wal: damage never loses what was synced without saying so") {
   const QuietLog quiet;
   constexpr size_t kBatchesPerSectorMax = io::kSectorBytes / 48;  // the smallest: an entry and a hard state
   uint64_t refused = 0;
-  for (uint64_t seed = 0; seed < 3000; ++seed) {
+  for (uint64_t seed = 0; seed < sized(300, 3000); ++seed) {
     CAPTURE(seed);
     Rng rng(seed);
     io::MemDisk disk;
@@ -415,13 +416,13 @@ TEST_CASE("wal: damage never loses what was synced without saying so") {
       REQUIRE(is_prefix(certain, opened->second.entries));
     }
   }
-  CHECK(refused > 1500);
+  CHECK(refused > sized(150, 1500));
 }
 
 TEST_CASE("wal: a flipped bit takes no synced entry away") {
   const QuietLog quiet;
   uint64_t refused = 0, harmless = 0;
-  for (uint64_t seed = 0; seed < 3000; ++seed) {
+  for (uint64_t seed = 0; seed < sized(300, 3000); ++seed) {
     CAPTURE(seed);
     Rng rng(seed);
     io::MemDisk disk;
@@ -444,7 +445,7 @@ TEST_CASE("wal: a flipped bit takes no synced entry away") {
     harmless += opened.ok() ? 1 : 0;
     if (opened.ok()) REQUIRE(opened->second.entries.size() == count);
   }
-  CHECK(refused > 2000);
+  CHECK(refused > sized(200, 2000));
   CHECK(harmless > 0);
 }
 
