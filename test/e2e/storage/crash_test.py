@@ -87,7 +87,7 @@ class Kill(unittest.TestCase):
         # Nothing of this life reaches the store: the next one has the whole log to apply, thousands of entries in one batch.
         with harness.Member("--backend-batch-interval=1h", "--backend-batch-limit=100000000") as member:
             subprocess.run([harness.BIN / "benchmark", f"--endpoints={member.client_url}", "--conns=4", "--clients=400", "put",
-                            "--total=36000", "--key-size=8", "--val-size=8", "--key-space-size=1000"],
+                            f"--total={harness.sized(9000, 36000)}", "--key-size=8", "--val-size=8", "--key-space-size=1000"],
                            check=True, capture_output=True, timeout=harness.COMMAND_SECONDS_MAX)
             before = member.hash()
             member.kill()

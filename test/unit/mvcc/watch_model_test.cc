@@ -345,7 +345,7 @@ class Story {
 
 TEST_CASE("watch model: each watcher hears what it asked for, whatever happens around it") {
   uint64_t events = 0, compacted = 0, progress = 0;
-  for (uint64_t seed = 1; seed <= sized(30, 150); ++seed) {
+  for (uint64_t seed = 1; seed <= sized(50, 150); ++seed) {
     CAPTURE(seed);
     Story story(seed);
     story.run(900);
