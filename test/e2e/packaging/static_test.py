@@ -64,7 +64,7 @@ class Static(unittest.TestCase):
         versions = {component["name"]: component["version"] for component in document["components"]}
         direct = subprocess.check_output([harness.TOP / "packaging/deps", "packages", "link|header"], text=True).split()
         self.assertEqual({*direct, "libc6-dev", "libbsd-dev"} - set(versions), set())
-        self.assertTrue(f"OpenSSL {versions['libssl-dev'].split('-')[0]} ".encode() in STATIC.read_bytes())
+        self.assertTrue(versions["libssl-dev"].split("-")[0].encode() + b"\0" in STATIC.read_bytes())
 
     def test_stacks_have_function_names(self):
         check_stack_names(self, STATIC)
