@@ -53,8 +53,8 @@ class Authority:
 
     def sign(self, name, common_name="", names="", usage="serverAuth,clientAuth", days=30, subject=None, key_usage="",
              algorithm=P256):
-        """The certificate's file and the key's; `days` below 0: it has expired. `algorithm`: what openssl is told,
-        to make the key."""
+        """The certificate's file and the key's; `days` below 0: it has expired. `algorithm`: the openssl arguments
+        that make the key."""
         key, request, extensions, file = (self.folder / f"{name}.{end}" for end in ("key", "csr", "ext", "crt"))
         if algorithm[0] == "genrsa":
             openssl(*algorithm[:-1], "-out", key, algorithm[-1])
