@@ -109,11 +109,11 @@ progress = $(if $(COUNTING),step,$(eval STARTED += x)[$(words $(STARTED))/$(STEP
 # --- programs ---
 # One library for each folder of src/. A module uses only modules before it; test/tidy has the exact table.
 MODULES := base wire io raft storage mvcc lease auth net http1 http2 rpc client peer cluster datadir \
-  member backup api web lifecycle proxy cli ctl
+  member recovery backup api web lifecycle proxy cli ctl
 $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$(m) := $(LIBS)))
 # No request spends its time in these folders, except in the files of HOT.
-COLD := $(addsuffix /%,$(addprefix src/,cluster datadir backup lifecycle cli ctl) \
-  $(addprefix src/member/,auto_start history maintenance observe operations repair))
+COLD := $(addsuffix /%,$(addprefix src/,cluster datadir recovery backup lifecycle cli ctl) \
+  $(addprefix src/member/,history maintenance observe operations repair))
 HOT := src/cli/benchmark/% src/cli/utl/snapshot_status_command.cc src/lifecycle/call_observer.cc \
   $(patsubst %,src/member/%.cc,$(addprefix maintenance/,checksum_votes maintainer quota) observe/request_log observe/traffic)
 # The other names of the executable, from the table in main.cc.

@@ -4,7 +4,6 @@
 
 #include "backup/time_text.h"
 #include "base/bytes.h"
-#include "raft/raft.h"
 
 namespace backup {
 namespace {
@@ -53,8 +52,10 @@ bool is_restored(const Span& older, const Span& newer) {
     const ClusterIdentity& writer = newer.provenance->writer;
     return writer.is_restored && std::ranges::count(older.provenance->incarnations, writer.incarnation) == 0;
   }
-  // Our restores set the term to the time in seconds. Go's etcdutl does not, and is recognized by the data that it imported.
-  if (newer.first_term >= raft::kRestoredTermMin) {
+  const bool has_other_log = newer.is_unrelated || older.cluster_id != newer.cluster_id;
+  if (has_lineage(newer) && newer.provenance->writer.is_restored && has_other_log) return true;
+  // Without a lineage, only the term or the imported data shows a restore.
+  if (newer.first_term >= kRestoredTermMin) {
     return newer.first_term > older.last_term && newer.first_term.value() >= static_cast<uint64_t>(older.start_ms / 1000);
   }
   return has_imported_data(newer.first_revision, newer.first_index) &&
@@ -308,7 +309,7 @@ bool has_one_successor(std::span<const Span> spans) {
   // Where only the clocks order two restored clusters, their revisions must agree: a restore raises it above all in the backup.
   const auto may_be_later = [&](const Span& span) {
     if (span.provenance && newer.provenance) return span.cluster_id != newer.cluster_id && !order.is_before(span, newer);
-    return span.cluster_id != newer.cluster_id && !span.is_dismissed && span.first_term >= raft::kRestoredTermMin &&
+    return span.cluster_id != newer.cluster_id && !span.is_dismissed && span.first_term >= kRestoredTermMin &&
            span.first_revision > newer.first_revision;
   };
   return (older.is_dismissed || is_restored(older, newer)) && std::ranges::none_of(spans, is_rival) &&

@@ -20,6 +20,9 @@
 
 namespace backup {
 
+// Up to release 4, a restore set the term to the time in seconds. Their clusters and backups are recognized by it.
+inline constexpr base::Term kRestoredTermMin{1'000'000'000};
+
 inline constexpr size_t kProvenanceItemsMax = 256;  // of each list; the oldest are left out
 inline constexpr size_t kProvenanceBytesMax = 64u << 10;
 

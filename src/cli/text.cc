@@ -66,14 +66,6 @@ bool take_escape(std::string_view& text, std::string& out) {
 
 }  // namespace
 
-std::string hex_escaped(std::string_view bytes) {
-  const std::string digits = base::hex_bytes(bytes);
-  std::string out;
-  out.reserve(digits.size() * 2);
-  for (size_t i = 0; i < digits.size(); i += 2) out.append("\\x").append(digits, i, 2);
-  return out;
-}
-
 base::Result<std::string> unquote(std::string_view literal) {
   const base::Status wrong(base::Code::kInvalidArgument, "invalid syntax");
   if (literal.size() < 2 || literal.front() != literal.back()) return wrong;

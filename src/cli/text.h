@@ -9,9 +9,6 @@
 
 namespace cli {
 
-// "\x66\x6f" for "fo": what --hex makes of keys and values.
-std::string hex_escaped(std::string_view bytes);
-
 // The inside of a Go string literal in double quotes or back quotes (strconv.Unquote). Error: "invalid syntax".
 base::Result<std::string> unquote(std::string_view literal);
 

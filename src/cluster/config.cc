@@ -93,7 +93,7 @@ Status check_bootstrap(const Config& config) {
   if (!is_one_of(config.initial_cluster_state, {"new", "existing", "auto"})) {
     return invalid("unexpected clusterState " + quote(config.initial_cluster_state));
   }
-  if (config.initial_cluster_state == "auto" && wants_discovery(config)) {
+  if (config.is_auto() && wants_discovery(config)) {
     return invalid("--initial-cluster-state auto needs --initial-cluster and cannot be combined with discovery");
   }
   if (methods > 1) {

@@ -91,6 +91,7 @@ struct Config {
   std::string name = "default";
   std::string data_dir;                             // "" until finish(): "<name>.etcd"
   std::string wal_dir;                              // "": data_dir/member/wal
+  bool is_auto() const { return initial_cluster_state == "auto"; }
   std::string member_dir() const { return data_dir + "/member"; }
   std::string snap_dir() const { return data_dir + "/member/snap"; }
   std::string effective_wal_dir() const { return wal_dir.empty() ? data_dir + "/member/wal" : wal_dir; }

@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "base/json/document.h"
 #include "base/log.h"
-#include "datadir/auto_start/protocol.h"
 #include "datadir/discovery.h"
 
 namespace datadir {
@@ -349,7 +348,7 @@ PeerGetter make_peer_getter(peer::DialOptions how) {
 Result<Bootstrap> bootstrap(const cluster::Config& config, const PeerGetter& ask, const cluster::ResolveHost& resolve,
                             LogState log_state) {
   // With `auto` the log is created earlier. If it has vanished since, founding a cluster here would bypass every check.
-  if (auto_start::is_enabled(config)) return invalid("the log in " + config.effective_wal_dir() + " is gone; start again");
+  if (config.is_auto()) return invalid("the log in " + config.effective_wal_dir() + " is gone; start again");
   if (cluster::wants_discovery(config)) {
     const Result<Discovered> found = discover(config);
     if (!found.ok()) return found.status();

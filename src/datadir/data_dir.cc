@@ -6,24 +6,22 @@
 #include "base/log.h"
 #include "cluster/descriptors.h"
 #include "cluster/memory_plan.h"
-#include "datadir/auto_start/exclusion.h"
-#include "datadir/auto_start/volume.h"
 #include "datadir/directory_state.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
+#include "datadir/markers.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/damage_mark.h"
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/repair_history.h"
 #include "datadir/repair/set_aside.h"
-#include "datadir/repair/store_repair.h"
 #include "datadir/small_files.h"
 #include "datadir/snapshot_installer.h"
-#include "datadir/staged_restore.h"
 #include "datadir/takeover/legacy_store.h"
 #include "datadir/takeover/peer_releases.h"
 #include "datadir/takeover/stale_members.h"
+#include "datadir/unfinished_restore.h"
 #include "datadir/verdict.h"
 #include "etcdserver.pb.h"
 #include "io/tree.h"
@@ -74,7 +72,7 @@ void warn_of_unknown_files(const cluster::Config& config, io::Disk& disk) {
   Result<std::vector<std::string>> names = disk.list(config.data_dir);
   if (!names.ok()) return;
   for (const std::string& name : *names) {
-    if (name != "member" && name != "fixtures" && name != "lost+found" && !auto_start::is_own_file(name))
+    if (name != "member" && name != "fixtures" && name != "lost+found" && !Markers::is_own_file(name))
       base::log::warn("found invalid file under data directory", {{"filename", name}, {"data-dir", config.data_dir}});
   }
 }
@@ -133,8 +131,8 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const Peer
   out.cluster_id = metadata.clusterid();
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
     // The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
-    Result<Bootstrap> identity = auto_start::is_enabled(config) ? auto_start::read_first_start(config, disk)
-                                                                : bootstrap(config, ask, nullptr, LogState::kEmpty);
+    Result<Bootstrap> identity =
+        config.is_auto() ? Markers(disk, config.member_dir()).first_start() : bootstrap(config, ask, nullptr, LogState::kEmpty);
     if (!identity.ok()) return identity.status();
     if (identity->self != out.self || identity->cluster_id != out.cluster_id) {
       return Status(Code::kInvalidArgument,
@@ -257,6 +255,49 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
   return moved;
 }
 
+// Refuses a directory on which the member must not start.
+Status check_directory(const cluster::Config& config, io::Disk& disk, const FoundStore& store, bool had_log) {
+  Status checked = had_log ? Status() : refuse_store_without_log(config, disk, store);
+  if (checked.ok()) checked = check_versions(store.head);
+  return checked.ok() && !config.force_new_cluster ? Markers(disk, config.member_dir()).check_not_excluded() : checked;
+}
+
+Result<DataDir> create_first_log(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask) {
+  Result<Bootstrap> identity = bootstrap(config, ask);
+  if (!identity.ok()) return identity.status();
+  if (Status safe = check_releases_for_join(config, ask, *identity); !safe.ok()) return safe;
+  return create(config, disk, std::move(*identity));
+}
+
+// Opens the store for the log in `out`, and finishes what an earlier process has left undone.
+Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store, bool had_log,
+                          LegacyStore* legacy, DataDir* out) {
+  const std::string store_dir = config.member_dir() + "/store";
+  if (had_log && store.kind == FoundStore::Kind::kDatabase) {
+    if (Status taken = take_over(store, disk, store_dir, legacy); !taken.ok()) return taken;
+  }
+  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, store_options(config));
+  if (!engine.ok()) return engine.status();
+  out->store = engine->get();
+  out->engine = std::move(*engine);
+  // Leftovers of an interrupted takeover or repair.
+  (void)io::remove_tree(disk, io::join(config.member_dir(), kFetchedDatabaseName));
+  for (const char* suffix : {kImportingSuffix, kOutdatedSuffix}) (void)io::remove_tree(disk, store_dir + suffix);
+  const bool lacks_snapshot = store.head.is_installing || store.head.index < out->snapshot.index;
+  if (Status marked = lacks_snapshot ? mark_store_as_copy(disk, store_dir) : Status(); !marked.ok()) return marked;
+  const InstallOptions install{.write_bytes = cluster::plan_memory(config).install_batch};
+  Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index, install);
+  if (!installed.ok()) return installed;
+  Status completed = legacy->complete(*out->engine);  // earlier releases did this after the import, and may have been killed
+  if (completed.ok()) completed = fill_snapshot_members(out);
+  // --force-new-cluster removes stale members through the log.
+  if (completed.ok() && !config.force_new_cluster) completed = drop_stale_members(*out);
+  if (!completed.ok()) return completed;
+  remove_received_databases(disk, config.snap_dir());
+  remove_received_databases(disk, config.member_dir());  // of a repair
+  return keep_snap_dir_nonempty(config, disk);
+}
+
 }  // namespace
 
 storage::WalOptions wal_options(const cluster::Config& config) {
@@ -297,57 +338,22 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (!initialized.ok()) return initialized.status();
   Result<FoundStore> store = find_store(disk, config, wait);
   if (!store.ok()) return store.status();
-  Status checked = *initialized ? Status() : refuse_store_without_log(config, disk, *store);
-  if (checked.ok()) checked = check_versions(store->head);
-  if (checked.ok()) checked = auto_start::check_not_excluded(config, disk);
-  if (checked.ok() && *initialized) checked = set_purged_store_aside(config, disk, &*store);
-  if (!checked.ok()) return checked;
-  Status status = make_member_dirs(config, disk);
+  Status status = check_directory(config, disk, *store, *initialized);
+  if (status.ok() && *initialized) status = set_purged_store_aside(config, disk, &*store);
+  if (status.ok()) status = make_member_dirs(config, disk);
   if (!status.ok()) return status;
   warn_of_unknown_files(config, disk);
   LegacyStore legacy;
-  Result<DataDir> out = Status(Code::kInternal, "not opened");
-  if (*initialized) {
-    out = reopen(config, disk, ask, *store, &legacy);
-  } else {
-    Result<Bootstrap> identity = bootstrap(config, ask);
-    if (!identity.ok()) return identity.status();
-    if (Status safe = check_releases_for_join(config, ask, *identity); !safe.ok()) return safe;
-    out = create(config, disk, std::move(*identity));
-  }
-  if (!out.ok()) return out;
-
-  const std::string store_dir = config.member_dir() + "/store";
-  if (*initialized && store->kind == FoundStore::Kind::kDatabase) {
-    if (Status taken = take_over(*store, disk, store_dir, &legacy); !taken.ok()) return taken;
-  }
-  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, store_options(config));
-  if (!engine.ok()) return engine.status();
-  out->store = engine->get();
-  out->engine = std::move(*engine);
-  // Leftovers of an interrupted takeover or repair.
-  (void)io::remove_tree(disk, io::join(config.member_dir(), kFetchedDatabaseName));
-  for (const char* suffix : {kImportingSuffix, kOutdatedSuffix}) (void)io::remove_tree(disk, store_dir + suffix);
-  const bool lacks_snapshot = store->head.is_installing || store->head.index < out->snapshot.index;
-  if (Status marked = lacks_snapshot ? mark_store_as_copy(disk, store_dir) : Status(); !marked.ok()) return marked;
-  const InstallOptions install{.write_bytes = cluster::plan_memory(config).install_batch};
-  Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index, install);
-  if (!installed.ok()) return installed;
-  Status completed = legacy.complete(*out->engine);  // earlier releases did this after the import, and may have been killed
-  if (completed.ok()) completed = fill_snapshot_members(&*out);
-  // --force-new-cluster removes stale members through the log.
-  if (completed.ok() && !config.force_new_cluster) completed = drop_stale_members(*out);
-  if (!completed.ok()) return completed;
-  remove_received_databases(disk, config.snap_dir());
-  remove_received_databases(disk, config.member_dir());  // of a repair
-  if (Status filled = keep_snap_dir_nonempty(config, disk); !filled.ok()) return filled;
+  Result<DataDir> out = *initialized ? reopen(config, disk, ask, *store, &legacy) : create_first_log(config, disk, ask);
+  status = out.ok() ? open_store_for_log(config, disk, *store, *initialized, &legacy, &*out) : out.status();
+  if (!status.ok()) return status;
   const bool is_first_start = !out->bootstrap_members.empty() || !out->existing_members.empty() || !*initialized;
   if (is_first_start) {
     base::log::info("starting local member",
                     {{"local-member-id", base::hex(out->self.value())}, {"cluster-id", base::hex(out->cluster_id)}});
   } else if (config.force_new_cluster) {
     Status forced = force_new_cluster(&*out);
-    if (forced.ok()) forced = remove_verdict(disk, auto_start::exclusion_path(config));
+    if (forced.ok()) forced = Markers(disk, config.member_dir()).set_exclusion(std::nullopt);
     if (!forced.ok()) return forced;
   } else {
     base::log::info("restarting local member", {{"cluster-id", base::hex(out->cluster_id)},

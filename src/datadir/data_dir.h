@@ -35,10 +35,12 @@ struct DataDir {
   std::unique_ptr<storage::Wal> wal;
   storage::WalContents log;       // the entries after `snapshot`
   storage::WalSnapshot snapshot;  // index 0: none
+  base::Index forced_after;       // --force-new-cluster has just removed the other members after this entry; 0: not so
 };
 
 inline constexpr std::string_view kDatabaseName = "db";
-inline constexpr const char* kImportingSuffix = ".importing";  // suffix of a store that is being imported
+inline constexpr const char* kFetchedDatabaseName = "store.fetched";  // of a repair
+inline constexpr const char* kImportingSuffix = ".importing";         // suffix of a store that is being imported
 
 // The options with which a member opens its log and its store.
 storage::WalOptions wal_options(const cluster::Config& config);

@@ -1,18 +1,20 @@
 #include "datadir/directory_state.h"
 
 #include <algorithm>
+#include <array>
 #include <map>
 
 #include "cluster/v2_store_json.h"
-#include "datadir/auto_start/volume.h"
 #include "datadir/data_dir.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
+#include "datadir/markers.h"
 #include "datadir/repair/set_aside.h"
-#include "datadir/staged_restore.h"
+#include "datadir/unfinished_restore.h"
 #include "etcdserver.pb.h"
 #include "storage/damage.h"
 #include "storage/snap/snap.h"
+#include "wire/codec.h"
 
 namespace datadir {
 namespace {
@@ -106,6 +108,17 @@ std::optional<DamageMark> find_store_damage(const cluster::Config& config, io::D
   return mark.value_or(DamageMark{cause_of(open_error)});
 }
 
+// Members also append entries of their own, as at each start and election.
+bool is_client_write(const storage::WalEntry& entry) {
+  using wire::Op;
+  constexpr std::array kOwnOps = {Op::kNone,       Op::kCompaction,        Op::kLeaseRevoke,
+                                  Op::kAlarm,      Op::kLeaseCheckpoint,   Op::kAuthenticate,
+                                  Op::kAuthStatus, Op::kClusterVersionSet, Op::kClusterMemberAttrSet};
+  wire::InternalRequest request;
+  return entry.type == storage::kEntryNormal && entry.data != nullptr && wire::parse(*entry.data, request) &&
+         std::ranges::count(kOwnOps, request.op) == 0;
+}
+
 Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk& disk, const Result<FoundStore>& store,
                                          const Status& open_error) {
   DirectoryState state;
@@ -122,17 +135,20 @@ Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk
     state.term = std::max(log.state.term, state.last_term);
     state.log_start = log.start.index;
     state.last_index = log.entries.empty() ? log.start.index : log.entries.back().index;
+    const auto last_write = std::find_if(log.entries.rbegin(), log.entries.rend(), is_client_write);
+    state.last_write = last_write == log.entries.rend() ? log.start.index : last_write->index;
+    state.revision = store.ok() ? store->head.revision : 0;
     state.log_is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
     if (log.entries.empty() && log.start.term == base::Term(1)) state.restored_voters = log.start.conf_state.voters;
-    state.lineage = read_lineage(disk, config.member_dir(), state.self);
+    state.lineage = Markers(disk, config.member_dir()).lineage(state.self);
     if (!state.restored_voters.empty()) {
       const uint64_t source = state.lineage.is_pending ? state.lineage.source : 0;
-      state.lineage = {0, true, 0, source, parse_chain(store.ok() ? store->head.lineage : "")};
+      state.lineage = {.is_pending = true, .source = source};
     } else if (state.log_is_empty || state.lineage.is_pending) {
       state.lineage = {};
     }
     std::map<NodeId, cluster::Member> members = members_outside_store(config, disk, log);
-    state.own_peer_urls = members[state.self].peer_urls;
+    state.known_as = members[state.self];
     state.peers = find_peers(config, std::move(members), log, state.self);
     state.store_damage = find_store_damage(config, disk, store, log, open_error);
     return Status();
@@ -141,7 +157,7 @@ Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk
   if (read.code() != Code::kDataLoss && read.code() != Code::kNotFound) return read;
   state.log = DirectoryState::Log::kDamaged;
   state.log_damage = read.text();
-  state.lineage = read_lineage(disk, config.member_dir(), base::kNoNode);
+  state.lineage = Markers(disk, config.member_dir()).lineage(base::kNoNode);
   return state;
 }
 
@@ -164,7 +180,7 @@ Result<DirectoryState> classify_without_log(const cluster::Config& config, io::D
     state.log_damage = "no log in " + config.effective_wal_dir() + " though " + config.data_dir + " holds a member's data";
     if (!unfinished.ok()) state.log_damage = unfinished.text();
     state.has_unfinished_restore = !unfinished.ok();
-    state.lineage = read_lineage(disk, config.member_dir(), base::kNoNode);
+    state.lineage = Markers(disk, config.member_dir()).lineage(base::kNoNode);
   }
   return state;
 }
@@ -194,8 +210,8 @@ Result<bool> has_member_files(const cluster::Config& config, io::Disk& disk) {
   const Result<bool> has_default_log = storage::Wal::exists(disk, config.member_dir() + "/wal");
   if (!has_default_log.ok() || *has_default_log) return has_default_log;
   const std::string wal_name = io::base_name(config.effective_wal_dir());
-  return std::ranges::any_of(
-      *names, [&](const std::string& name) { return name != wal_name && !name.starts_with(auto_start::kFirstStartFile); });
+  return std::ranges::any_of(*names,
+                             [&](const std::string& name) { return name != wal_name && !name.starts_with(kFirstStartFile); });
 }
 
 Status visit_log(const cluster::Config& config, io::Disk& disk,

@@ -38,14 +38,16 @@ struct DirectoryState {
   base::Term term;        // the highest in the log
   base::Index log_start;  // of the log's newest snapshot
   base::Index last_index;
-  base::Term last_term;  // of the entry at last_index
+  base::Term last_term;    // of the entry at last_index
+  base::Index last_write;  // no later entry is a client's write
+  int64_t revision = 0;    // of the store, which may be behind the log; 0: unknown
   bool log_is_empty = false;
   // Set if the log is as a restore leaves it: a snapshot of the founders' entries, and nothing after it.
   std::vector<base::NodeId> restored_voters;
   // The other members, as far as the log, the .snap files and --initial-cluster name them. The id is kNoNode for those that
   // only the flag names. Empty if the log says that this member is alone.
   std::vector<cluster::Member> peers;
-  std::vector<std::string> own_peer_urls;  // this member's in the membership, with earlier ones; empty if unknown
+  cluster::Member known_as;  // its name and peer URLs in the membership, with earlier URLs; empty if unknown
   // Why the store must be replaced. nullopt: it is usable, or its fault is one that a new copy would not cure.
   std::optional<DamageMark> store_damage;
 };

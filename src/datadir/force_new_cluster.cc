@@ -208,6 +208,7 @@ Status force_new_cluster(DataDir* data) {
   const Result<raft::ConfState> last_state = conf_state_after(group->state, group->applied, log.entries);
   if (!last_state.ok()) return last_state.status();
   for (const raft::ConfChange& change : changes_to_be_alone(*last_state, data->self)) {
+    if (data->forced_after == Index(0)) data->forced_after = commit;
     commit = commit + 1;
     log.entries.push_back(to_entry(change, log.state.term, commit));
   }

@@ -3,14 +3,16 @@
 #include <algorithm>
 #include <span>
 
+#include "base/bytes.h"
 #include "base/log.h"
 #include "datadir/directory_state.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/received_database.h"
-#include "datadir/restore.h"
+#include "datadir/snapshot_file.h"
 #include "io/overlay_disk.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/damage.h"
+#include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/recovery_advice.h"
 
@@ -29,7 +31,13 @@ Result<StoreHead> head_of_leveldb(io::Disk& disk, const std::string& path, const
   io::OverlayDisk overlay(disk);
   Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(overlay, path);
   if (!engine.ok()) return engine.status();
-  return read_store_head(**engine);
+  Result<StoreHead> head = read_store_head(**engine);
+  const std::unique_ptr<storage::EngineIterator> row = (*engine)->iterate_outlines();
+  row->seek_to_last_before(storage::bucket_end(storage::Bucket::kKey));
+  const bool has_write =
+      row->valid() && row->key().starts_with(static_cast<char>(storage::Bucket::kKey)) && row->key().size() > sizeof(uint64_t);
+  if (head.ok()) head->revision = has_write ? static_cast<int64_t>(base::load_be64(row->key().data() + 1)) : 1;
+  return head;
 }
 
 std::string text(Index index) { return std::to_string(index.value()); }

@@ -6,62 +6,15 @@
 
 #include "base/bytes.h"
 #include "base/text/split.h"
-#include "base/text/trimmed.h"
 #include "datadir/sha256.h"
-#include "datadir/verdict.h"
 #include "storage/keyspace.h"
 
 namespace datadir {
 namespace {
 
-// FOUNDING/ORIGIN/SOURCE/CHAIN in hex, with FOUNDING 0 while it is pending.
+// FOUNDING/ORIGIN/SOURCE/CHAIN[/FORCED-AFTER] in hex, with FOUNDING 0 while it is pending.
 constexpr size_t kLineageFields = 4;
 constexpr size_t kPutRowKeyBytes = 18;  // bucket, revision, '_' and position; a deletion's has one more
-
-bool chain_has(const Lineage& lineage, uint64_t id) { return std::ranges::find(lineage.chain, id) != lineage.chain.end(); }
-
-}  // namespace
-
-void Lineage::extend_chain(uint64_t id) {
-  if (chain.size() >= kLineageChainMax) chain.erase(chain.begin() + 1);
-  chain.push_back(id);
-}
-
-// Members that were restored from different states apply one log, and find that their data differs. An empty founder does not
-// begin a log with a restored member, because the empty ones may be the majority, and their writes would alter the only copy.
-bool are_in_conflict(const Lineage& a, const Lineage& b) {
-  if (!a.is_known() || !b.is_known()) return false;
-  if (a.is_pending && b.is_pending) return (a.origin == 0) != (b.origin == 0);
-  if (a.is_pending || b.is_pending) return (a.is_pending ? a : b).origin != 0 && a.origin != b.origin;
-  return a.founding != b.founding || a.origin != b.origin;
-}
-
-bool may_be_replaced(const Lineage& own, const Lineage& other) {
-  return own.has_begun() && own.founding == other.founding && (own.origin == other.origin || own.origin == 0);
-}
-
-bool are_related(const Lineage& a, const Lineage& b) {
-  return std::ranges::any_of(a.chain, [&b](uint64_t id) { return chain_has(b, id); });
-}
-
-// The snapshot of a restored cluster may have lacked its chain.
-bool are_unrelated(const Lineage& a, const Lineage& b) {
-  const auto has_root = [](const Lineage& lineage) {
-    return lineage.has_begun() && (lineage.origin == 0 || lineage.chain.size() > 1);
-  };
-  return has_root(a) && has_root(b) && !are_related(a, b);
-}
-
-bool descends_from(const Lineage& later, const Lineage& earlier) {
-  if (!earlier.has_begun() || earlier.chain.empty() || !chain_has(later, earlier.chain.back())) return false;
-  return later.is_pending || later.chain.back() != earlier.chain.back();
-}
-
-bool have_same_source(const Lineage& a, const Lineage& b) { return a.source != 0 && a.source == b.source; }
-
-bool are_siblings(const Lineage& a, const Lineage& b) {
-  return (are_related(a, b) || have_same_source(a, b)) && !descends_from(a, b) && !descends_from(b, a);
-}
 
 std::string chain_text(const std::vector<uint64_t>& chain) {
   std::string text;
@@ -79,16 +32,40 @@ std::vector<uint64_t> parse_chain(std::string_view text) {
   return chain;
 }
 
+}  // namespace
+
+void Lineage::extend_chain(uint64_t next) {
+  if (chain.size() >= kLineageChainMax) chain.erase(chain.begin() + 1);
+  chain.push_back(next);
+}
+
+// Members that were restored from different states apply one log, and find that their data differs. An empty founder does not
+// begin a log with a restored member, because the empty ones may be the majority, and their writes would alter the only copy.
+bool are_in_conflict(const Lineage& a, const Lineage& b) {
+  if (!a.is_known() || !b.is_known()) return false;
+  if (a.is_pending && b.is_pending) return (a.origin == 0) != (b.origin == 0);
+  if (a.is_pending || b.is_pending) return (a.is_pending ? a : b).origin != 0 && a.origin != b.origin;
+  return a.founding != b.founding || a.origin != b.origin;
+}
+
+bool may_be_replaced(const Lineage& own, const Lineage& other) {
+  return own.has_begun() && own.founding == other.founding && (own.origin == other.origin || own.origin == 0);
+}
+
 std::string to_text(const Lineage& lineage) {
   if (!lineage.is_known()) return {};
   return base::hex(lineage.founding) + "/" + base::hex(lineage.origin) + "/" + base::hex(lineage.source) + "/" +
-         chain_text(lineage.chain);
+         chain_text(lineage.chain) +
+         (lineage.forced_after == base::Index(0) ? "" : "/" + base::hex(lineage.forced_after.value()));
 }
 
 std::string describe_lineage(const Lineage& lineage) {
   if (!lineage.is_known()) return "none";
-  const std::string start = lineage.origin == 0 ? "founded empty" : "restored from state " + base::hex(lineage.origin);
-  return lineage.is_pending ? start + ", not begun" : base::hex(lineage.founding) + ", " + start;
+  const uint64_t state = lineage.source != 0 ? lineage.source : lineage.origin;
+  if (lineage.is_pending && state == 0) return "not begun";
+  const std::string start = state == 0 ? "founded empty" : "restored from state " + base::hex(state);
+  return lineage.is_pending ? start + ", not begun"
+                            : base::hex(lineage.id()) + ", " + start + (lineage.is_forced() ? ", then forced" : "");
 }
 
 Lineage parse_lineage(std::string_view text) {
@@ -97,7 +74,8 @@ Lineage parse_lineage(std::string_view text) {
   const std::optional<uint64_t> founding = base::parse_hex(fields[0]), origin = base::parse_hex(fields[1]),
                                 source = base::parse_hex(fields[2]);
   if (!founding || !origin || !source) return {};
-  return {*founding, *founding == 0, *origin, *source, parse_chain(fields[3])};
+  const base::Index forced_after(fields.size() > kLineageFields ? base::parse_hex(fields[kLineageFields]).value_or(0) : 0);
+  return {*founding, *founding == 0, *origin, *source, parse_chain(fields[3]), forced_after};
 }
 
 uint64_t digest_of_entry(std::string_view bytes) {
@@ -120,19 +98,6 @@ base::Result<uint64_t> state_digest(const storage::Engine& engine, int64_t revis
   }
   if (!row->status().ok()) return row->status();
   return digest_of_entry(state);
-}
-
-std::string lineage_path(const std::string& member_dir) { return io::join(member_dir, kLineageFile); }
-
-std::string lineage_file_text(base::NodeId self, const Lineage& lineage) {
-  return base::hex(self.value()) + " " + to_text(lineage) + "\n";
-}
-
-Lineage read_lineage(io::Disk& disk, const std::string& member_dir, base::NodeId self) {
-  const std::string text = read_verdict(disk, lineage_path(member_dir)).value_or("");
-  const std::vector<std::string> words = base::split(base::trimmed(text), ' ');
-  if (words.size() != 2 || (self != base::kNoNode && words[0] != base::hex(self.value()))) return {};
-  return parse_lineage(words[1]);
 }
 
 }  // namespace datadir

@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "cluster/config.h"
 #include "datadir/bootstrap.h"
-#include "datadir/lineage.h"
 #include "datadir/received_database.h"
 #include "storage/keyspace.h"
 
@@ -60,7 +59,6 @@ Result<StoreHead> read_store_head(const storage::Engine& engine) {
          if (key == "confState") head.has_conf_state = true;
          if (key == "term") head.term = base::Term(load_number(value));
          if (key == "storageVersion") head.storage_version = value;
-         if (key == kLineageRow) head.lineage = value;
          if (key == kInstallingRow) head.is_installing = true;
        }},
   };

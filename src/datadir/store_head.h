@@ -17,7 +17,7 @@ struct StoreHead {
   base::Term term;              // of that entry; 0: written before 3.5
   std::string storage_version;  // "3.7.0"; empty: written before 3.6, or by a cluster that has no version yet
   std::string cluster_version;
-  std::string lineage;          // the row of lineage.h
+  int64_t revision = 0;         // of the newest row; read only from our own store
   bool has_conf_state = false;  // false: written before 3.5, or by a member whose members never changed
   bool is_installing = false;   // a snapshot installation is unfinished
   std::set<base::NodeId> members, removed;

@@ -1,8 +1,8 @@
 #include "lifecycle/directory_claim.h"
 
 #include "base/log.h"
-#include "datadir/staged_restore.h"
 #include "io/real_disk.h"
+#include "recovery/staged_restore.h"
 
 namespace lifecycle {
 
@@ -13,7 +13,7 @@ base::Status DirectoryClaim::take(const datadir::WaitForLock& wait) {
         io::DirectoryLock::take(config_.data_dir, io::DirectoryLock::Mode::kShared);
     if (taken.ok()) {
       io::RealDisk disk;
-      base::Status settled = datadir::settle_interrupted_restore(config_, disk);
+      base::Status settled = recovery::settle_interrupted_restore(config_, disk);
       if (settled.ok()) lock_ = std::move(*taken);
       return settled;
     }

@@ -18,7 +18,7 @@ constexpr base::Duration kTransferRequestInterval = std::chrono::seconds(10);
 }  // namespace
 
 LeaderSnapshot::LeaderSnapshot(asio::io_context& loop, const member::Environment& environment, peer::HttpTransport& transport,
-                               const std::string& dir, datadir::RepairPlan plan)
+                               const std::string& dir, recovery::RepairPlan plan)
     : clock_(environment.loop.clock()),
       transport_(transport),
       dir_(dir),

@@ -14,10 +14,10 @@
 #include <string>
 #include <vector>
 
-#include "datadir/repair/store_repair.h"
 #include "member/environment.h"
 #include "member/replication/snapshot_receiver.h"
 #include "peer/http_transport.h"
+#include "recovery/store_repair.h"
 #include "web/peer_port.h"
 
 namespace lifecycle {
@@ -32,7 +32,7 @@ class LeaderSnapshot final : private peer::Events {
 
   // Databases are saved in `dir`. The references outlive this, and this must live as long as `loop` runs.
   LeaderSnapshot(asio::io_context& loop, const member::Environment& environment, peer::HttpTransport& transport,
-                 const std::string& dir, datadir::RepairPlan plan);
+                 const std::string& dir, recovery::RepairPlan plan);
 
   // For the peer port. False: not one of Raft's paths.
   bool serve(const std::shared_ptr<rpc::HttpCall>& call) { return port_.serve(call); }
@@ -54,7 +54,7 @@ class LeaderSnapshot final : private peer::Events {
   const base::Clock& clock_;
   peer::HttpTransport& transport_;
   const std::string dir_;
-  const datadir::RepairPlan plan_;
+  const recovery::RepairPlan plan_;
   member::SnapshotReceiver receiver_;
   web::PeerPort port_;
 

@@ -180,7 +180,7 @@ base::Status Probes::take_client_ports() {
     if (group.kind != web::Port::kClient) continue;
     for (const Ports::Port& port : group.ports) {
       const bool holds = clients_ == Clients::kHold;
-      if (holds ? port.clear_text && group.options.serve_http : clients_ == Clients::kReject && !port.tls) {
+      if (holds ? port.clear_text && group.options.serve_http : clients_ == Clients::kReject) {
         if (on_client_ports_ == nullptr) on_client_ports_ = std::make_unique<Responder>(config_, outage_);
         if (status.ok()) status = holds ? on_client_ports_->hold(group, port) : on_client_ports_->serve(ports_, group, port);
       } else if (!holds) {

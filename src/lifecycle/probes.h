@@ -2,7 +2,7 @@
 // until the member is ready, and from its closing until it is ready again. It has threads of its own, because opening and
 // importing a store block the core loop. The answers are those of web/pages.h. Owner: core loop.
 //
-// A client port with TLS is left alone: only its first request shows a probe, and a TLS session cannot be passed on.
+// A client port with TLS cannot hold connections: only its first request shows a probe, and a TLS session cannot be passed on.
 #pragma once
 
 #include <memory>
@@ -22,7 +22,7 @@ class Probes {
   enum class Clients {
     kRefuse,  // they refuse connections
     kHold,    // connections wait for the member, as in etcd; only probes are answered
-    kReject,  // all requests are answered, so that clients move on; ports with TLS refuse
+    kReject,  // HTTP/1.1 is answered, and gRPC clients cannot connect, so that they move on
   };
 
   // Both outlive this.

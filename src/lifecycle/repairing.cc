@@ -5,11 +5,9 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "datadir/auto_start/exclusion.h"
-#include "datadir/auto_start/protocol.h"
+#include "datadir/markers.h"
 #include "datadir/repair/damage_mark.h"
 #include "datadir/repair/repair_history.h"
-#include "datadir/repair/snapshot_fetch.h"
 #include "lifecycle/leader_snapshot.h"
 #include "lifecycle/peer_link.h"
 #include "lifecycle/ports.h"
@@ -17,24 +15,26 @@
 #include "lifecycle/standby.h"
 #include "lifecycle/steps.h"
 #include "member/metrics.h"
+#include "recovery/snapshot_fetch.h"
 #include "storage/recovery_advice.h"
 #include "web/http_access.h"
 
 namespace lifecycle {
 namespace {
 
-using datadir::RepairResult;
+using recovery::RepairResult;
 
 constexpr base::Duration kRepairPauseMin = std::chrono::milliseconds(100), kRepairPauseMax = std::chrono::seconds(2);
 constexpr base::Duration kRepairLogInterval = std::chrono::seconds(30);
 constexpr const char* kRepairFailed = "cannot repair the store";
 constexpr const char* kDisplacedAdvice =
-    "if the cluster was restored without this member, its data is superseded: move the data directory away, and add the "
+    "if the cluster was restored without this member, its data is of another history: move the data directory away, and add "
+    "the "
     "member to the restored cluster";
 
 // The last resort, with what it needs of a member. The repair's worker is busy with attempts, so this has its own.
 struct LeaderSnapshotSource {
-  LeaderSnapshotSource(const StepContext& context, Runtime& runtime, const datadir::RepairPlan& plan)
+  LeaderSnapshotSource(const StepContext& context, Runtime& runtime, const recovery::RepairPlan& plan)
       : metrics(context.config),
         link(context.config, runtime, metrics.registry, context.ports.dial_options(), plan.self, plan.cluster_id),
         worker(runtime.add_worker("etcd-disk")),
@@ -50,7 +50,7 @@ struct LeaderSnapshotSource {
 
 class Repair {
  public:
-  Repair(const StepContext& context, const datadir::RepairPlan& plan) : context_(context), plan_(plan), standby_(context) {}
+  Repair(const StepContext& context, const recovery::RepairPlan& plan) : context_(context), plan_(plan), standby_(context) {}
   Event run();
 
  private:
@@ -62,7 +62,7 @@ class Repair {
   void request_leader_snapshot();
 
   const StepContext& context_;
-  const datadir::RepairPlan& plan_;
+  const recovery::RepairPlan& plan_;
   Standby standby_;
   Runtime& runtime_ = standby_.runtime();
   base::Worker& worker_ = runtime_.add_worker("etcd-helper");
@@ -103,14 +103,14 @@ void Repair::start() {
 
 void Repair::attempt() {
   if (standby_.is_finished()) return;
-  datadir::RepairPlan plan = plan_;
-  datadir::FetchSnapshot fetch = datadir::fetch_from_peers(context_.config, runtime_.disk(), context_.ports.dial_options());
+  recovery::RepairPlan plan = plan_;
+  recovery::FetchSnapshot fetch = recovery::fetch_from_peers(context_.config, runtime_.disk(), context_.ports.dial_options());
   const bool has_snapshot = leader_ != nullptr && leader_->snapshot.received().has_value();
   if (has_snapshot) {
     const LeaderSnapshot::Received received = *leader_->snapshot.received();
     const auto known = std::ranges::find(plan_.peers, received.leader, &cluster::Member::id);
     plan.peers = {known != plan_.peers.end() ? *known : cluster::Member{received.leader, {}, {}, {}, false}};
-    fetch = [&disk = runtime_.disk(), received](const datadir::SnapshotRequest& request) {
+    fetch = [&disk = runtime_.disk(), received](const recovery::SnapshotRequest& request) {
       const base::Status moved = disk.rename(received.path, request.path);
       return moved.ok() ? RepairResult(received.term) : RepairResult(moved);
     };
@@ -118,7 +118,7 @@ void Repair::attempt() {
   const auto result = std::make_shared<RepairResult>(base::Status());
   worker_.submit(
       [this, result, plan, fetch, number = attempts_++] {
-        *result = datadir::repair_store(context_.config, runtime_.disk(), runtime_.clock(), plan, fetch, number);
+        *result = recovery::repair_store(context_.config, runtime_.disk(), runtime_.clock(), plan, fetch, number);
       },
       [this, result, has_snapshot, began = runtime_.clock().now()] {
         if (has_snapshot && !result->ok()) leader_->snapshot.discard();
@@ -131,8 +131,8 @@ void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (result.outcome == RepairResult::Outcome::kRemoved) return standby_.finish(on_removed(result.error));
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) request_leader_snapshot();
   const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
-  // The waiting step finds out whether that cluster has superseded this one. If not, it leads back here, so it is not hurried.
-  if (is_displaced && datadir::auto_start::is_enabled(context_.config) && pause_ >= kRepairPauseMax) {
+  // The waiting step finds out whether that cluster is a rival. If not, it leads back here, so it is not hurried.
+  if (is_displaced && context_.config.is_auto() && pause_ >= kRepairPauseMax) {
     return standby_.finish(event::Done());
   }
   context_.probes.set_outage(outage());
@@ -153,11 +153,9 @@ void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
 
 // With `auto`, the member starts over as any removed one does. Without the stored verdict, it could come back here at once.
 Event Repair::on_removed(const base::Status& error) {
-  namespace auto_start = datadir::auto_start;
-  if (auto_start::is_enabled(context_.config)) {
-    const auto_start::Exclusion exclusion{auto_start::VolumeState::kRemoved, std::string(error.text())};
-    auto_start::exclude_running_member(context_.config, runtime_.disk(), runtime_.loop(), exclusion);
-    if (!auto_start::check_not_excluded(context_.config, runtime_.disk()).ok()) return event::Done();
+  if (context_.config.is_auto()) {
+    const datadir::Exclusion exclusion{datadir::Exclusion::Kind::kRemoved, std::string(error.text())};
+    if (datadir::Markers(runtime_.disk(), context_.config.member_dir()).set_exclusion(exclusion).ok()) return event::Done();
   }
   return Failure{error, kRepairFailed};
 }
@@ -191,6 +189,6 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   return standby.run([] {});
 }
 
-Event repair(const StepContext& context, const datadir::RepairPlan& plan) { return Repair(context, plan).run(); }
+Event repair(const StepContext& context, const recovery::RepairPlan& plan) { return Repair(context, plan).run(); }
 
 }  // namespace lifecycle

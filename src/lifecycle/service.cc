@@ -13,10 +13,8 @@
 #include "base/os/huge_pages.h"
 #include "base/os/scheduling.h"
 #include "cluster/memory_plan.h"
-#include "datadir/auto_start/protocol.h"
 #include "datadir/force_new_cluster.h"
 #include "lifecycle/probes.h"
-#include "lifecycle/removal.h"
 #include "lifecycle/tracing.h"
 #include "lifecycle/wiring.h"
 #include "member/access/access.h"
@@ -27,6 +25,7 @@
 #include "member/replication/raft_driver.h"
 #include "net/spawn.h"
 #include "net/turn_meter.h"
+#include "recovery/removal.h"
 
 namespace lifecycle {
 namespace {
@@ -101,7 +100,7 @@ Event Service::open() {
     if (Status listening = context_.ports.listen(group.kind); !listening.ok()) return Failure{listening};
   }
   if (Status opened = open_node(); !opened.ok()) return event::OpenFailed{opened};
-  if (had_log_ && config_.force_new_cluster && !datadir::auto_start::is_enabled(config_)) {
+  if (had_log_ && config_.force_new_cluster && !config_.is_auto()) {
     datadir::warn_of_running_members(node_->components().membership, datadir::make_peer_getter(context_.ports.dial_options()));
   }
   node_->components().repair.set_restart([this] { on_repair_due(); });
@@ -221,7 +220,7 @@ void Service::open_frontends() {
   const auto step = [this](raft::Message message) { return node_->components().driver.step_snapshot(std::move(message)); };
   receiver_ = std::make_unique<member::SnapshotReceiver>(home, all.environment, config_.snap_dir(), link_->transport(), step,
                                                          [this] { return node_->db_size_in_use_bytes(); });
-  if (datadir::auto_start::is_enabled(config_)) auto_member_ = member::make_auto_member(*node_);
+  if (config_.is_auto()) auto_member_ = make_auto_member(*node_);
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
   pages_ = make_pages(home, *node_);
   recorder_ = std::make_unique<member::HistoryRecorder>(recorder_parts(*node_), history_);
@@ -344,7 +343,7 @@ void Service::add_http_handler(Frontend& frontend) {
     site.rest = std::make_unique<web::Rest>(home, server.local(), rest_parts(*node_));
   server.set_http_handler([this, kind, &site](std::shared_ptr<rpc::HttpCall> call) {
     if (kind == web::Port::kPeer && peer_port_->serve(call)) return;
-    if (kind == web::Port::kPeer && member::serve_repair_snapshot(runtime_.home(), *node_, call)) return;
+    if (kind == web::Port::kPeer && serve_repair_snapshot(runtime_.home(), *node_, call)) return;
     if (kind == web::Port::kPeer && history_pages_->serve_peer(call)) return;
     if (kind == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->wrap_v2(std::move(call));
     pages_->serve(kind, site, std::move(call));
@@ -408,7 +407,7 @@ void Service::on_removed() {
   base::log::warn("server error", {{"error", "the member has been permanently removed from the cluster"}});
   result_ = event::Removed();
   const auto on_checked = [this](bool is_forced_out) {
-    base::log::warn(is_forced_out ? "the cluster was forced or restored without this member; it starts over"
+    base::log::warn(is_forced_out ? "the cluster was forced without this member; it starts over"
                                   : "data-dir used by this member must be removed");
     result_ = event::Removed{is_forced_out};
     close();

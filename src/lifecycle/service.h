@@ -18,10 +18,10 @@
 #include "lifecycle/runtime.h"
 #include "lifecycle/steps.h"
 #include "lifecycle/stoppable_client.h"
-#include "member/auto_start/auto_member.h"
 #include "member/history/recorder.h"
 #include "member/node.h"
 #include "member/replication/snapshot_receiver.h"
+#include "recovery/auto_member.h"
 #include "rpc/trace/tracer.h"
 #include "web/peer_port.h"
 
@@ -113,7 +113,7 @@ class Service {
   StoppableClient member_client_{runtime_.loop(), http_client_};
   std::unique_ptr<PeerLink> link_;
   std::vector<Frontend> frontends_;
-  std::unique_ptr<member::AutoMember> auto_member_;  // null: not --initial-cluster-state auto
+  std::unique_ptr<recovery::AutoMember> auto_member_;  // null: not --initial-cluster-state auto
   std::unique_ptr<member::Node> node_;
   std::unique_ptr<backup::BackupScheduler> backup_;  // null: no backup
   std::unique_ptr<member::SnapshotReceiver> receiver_;

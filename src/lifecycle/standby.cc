@@ -11,6 +11,7 @@ rpc::ServerOptions standby_options(const Ports::Group& group) {
   constexpr size_t kConnectionsMax = 256;
   rpc::ServerOptions options = group.options;
   options.serve_grpc = false;
+  options.serve_http2 = group.kind != web::Port::kClient;
   // On a client port, idle clients must not keep the probes out.
   if (group.kind != web::Port::kClient) options.connections_max = kConnectionsMax;
   return options;

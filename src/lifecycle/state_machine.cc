@@ -1,14 +1,11 @@
 #include "lifecycle/state_machine.h"
 
 #include "base/verify.h"
-#include "datadir/auto_start/protocol.h"
 
 namespace lifecycle {
 
 StateMachine::StateMachine(const cluster::Config& config)
-    : is_auto_(datadir::auto_start::is_enabled(config)),
-      may_repair_(config.self_repair),
-      forces_new_cluster_(config.force_new_cluster) {
+    : is_auto_(config.is_auto()), may_repair_(config.self_repair), forces_new_cluster_(config.force_new_cluster) {
   begin();
 }
 

@@ -25,7 +25,7 @@
 #include "base/status.h"
 #include "cluster/config.h"
 #include "datadir/directory_state.h"
-#include "datadir/repair/store_repair.h"
+#include "recovery/store_repair.h"
 
 namespace lifecycle {
 
@@ -89,7 +89,7 @@ class StateMachine {
   bool forces_new_cluster() const { return forces_new_cluster_; }
   const base::Status& open_error() const { return open_error_; }  // kInspecting; ok: no opening was tried yet
   const std::string& verdict() const { return verdict_; }         // kRecording, kSettling, kHalted
-  const datadir::RepairPlan& plan() const { return plan_; }       // kRepairing
+  const recovery::RepairPlan& plan() const { return plan_; }      // kRepairing
   const Failure& failure() const { return failure_; }             // kFailed
 
  private:
@@ -108,7 +108,7 @@ class StateMachine {
   State state_ = State::kInspecting;
   base::Status open_error_;
   std::string verdict_;
-  datadir::RepairPlan plan_;
+  recovery::RepairPlan plan_;
   Failure failure_;
 };
 

@@ -43,7 +43,7 @@ Event record_verdict(const StepContext& context, const std::string& verdict);
 
 // Retries until a peer gives a snapshot. The member neither votes nor accepts entries. The peer port refuses, so that the
 // others treat it as down.
-Event repair(const StepContext& context, const datadir::RepairPlan& plan);
+Event repair(const StepContext& context, const recovery::RepairPlan& plan);
 
 // Succeeds once the directory has stopped changing, if only the store is gone. Fails as soon as more is gone or replaced.
 Event settle(const StepContext& context, const std::string& loss);

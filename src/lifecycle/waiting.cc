@@ -5,13 +5,13 @@
 #include "backup/archive.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
-#include "datadir/auto_start/starter.h"
 #include "lifecycle/directory_claim.h"
 #include "lifecycle/ports.h"
 #include "lifecycle/probes.h"
 #include "lifecycle/standby.h"
 #include "lifecycle/steps.h"
 #include "peer/handshake.h"
+#include "recovery/starter.h"
 #include "web/http_access.h"
 
 namespace lifecycle {
@@ -19,9 +19,9 @@ namespace {
 
 using base::Result;
 using base::Status;
-using datadir::auto_start::BackedUpCluster;
-using datadir::auto_start::BackupListing;
-using datadir::auto_start::Starter;
+using recovery::BackedUpCluster;
+using recovery::BackupListing;
+using recovery::Starter;
 
 BackedUpCluster describe_backed_up(const cluster::Config& config, backup::Archive& archive, const backup::Cluster& cluster) {
   if (cluster.timelines.empty()) return {cluster.id};
@@ -31,7 +31,7 @@ BackedUpCluster describe_backed_up(const cluster::Config& config, backup::Archiv
   if (!provenance) return {cluster.id};
   const backup::ClusterIdentity& writer = provenance->writer;
   const bool is_here = writer.has_any_url(backup::founder_url_digests(config.initial_cluster));
-  return {cluster.id, writer.is_restored && is_here, writer.incarnation};
+  return {cluster.id, writer.is_restored && is_here};
 }
 
 // Blocking.
@@ -65,15 +65,14 @@ class Waiting {
       : context_(context),
         standby_(context),
         starter_(context.config,
-                 {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed(), reason_reporter(),
-                  [&context] { return context.claim.take(nullptr); }, [&context] { context.claim.release(); }}) {}
+                 {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed(),
+                  std::bind_front(&Waiting::show_reason, this), [&context] { return context.claim.take(nullptr); },
+                  [&context] { context.claim.release(); }}) {}
   Event run();
 
  private:
   std::function<void(Starter::Listed)> backup_reader();
-  std::function<void(const std::string&)> reason_reporter() const {
-    return [&probes = context_.probes](const std::string& reason) { probes.set_outage(waiting_outage(reason)); };
-  }
+  void show_reason(const std::string& reason, bool meets_other_history);
   rpc::HttpResponse handle_peer_request(const rpc::HttpRequest& http);
 
   const StepContext& context_;
@@ -93,14 +92,21 @@ std::function<void(Starter::Listed)> Waiting::backup_reader() {
   };
 }
 
+// `etcdctl doctor` knows only the client port.
+void Waiting::show_reason(const std::string& reason, bool meets_other_history) {
+  const Probes::Clients clients = meets_other_history ? Probes::Clients::kReject : Probes::Clients::kRefuse;
+  const Status answered = context_.probes.answer(clients, waiting_outage(reason));
+  if (!answered.ok()) base::log::warn("listener failed", {{"error", answered}});
+}
+
 rpc::HttpResponse Waiting::handle_peer_request(const rpc::HttpRequest& http) {
   const std::string path = web::parse_target(http.target).path;
   peer::Request request;
   request.header = [&http](std::string_view name) { return http.headers.find(name); };
   starter_.on_peer_request(peer::sender_of(request).urls);
-  if (path == datadir::auto_start::kReportPath) {
+  if (path == recovery::kReportPath) {
     if (http.method != "GET") return web::method_not_allowed("GET");
-    return web::with_body("application/json", datadir::auto_start::to_json(starter_.report()));
+    return web::with_body("application/json", recovery::to_json(starter_.report()));
   }
   return web::plain_error(503, "the member has not started yet");
 }

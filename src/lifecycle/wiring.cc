@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "member/node_wiring.h"
+#include "recovery/snapshot_donor.h"
 #include "web/v2_keys.h"
 
 namespace lifecycle {
@@ -205,13 +206,42 @@ backup::MemberParts backup_parts(const member::Node& node) {
           .lineage = all.lineage.lineage()};
 }
 
-RemovalParts removal_parts(const member::Node& node) {
+recovery::RemovalParts removal_parts(const member::Node& node) {
   const member::Components& all = node.components();
   return {.config = all.config,
           .environment = all.environment,
           .consensus = all.consensus,
           .membership = all.membership,
-          .driver = all.driver};
+          .driver = all.driver,
+          .lineage = all.lineage.lineage()};
+}
+
+std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node) {
+  const member::Components& all = node.components();
+  recovery::AutoMember::Parts parts{.config = all.config,
+                                    .environment = all.environment,
+                                    .membership = all.membership,
+                                    .store = all.store,
+                                    .lineage = all.lineage,
+                                    .health = all.health,
+                                    .driver = all.driver,
+                                    .reconfiguration = all.reconfiguration,
+                                    .consensus = node};
+  return std::make_unique<recovery::AutoMember>(std::move(parts));
+}
+
+bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
+  const member::Components& all = node.components();
+  const recovery::DonorParts parts{.environment = all.environment,
+                                   .membership = all.membership,
+                                   .survey = all.survey,
+                                   .alarms = all.alarms,
+                                   .health = all.health,
+                                   .divergence = all.divergence,
+                                   .lineage = all.lineage.lineage(),
+                                   .maintainer = all.maintainer,
+                                   .consensus = node};
+  return recovery::donate_snapshot(loop, parts, call);
 }
 
 }  // namespace lifecycle

@@ -7,9 +7,10 @@
 
 #include "api/services.h"
 #include "backup/live/member_parts.h"
-#include "lifecycle/removal.h"
 #include "member/history/recorder.h"
 #include "member/node.h"
+#include "recovery/auto_member.h"
+#include "recovery/removal.h"
 #include "web/pages.h"
 
 namespace lifecycle {
@@ -22,6 +23,9 @@ api::EntryParts entry_parts(const member::Node& node);
 web::Rest::Parts rest_parts(const member::Node& node);
 member::HistoryRecorder::Parts recorder_parts(const member::Node& node);
 backup::MemberParts backup_parts(const member::Node& node);
-RemovalParts removal_parts(const member::Node& node);
+recovery::RemovalParts removal_parts(const member::Node& node);
+std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node);
+// recovery::donate_snapshot() for this node, which must live as long as `loop` runs.
+bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const std::shared_ptr<rpc::HttpCall>& call);
 
 }  // namespace lifecycle

@@ -7,8 +7,6 @@
 #include "base/gather.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
-#include "datadir/auto_start/protocol.h"
-#include "storage/keyspace.h"
 
 namespace member {
 namespace {
@@ -19,33 +17,31 @@ using datadir::Lineage;
 constexpr base::Duration kLineagePauseMin = std::chrono::milliseconds(100), kLineagePauseMax = std::chrono::seconds(4);
 constexpr base::Duration kLineageTimeout = std::chrono::seconds(2);
 constexpr base::Duration kLineageLogInterval = std::chrono::seconds(10);
+constexpr size_t kAnnouncedMax = 256;  // beyond it, only members are recorded
 
 }  // namespace
 
-LineageKeeper::LineageKeeper(Parts parts)
-    : parts_(std::move(parts)),
-      file_(environment_.files, environment_.loop, datadir::lineage_path(parts_.config.member_dir())),
-      rng_(environment_.seed ^ membership_.cluster_id()) {}
+LineageKeeper::LineageKeeper(Parts parts) : parts_(std::move(parts)), rng_(environment_.seed ^ membership_.cluster_id()) {}
 
 base::Status LineageKeeper::recover(const datadir::DataDir& data, const storage::Engine& engine) {
-  const auto row = storage::read_row(parts_.backend, storage::Bucket::kMeta, datadir::kLineageRow);
-  if (!row.ok()) return row.status();
-  stored_chain_ = datadir::parse_chain(row->value_or(""));
   began_empty_ = parts_.revision() <= 1;
-  const Lineage saved = datadir::read_lineage(environment_.files, parts_.config.member_dir(), membership_.self());
+  const Lineage saved = markers_.lineage(membership_.self());
   const auto has_published = [](const auto& member) { return !member.second.client_urls.empty(); };
   const bool is_restored = data.log.entries.empty() && data.snapshot.term == base::Term(1) &&
                            std::ranges::none_of(membership_.members(), has_published);
   if (is_restored || !data.bootstrap_members.empty()) {
     const base::Result<uint64_t> origin = datadir::state_digest(engine, parts_.revision());
     if (!origin.ok()) return origin.status();
-    lineage_ = {0, true, *origin, saved.is_pending && is_restored ? saved.source : 0, stored_chain_};
+    lineage_ = {0, true, *origin, saved.is_pending && is_restored ? saved.source : 0};
+    if (*origin != 0 && environment_.members != nullptr) {
+      guard_.emplace(environment_, membership_, parts_.consensus, parts_.maintainer, parts_.revision(), data.snapshot.index);
+    }
   } else if (data.existing_members.empty() && saved.has_begun()) {
     lineage_ = saved;
     if (parts_.config.force_new_cluster) lineage_.extend_chain(rng_.next() | 1);
-    set(lineage_);
   }
-  if (saved.has_begun() && !lineage_.has_begun()) file_.withdraw();
+  if (data.forced_after != base::Index(0)) lineage_.forced_after = data.forced_after;
+  if (saved.has_begun() && saved != lineage_) save();
   return {};
 }
 
@@ -56,26 +52,32 @@ void LineageKeeper::set(Lineage lineage) {
     base::log::info("this member's history has a lineage", {{"lineage", describe_lineage(lineage)}});
   }
   lineage_ = std::move(lineage);
-  file_.set(datadir::lineage_file_text(membership_.self(), lineage_));
-  write_row();
+  save();
 }
 
-void LineageKeeper::write_row() {
-  if (!lineage_.has_begun() || !datadir::auto_start::is_enabled(parts_.config)) return;
-  storage::put_row(parts_.backend, storage::Bucket::kMeta, datadir::kLineageRow, datadir::chain_text(lineage_.chain));
+void LineageKeeper::save() {
+  const base::Status saved = markers_.set_lineage(membership_.self(), lineage_);
+  if (saved.ok()) return;
+  if (may_log()) base::log::error("cannot save the identity of the history; will retry", {{"error", saved}});
+  environment_.loop.after(kLineageTimeout, [this] {
+    if (!parts_.consensus.stopping()) save();
+  });
+}
+
+void LineageKeeper::create() {
+  set({last_publication_, false, lineage_.origin, lineage_.source, {last_publication_}, lineage_.forced_after});
 }
 
 void LineageKeeper::on_publication(std::string_view entry) {
+  last_publication_ = datadir::digest_of_entry(entry);
   if (!lineage_.is_pending) return;
-  Lineage begun = lineage_;
-  begun.is_pending = false;
-  begun.founding = datadir::digest_of_entry(entry);
-  begun.extend_chain(begun.founding);
-  set(std::move(begun));
+  // This member may replay a log that is older than its lineage.
+  const Lineage& of_leader = announced_[parts_.consensus.leader()];
+  of_leader.has_begun() && of_leader.origin == lineage_.origin ? set(of_leader) : create();
 }
 
 void LineageKeeper::on_store_replaced() {
-  if (!lineage_.is_pending) return write_row();
+  if (!lineage_.is_pending) return;
   lineage_ = {};  // The snapshot covers the first publication.
   began_empty_ = true;
   schedule_round();
@@ -94,30 +96,80 @@ bool LineageKeeper::may_log() {
 
 bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
   const Lineage other = datadir::parse_lineage(text);
-  if (!datadir::are_in_conflict(lineage_, other)) {
-    if (lineage_.is_pending && other.has_begun() && lineage_.origin == other.origin) parts_.on_same_origin();
-    foreign_.erase(from);
-    return true;
-  }
-  if (membership_.find(from) != nullptr) foreign_.insert(from);
+  const bool is_member = membership_.find(from) != nullptr;
+  if (is_member || announced_.size() < kAnnouncedMax) announced_[from] = other;
+  if (!datadir::are_in_conflict(lineage_, other)) return true;
+  log_other_history(from, other);
+  if (may_exchange_snapshot(from, other)) return true;
+  if (is_member) adopt_if_logs_match(from, other);
   if (is_outvoted()) parts_.on_outvoted();
-  if (may_log()) {
-    base::log::error(
-        "another member has the same cluster id but another history; neither changes the other's data",
-        {{"remote-peer-id", base::hex(from.value())},
-         {"local-lineage", describe_lineage(lineage_)},
-         {"remote-lineage", describe_lineage(other)},
-         {"local-revision", parts_.revision()},
-         {"remedy",
-          "decide which data to keep; stop the members of the other history, move their data directories away, and "
-          "add them again; if the members that you keep are no quorum, first restart one with --force-new-cluster"}});
-  }
   return false;
 }
 
+// A member that was restored beside its own cluster joins it again where Go etcd does: by a snapshot of the leader.
+bool LineageKeeper::may_exchange_snapshot(base::NodeId with, const Lineage& other) {
+  if (lineage_.is_pending) return other.has_begun() && guard_ && guard_->classify(with) == RestoreGuard::Sender::kSource;
+  return other.is_pending && parts_.leads_without(with) && parts_.log().term(parts_.log().first_index() - 1) > base::Term(1);
+}
+
+bool LineageKeeper::accepts(const raft::Message& message) {
+  if (!lineage_.is_pending || !guard_) return true;
+  const auto other = announced_.find(message.from);
+  if (other == announced_.end() || (other->second.is_known() && !datadir::are_in_conflict(lineage_, other->second)))
+    return true;
+  if (guard_->accepts(message)) return true;
+  if (guard_->classify(message.from) != RestoreGuard::Sender::kUnknown) log_other_history(message.from, other->second);
+  return false;
+}
+
+uint64_t LineageKeeper::entry_digest(base::Index index) const {
+  const raft::MemoryLog& log = parts_.log();
+  std::vector<raft::Entry> entries;
+  const bool is_at_hand = index >= log.first_index() && index <= std::min(log.last_index(), parts_.consensus.committed_index());
+  if (!is_at_hand || !log.entries(index, index + 1, UINT64_MAX, entries)) return 0;
+  const raft::Entry& entry = entries.front();
+  return entry.type == raft::EntryType::kNormal && !entry.payload().empty() ? datadir::digest_of_entry(entry.payload()) : 0;
+}
+
+// A request has a random id, so two logs with the same request at one index are equal up to there.
+void LineageKeeper::adopt_if_logs_match(base::NodeId id, const Lineage& other) {
+  const base::Instant now = environment_.loop.clock().now();
+  if (!lineage_.has_begun() || !other.has_begun() || parts_.consensus.leader() != base::kNoNode) return;
+  // Older data does not know its origin. But members that began one log from different states have different data.
+  if (lineage_.founding == other.founding || now < next_comparison_at_[id]) return;
+  next_comparison_at_[id] = now + kLineageTimeout;
+  base::Index index = parts_.consensus.committed_index();
+  while (index >= parts_.log().first_index() && entry_digest(index) == 0) index = index - 1;
+  const uint64_t digest = entry_digest(index);
+  if (digest == 0) return;
+  peer::Question question;
+  question.target = std::string(kEntryDigestPage) + base::hex(index.value());
+  const auto on_answer = [this, digest, other](const base::Result<peer::Answer>& answer) {
+    const bool matches = answer.ok() && answer->status == 200 && answer->body == base::hex(digest);
+    if (matches && !parts_.consensus.stopping() && parts_.consensus.leader() == base::kNoNode) set(other);
+  };
+  environment_.members->ask(*membership_.find(id), std::move(question), kLineageTimeout, on_answer);
+}
+
+void LineageKeeper::log_other_history(base::NodeId from, const Lineage& other) {
+  if (!may_log()) return;
+  base::log::error(
+      "another member has the same cluster id but another history; neither changes the other's data",
+      {{"remote-peer-id", base::hex(from.value())},
+       {"local-lineage", describe_lineage(lineage_)},
+       {"remote-lineage", describe_lineage(other)},
+       {"local-revision", parts_.revision()},
+       {"remedy",
+        "decide which data to keep; stop the members of the other history, move their data directories away, and "
+        "add them again; if the members that you keep are no quorum, first restart one with --force-new-cluster"}});
+}
+
 bool LineageKeeper::is_outvoted() const {
-  const auto is_voter = [this](base::NodeId id) { return membership_.find(id) != nullptr && !membership_.is_learner(id); };
-  return 2 * static_cast<size_t>(std::ranges::count_if(foreign_, is_voter)) > membership_.voter_count();
+  const auto is_foreign_voter = [this](const auto& entry) {
+    const auto& [id, other] = entry;
+    return membership_.find(id) != nullptr && !membership_.is_learner(id) && datadir::are_in_conflict(lineage_, other);
+  };
+  return 2 * static_cast<size_t>(std::ranges::count_if(announced_, is_foreign_voter)) > membership_.voter_count();
 }
 
 void LineageKeeper::when_replaceable(std::function<void()> replace) {
@@ -154,9 +206,8 @@ void LineageKeeper::ask_members() {
       if (!revision || blank == std::string_view::npos) continue;
       answers[others[i].id] = {static_cast<int64_t>(*revision), datadir::parse_lineage(body.substr(blank + 1))};
     }
-    // Rows are put only between entries, and not into a store that is being replaced.
     if (!parts_.consensus.is_mid_entry() && !parts_.consensus.installing()) {
-      if (!lineage_.is_known()) adopt_or_draw(answers);
+      if (!lineage_.is_known()) adopt_or_create(answers);
       if (replace_) judge_replacement(answers, own_revision);
     }
     is_round_due_ = false;
@@ -164,7 +215,7 @@ void LineageKeeper::ask_members() {
   });
 }
 
-void LineageKeeper::adopt_or_draw(const Answers& answers) {
+void LineageKeeper::adopt_or_create(const Answers& answers) {
   if (parts_.consensus.leader() == base::kNoNode || membership_.find(membership_.self()) == nullptr) return;
   for (const auto& [id, answer] : answers) {
     const bool is_vouched_for = (began_empty_ && id == parts_.consensus.leader()) || parts_.has_same_data(id);
@@ -178,10 +229,7 @@ void LineageKeeper::adopt_or_draw(const Answers& answers) {
   };
   // A member that replays the log has an outdated membership.
   const bool is_current = parts_.consensus.applied_index() >= parts_.consensus.committed_index();
-  if (!is_current || !std::ranges::all_of(membership_.members(), leaves_it_to_us)) return;
-  Lineage drawn{rng_.next() | 1, false, 0, 0, stored_chain_};
-  drawn.extend_chain(drawn.founding);
-  set(std::move(drawn));
+  if (is_current && last_publication_ != 0 && std::ranges::all_of(membership_.members(), leaves_it_to_us)) create();
 }
 
 void LineageKeeper::judge_replacement(const Answers& answers, int64_t own_revision) {

@@ -1,16 +1,16 @@
 // Gives a running member its lineage (datadir/lineage.h), and decides by it which members share its history.
 //
-//   a founder, or a restored member     derives it from the log's first publication of a member
-//   a member that joins                 takes that of the others
-//   data without a lineage              takes that of a member with the same data; if none has one, one member draws it
+// A member takes the lineage of its leader, or of a member with the same data or the same log. If there is none, the digest of
+// a publication in the log becomes one: the first for founders and restored members, and for older data the latest, on one
+// member.
 //
-// Invariant: two members of one history never have conflicting lineages. So a member that cannot be sure has none, and one is
-// drawn only when every member has answered that it has none. Owner: core loop.
+// Invariant: two members of one history do not stay in conflict. So a member that cannot be sure has no lineage, and older data
+// gets one only when every member has answered that it has none. Owner: core loop.
 #pragma once
 
 #include <functional>
 #include <map>
-#include <set>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -19,15 +19,18 @@
 #include "cluster/membership.h"
 #include "datadir/data_dir.h"
 #include "datadir/lineage.h"
-#include "datadir/verdict.h"
+#include "datadir/markers.h"
 #include "member/consensus.h"
 #include "member/environment.h"
-#include "storage/backend.h"
+#include "member/restore_guard.h"
+#include "raft/memory_log.h"
 
 namespace member {
 
 // GET on the peer port: the store's revision in hex, a blank and the lineage's text.
 inline constexpr std::string_view kLineagePage = "/members/lineage";
+// The same, followed by an index in hex: the digest of that committed entry in hex, or 0 if it is not at hand.
+inline constexpr std::string_view kEntryDigestPage = "/members/entry/";
 
 class LineageKeeper {
  public:
@@ -35,13 +38,14 @@ class LineageKeeper {
     const cluster::Config& config;
     const Environment& environment;
     const cluster::Membership& membership;
-    storage::Backend& backend;
+    Maintainer& maintainer;
     const Consensus& consensus;
     std::function<int64_t()> revision;
     // This member's data has been compared since the start, and equals that member's.
     std::function<bool(base::NodeId)> has_same_data;
-    // Another member was restored from the same state as this one, and has begun.
-    std::function<void()> on_same_origin;
+    std::function<const raft::MemoryLog&()> log;
+    // This member leads, and that one has acknowledged nothing to it.
+    std::function<bool(base::NodeId)> leads_without;
     // A majority of the voters belongs to another history, so this member must stop serving. May be called repeatedly.
     std::function<void()> on_outvoted;
   };
@@ -56,20 +60,24 @@ class LineageKeeper {
   void on_store_replaced();
   // Whether Raft messages may be exchanged with a member that names this lineage. Logs a refusal.
   bool admits(base::NodeId from, std::string_view text);
+  // Whether a message of a member that was admitted may reach Raft.
+  bool accepts(const raft::Message& message);
   // Runs `replace` once a majority has shown that this store may be replaced by theirs. Until then it logs why not.
   void when_replaceable(std::function<void()> replace);
 
-  // Members of another restore or forced start, by peer URL. AutoMember finds them, and the health model reports them.
-  struct OtherIncarnation {
+  // Members of another history, by peer URL. AutoMember finds them, and the health model reports them.
+  struct OtherHistory {
     std::string name;
-    bool runs = false;  // otherwise it waits as superseded
+    bool runs = false;  // otherwise it waits
+    std::string description;
   };
-  using OtherIncarnations = std::map<std::string, OtherIncarnation>;
-  OtherIncarnations& other_incarnations() { return other_incarnations_; }
-  const OtherIncarnations& other_incarnations() const { return other_incarnations_; }
+  using OtherHistories = std::map<std::string, OtherHistory>;
+  OtherHistories& other_histories() { return other_histories_; }
+  const OtherHistories& other_histories() const { return other_histories_; }
 
   const datadir::Lineage& lineage() const { return lineage_; }
   std::string page() const;
+  uint64_t entry_digest(base::Index index) const;
   // when_replaceable() has found no such majority so far.
   bool keeps_store() const { return keeps_store_; }
 
@@ -81,10 +89,14 @@ class LineageKeeper {
   using Answers = std::map<base::NodeId, Answer>;
 
   void set(datadir::Lineage lineage);
-  void write_row();
+  void save();
+  void create();
+  bool may_exchange_snapshot(base::NodeId with, const datadir::Lineage& other);
+  void adopt_if_logs_match(base::NodeId id, const datadir::Lineage& other);
+  void log_other_history(base::NodeId from, const datadir::Lineage& other);
   void schedule_round();
   void ask_members();
-  void adopt_or_draw(const Answers& answers);
+  void adopt_or_create(const Answers& answers);
   void judge_replacement(const Answers& answers, int64_t own_revision);
   bool may_log();
   bool is_outvoted() const;
@@ -92,18 +104,20 @@ class LineageKeeper {
   const Parts parts_;
   const Environment& environment_ = parts_.environment;
   const cluster::Membership& membership_ = parts_.membership;
-  datadir::Verdict file_;
+  const datadir::Markers markers_{environment_.files, parts_.config.member_dir()};
   base::Rng rng_;
   datadir::Lineage lineage_;
-  std::vector<uint64_t> stored_chain_;  // of the store's row at the start
-  bool began_empty_ = false;            // all that the store holds came from the current cluster
-  std::function<void()> replace_;       // null: not asked for
-  bool is_round_due_ = false;           // scheduled or running
+  uint64_t last_publication_ = 0;      // its digest
+  std::optional<RestoreGuard> guard_;  // of a restored member
+  bool began_empty_ = false;           // all that the store holds came from the current cluster
+  std::function<void()> replace_;      // null: not asked for
+  bool is_round_due_ = false;          // scheduled or running
   bool keeps_store_ = false;
-  std::set<base::NodeId> foreign_;  // members whose last message named a conflicting lineage
-  OtherIncarnations other_incarnations_;
+  std::map<base::NodeId, datadir::Lineage> announced_;  // by each member, when it last connected
+  OtherHistories other_histories_;
   base::Duration pause_{0};
   base::Instant next_log_at_{};
+  std::map<base::NodeId, base::Instant> next_comparison_at_;
 };
 
 }  // namespace member

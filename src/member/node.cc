@@ -14,7 +14,7 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/memory_plan.h"
 #include "cluster/v2_store.h"
-#include "datadir/auto_start/exclusion.h"
+#include "datadir/markers.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/member_rows.h"
 #include "datadir/takeover/outdated_database.h"
@@ -484,10 +484,10 @@ void Node::propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> 
 
 void Node::on_removed(base::Duration delay) {
   if (stopping_ || on_removed_ == nullptr) return;
-  if (datadir::auto_start::is_enabled(config_)) {
-    datadir::auto_start::exclude_running_member(
-        config_, environment_.files, environment_.loop,
-        {datadir::auto_start::VolumeState::kRemoved, "this member was removed from the cluster"});
+  if (config_.is_auto()) {
+    // If this fails, the other members tell the next start.
+    (void)datadir::Markers(environment_.files, config_.member_dir())
+        .set_exclusion(datadir::Exclusion{datadir::Exclusion::Kind::kRemoved, "this member was removed from the cluster"});
   }
   environment_.loop.after(delay, [this, removed = std::exchange(on_removed_, nullptr)] {
     if (!stopping_) removed();

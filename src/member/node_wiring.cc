@@ -25,7 +25,6 @@
 #include "member/quota/quota_table.h"
 #include "member/repair/disk_liveness.h"
 #include "member/repair/self_repair.h"
-#include "member/repair/snapshot_donor.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "member/replication/snapshot_sender.h"
@@ -246,11 +245,16 @@ void Node::create_maintenance() {
       .config = config_,
       .environment = environment_,
       .membership = membership_,
-      .backend = backend_,
+      .maintainer = *maintainer_,
       .consensus = *this,
       .revision = [this] { return store_->current_revision(); },
       .has_same_data = [this](base::NodeId id) { return divergence_->has_same_data(id); },
-      .on_same_origin = [this] { driver_->accept_low_terms(); },
+      .log = [this]() -> const raft::MemoryLog& { return driver_->log(); },
+      .leads_without =
+          [this](base::NodeId id) {
+            const auto is_new = [id](const auto& entry) { return entry.first == id && entry.second.match == base::Index(0); };
+            return driver_->leads() && std::ranges::any_of(driver_->status().progress, is_new);
+          },
       .on_outvoted = [this] { on_outvoted(); },
   });
   releases_ = std::make_unique<ReleaseMonitor>(environment_, membership_, survey_, [this] {
@@ -316,6 +320,7 @@ void Node::create_replication() {
       .on_store_corrupt = std::bind_front(&Node::on_store_corrupt, this),
       .on_removed = [this] { on_removed(base::Duration(0)); },
       .after_turn = [this] { after_turn(); },
+      .accepts_message = std::bind_front(&LineageKeeper::accepts, lineage_.get()),
       .lineage = [this] { return datadir::to_text(lineage_->lineage()); },
       .admits_lineage = std::bind_front(&LineageKeeper::admits, lineage_.get()),
   });
@@ -385,35 +390,6 @@ WatchSession::Parts watch_session_parts(const Node& node) {
           .access = all.access,
           .turns = all.turns,
           .consensus = all.consensus};
-}
-
-std::unique_ptr<AutoMember> make_auto_member(Node& node) {
-  const Components& all = node.components();
-  AutoMember::Parts parts{.config = all.config,
-                          .environment = all.environment,
-                          .membership = all.membership,
-                          .lineage = all.lineage.lineage(),
-                          .other_incarnations = all.lineage.other_incarnations(),
-                          .health = all.health,
-                          .driver = all.driver,
-                          .reconfiguration = all.reconfiguration,
-                          .consensus = node,
-                          .leave = [&node] { node.on_removed(base::Duration(0)); }};
-  return std::make_unique<AutoMember>(std::move(parts));
-}
-
-bool serve_repair_snapshot(asio::io_context& loop, Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
-  const Components& all = node.components();
-  const DonorParts parts{.environment = all.environment,
-                         .membership = all.membership,
-                         .survey = all.survey,
-                         .alarms = all.alarms,
-                         .health = all.health,
-                         .divergence = all.divergence,
-                         .lineage = all.lineage.lineage(),
-                         .maintainer = all.maintainer,
-                         .consensus = node};
-  return donate_snapshot(loop, parts, call);
 }
 
 }  // namespace member

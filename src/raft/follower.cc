@@ -176,12 +176,6 @@ void Raft::handle_append(Message&& m) {
   answer.to = m.from;
   // 1. A leader of another history stops this member.
   check_against_committed(m);
-  if (m.index == log_.last_index() && !m.entries.empty() && is_from_before_restore(m.entries.front().term)) {
-    panic(logger_,
-          text_of("the leader ", m.from, " has entries from before the snapshot that this member was restored from: the ",
-                  "cluster goes on without the restore. Remove this member from the cluster and add it again, with an ",
-                  "empty data directory"));
-  }
   // 2. Late or repeated: everything up to our commit index is the leader's, too.
   if (m.index < log_.committed()) {
     answer.index = log_.committed();

@@ -13,7 +13,6 @@ using base::Status;
 namespace {
 
 // Term of the first entries, which name the founders. Nobody leads in it.
-constexpr Term kFoundersTerm{1};
 constexpr int kElectionsToAbstain = 6;
 
 // Marks the votes asked for by a member that the leader chose as its successor: no lease stands against them.
@@ -108,18 +107,6 @@ void Raft::load(const HardState& state) {
   log_.set_committed(state.commit);
   term_ = state.term;
   vote_ = state.vote;
-  is_restored_ = term_ >= kRestoredTermMin && log_.last_entry_id().term == kFoundersTerm;
-}
-
-// A member that was not restored along with the others still has the longer log, and the same first entries:
-//   restored  1 1 1                   term 1'790'000'000
-//   restored  1 1 1                   term 1'790'000'002
-//   old       1 1 1 2 2 2 4 4         no term of these can be the new cluster's
-// As long as our log holds nothing but the founders' entries, it must not be joined with such a log: neither by our vote, which
-// would bring back what the restore undid, nor by taking its entries, which belong to another state than our store's.
-// The transport keeps members with a lineage apart (datadir/lineage.h). This rule is for those without one.
-bool Raft::is_from_before_restore(Term term) const {
-  return is_restored_ && term > kFoundersTerm && term < kRestoredTermMin && log_.last_entry_id().term == kFoundersTerm;
 }
 
 void Raft::bootstrap(const std::vector<ConfChange>& members) {
@@ -346,7 +333,7 @@ void Raft::step_vote_request(const Message& m) {
       vote_ == m.from || (vote_ == kNoNode && leader_ == kNoNode) || (m.type == MessageType::kPreVote && m.term > term_);
   const EntryId last = log_.last_entry_id();
   // A learner votes as well: it may have been promoted and not know it yet, and its vote may be the one that is needed.
-  const bool granted = can_vote && log_.up_to_date({m.log_term, m.index}) && !is_from_before_restore(m.log_term);
+  const bool granted = can_vote && log_.up_to_date({m.log_term, m.index});
   log_line(LogLevel::kInfo, id_, " [logterm: ", last.term, ", index: ", last.index, ", vote: ", vote_, "] ",
            granted ? "cast " : "rejected ", name_of(m.type), granted ? " for " : " from ", m.from, " [logterm: ", m.log_term,
            ", index: ", m.index, "] at term ", term_);

@@ -65,10 +65,6 @@ struct Config {
   base::Status validate() const;
 };
 
-// Restoring a snapshot makes a log of the founders' entries (term 1) whose elections go on from the time of the restore, in
-// seconds since 1970. Elections are rarer than seconds, so nobody has used a term from there on.
-inline constexpr Term kRestoredTermMin{1'000'000'000};
-
 // Texts of errors that callers tell apart.
 inline constexpr std::string_view kProposalDropped = "raft proposal dropped";
 inline constexpr std::string_view kStepLocalMessage = "raft: cannot step raft local message";
@@ -96,8 +92,6 @@ class Raft {
   void report_snapshot(NodeId id, bool failed);
   void set_pending_snapshot(NodeId id, Index index);
   void resume_appends(NodeId id);
-  // The cluster is known to come from the same snapshot as this member, restored by a tool that does not raise the term.
-  void accept_low_terms() { is_restored_ = false; }
   ConfState apply_conf_change(const ConfChangeV2& change);
   // The entries up to `index` with `bytes` encoded and `payload` bytes of data are applied.
   void applied_to(Index index, uint64_t bytes, uint64_t payload);
@@ -153,7 +147,6 @@ class Raft {
   void send(Message&& m);
   ConfState switch_to(Members members);
   void load(const HardState& state);
-  bool is_from_before_restore(Term term) const;
   template <class... Parts>
   void log_line(LogLevel level, const Parts&... parts) const {
     raft::log(logger_, level, parts...);
@@ -218,7 +211,6 @@ class Raft {
   Role role_ = Role::kFollower;
   NodeId leader_;
   bool is_learner_ = false;
-  bool is_restored_ = false;  // entries of terms below kRestoredTermMin are from before the restore that made this log
   Index agreed_;  // follower: so far an append of this term, taken since the start, has shown our log to be the leader's
   bool told_of_other_log_ = false;  // in this term
   NodeId lead_transferee_;          // leader: being made leader

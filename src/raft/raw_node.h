@@ -90,7 +90,6 @@ class RawNode {
   // The LogArchive has finished loading for `id`.
   void resume_appends(NodeId id) { raft_.resume_appends(id); }
   void step_down() { raft_.step_down(); }
-  void accept_low_terms() { raft_.accept_low_terms(); }
 
   bool has_ready() const;
   Ready take_ready();

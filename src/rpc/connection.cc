@@ -103,7 +103,8 @@ asio::awaitable<void> serve_connection(std::shared_ptr<NetLoop> loop, std::share
     opening->cancel_timeout();
     protocol = co_await sniff(*stream, first);
   }
-  if (protocol == Protocol::kHttp2 && (options->serve_grpc || (options->serve_http && stream->is_tls()))) {
+  if (protocol == Protocol::kHttp2 &&
+      (options->serve_grpc || (options->serve_http && options->serve_http2 && stream->is_tls()))) {
     auto connection = std::make_shared<GrpcConnection>(loop, core, options, std::move(stream));
     co_await connection->run(std::move(first));
   } else if (protocol != Protocol::kNone && options->serve_http) {  // HTTP/2 on a port without it hears so in HTTP/1.1

@@ -212,6 +212,7 @@ struct ServerOptions {
   size_t connections_max = SIZE_MAX;  // The listener also stops at the limit of file descriptors.
   bool serve_grpc = true;   // false: HTTP/1.1 only (--listen-metrics-urls, --listen-client-http-urls)
   bool serve_http = true;   // false: gRPC only
+  bool serve_http2 = true;  // without gRPC, over TLS
   bool reuse_port = false;
   bool reuse_address = true;
   std::shared_ptr<net::TlsPolicy> tls;  // null: clear text

@@ -239,6 +239,10 @@ bool serve_member_page(const MemberPageParts& parts, const Call& call, const std
     serve_checksums(parts, call, member::ChecksumsVersion::kV1, std::string_view(path).substr(member::kChecksumsPageV1.size()));
   } else if (path == member::kLineagePage) {
     if (require_method(*call, "GET")) send_response(parts, *call, 200, "text/plain", parts.lineage.page());
+  } else if (path.starts_with(member::kEntryDigestPage)) {
+    const base::Index index(base::parse_hex(path.substr(member::kEntryDigestPage.size())).value_or(0));
+    const std::string digest = base::hex(parts.lineage.entry_digest(index));
+    if (require_method(*call, "GET")) send_response(parts, *call, 200, "text/plain", digest);
   } else if (path.starts_with(kPromotePrefix)) {
     serve_promotion(parts, call, std::string_view(path).substr(kPromotePrefix.size()));
   } else if (path == member::kFitnessPage || path == member::kPriorityPage) {

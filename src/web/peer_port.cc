@@ -4,9 +4,9 @@
 
 #include "base/bytes.h"
 #include "base/json/writer.h"
-#include "member/auto_start/auto_member.h"
 #include "member/replication/snapshot_receiver.h"
 #include "net/spawn.h"
+#include "recovery/auto_member.h"
 #include "rpc/memory_budget.h"
 #include "web/http_access.h"
 
@@ -79,9 +79,9 @@ bool PeerPort::serve(const std::shared_ptr<HttpCall>& call) {
     serve_snapshot(call, request);
   } else if (request.path == kProbePath) {
     serve_probe(*call);
-  } else if (auto_member_ != nullptr && request.path == datadir::auto_start::kReportPath) {
+  } else if (auto_member_ != nullptr && request.path == recovery::kReportPath) {
     serve_auto_report(*call);
-  } else if (auto_member_ != nullptr && request.path == datadir::auto_start::kJoinPath) {
+  } else if (auto_member_ != nullptr && request.path == recovery::kJoinPath) {
     serve_auto_join(call);
   } else {
     return false;
@@ -159,7 +159,7 @@ void PeerPort::serve_probe(HttpCall& call) {
 
 void PeerPort::serve_auto_report(HttpCall& call) {
   if (call.request().method != "GET") return call.finish(method_not_allowed("GET"));
-  call.finish(with_body("application/json", datadir::auto_start::to_json(auto_member_->report())));
+  call.finish(with_body("application/json", recovery::to_json(auto_member_->report())));
 }
 
 void PeerPort::serve_auto_join(const std::shared_ptr<HttpCall>& call) {

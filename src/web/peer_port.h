@@ -12,9 +12,12 @@
 #include "rpc/server.h"
 
 namespace member {
-class AutoMember;
 class SnapshotReceiver;
-}  // namespace member
+}
+
+namespace recovery {
+class AutoMember;
+}
 
 namespace web {
 
@@ -22,7 +25,7 @@ class PeerPort {
  public:
   // All outlive it. `receiver` null: databases are refused. `auto_member` null: its routes do not exist.
   PeerPort(const base::Clock& clock, peer::HttpTransport& transport, member::SnapshotReceiver* receiver,
-           member::AutoMember* auto_member = nullptr)
+           recovery::AutoMember* auto_member = nullptr)
       : clock_(clock), transport_(transport), receiver_(receiver), auto_member_(auto_member) {}
 
   // False: not one of ours.
@@ -44,7 +47,7 @@ class PeerPort {
   const base::Clock& clock_;
   peer::HttpTransport& transport_;
   member::SnapshotReceiver* const receiver_;
-  member::AutoMember* const auto_member_;
+  recovery::AutoMember* const auto_member_;
 };
 
 }  // namespace web

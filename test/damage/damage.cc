@@ -22,12 +22,12 @@
 #include "base/rng.h"
 #include "base/verify.h"
 #include "datadir/data_dir.h"
-#include "datadir/restore.h"
 #include "datadir/small_files.h"
 #include "io/mem_disk.h"
 #include "member/maintenance/database_export.h"
 #include "member/metrics.h"
 #include "member/node.h"
+#include "recovery/restore.h"
 #include "rpc.pb.h"
 #include "sim/harness/sim_loop.h"
 #include "storage/bolt/buckets.h"
@@ -350,14 +350,14 @@ void start_member(io::Disk& disk, FILE* out) {
 }
 
 void restore_file(io::Disk& disk, FILE* out) {
-  datadir::RestoreOptions options;
+  recovery::RestoreOptions options;
   options.snapshot_path = kSnapshotPath;
   options.data_dir = "/target";
   options.wal_dir = "/target/member/wal";
   options.peer_urls = {"http://localhost:2380"};
   options.initial_cluster = "default=http://localhost:2380";
   options.initial_cluster_token = "etcd-cluster";
-  const Status restored = datadir::restore_snapshot(disk, options);
+  const Status restored = recovery::restore_snapshot(disk, options);
   const Result<bool> left = io::exists(disk, "/target");
   if (restored.ok()) {
     std::fprintf(out, "DIGEST restored\n");

@@ -13,9 +13,9 @@
 
 #include "base/debug/stop_hook.h"
 #include "member/replication/peer_messages.h"
+#include "peer/raft_codec.h"
 #include "raft/memory_log.h"
 #include "raft/raw_node.h"
-#include "peer/raft_codec.h"
 
 namespace {
 
@@ -32,11 +32,9 @@ void require(bool condition) {
 
 struct Stopped {};
 
-// The deliberate stops: two leaders contradict each other, a leader counts entries that we never had, or it continues the
-// history from before our restore.
+// The deliberate stops: two leaders contradict each other, or a leader counts entries that we never had.
 [[noreturn]] void stop(const std::string& text) {
-  const bool lied_to = text.starts_with("tocommit(") || text.find("conflict with committed entry") != std::string::npos ||
-                       text.find("the cluster goes on without the restore") != std::string::npos;
+  const bool lied_to = text.starts_with("tocommit(") || text.find("conflict with committed entry") != std::string::npos;
   if (!lied_to) {
     fprintf(stderr, "stopped: %s\n", text.c_str());
     std::abort();

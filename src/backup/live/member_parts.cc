@@ -35,9 +35,10 @@ class RunningMember final : public LocalMember {
   ClusterIdentity identity() const override {
     const datadir::Lineage& lineage = parts_.lineage;
     ClusterIdentity identity;
-    if (lineage.has_begun() && !lineage.chain.empty()) identity.incarnation = lineage.chain.back();
-    // The term also shows a forced start, and the restore of an empty store.
-    identity.is_restored = lineage.origin != 0 || parts_.consensus.term() >= raft::kRestoredTermMin;
+    if (lineage.has_begun()) identity.incarnation = lineage.id();
+    // Only with `auto` has a forced start checked that no other member has more data.
+    identity.is_restored = lineage.is_restored() || (lineage.is_forced() && parts_.config.is_auto()) ||
+                           parts_.consensus.term() >= kRestoredTermMin;
     for (const auto& [id, member] : parts_.membership.members()) {
       for (const std::string& url : member.peer_urls) identity.member_urls.push_back(url_digest(url));
     }

@@ -13,7 +13,7 @@
 #include "cluster/v2_store.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/bootstrap.h"
-#include "datadir/restore.h"
+#include "datadir/snapshot_file.h"
 #include "datadir/stopped_member.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/peer_releases.h"

@@ -202,7 +202,7 @@ class CommandLineReader {
     // Ignoring this setting would raise the cluster version for good.
     std::map<std::string, bool cluster::Config::*> switches{{"hold-cluster-version", &cluster::Config::hold_cluster_version}};
     // This one is given for a single start. Go etcd cannot read a file with `auto`, and `auto` refuses it beside a quorum.
-    if (out_.config.initial_cluster_state == "auto") switches["force-new-cluster"] = &cluster::Config::force_new_cluster;
+    if (out_.config.is_auto()) switches["force-new-cluster"] = &cluster::Config::force_new_cluster;
     for (const auto& [name, field] : switches) {
       out_.config.*field |= from_line.*field;
       const auto variable = variables_.find(environment_name(kPrefix, name));

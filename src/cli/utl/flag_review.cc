@@ -4,9 +4,7 @@
 
 #include <algorithm>
 
-#include "base/text/utf8.h"
 #include "cli/server/flag_table.h"
-#include "cli/text.h"
 #include "cluster/config.h"
 
 namespace cli::utl {
@@ -72,17 +70,6 @@ FlagReview review_flags(const Words& words, const ReadFile& read_file) {
   review.wal_dir = line.config.wal_dir;
   review.enable_v2 = line.config.enable_v2;
   return review;
-}
-
-std::string shell_word(const std::string& text) {
-  const auto is_plain = [](char c) {
-    return absl::ascii_isalnum(c) || std::string_view("_-+=,./:@%").find(c) != std::string::npos;
-  };
-  if (!text.empty() && std::ranges::all_of(text, is_plain)) return text;
-  if (std::ranges::any_of(text, absl::ascii_iscntrl) || !base::valid_utf8(text)) return "$'" + hex_escaped(text) + "'";
-  std::string quoted = "'";
-  for (const char c : text) quoted += c == '\'' ? "'\\''" : std::string(1, c);
-  return quoted + "'";
 }
 
 }  // namespace cli::utl

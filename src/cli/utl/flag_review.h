@@ -21,7 +21,4 @@ struct FlagReview {
 // `words`: as in a shell, optional NAME=value assignments, then the optional program, then its flags.
 FlagReview review_flags(const std::vector<std::string>& words, const ReadFile& read_file = read_config_file);
 
-// One word of a POSIX shell's command line. Control characters and malformed UTF-8 are escaped, as $'\x1b'.
-std::string shell_word(const std::string& text);
-
 }  // namespace cli::utl

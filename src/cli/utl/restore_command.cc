@@ -24,15 +24,15 @@
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
 #include "cli/utl/member_settings.h"
-#include "cli/utl/restore_flags.h"
+#include "cli/utl/restore.h"
 #include "cli/utl/restored_revision.h"
 #include "datadir/data_dir.h"
 #include "datadir/directory_state.h"
-#include "datadir/restore.h"
-#include "datadir/staged_restore.h"
 #include "io/directory_lock.h"
 #include "io/real_disk.h"
 #include "io/tree.h"
+#include "recovery/restore.h"
+#include "recovery/staged_restore.h"
 
 namespace cli::utl {
 namespace {
@@ -60,7 +60,7 @@ struct ClusterRestoreFlags {
 
 Status check_joins_by_itself(const MemberSettings& settings) {
   const Result<net::UrlsMap> members = net::parse_urls_map(settings.config.initial_cluster);
-  if (settings.config.initial_cluster_state == "auto" || (members.ok() && members->size() == 1)) return {};
+  if (settings.config.is_auto() || (members.ok() && members->size() == 1)) return {};
   return Status(Code::kFailedPrecondition,
                 settings.origin +
                     " does not set initial-cluster-state to auto, so the other members would not join; set it on " +
@@ -129,15 +129,14 @@ Status copy_to_file(std::istream& input, io::Disk& disk, const std::string& path
 }
 
 // `input` is null if the restore can open the file by its name.
-Exit restore_file(const Invocation& invocation, const RestoreFlags& flags, std::istream* input) {
+Exit restore_file(const Terminal& terminal, RestoreFlags flags, std::istream* input) {
   io::RealDisk disk;
-  const std::string scratch = io::join(flags.data_dir, datadir::kReplayedFolder);
-  const std::string path = input != nullptr ? io::join(scratch, "snapshot.db") : invocation.arguments[0];
+  const std::string scratch = io::join(flags.data_dir, recovery::kReplayedFolder);
+  if (input != nullptr) flags.file = io::join(scratch, "snapshot.db");
   std::optional<datadir::RestorePlaceholder> placeholder;
   if (input != nullptr && !flags.is_staged) placeholder.emplace(disk, flags.data_dir);
-  const Status usable = input != nullptr ? copy_to_file(*input, disk, path, invocation.terminal.err) : Status();
-  const Invocation with_path{invocation.command, {path}, invocation.terminal};
-  Exit exit = usable.ok() ? run_snapshot_restore(with_path, flags) : fail(kExitError, std::string(usable.text()));
+  const Status usable = input != nullptr ? copy_to_file(*input, disk, flags.file, terminal.err) : Status();
+  Exit exit = usable.ok() ? restore(flags, terminal) : fail(kExitError, std::string(usable.text()));
   (void)io::remove_tree(disk, scratch);
   return exit;
 }
@@ -211,16 +210,18 @@ Exit restore_member(const Invocation& invocation, const MemberSettings& settings
   const Result<bool> is_other_user = become_owner_of(settings.config.data_dir);
   if (!is_other_user.ok()) return refuse(is_other_user.status());
   adopt_storage_variables(settings.variables);
-  if (const Status earlier = datadir::settle_interrupted_restore(config, disk); !earlier.ok()) return refuse(earlier);
+  if (const Status earlier = recovery::settle_interrupted_restore(config, disk); !earlier.ok()) return refuse(earlier);
   const Result<bool> has_member = holds_member(config, disk);
   if (!has_member.ok()) return refuse(has_member.status());
+  if (from_file) flags.file = invocation.arguments[0];
+  flags.lock_timeout = lock_timeout(invocation.command);
   flags.is_staged = *has_member;
   flags.choose_bump = bump_chooser(config, flags.from, bump);
   std::istream* opened = *is_other_user && file.is_open() ? &file : nullptr;
-  Exit exit = from_file ? restore_file(invocation, flags, from_input ? &invocation.terminal.in : opened)
-                        : run_snapshot_restore(invocation, flags);
+  Exit exit = from_file ? restore_file(invocation.terminal, flags, from_input ? &invocation.terminal.in : opened)
+                        : restore(flags, invocation.terminal);
   if (exit.code != kExitOk || !flags.is_staged) return exit;
-  const Status swapped = datadir::swap_in_staged_restore(config, disk, std::bind_front(&io::RealDisk::exchange, &disk));
+  const Status swapped = recovery::swap_in_staged_restore(config, disk, std::bind_front(&io::RealDisk::exchange, &disk));
   return swapped.ok() ? exit : refuse(swapped);
 }
 

@@ -4,7 +4,7 @@
 
 #include "backup/coverage.h"
 #include "base/log.h"
-#include "cli/utl/restore_flags.h"
+#include "cli/utl/restore.h"
 #include "datadir/stopped_member.h"
 #include "io/overlay_disk.h"
 

@@ -8,7 +8,7 @@
 #include "cli/table.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
-#include "datadir/restore.h"
+#include "datadir/snapshot_file.h"
 #include "io/real_disk.h"
 
 namespace cli::utl {

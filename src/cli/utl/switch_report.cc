@@ -9,6 +9,7 @@
 #include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/quote.h"
+#include "base/text/shell_word.h"
 #include "base/text/size_text.h"
 #include "cluster/go_releases.h"
 #include "datadir/bootstrap.h"
@@ -97,10 +98,10 @@ std::string start_command(const FlagReview& flags, bool hold) {
   Lines words;
   for (const std::string& variable : flags.variables) {
     const size_t value = variable.find('=') + 1;
-    words.push_back(variable.substr(0, value) + shell_word(variable.substr(value)));
+    words.push_back(variable.substr(0, value) + base::shell_word(variable.substr(value)));
   }
   words.emplace_back("etcd");
-  for (const std::string& argument : flags.arguments) words.push_back(shell_word(argument));
+  for (const std::string& argument : flags.arguments) words.push_back(base::shell_word(argument));
   if (hold && flags.config_file.empty()) words.emplace_back("--hold-cluster-version");
   return absl::StrJoin(words, " ");
 }
@@ -112,7 +113,7 @@ void add_commands(SwitchReport& report, const cluster::Member& member) {
   const std::string heading =
       "# Member " + (member.name.empty() ? base::hex(member.id.value()) : base::flags::quote(member.name)) + ": ";
   const std::string endpoints =
-      member.client_urls.empty() ? "\"$CLIENT_URL\"" : shell_word(absl::StrJoin(member.client_urls, ","));
+      member.client_urls.empty() ? "\"$CLIENT_URL\"" : base::shell_word(absl::StrJoin(member.client_urls, ","));
   const std::string health = "etcdctl --endpoints " + endpoints + " endpoint health";
 
   const bool has_file = report.flags && !report.flags->config_file.empty();
@@ -121,8 +122,9 @@ void add_commands(SwitchReport& report, const cluster::Member& member) {
   if (flags != nullptr) report.there.push_back(start_command(*flags, hold));
   report.there.push_back(health);
 
-  std::string migrate = "etcdutl migrate --data-dir " + (flags != nullptr ? shell_word(flags->data_dir) : "\"$DATA_DIR\"");
-  if (flags != nullptr && !flags->wal_dir.empty()) migrate += " --wal-dir " + shell_word(flags->wal_dir);
+  std::string migrate =
+      "etcdutl migrate --data-dir " + (flags != nullptr ? base::shell_word(flags->data_dir) : "\"$DATA_DIR\"");
+  if (flags != nullptr && !flags->wal_dir.empty()) migrate += " --wal-dir " + base::shell_word(flags->wal_dir);
   report.back.push_back(heading + "stop it, run this project's etcdutl, and start Go etcd with its old flags.");
   report.back.push_back(migrate + " --target-version " + minor_of(report.rehearsal.cluster_version));
   if (flags != nullptr) report.back.push_back(start_command(*flags, false));

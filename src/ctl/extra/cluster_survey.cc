@@ -27,6 +27,9 @@ using member::AddressProblem;
 
 constexpr auto kPeerQueryTimeout = std::chrono::seconds(5);  // what a member may spend asking its peers
 constexpr auto kHashTimeout = std::chrono::seconds(65);      // a hash reads all data
+constexpr base::Duration kExplanationTimeout = std::chrono::seconds(2);
+// A member that waits to start answers on its client port only if it has met another history.
+constexpr std::string_view kWaitingPrefix = "waiting to start: ";
 
 int64_t wall_clock_ms() {
   return std::chrono::duration_cast<std::chrono::milliseconds>(std::chrono::system_clock::now().time_since_epoch()).count();
@@ -127,11 +130,20 @@ class MemberProbe {
 
   // A member that is starting holds its clients, as Go etcd does, but on a port without TLS it tells a probe why.
   void explain_silence() {
-    if (connection_.dial_status().cause() != base::Cause::kNoResponse) return;
-    const Result<std::string> page = read("/readyz", setup_.command_timeout, nullptr);
-    if (!page.ok() || !page->starts_with("etcdserver: ")) return;
+    const Result<std::string> page = read("/readyz", std::min(setup_.command_timeout, kExplanationTimeout), nullptr);
+    if (!page.ok() || (!page->starts_with("etcdserver: ") && !page->starts_with(kWaitingPrefix))) return;
     failure_.error = escape_name(page->substr(0, page->find('\n')));
     if (setup_.config.on_dialed) setup_.config.on_dialed(url_, Status());  // withdraws the advice for a silent server
+  }
+
+  // Clusters that were founded with the same flags have the same ids.
+  bool is_other_process(MemberProbe& other) {
+    const std::vector<MemberState> own_view = view(), other_view = other.view();
+    const MemberState *const own = find_state(own_view, id()), *const theirs = find_state(other_view, id());
+    const bool have_lineages = own != nullptr && theirs != nullptr && !own->lineage().empty() && !theirs->lineage().empty();
+    const bool have_own_metrics = metrics_.member_id == id() && other.metrics_.member_id == id();  // unlike a proxy
+    return (have_lineages && own->lineage() != theirs->lineage()) ||
+           (have_own_metrics && metrics_.started_at != other.metrics_.started_at);
   }
 
  private:
@@ -185,7 +197,13 @@ class ClusterSurvey {
 
   Exit run(bool compare_data) {
     for (const std::string& url : setup_.config.endpoints) probes_.emplace_back(setup_, url, true);
-    if (Exit exit = list_members(); exit.code != cli::kExitOk) return exit;
+    for (MemberProbe& probe : probes_) {
+      if (!probe.responds()) probe.explain_silence();
+      if (!probe.failure().error.starts_with(kWaitingPrefix)) continue;
+      facts_.addresses.push_back({AddressProblem::Kind::kOtherHistory, 0, probe.url(), probe.failure().error});
+    }
+    if (Exit exit = list_members(); exit.code != cli::kExitOk) return facts_.addresses.empty() ? exit : Exit();
+    find_strangers();
     for (const MemberState& state : view_) probe_advertised_urls(state.member());
     MemberProbe& best = *ranked().front();
     try_commit(best);
@@ -208,7 +226,17 @@ class ClusterSurvey {
  private:
   bool is_foreign(const MemberProbe& probe) const {
     const uint64_t cluster = probe.status().header().cluster_id();
-    return cluster != 0 && cluster_id_ != 0 && cluster != cluster_id_;
+    return (cluster != 0 && cluster_id_ != 0 && cluster != cluster_id_) || std::ranges::count(strangers_, &probe) > 0;
+  }
+
+  // Endpoints with this cluster's id that serve another one: founded with the same flags, cloned or forced.
+  void find_strangers() {
+    for (MemberProbe* probe : ranked()) {
+      MemberProbe& first = *probe_of(probe->id());
+      const uint64_t leader = probe->status().leader();
+      const bool is_unlisted = leader != 0 && find_state(view_, leader) == nullptr && probe != ranked().front();
+      if (is_unlisted || (&first != probe && probe->is_other_process(first))) strangers_.push_back(probe);
+    }
   }
 
   // The probes of this cluster that answer, the best informed first.
@@ -252,7 +280,6 @@ class ClusterSurvey {
     if (probes_.empty()) return cli::fail(cli::kExitBadConnection, "etcdclient: no available endpoints");
     const auto failing = std::ranges::find_if(probes_, [](const MemberProbe& probe) { return !probe.responds(); });
     if (failing == probes_.end()) return cli::fail(cli::kExitError, "no endpoint lists the members; name a voting member");
-    failing->explain_silence();
     return cli::fail(failing->failure().code, failing->url() + ": " + failing->failure().error);
   }
 
@@ -386,6 +413,7 @@ class ClusterSurvey {
   member::ClusterFacts& facts_;
   std::list<MemberProbe> probes_;
   uint64_t cluster_id_ = 0;
+  std::vector<const MemberProbe*> strangers_;
   std::vector<MemberState> view_;  // all members, as the best informed member sees them
 };
 

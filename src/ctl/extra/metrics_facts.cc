@@ -41,6 +41,7 @@ void add_sample(const MetricSample& sample, MetricsFacts& facts) {
   browsepb::MemberState& state = facts.state;
   const bool is_set = sample.value > 0;
   if (sample.name == "etcd_server_id" && is_set) facts.member_id = sample.id("server_id");
+  if (sample.name == "process_start_time_seconds") facts.started_at = sample.value;
   if (sample.name == "etcd_server_has_leader") facts.has_leader = is_set;
   if (sample.name == "etcd_server_is_learner") facts.is_learner = is_set;
   if (sample.name == "etcd_server_quota_backend_bytes") facts.quota_bytes = static_cast<int64_t>(sample.count());

@@ -15,6 +15,7 @@ struct MetricsFacts {
   uint64_t member_id = 0;  // 0: the page is not a member's
   bool has_leader = false, is_learner = false;
   int64_t quota_bytes = 0;
+  double started_at = 0;  // of the process, in seconds since 1970
   std::vector<uint64_t> known_members;
   browsepb::MemberState state;  // connections, disk latencies and file descriptors
 };

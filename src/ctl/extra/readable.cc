@@ -4,14 +4,15 @@
 
 #include <algorithm>
 
+#include "base/text/shell_word.h"
 #include "base/text/utf8.h"
 #include "cli/text.h"
 
 namespace ctl {
 namespace {
 
+using base::hex_escaped;
 using base::is_control;
-using cli::hex_escaped;
 
 // The length of the ASCII prefix that needs no escaping.
 size_t plain_bytes(std::string_view text) {
@@ -33,7 +34,7 @@ std::string escape_for_terminal(std::string_view bytes, bool is_name) {
       else if (rune.value == '\t')
         out += is_name ? "\\t" : "\t";
       else
-        out += hex_escaped(bytes.substr(0, 1));
+        out += base::hex_escaped(bytes.substr(0, 1));
     } else if (is_control(rune.value)) {
       out += fmt::format("\\u{:04x}", rune.value);
     } else if (is_name && rune.value == '\\') {

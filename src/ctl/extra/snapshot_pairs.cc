@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "base/bytes.h"
-#include "datadir/restore.h"
+#include "datadir/snapshot_file.h"
 #include "io/real_disk.h"
 #include "mvcc/revision.h"
 #include "storage/bolt/format.h"

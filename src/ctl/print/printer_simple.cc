@@ -2,6 +2,7 @@
 
 #include <ostream>
 
+#include "base/text/shell_word.h"
 #include "cli/text.h"
 #include "client/key_requests.h"
 #include "ctl/print/printer.h"
@@ -10,7 +11,7 @@
 namespace ctl {
 namespace {
 
-using cli::hex_escaped;
+using base::hex_escaped;
 using client::prefix_range_end;
 
 class SimplePrinter final : public Printer {
@@ -185,8 +186,8 @@ class SimplePrinter final : public Printer {
 
  private:
   void print(const mvccpb::KeyValue& pair) {
-    if (!values_only_) out() << (hex() ? hex_escaped(pair.key()) : pair.key()) << "\n";
-    out() << (hex() ? hex_escaped(pair.value()) : pair.value()) << "\n";
+    if (!values_only_) out() << (hex() ? base::hex_escaped(pair.key()) : pair.key()) << "\n";
+    out() << (hex() ? base::hex_escaped(pair.value()) : pair.value()) << "\n";
   }
 
   void print(const authpb::Permission& permission) {

@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "client/client.h"
-#include "datadir/repair/snapshot_fetch.h"
+#include "datadir/client_identities.h"
 #include "etcdserver.pb.h"
 #include "rpc.pb.h"
 #include "storage/bolt/database_engine.h"

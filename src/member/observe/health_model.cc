@@ -14,7 +14,6 @@
 #include "member/observe/configuration_rules.h"
 #include "member/operations/quorum_check.h"
 #include "member/quota/definition.h"
-#include "raft/raft.h"
 #include "wire/etcd_errors.h"
 
 namespace member {
@@ -28,8 +27,6 @@ enum class Severity : uint8_t { kCritical, kWarning, kNote };
 struct HealthCheck {
   std::string_view name;
   Severity severity;
-  // After a restore the other members join one by one, each as a learner first. Meanwhile the check finds a fault.
-  bool fires_while_rejoining = false;
 };
 
 constexpr HealthCheck kHealthChecks[] = {
@@ -46,14 +43,14 @@ constexpr HealthCheck kHealthChecks[] = {
     {"behind_backup", Severity::kCritical},
     {"certificate_expired", Severity::kCritical},
     {"other_cluster", Severity::kCritical},
-    {"member_down", Severity::kCritical, true},
-    {"member_not_started", Severity::kWarning, true},
-    {"member_isolated", Severity::kWarning, true},
+    {"member_down", Severity::kCritical},
+    {"member_not_started", Severity::kWarning},
+    {"member_isolated", Severity::kWarning},
     {"not_serving", Severity::kWarning},
     {"superseded", Severity::kWarning},
-    {"peer_link_down", Severity::kWarning, true},
+    {"peer_link_down", Severity::kWarning},
     {"leader_disagreement", Severity::kWarning},
-    {"even_voters", Severity::kWarning, true},
+    {"even_voters", Severity::kWarning},
     {"mixed_versions", Severity::kWarning},
     {"incompatible_release", Severity::kWarning},
     {"downgrade_enabled", Severity::kWarning},
@@ -75,9 +72,9 @@ constexpr HealthCheck kHealthChecks[] = {
     {"settings_differ", Severity::kWarning},
     {"settings_ignored", Severity::kWarning},
     {"audit_incomplete", Severity::kWarning},
-    {"wrong_address", Severity::kWarning, true},
+    {"wrong_address", Severity::kWarning},
     {"advertised_url", Severity::kNote},
-    {"learner", Severity::kNote, true},
+    {"learner", Severity::kNote},
     {"repaired", Severity::kNote},
     {"mixed_patch_versions", Severity::kNote},
     {"version_held", Severity::kNote},
@@ -85,8 +82,6 @@ constexpr HealthCheck kHealthChecks[] = {
     {"expired_authority", Severity::kNote},
     {"unchecked", Severity::kNote},
 };
-
-constexpr int64_t kRejoinSecondsMax = 3600;
 
 constexpr int64_t kClockSkewMsMax = 2000;
 constexpr int64_t kSecondsPerDay = 86'400;
@@ -115,12 +110,10 @@ constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see 
 constexpr const char* kDifferentDataSection = ": see recovery.md#a-member-has-different-data in the manual";
 constexpr const char* kHistoriesAdvice =
     "remove and delete nothing yet: the minority may hold the only copy of your data. Decide which history to keep, then see "
-    "self-repair.md#histories in the manual";
-constexpr const char* kIncarnationsAdvice =
-    "decide which data to keep, and delete none before that: see auto-start.md#while-a-member-waits in the manual";
+    "recovery.md#two-histories in the manual";
 constexpr const char* kOnlyCopyAdvice =
     "it may hold the only copy of some writes, so stop it and keep its data directory; replace the member only if the majority "
-    "is right: see self-repair.md#histories in the manual";
+    "is right: see recovery.md#two-histories in the manual";
 constexpr const char* kDisputeAdvice =
     "no majority agrees: start any member that is down; otherwise see recovery.md#no-majority-agrees in the manual";
 
@@ -184,10 +177,16 @@ class Assessment {
   explicit Assessment(const ClusterFacts& facts) : facts_(facts), members_(facts.members) {}
 
   browsepb::HealthReport run() {
+    // No member answers, but one that waits has said why.
+    if (members_.empty() && !facts_.addresses.empty()) {
+      for (const AddressProblem& problem : facts_.addresses) check_address(problem);
+      report_.set_summary("no member at these endpoints serves");
+      return std::move(report_);
+    }
     find_leader();
     find_alarms();
     check_histories();
-    check_incarnations();
+    check_rivals();
     check_quorum();
     check_topology();
     check_store_size();
@@ -217,16 +216,7 @@ class Assessment {
     finding.set_severity(is_critical ? "critical" : is_note ? "note" : "warning");
     finding.set_where(std::move(where));
     finding.set_what(std::move(what));
-    if (is_recently_restored() && known->fires_while_rejoining) {
-      advice = "if members are still joining after the recent restore, check again in a minute; otherwise " + advice;
-    }
     finding.set_advice(std::move(advice));
-  }
-
-  // A restore sets the term to the time in seconds.
-  bool is_recently_restored() const {
-    return leader_term_ >= raft::kRestoredTermMin.value() &&
-           std::abs(facts_.unix_s - static_cast<int64_t>(leader_term_)) < kRejoinSecondsMax;
   }
 
   const MemberState* find_member(uint64_t id) const {
@@ -273,19 +263,15 @@ class Assessment {
         kHistoriesAdvice);
   }
 
-  void check_incarnations() {
-    std::map<std::string, bool> runs;  // by name
+  void check_rivals() {
+    std::map<std::string, browsepb::OtherIncarnation> rivals;  // by name
     for (const MemberState& state : members_) {
-      for (const browsepb::OtherIncarnation& other : state.other_incarnations()) runs[other.name()] |= other.runs();
+      for (const browsepb::OtherIncarnation& other : state.other_incarnations()) rivals.emplace(other.name(), other);
     }
-    for (const auto& [name, is_running] : runs) {
-      if (is_running) {
-        add("other_history", name, "it runs another restore or forced start of this cluster, and both may take writes",
-            kIncarnationsAdvice);
-      } else {
-        add("superseded", name, "it waits with data of another incarnation, which may have writes that this cluster lacks",
-            kIncarnationsAdvice);
-      }
+    for (const auto& [name, other] : rivals) {
+      const std::string what = other.runs() ? "it runs with another history" : "it waits with another history";
+      add(other.runs() ? "other_history" : "superseded", name,
+          what + ", which may have writes that this cluster lacks; " + other.description(), kHistoriesAdvice);
     }
   }
 
@@ -773,6 +759,8 @@ class Assessment {
         return add("other_cluster", name, "a member of a different cluster answers at the endpoint " + problem.url,
                    "correct --endpoints; if it was meant to join this cluster, move its data directory away and add it "
                    "with `etcdctl member add`");
+      case AddressProblem::Kind::kOtherHistory:
+        return add("other_history", problem.url, problem.error, kHistoriesAdvice);
       case AddressProblem::Kind::kPeer:
         return add("peer_link_down", name, "the other members cannot reach its peer URL " + problem.url + ": " + problem.error,
                    "check the firewall and the peer certificate, or correct the URL with `etcdctl member update`");

@@ -26,7 +26,8 @@ struct AddressProblem {
     kOtherMember,  // another member of this cluster answers at the advertised URL
     kEndpoint,     // the user named it
     kOtherCluster,
-    kPeer,  // unreachable from the other members
+    kOtherHistory,  // the member there waits for a choice between two histories
+    kPeer,          // unreachable from the other members
   };
   Kind kind;
   uint64_t member_id;  // 0: unknown

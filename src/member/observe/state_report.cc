@@ -176,10 +176,11 @@ MemberState state_in_memory(const ReportParts& parts) {
   state.mutable_repair()->set_automatic(parts.config.self_repair && !parts.lineage.keeps_store());
   state.mutable_repair()->set_keeps_store(parts.lineage.keeps_store());
   state.set_lineage(datadir::to_text(parts.lineage.lineage()));
-  for (const auto& [url, other] : parts.lineage.other_incarnations()) {
+  for (const auto& [url, other] : parts.lineage.other_histories()) {
     browsepb::OtherIncarnation& added = *state.add_other_incarnations();
     added.set_name(other.name);
     added.set_runs(other.runs);
+    added.set_description(printable(other.description));
   }
   *state.mutable_condition() = parts.fitness.condition();
   state.mutable_condition()->set_refusal(printable(state.condition().refusal()));

@@ -3,7 +3,7 @@
 //   a read, a write or the scrubber meets damage     1. the verdict is recorded (datadir/repair/damage_mark.h)
 //   a majority contradicts this member           ->  2. the member refuses clients
 //                                                    3. the lifecycle hands over the leadership and closes the member
-//                                                    4. it repairs the store (datadir/repair/store_repair.h) and opens it again
+//                                                    4. it repairs the store (recovery/store_repair.h) and opens it again
 //
 // Step 1 happens in the thread that met the damage, before its caller sees the error. A verdict that cannot be written holds
 // in memory, and the write is retried. If the caller cannot continue and calls base::fatal(), step 3 omits the handover.

@@ -693,7 +693,7 @@ void RaftDriver::on_store_unreadable(const Status& error) {
 
 base::Result<bool> RaftDriver::step_snapshot(raft::Message message) {
   if (!is_valid_from_peer(message)) return Status(base::Code::kInvalidArgument, "invalid raft message");
-  if (is_from_earlier_incarnation(*this, membership_, message)) {
+  if (is_from_earlier_incarnation(*this, membership_, message) || !parts_.accepts_message(message)) {
     return Status(base::Code::kFailedPrecondition, "the sender is not a member of this cluster");
   }
   const Index index = message.snapshot->index;
@@ -760,7 +760,7 @@ void RaftDriver::on_messages(std::vector<raft::Message> messages) {
   put_appends_in_order(messages);
   for (raft::Message& message : messages) {
     if (message.to != membership_.self() || FAILPOINT_RETURNS(raftDropHeartbeat) || !is_valid_from_peer(message)) continue;
-    if (is_from_earlier_incarnation(*this, membership_, message)) continue;
+    if (is_from_earlier_incarnation(*this, membership_, message) || !parts_.accepts_message(message)) continue;
     if (message.type == raft::MessageType::kHeartbeatResp && membership_.find(message.from) != nullptr) {
       responded_at_[message.from] = ticks_;
     }

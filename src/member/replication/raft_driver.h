@@ -86,6 +86,8 @@ class RaftDriver final : public peer::Events {
     std::function<void(const base::Status& error)> on_store_corrupt;
     std::function<void()> on_removed;
     std::function<void()> after_turn;
+    // False: the message is dropped.
+    std::function<bool(const raft::Message&)> accepts_message = [](const raft::Message&) { return true; };
 
     // --- as in peer::Events
     std::function<std::string()> lineage = [] { return std::string(); };
@@ -106,8 +108,6 @@ class RaftDriver final : public peer::Events {
   bool paused_by_failpoint() const { return before_save_.closed() || wal_->paused_by_failpoint(); }
   // Starts an election at once if this member is the only voter and not yet the leader.
   void campaign_if_alone();
-  // See raft::Raft::accept_low_terms().
-  void accept_low_terms() { raft_->accept_low_terms(); }
   // Schedules a turn. Several calls before it runs give one turn.
   void wake();
 

@@ -11,27 +11,15 @@ from pathlib import Path
 
 import harness
 from harness import Cluster, Member, certificates, wait_until
-from harness.lineages import save_with_lineage
+from harness.lineages import TWO_HISTORIES, restore, wipe
 
 AUTO = "--initial-cluster-state=auto"
 LONG_TIMEOUT = "--election-timeout=30000"  # also how long a starting member waits for answers, and half of how long it listens
 SECONDS_MAX = 90
 
 
-def wipe(member):
-    member.kill()
-    shutil.rmtree(member.data_dir)
-
-
 def files_of(directory):
     return {path.relative_to(directory): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
-
-
-def restore_alone(member, snapshot):
-    done = harness.run_server("snapshot", "restore", str(snapshot), f"--data-dir={member.data_dir}", f"--name={member.name}",
-                              f"--initial-cluster={member.name}={member.peer_url}",
-                              f"--initial-advertise-peer-urls={member.peer_url}", seconds=SECONDS_MAX)
-    assert done.returncode == 0, done.stderr
 
 
 class AutoStart(unittest.TestCase):
@@ -267,7 +255,7 @@ class AutoStart(unittest.TestCase):
         with Cluster(AUTO, "--max-learners=2", f"--backup-url=file://{backup}/live") as cluster:
             cluster.put("key", "value")
             self.wait_for_key(cluster.members[0])
-            save_with_lineage(cluster.members[0], backup / "saved.db")
+            cluster.members[0].ctl("snapshot", "save", str(backup / "saved.db"))
             wait_until("a full copy", lambda: list(backup.rglob("*.base")), SECONDS_MAX)
             for member in cluster.members:
                 wipe(member)
@@ -275,7 +263,7 @@ class AutoStart(unittest.TestCase):
                 member.launch()
             for member in cluster.members:
                 self.assert_waiting(member, "the backup holds cluster")
-            restore_alone(cluster.members[0], backup / "saved.db")
+            restore(cluster.members[0], backup / "saved.db")
             for member in cluster.members[1:]:
                 self.wait_until_voter(member)
                 self.wait_for_key(member)
@@ -284,25 +272,25 @@ class AutoStart(unittest.TestCase):
         with Cluster(AUTO, "--max-learners=2") as cluster:
             first, *missing = cluster.members
             cluster.put("key", "value", at=first)
-            save_with_lineage(first, first.root / "saved.db")
+            first.ctl("snapshot", "save", str(first.root / "saved.db"))
             cluster_ids = {first.status()["header"]["cluster_id"]}
             for restores in (1, 2):
                 for member in cluster.members:
                     member.kill()
                 wipe(first)
-                restore_alone(first, first.root / "saved.db")
+                restore(first, first.root / "saved.db")
                 first.start()
                 cluster_ids.add(first.status()["header"]["cluster_id"])
                 self.assertEqual(len(cluster_ids), 1 + restores)
                 cluster.put("restores", str(restores), at=first)
                 for member in missing:
                     member.flags.append(LONG_TIMEOUT)
-                    self.assert_waiting(member.launch(), "this data directory is superseded")
+                    self.assert_waiting(member.launch(), TWO_HISTORIES)
                     member.flags.pop()
                 first.kill()
                 for member in missing:
                     member.kill()
-                    self.assert_waiting(member.launch(), "this data directory is superseded")
+                    self.assert_waiting(member.launch(), TWO_HISTORIES)
                 first.start()
                 for member in missing:
                     wipe(member)
@@ -316,24 +304,21 @@ class AutoStart(unittest.TestCase):
             first, second, late = cluster.members
             saved = first.root / "saved.db"
             cluster.put("key", "value", at=first)
-            save_with_lineage(first, saved)
+            first.ctl("snapshot", "save", str(saved))
             cluster_ids = set()
 
-            def restore(member):
-                done = harness.run_server("snapshot", "restore", str(saved), f"--data-dir={member.data_dir}",
-                                          f"--name={member.name}", f"--initial-cluster={cluster.initial()}",
-                                          f"--initial-advertise-peer-urls={member.peer_url}", seconds=SECONDS_MAX)
-                self.assertEqual(done.returncode, 0, done.stderr)
+            def restored(member):
+                restore(member, saved, cluster.members)
                 return member.launch()
 
             for restores in (1, 2):
                 for member in cluster.members:
                     member.kill()
                     member.data_dir.rename(member.root / f"before-{restores}")
-                self.assert_waiting(restore(first), "waiting for a quorum of the restored members")
-                self.wait_for_log(restore(second), harness.READY)
+                self.assert_waiting(restored(first), "waiting for a quorum of the restored members")
+                self.wait_for_log(restored(second), harness.READY)
                 cluster.put("restores", str(restores), at=second)
-                self.wait_for_log(restore(late), harness.READY)
+                self.wait_for_log(restored(late), harness.READY)
                 self.assertEqual(late.ctl("get", "restores").stdout, f"restores\n{restores}\n")
                 self.wait_for_key(late)
                 cluster_ids |= {member.status()["header"]["cluster_id"] for member in cluster.members}
@@ -343,14 +328,14 @@ class AutoStart(unittest.TestCase):
                 (member.root / "before-2").rename(member.data_dir)
                 member.flags.append(LONG_TIMEOUT)
             for member in (second, late):
-                self.assert_waiting(member.launch(), "nothing shows which is the later one")
+                self.assert_waiting(member.launch(), TWO_HISTORIES)
             self.assertEqual(first.ctl("get", "restores", "--consistency=s").stdout, "restores\n2\n")
 
     def test_a_restored_or_forced_volume_gives_way_to_a_restore_on_another_host(self):
         with Cluster(AUTO) as cluster:
             first, second, third = cluster.members
             saved = first.root / "saved.db"
-            save_with_lineage(first, saved)
+            first.ctl("snapshot", "save", str(saved))
             for member in cluster.members:
                 member.kill()
             first.flags.append("--force-new-cluster")
@@ -359,13 +344,10 @@ class AutoStart(unittest.TestCase):
             for earlier, later in ((first, second), (second, third)):
                 earlier.kill()
                 wipe(later)
-                restore_alone(later, saved)
+                restore(later, saved)
                 later.start()
                 earlier.flags.append(LONG_TIMEOUT)
-                earlier.launch()
-                wait_until("a decision", lambda: any(text in earlier.log.text() for text in ("superseded", "now serving")))
-                self.assertNotIn("now serving", earlier.log.text())
-                self.assert_waiting(earlier, "this data directory is superseded")
+                self.assert_waiting(earlier.launch(), TWO_HISTORIES)
 
     def test_a_removed_log_without_its_data_directory_joins_again(self):
         cluster = Cluster(AUTO, size=2)
@@ -387,17 +369,17 @@ class AutoStart(unittest.TestCase):
     def test_old_members_stop_when_the_restored_one_comes_into_reach(self):
         with Cluster(AUTO) as cluster:
             first, *missing = cluster.members
-            save_with_lineage(first, first.root / "saved.db")
+            first.ctl("snapshot", "save", str(first.root / "saved.db"))
             for member in cluster.members:
                 member.kill()
             wipe(first)
-            restore_alone(first, first.root / "saved.db")
+            restore(first, first.root / "saved.db")
             first.start().pause()
             cluster.start()
             first.resume()
             for member in missing:
                 self.wait_for_log(member, "stopping, so that only one cluster takes writes")
-                self.wait_for_log(member, "to join that cluster, move this data directory away")
+                self.wait_for_log(member, TWO_HISTORIES)
             cluster.put("key", "value", at=first)
 
     def test_founder_that_waits_for_the_learner_slot_remembers_the_cluster(self):
@@ -451,7 +433,7 @@ class AutoStart(unittest.TestCase):
             wipe(member)
             (member.root / "old").rename(member.data_dir)
             member.flags.append(LONG_TIMEOUT)
-            self.assert_waiting(member.launch(), "the data directory belongs to cluster")
+            self.assert_waiting(member.launch(), TWO_HISTORIES)
 
     def test_one_grows_to_three_and_the_only_founder_loses_its_volume(self):
         with Cluster(AUTO, "--max-learners=2", size=1) as cluster:

@@ -2,7 +2,6 @@
 """Members with the same ids but different histories leave each other's data alone, and those of one history find together."""
 
 import json
-import shutil
 import subprocess
 import tempfile
 import unittest
@@ -11,32 +10,13 @@ from pathlib import Path
 import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import config_file_flag, utl
-from harness.lineages import lineage_of, save_with_lineage, wait_for_one_lineage
+from harness.lineages import TWO_HISTORIES, findings_at, lineage_of, restore, start_together, wait_for_one_lineage, wipe
 from harness.store_damage import contents, fill, put, stop, wait_for_line, wait_until_repaired
 from harness.zones import Relay
 
 AUTO = "--initial-cluster-state=auto"
 OTHER_HISTORY = "another member has the same cluster id but another history"
 KEPT = "keeping the store, which may be the only copy of its data"
-
-
-def wipe(*members):
-    for member in members:
-        member.kill()
-    for member in members:
-        shutil.rmtree(member.data_dir)
-
-
-def start_together(*members):
-    for member in members:
-        member.launch()
-    for member in members:
-        wait_for_line(member, harness.READY)
-
-
-def findings_at(member):
-    report = json.loads(member.ctl("doctor", "-w", "json", check=False).stdout or "{}")
-    return {(finding["check"], finding["where"]) for finding in report.get("findings", [])}
 
 
 def alter(member, key, value):
@@ -48,14 +28,8 @@ def alter(member, key, value):
 class LineageCase(unittest.TestCase):
     def save(self, member):
         saved = member.root / "saved.db"
-        save_with_lineage(member, saved)
+        member.ctl("snapshot", "save", str(saved))
         return saved
-
-    def restore_as_founder(self, cluster, member, saved):
-        done = utl("snapshot", "restore", saved, f"--data-dir={member.data_dir}", f"--name={member.name}",
-                   "--initial-cluster=" + ",".join(f"{other.name}={other.peer_url}" for other in cluster.members),
-                   f"--initial-advertise-peer-urls={member.peer_url}")
-        self.assertEqual(done.returncode, 0, done.stderr)
 
     def restore_alone(self, member, *source):
         done = utl("restore", config_file_flag(member, member.root), *source)
@@ -95,7 +69,7 @@ class PlainFlags(LineageCase):
                 restored, *empty = cluster.members
                 saved = self.save(restored)
                 wipe(*cluster.members)
-                self.restore_as_founder(cluster, restored, saved)
+                restore(restored, saved, cluster.members)
                 if is_first:
                     wait_for_line(restored.launch(), "starting etcd server")
                 start_together(*empty)
@@ -112,10 +86,10 @@ class PlainFlags(LineageCase):
             saved = self.save(late)
             wipe(*cluster.members)
             for member in early:
-                self.restore_as_founder(cluster, member, saved)
+                restore(member, saved, cluster.members)
             start_together(*early)
             self.assertTrue(put(early[0], b"since", b"restore"))
-            self.restore_as_founder(cluster, late, saved)
+            restore(late, saved, cluster.members)
             self.assertEqual(contents(late.start()), data | {b"since": b"restore"})
             wait_for_one_lineage(cluster.members)
 
@@ -171,7 +145,7 @@ class Auto(LineageCase):
             self.restore_alone(first, earlier)
             self.restore_alone(second, later)
             first.start()
-            wait_for_line(second.launch(), "was restored too, and not from the same state")
+            wait_for_line(second.launch(), TWO_HISTORIES)
             self.assertEqual(contents(first), {b"key": b"earlier"})
             cluster.put("key", "acknowledged", at=first)
             first.stop()
@@ -190,9 +164,9 @@ class Auto(LineageCase):
             cluster.put("key", "acknowledged", at=first)
             first.stop()
             second.flags.append("--election-timeout=30000")  # It listens for twice as long.
-            wait_for_line(second.launch(), "listening for other restored members")
+            wait_for_line(second.launch(), "listening for members")
             first.launch()
-            wait_for_line(second, "is superseded")
+            wait_for_line(second, TWO_HISTORIES)
             wait_for_line(first, harness.READY)
             self.assertEqual(contents(first), {b"key": b"acknowledged"})
 
@@ -246,7 +220,7 @@ class Auto(LineageCase):
             kept, stopped = (second, first) if has_grown else (first, second)
             data = contents(stopped)
             relay.on_request_bytes = lambda data: True
-            wait_for_line(stopped, "those that this member took are only here")
+            wait_for_line(stopped, TWO_HISTORIES)
             self.assertEqual(json.loads(wait_for_line(kept, "may have writes that this cluster lacks"))["name"], stopped.name)
             self.assertIsNone(contents(stopped))
             self.assertEqual(contents(kept)[b"taken by"], kept.name.encode())
@@ -262,29 +236,23 @@ class Auto(LineageCase):
     def test_of_two_restores_that_meet_the_larger_goes_on(self):
         self.check_restores_meet(is_same_state=True, has_grown=True)
 
-    def test_a_running_restore_gives_way_only_to_one_that_has_replaced_its_member(self):
-        for is_replaced in (True, False):
-            with self.subTest(is_replaced=is_replaced), Cluster(AUTO, size=2) as cluster:
-                first, second = cluster.members
-                cluster.put("key", "value")
-                saved = self.save(first)
-                wipe(first, second)
-                self.restore_alone(first, saved)
-                start_together(first, second)
-                wait_for_one_lineage(cluster.members)
-                if not is_replaced:
-                    wipe(second)
-                second.kill()
-                self.restore_alone(second, saved)
-                first.pause()
-                second.start()
-                first.resume()
-                wait_for_line(first, "this data directory is superseded" if is_replaced else "both may take writes")
-                self.assertEqual((first.data_dir / "member/EXCLUDED").exists(), is_replaced)
-                if not is_replaced:
-                    wait_until("doctor to name it", lambda: ("other_history", second.name) in findings_at(first), 60)
+    def test_a_running_cluster_gives_way_to_a_restore_at_the_address_of_its_member(self):
+        with Cluster(AUTO, size=2) as cluster:
+            first, second = cluster.members
+            cluster.put("key", "value")
+            saved = self.save(first)
+            wipe(first, second)
+            self.restore_alone(first, saved)
+            start_together(first, second)
+            second.kill()
+            self.restore_alone(second, saved)
+            first.pause()
+            second.start()
+            first.resume()
+            wait_for_line(first, TWO_HISTORIES)
+            cluster.put("key", "later", at=second)
 
-    def test_an_unrelated_restored_cluster_at_a_dead_address_supersedes_nobody(self):
+    def test_an_unrelated_restored_cluster_at_a_dead_address_stops_nobody(self):
         with Cluster(AUTO) as cluster, Member(AUTO) as stranger:
             data = fill(cluster, 2)
             dead, *healthy = cluster.members

@@ -1,6 +1,15 @@
-"""The lineages of members, which tell whether one history descends from another."""
+"""The identities of members' histories, and the steps by which tests create other histories."""
 
+import json
+import shutil
+import subprocess
+
+import harness
 from harness import wait_until
+from harness.etcdutl import UTL
+from harness.store_damage import wait_for_line
+
+TWO_HISTORIES = '"msg":"waiting to start","reason":"different histories'
 
 
 def lineage_of(member):
@@ -12,7 +21,29 @@ def wait_for_one_lineage(members):
     wait_until("one lineage", lambda: len(found := {lineage_of(member) for member in members}) == 1 and None not in found, 60)
 
 
-def save_with_lineage(member, path):
-    """Saves a snapshot whose restore supersedes old members. A founder that had to join is ready before it has a lineage."""
-    wait_for_one_lineage([member])
-    member.ctl("snapshot", "save", str(path))
+def wipe(*members):
+    for member in members:
+        member.kill()
+    for member in members:
+        shutil.rmtree(member.data_dir)
+
+
+def start_together(*members):
+    for member in members:
+        member.launch()
+    for member in members:
+        wait_for_line(member, harness.READY)
+
+
+def restore(member, snapshot, founders=None, program=UTL):
+    """As one of `founders`, or alone."""
+    initial = ",".join(f"{other.name}={other.peer_url}" for other in founders or [member])
+    done = subprocess.run([program, "snapshot", "restore", snapshot, f"--data-dir={member.data_dir}", f"--name={member.name}",
+                           f"--initial-cluster={initial}", f"--initial-advertise-peer-urls={member.peer_url}"],
+                          capture_output=True, text=True, env=harness.clean_environment())
+    assert done.returncode == 0, done.stderr
+
+
+def findings_at(endpoints):
+    report = json.loads(endpoints.ctl("doctor", "-w", "json", check=False).stdout or "{}")
+    return {(finding["check"], finding["where"]) for finding in report.get("findings", [])}

@@ -13,7 +13,7 @@ from pathlib import Path
 import harness
 from harness import Cluster, certificates, wait_until
 from harness.faulty_disk import FaultyDisk
-from harness.lineages import save_with_lineage
+from harness.lineages import TWO_HISTORIES
 from harness.store_damage import (
     DAMAGES,
     WAITING,
@@ -228,12 +228,12 @@ class Lifecycle(unittest.TestCase):
                                       f"--initial-advertise-peer-urls={member.peer_url}", seconds=90)
         self.assertEqual(restored.returncode, 0, restored.stderr)
 
-    def test_a_restore_into_a_deleted_directory_supersedes_a_member_that_waits_for_a_repair(self):
+    def test_a_restore_into_a_deleted_directory_stops_a_member_that_waits_for_a_repair(self):
         saved = self.folder() / "saved.db"
         with Cluster(AUTO, "--snapshot-count=10", "--snapshot-catchup-entries=5") as cluster:
             data = fill(cluster)
             member, damaged, lost = cluster.members
-            save_with_lineage(member, saved)
+            member.ctl("snapshot", "save", str(saved))
             stop(damaged)
             lost.kill()
             member.kill()
@@ -243,13 +243,13 @@ class Lifecycle(unittest.TestCase):
             wait_for_line(damaged.launch(), WAITING)
             self.restore_alone(member, saved)
             self.check_data(member, data)
-            wait_for_line(damaged, "this data directory is superseded")
+            wait_for_line(damaged, TWO_HISTORIES)
 
     def test_a_waiting_member_with_old_data_starts_on_a_restore(self):
         saved = self.folder() / "saved.db"
         with Cluster(AUTO) as cluster:
             cluster.put("key", "value", at=cluster.members[0])
-            save_with_lineage(cluster.members[0], saved)
+            cluster.members[0].ctl("snapshot", "save", str(saved))
             for member in cluster.members:
                 member.kill()
             member = cluster.members[0]

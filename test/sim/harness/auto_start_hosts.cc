@@ -12,19 +12,18 @@
 #include "datadir/lineage.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/damage_mark.h"
-#include "datadir/restore.h"
 #include "datadir/small_files.h"
 #include "io/tree.h"
-#include "lifecycle/removal.h"
 #include "lifecycle/steps.h"
 #include "lifecycle/wiring.h"
 #include "member/lineage_keeper.h"
 #include "member/maintenance/database_export.h"
-#include "member/node_wiring.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "mvcc/request.h"
+#include "recovery/removal.h"
+#include "recovery/restore.h"
 #include "rpc.pb.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/thresholds.h"
@@ -33,7 +32,6 @@
 namespace sim {
 namespace {
 
-namespace auto_start = datadir::auto_start;
 using base::Code;
 using base::Result;
 using base::Status;
@@ -41,7 +39,6 @@ namespace event = lifecycle::event;
 using namespace std::chrono_literals;
 
 constexpr uint64_t kHostSegmentBytes = 256 << 10;
-// Later than the real time, which a restore reads, so that terms do not depend on that.
 constexpr int64_t kHostDateNs = 4'000'000'000'000'000'000;
 constexpr uint64_t kMetadataOffset = 28;  // inside the second record of a segment
 
@@ -62,7 +59,7 @@ std::vector<std::string> names_in(io::Disk& disk, const std::string& dir) {
 // Go's etcdutl leaves a database and a log at term 1, and neither a store nor a lineage file.
 Status reduce_to_go_restore(const cluster::Config& config, io::Disk& disk) {
   Status done = io::remove_tree(disk, config.member_dir() + "/store");
-  if (done.ok()) done = io::remove_tree(disk, datadir::lineage_path(config.member_dir()));
+  if (done.ok()) done = datadir::Markers(disk, config.member_dir()).set_lineage(base::kNoNode, {});
   if (done.ok()) done = disk.sync_dir(config.member_dir());
   if (!done.ok()) return done;
   const auto log = storage::Wal::open_newest(disk, config.effective_wal_dir(), datadir::wal_options(config));
@@ -124,13 +121,13 @@ bool Host::is_voter() const {
 
 void Host::answer(const peer::Question& question, const std::function<void(peer::Answer)>& done) {
   if (!serves_peers()) return;
-  member::AutoMember* running = process_->auto_member.get();
-  if (question.target == auto_start::kReportPath) {
-    return done({200, {}, auto_start::to_json(running != nullptr ? running->report() : starter().report())});
+  recovery::AutoMember* running = process_->auto_member.get();
+  if (question.target == recovery::kReportPath) {
+    return done({200, {}, recovery::to_json(running != nullptr ? running->report() : starter().report())});
   }
   if (running == nullptr) return done({503, {}, "not started"});
   if (question.target == member::kLineagePage) return done({200, {}, node()->components().lineage.page()});
-  if (question.target != auto_start::kJoinPath) return done({404, {}, "not simulated"});
+  if (question.target != recovery::kJoinPath) return done({404, {}, "not simulated"});
   running->admit(question.body,
                  [done](const Status& admitted) { done({admitted.ok() ? 200 : 503, {}, std::string(admitted.text())}); });
 }
@@ -201,9 +198,9 @@ void Host::finish_step(lifecycle::Event result) {
 }
 
 void Host::wait() {
-  auto_start::Starter::Parts parts{loop(), *volume_.disk, *process_->client, nullptr, site_.world_.rng().next()};
+  recovery::Starter::Parts parts{loop(), *volume_.disk, *process_->client, nullptr, site_.world_.rng().next()};
   if (site_.has_backup_) parts.read_backup = [this](auto done) { site_.read_backup(*this, std::move(done)); };
-  process_->starter = std::make_unique<auto_start::Starter>(config_, std::move(parts));
+  process_->starter = std::make_unique<recovery::Starter>(config_, std::move(parts));
   const auto finish = [this](const Status& status) {
     finish_step(status.ok() ? lifecycle::Event(event::Done()) : lifecycle::Failure{status});
   };
@@ -242,13 +239,13 @@ lifecycle::Event Host::open() {
 
 void Host::serve() {
   Process& process = *process_;
-  process.auto_member = member::make_auto_member(*process.node);
+  process.auto_member = lifecycle::make_auto_member(*process.node);
   process.auto_member->set_start_over([this] { close(event::Removed{true}); });
   site_.apply_partitions();
   node()->components().repair.set_restart([this] { close(event::Damaged{node()->components().repair.verdict()}); });
   node()->set_on_removed([this] {
-    lifecycle::check_forced_out(lifecycle::removal_parts(*node()),
-                                [this](bool is_forced_out) { close(event::Removed{is_forced_out}); });
+    recovery::check_forced_out(lifecycle::removal_parts(*node()),
+                               [this](bool is_forced_out) { close(event::Removed{is_forced_out}); });
   });
   node()->start([&process] { process.is_ready = !process.is_closing; });
 }
@@ -263,9 +260,9 @@ void Host::close(const lifecycle::Event& result) {
 }
 
 void Host::attempt_repair(size_t attempt) {
-  using Outcome = datadir::RepairResult::Outcome;
-  const datadir::RepairResult result = datadir::repair_store(config_, *volume_.disk, loop().clock(), machine_->plan(),
-                                                             std::bind_front(&Host::fetch, this), attempt);
+  using Outcome = recovery::RepairResult::Outcome;
+  const recovery::RepairResult result = recovery::repair_store(config_, *volume_.disk, loop().clock(), machine_->plan(),
+                                                               std::bind_front(&Host::fetch, this), attempt);
   wait_for_leveldb();
   if (result.ok()) return finish_step(event::Done());
   loop().after(500ms, [this, attempt, outcome = result.outcome] {
@@ -273,8 +270,8 @@ void Host::attempt_repair(size_t attempt) {
   });
 }
 
-datadir::RepairResult Host::fetch(const datadir::SnapshotRequest& request) {
-  using Outcome = datadir::RepairResult::Outcome;
+recovery::RepairResult Host::fetch(const recovery::SnapshotRequest& request) {
+  using Outcome = recovery::RepairResult::Outcome;
   const Status refused(Code::kUnavailable, "refused");
   Host* const donor = request.peer.peer_urls.empty() ? nullptr : site_.find(request.peer.peer_urls.front());
   if (donor == nullptr || !donor->is_voter() || donor->partition != partition || donor->node()->is_mid_entry()) return refused;
@@ -353,7 +350,7 @@ Volume Host::become_stranger(const Backup& foreign) {
 }
 
 void Host::write_restored_volume(const std::string& initial_cluster, const Backup& backup) {
-  datadir::RestoreOptions options;
+  recovery::RestoreOptions options;
   options.snapshot_path = "/saved.db";
   options.skip_hash_check = true;
   options.name = config_.name;
@@ -364,7 +361,7 @@ void Host::write_restored_volume(const std::string& initial_cluster, const Backu
   options.initial_cluster_token = config_.initial_cluster_token;
   options.leaves_database = has_go_etcdutl;
   Status done = io::write_file_durably(*volume_.disk, options.snapshot_path, backup.database);
-  if (done.ok()) done = datadir::restore_snapshot(*volume_.disk, options);
+  if (done.ok()) done = recovery::restore_snapshot(*volume_.disk, options);
   if (done.ok() && has_go_etcdutl) done = reduce_to_go_restore(config_, *volume_.disk);
   if (!done.ok()) site_.fail("the restore failed: " + done.to_string());
 }
@@ -455,7 +452,7 @@ void Site::tick() {
     }
     if (host->node() == nullptr) continue;
     const base::NodeId id = host->node()->id();
-    if (host->is_voter() && must_catch_up_[id] && world_.now() - first_started_[id] < member::kCaughtUpBeforePromotion) {
+    if (host->is_voter() && must_catch_up_[id] && world_.now() - first_started_[id] < recovery::kCaughtUpBeforePromotion) {
       fail(host->config().name + " was promoted too early");
     }
     // A member keeps trying to open streams to its peers.
@@ -489,8 +486,8 @@ void Site::stop_writing() {
   world_.run_for(2s);
 }
 
-void Site::read_backup(Host& host, auto_start::Starter::Listed done) {
-  auto_start::BackupListing result = std::vector<auto_start::BackedUpCluster>();
+void Site::read_backup(Host& host, recovery::Starter::Listed done) {
+  recovery::BackupListing result = std::vector<recovery::BackedUpCluster>();
   if (has_cluster()) {
     result->push_back({cluster_id_});
   } else if (world_.rng().one_in(5)) {

@@ -9,12 +9,12 @@
 #include <string>
 #include <vector>
 
-#include "datadir/auto_start/starter.h"
 #include "io/mem_disk.h"
 #include "lifecycle/state_machine.h"
-#include "member/auto_start/auto_member.h"
 #include "member/metrics.h"
 #include "member/node.h"
+#include "recovery/auto_member.h"
+#include "recovery/starter.h"
 #include "sim/harness/network.h"
 #include "sim/harness/world.h"
 
@@ -63,7 +63,7 @@ class Host {
   bool is_repairing() const { return is_up() && machine_->state() == lifecycle::State::kRepairing; }
   bool is_voter() const;
   member::Node* node() const { return is_up() ? process_->node.get() : nullptr; }
-  datadir::auto_start::Starter& starter() const { return *process_->starter; }
+  recovery::Starter& starter() const { return *process_->starter; }
   MachineLoop& loop() const { return process_->loop; }
   const Volume& volume() const { return volume_; }
   cluster::Config& config() { return config_; }  // may be changed while the host is down
@@ -84,9 +84,9 @@ class Host {
     MachineWorker disk_worker, helper_worker;
     member::Metrics metrics;
     std::unique_ptr<cluster::MemberClient> client;
-    std::unique_ptr<datadir::auto_start::Starter> starter;
+    std::unique_ptr<recovery::Starter> starter;
     std::unique_ptr<SimTransport> transport;
-    std::unique_ptr<member::AutoMember> auto_member;
+    std::unique_ptr<recovery::AutoMember> auto_member;
     std::unique_ptr<member::Node> node;  // last: its waiters use the members above
     bool is_ready = false, is_closing = false;
   };
@@ -102,7 +102,7 @@ class Host {
   void serve();
   void close(const lifecycle::Event& result);
   void attempt_repair(size_t attempt);
-  datadir::RepairResult fetch(const datadir::SnapshotRequest& request);
+  recovery::RepairResult fetch(const recovery::SnapshotRequest& request);
   void on_failed(const base::Status& error);
 
   bool serves_peers() const { return is_waiting() || (node() != nullptr && !process_->is_closing); }
@@ -160,7 +160,7 @@ class Site {
   Host* find(const std::string& url) const;
   void tick();
   void write();
-  void read_backup(Host& host, datadir::auto_start::Starter::Listed done);
+  void read_backup(Host& host, recovery::Starter::Listed done);
   static bool has_key(Host& host, const std::string& key);
   void check_start(Host& host, const datadir::DataDir& data);
 

@@ -5,17 +5,17 @@
 
 #include "datadir/data_dir.h"
 #include "datadir/repair/damage_mark.h"
-#include "datadir/repair/store_repair.h"
 #include "io/tree.h"
 #include "lifecycle/steps.h"
 #include "member/maintenance/database_export.h"
+#include "recovery/store_repair.h"
 #include "sim/harness/files.h"
 #include "sim/harness/probe.h"
 
 namespace sim {
 namespace {
 
-base::Result<base::Term> fetch_database(Cluster& cluster, Machine& to, const datadir::SnapshotRequest& request) {
+base::Result<base::Term> fetch_database(Cluster& cluster, Machine& to, const recovery::SnapshotRequest& request) {
   Machine* donor = request.peer.peer_urls.empty() ? nullptr : cluster.by_url(request.peer.peer_urls.front());
   if (donor == nullptr || !donor->up() || donor->paused() || donor->damaged() || donor->fault_planned()) {
     return base::Status(base::Code::kUnavailable, "connection refused");
@@ -40,14 +40,14 @@ bool has_copy(io::Disk& disk, const std::string& member_dir, const std::map<std:
          });
 }
 
-base::Status repair_once(Cluster& cluster, Machine& machine, const datadir::RepairPlan& plan) {
+base::Status repair_once(Cluster& cluster, Machine& machine, const recovery::RepairPlan& plan) {
   const cluster::Config& config = machine.config();
   io::MemDisk& disk = machine.disk();
   const std::map<std::string, uint64_t> before = store_files(disk, config.member_dir() + "/store");
-  const auto fetch = [&](const datadir::SnapshotRequest& request) { return fetch_database(cluster, machine, request); };
+  const auto fetch = [&](const recovery::SnapshotRequest& request) { return fetch_database(cluster, machine, request); };
   // A later attempt than the first, which also accepts the database of a peer that lags.
-  const datadir::RepairResult repaired =
-      datadir::repair_store(config, disk, machine.loop().clock(), plan, fetch, /*attempt=*/1);
+  const recovery::RepairResult repaired =
+      recovery::repair_store(config, disk, machine.loop().clock(), plan, fetch, /*attempt=*/1);
   if (!repaired.ok()) return repaired.error;
   if (disk.lost_power()) return {base::Code::kUnavailable, "the power has failed"};
   probe("a store was repaired from a peer");
@@ -63,7 +63,7 @@ lifecycle::Event done_or_failed(const base::Status& status) {
 
 }  // namespace
 
-base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const datadir::SnapshotRequest& request) {
+base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const recovery::SnapshotRequest& request) {
   if (base::Status verdict = donor.components().divergence.check_verdict(); !verdict.ok()) return verdict;
   if (!donor.components().health.failure().ok() || donor.installing() || donor.applied_index() < request.applied_min) {
     return base::Status(base::Code::kUnavailable, "it has no usable store");
@@ -142,7 +142,7 @@ base::Status repair_if_damaged(Cluster& cluster, Machine& machine) {
     return base::Status(base::Code::kUnavailable, "connection refused");
   };
   const StartSteps steps{[&] { return datadir::open_data_dir(machine.config(), machine.disk(), silent).status(); },
-                         [&](const datadir::RepairPlan& plan) { return repair_once(cluster, machine, plan); }};
+                         [&](const recovery::RepairPlan& plan) { return repair_once(cluster, machine, plan); }};
   return start_member(machine.config(), machine.disk(), steps);
 }
 

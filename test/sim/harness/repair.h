@@ -15,11 +15,11 @@ namespace sim {
 struct StartSteps {
   std::function<base::Status()> open;
   // One attempt. Null: the member runs as with --self-repair=false.
-  std::function<base::Status(const datadir::RepairPlan&)> repair = nullptr;
+  std::function<base::Status(const recovery::RepairPlan&)> repair = nullptr;
 };
 
 // Writes the database of `donor` to the requested path, and returns its term.
-base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const datadir::SnapshotRequest& request);
+base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const recovery::SnapshotRequest& request);
 
 // Steps `machine` until the member serves or has failed. REQUIRES: it is not waiting.
 base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::Config& config, io::Disk& disk,

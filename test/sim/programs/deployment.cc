@@ -6,10 +6,10 @@
 
 #include "base/sanitizers.h"
 #include "base/verify.h"
-#include "datadir/restore.h"
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/maintainer.h"
 #include "net/run_until.h"
+#include "recovery/restore.h"
 
 #if defined(ETCD_ASAN)
 // A stream that waits for consensus owns itself until the answer comes. A member that stops answers it, and a real process that
@@ -243,7 +243,7 @@ void Deployment::restore_snapshot(int64_t bump) {
 
   Era& restored = eras_.emplace_back(seed_ + (uint64_t{1} << 32), faults_, /*varied=*/false);
   restored.cluster.world().run_until(world_.now());
-  datadir::RestoreOptions options;
+  recovery::RestoreOptions options;
   options.snapshot_path = "/saved.db";
   options.skip_hash_check = true;
   options.bump_revision = static_cast<uint64_t>(bump);
@@ -257,7 +257,7 @@ void Deployment::restore_snapshot(int64_t bump) {
     options.initial_cluster = config.initial_cluster;
     options.initial_cluster_token = config.initial_cluster_token;
     base::Status status = io::write_file_durably(machine->disk(), options.snapshot_path, snapshot_);
-    if (status.ok()) status = datadir::restore_snapshot(machine->disk(), options);
+    if (status.ok()) status = recovery::restore_snapshot(machine->disk(), options);
     if (!status.ok()) return fail("the restore failed: " + status.to_string());
   }
 

@@ -7,10 +7,11 @@
 #include "base/bytes.h"
 #include "cluster/conf_state_json.h"
 #include "datadir/repair/damage_mark.h"
-#include "datadir/repair/snapshot_fetch.h"
+#include "lifecycle/wiring.h"
 #include "member/leases.h"
 #include "member/node_wiring.h"
 #include "member/replication/raft_driver.h"
+#include "recovery/snapshot_fetch.h"
 #include "sim/harness/files.h"
 #include "sim/harness/sim_member.h"
 #include "sim/harness/three.h"
@@ -88,7 +89,7 @@ class Download final : public rpc::HttpCall {
  public:
   Download(base::NodeId from, uint64_t cluster_id) {
     request_.method = "GET";
-    request_.target = std::string(datadir::kRepairSnapshotPage) + "1";
+    request_.target = std::string(recovery::kRepairSnapshotPage) + "1";
     request_.headers.add("x-server-from", base::hex(from.value()));
     request_.headers.add("x-etcd-cluster-id", base::hex(cluster_id));
   }
@@ -184,7 +185,7 @@ TEST_CASE("repair: a donor refuses while an alarm names it, survives a broken tr
   const auto download = [&](bool breaks) {
     auto call = std::make_shared<Download>(damaged.id(), donor.node().components().membership.cluster_id());
     call->breaks = breaks;
-    group.at(donor, [&](member::Node& node) { CHECK(member::serve_repair_snapshot(sockets, node, call)); });
+    group.at(donor, [&](member::Node& node) { CHECK(lifecycle::serve_repair_snapshot(sockets, node, call)); });
     for (int turn = 0; turn < 100 && call.use_count() > 1; ++turn) {
       group.at(donor, [&sockets](member::Node&) {
         sockets.restart();

@@ -275,8 +275,7 @@ void restore_and_return_old_volumes(Site& site) {
   restore();
   if (!(first_returns ? settle(site) : write_more(site))) return;
   const size_t begin = first_returns ? 0 : 1, end = first_returns ? 1 : hosts.size();
-  // Nothing orders two restores on empty volumes, so neither stops once both run.
-  const bool is_cut_off = !first_returns && !is_twice && world.rng().one_in(2);
+  const bool is_cut_off = !first_returns && world.rng().one_in(2);
   site.stop_writing();
   site.tolerates_old_members = is_cut_off;
   hosts[0]->partition = is_cut_off ? 1 : 0;
@@ -286,14 +285,15 @@ void restore_and_return_old_volumes(Site& site) {
   world.run_for(6s);
   end_partitions(site);
   const auto all_wait = [&] {
-    return std::all_of(&hosts[begin], &hosts[end - 1] + 1, [](const auto& host) { return waits_for(*host, "superseded"); });
+    return std::all_of(&hosts[begin], &hosts[end - 1] + 1,
+                       [](const auto& host) { return waits_for(*host, "different histories"); });
   };
-  if (!expect(site, "superseded volumes", all_wait)) return;
+  if (!expect(site, "waiting volumes", all_wait)) return;
   site.tolerates_old_members = false;
   site.resume_writing();
   release_all(site);
   inject_faults(site, 10s);
-  if (!expect(site, "superseded volumes after faults", all_wait)) return;
+  if (!expect(site, "waiting volumes after faults", all_wait)) return;
   for (size_t i = begin; i < end; ++i) (void)hosts[i]->replace_volume();  // The logged remedy.
   expect_all_data(site);
 }
@@ -389,7 +389,7 @@ void restore_all_twice(Site& site) {
     for (size_t i = 1; i < hosts.size(); ++i) other[i] = hosts[i]->replace_volume(std::move(other[i]));
   };
   swap_volumes();
-  const auto is_in_doubt = [](const auto& host) { return waits_for(*host, "nothing shows which is the later one"); };
+  const auto is_in_doubt = [](const auto& host) { return waits_for(*host, "different histories"); };
   if (!expect(site, "waiting volumes", [&] { return std::all_of(hosts.begin() + 1, hosts.end(), is_in_doubt); })) return;
   swap_volumes();
   expect_all_data(site);
@@ -407,7 +407,7 @@ void restore_beside_a_repair(Site& site) {
   if (!expect(site, "a wait for a repair", [&] { return damaged.is_repairing(); })) return;
   hosts[0]->restore(backup);
   hosts[0]->is_held = false;
-  if (!expect(site, "a superseded volume", [&] { return waits_for(damaged, "superseded"); })) return;
+  if (!expect(site, "a waiting volume", [&] { return waits_for(damaged, "different histories"); })) return;
   for (size_t i = 1; i < hosts.size(); ++i) (void)hosts[i]->replace_volume();  // The logged remedy.
   release_all(site);
   expect_all_data(site);
@@ -477,6 +477,9 @@ void reuse_address(Site& site) {
   if (!settle(site)) return;
   for (const auto& host : site.hosts()) hold_down(*host);
   Host& reused = site.random_host();
+  const cluster::Config config = reused.config();
+  reused.config().name = "stranger";
+  reused.config().initial_cluster = "stranger=" + reused.url();
   Volume own = reused.become_stranger(foreign_backup());
   reused.start();
   if (!expect(site, "the other cluster", [&] { return reused.is_voter(); })) return;
@@ -484,6 +487,7 @@ void reuse_address(Site& site) {
   inject_faults(site, 10s);
   if (!write_more(site)) return;
   (void)reused.replace_volume(std::move(own));
+  reused.config() = config;
   expect_all_data(site);
 }
 

@@ -14,10 +14,10 @@
 #include <vector>
 
 #include "base/log.h"
-#include "datadir/restore.h"
 #include "io/disk.h"
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/defragmenter.h"
+#include "recovery/restore.h"
 #include "sim/harness/files.h"
 #include "sim/harness/sim_member.h"
 #include "unit/sized.h"
@@ -270,14 +270,14 @@ namespace {
 constexpr const char* kSavedPath = "/saved.db";
 
 Status restore(io::MemDisk& disk) {
-  datadir::RestoreOptions options;
+  recovery::RestoreOptions options;
   options.snapshot_path = kSavedPath;
   options.data_dir = "/target";
   options.wal_dir = "/target/member/wal";
   options.peer_urls = {"http://localhost:2380"};
   options.initial_cluster = "default=http://localhost:2380";
   options.initial_cluster_token = "etcd-cluster";
-  return datadir::restore_snapshot(disk, options);
+  return recovery::restore_snapshot(disk, options);
 }
 
 cluster::Config config_of_target() {

@@ -4,7 +4,7 @@
 #include <doctest/doctest.h>
 
 #include "test_backup.h"
-#include "unit/datadir/stopped_data.h"
+#include "unit/stopped_data.h"
 
 using datadir::stopped_data::Content;
 

@@ -12,7 +12,7 @@
 #include "io/real_disk.h"
 #include "temporary_folder.h"
 #include "test_backup.h"
-#include "unit/datadir/stopped_data.h"
+#include "unit/stopped_data.h"
 
 using base::Index;
 

@@ -149,7 +149,7 @@ class SimCluster {
 
   // Gives the cluster a term as a restore does.
   void mark_restored() {
-    term_ = std::max(raft::kRestoredTermMin, base::Term(static_cast<uint64_t>(time_.clock.unix_ns() / 1'000'000'000)));
+    term_ = std::max(backup::kRestoredTermMin, base::Term(static_cast<uint64_t>(time_.clock.unix_ns() / 1'000'000'000)));
     elect(leader_);
   }
   // kNoNode: there is no leader.

@@ -5,7 +5,7 @@
 #include "io/mem_disk.h"
 #include "io/tree.h"
 #include "net/tls/issuer.h"
-#include "unit/datadir/stopped_data.h"
+#include "unit/stopped_data.h"
 
 namespace cluster_folder_test {
 namespace {

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "base/text/shell_word.h"
+
 namespace cli::utl {
 
 TEST_CASE("flag review: variables and flags give the member's name and directories") {
@@ -27,7 +29,7 @@ TEST_CASE("flag review: a shell reads a quoted word as the same text") {
   using Row = std::pair<const char*, const char*>;
   for (const Row& row : {Row{"m1=http://a:1,b", "m1=http://a:1,b"}, Row{"", "''"}, Row{"~", "'~'"}, Row{"$a *", "'$a *'"},
                          Row{"it's", R"('it'\''s')"}, Row{"\x1b\xff", R"($'\x1b\xff')"}}) {
-    CHECK(shell_word(row.first) == row.second);
+    CHECK(base::shell_word(row.first) == row.second);
   }
 }
 

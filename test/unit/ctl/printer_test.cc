@@ -1,12 +1,13 @@
-#include "ctl/print/printer.h"
 #include "base/metrics.h"
 #include "base/text/size_text.h"
+#include "ctl/print/printer.h"
 
 #include <doctest/doctest.h>
 #include <google/protobuf/text_format.h>
 
 #include <sstream>
 
+#include "base/text/shell_word.h"
 #include "cli/text.h"
 
 namespace ctl {
@@ -14,7 +15,7 @@ namespace {
 
 using base::metrics::number_text;
 using cli::draw_table;
-using cli::hex_escaped;
+using base::hex_escaped;
 using cli::kExitBadFeature;
 using cli::unquote;
 
@@ -190,7 +191,7 @@ TEST_CASE("texts: sizes, escapes and literals as Go has them") {
                                                                                            {UINT64_MAX, "18 EB"}}) {
     CHECK(base::size_text(bytes) == text);
   }
-  CHECK(hex_escaped(std::string("\0z", 2)) == "\\x00\\x7a");
+  CHECK(base::hex_escaped(std::string("\0z", 2)) == "\\x00\\x7a");
   CHECK(*unquote(R"("a\x41\101\u00e9\U0001F600\"\\\t")") == "aAA\u00e9\U0001F600\"\\\t");
   CHECK(*unquote("`a\\x`") == "a\\x");
   for (const char* wrong : {"\"", "\"a", "\"\\q\"", "\"\\x4\"", "\"\\400\"", "\"\\ud800\"", "'a'", "\"a\"b\"", ""}) {

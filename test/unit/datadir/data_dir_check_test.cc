@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "datadir/index/saved_index.h"
 #include "mvcc/revision.h"
-#include "stopped_data.h"
+#include "unit/stopped_data.h"
 #include "storage/backend.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/leveldb/seal.h"

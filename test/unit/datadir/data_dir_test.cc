@@ -9,8 +9,8 @@
 #include "cluster/membership.h"
 #include "io/tree.h"
 #include "raft.pb.h"
-#include "stopped_data.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 
 namespace {
 

@@ -5,7 +5,7 @@
 
 #include "datadir/repair/damage_mark.h"
 #include "io/tree.h"
-#include "stopped_data.h"
+#include "unit/stopped_data.h"
 
 namespace {
 

@@ -11,10 +11,10 @@
 #include "datadir/stopped_member.h"
 #include "etcdserver.pb.h"
 #include "membership.pb.h"
-#include "stopped_data.h"
 #include "storage/memory_engine.h"
 #include "storage/snap/snap.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 #include "wire/codec.h"
 
 namespace {

@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include "datadir/markers.h"
 #include "io/mem_disk.h"
 
 namespace datadir_lineage_test {
@@ -40,33 +41,16 @@ TEST_CASE("lineage: which members exchange messages, and whose store may be repl
   }
 }
 
-TEST_CASE("lineage: descent") {
-  const Lineage parent = begun(1, 0, {1}), child = begun(2, 7, {1, 2}), forced_parent = begun(1, 0, {1, 9});
-  CHECK(descends_from(child, parent));
-  CHECK(descends_from(pending(7, {1}), parent));
-  CHECK(!descends_from(parent, child));
-  CHECK(!descends_from(parent, parent));
-  CHECK(!descends_from(child, forced_parent));
-  CHECK(are_related(child, forced_parent));
-  CHECK(are_unrelated(child, begun(3, 0, {3})));
-  CHECK(!are_unrelated(parent, begun(3, 7, {3})));  // Its snapshot named no parent.
-
-  Lineage restored_often = parent;
-  for (uint64_t id = 100; id < 200; ++id) restored_often.extend_chain(id);
-  CHECK(restored_often.chain.size() == datadir::kLineageChainMax);
-  CHECK(descends_from(restored_often, parent));
-}
-
 TEST_CASE("lineage: its text, and a file that is not this member's") {
-  for (const Lineage& lineage : {begun(1, 7, {5, 1}), pending(0), Lineage()})
+  for (const Lineage& lineage : {begun(1, 7, {5, 1}), pending(0), Lineage(), Lineage{1, false, 0, 0, {1, 2}, base::Index(9)}})
     CHECK(datadir::parse_lineage(to_text(lineage)) == lineage);
   for (const char* text : {"1/2", "x/0/0/", "///"}) CHECK(!datadir::parse_lineage(text).is_known());
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, "/member").ok());
-  const std::string text = lineage_file_text(base::NodeId(4), begun(1, 7));
-  REQUIRE(io::write_file_durably(disk, datadir::lineage_path("/member"), text).ok());
-  CHECK(datadir::read_lineage(disk, "/member", base::NodeId(4)) == begun(1, 7));
-  CHECK(!datadir::read_lineage(disk, "/member", base::NodeId(5)).is_known());
+  const datadir::Markers markers(disk, "/member");
+  REQUIRE(markers.set_lineage(base::NodeId(4), begun(1, 7)).ok());
+  CHECK(markers.lineage(base::NodeId(4)) == begun(1, 7));
+  CHECK(!markers.lineage(base::NodeId(5)).is_known());
 }
 
 }  // namespace

@@ -3,8 +3,8 @@
 #include <doctest/doctest.h>
 
 #include "storage/wal/wal.h"
-#include "unit/datadir/stopped_data.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 
 namespace outdated_database_test {
 namespace {

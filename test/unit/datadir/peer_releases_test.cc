@@ -4,8 +4,8 @@
 #include <doctest/doctest.h>
 
 #include "etcdserver.pb.h"
-#include "unit/datadir/stopped_data.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 #include "wire/codec.h"
 
 namespace peer_releases_test {

@@ -5,7 +5,7 @@
 
 #include "cluster/membership.h"
 #include "cluster/v2_store_json.h"
-#include "stopped_data.h"
+#include "unit/stopped_data.h"
 
 using namespace datadir::stopped_data;
 

@@ -7,10 +7,10 @@
 
 #include "base/log.h"
 #include "lease.pb.h"
-#include "stopped_data.h"
 #include "storage/bolt/reader.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 
 namespace {
 

@@ -4,7 +4,7 @@
 #include <doctest/doctest.h>
 
 #include "base/log.h"
-#include "stopped_data.h"
+#include "unit/stopped_data.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
 
@@ -162,13 +162,13 @@ TEST_CASE("stopped member: a snapshot file of either kind of store") {
     REQUIRE_MESSAGE(status.ok(), status.status().to_string());
     CHECK(status->keys == kKeys);
     // The digest is right, or this would refuse it.
-    datadir::RestoreOptions options;
+    recovery::RestoreOptions options;
     options.snapshot_path = "/out.db";
     options.data_dir = "/restored";
     options.wal_dir = "/restored/member/wal";
     options.peer_urls = {"http://localhost:2380"};
     options.initial_cluster = kAlone;
-    CHECK(datadir::restore_snapshot(*disk, options).ok());
+    CHECK(recovery::restore_snapshot(*disk, options).ok());
   }
   CHECK(*open(ours)->entries_not_applied() == 0);
   const std::unique_ptr<StoppedMember> member = open(ours);

@@ -7,8 +7,8 @@
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
 #include "io/tree.h"
-#include "stopped_data.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 
 namespace {
 

@@ -16,7 +16,7 @@ using raft::test::Single;
 
 namespace {
 
-constexpr uint64_t kRestored = 1'790'000'000;  // terms continue from the time of the restore
+constexpr uint64_t kRestored = 1'790'000'000;  // a term of the restored cluster
 
 // The member's fatal message, or "" if it keeps running.
 std::string stopped_by(const std::function<void()>& task) {
@@ -73,40 +73,5 @@ TEST_CASE("raft: a leader whose log contradicts committed entries is not followe
       CHECK(fatal_message.empty() == row.followed);
       if (!row.followed) CHECK(fatal_message.find("conflict with committed entry") != std::string::npos);
     }
-  }
-}
-
-TEST_CASE("raft: votes of a member that was just restored from a snapshot") {
-  struct Row {
-    const char* rule;
-    uint64_t last_term, last_index;
-    bool granted;
-  };
-  for (const Row& row : {Row{"another that was restored", 1, 3, true}, Row{"one that still has its old data", 4, 900, false},
-                         Row{"one restored hours earlier, with more entries", kRestored - 9999, 900, true},
-                         Row{"one that was elected since", kRestored + 2, 4, true},
-                         Row{"one restored a minute earlier, and elected", kRestored - 60, 4, true}}) {
-    CAPTURE(row.rule);
-    Single member({1, 2, 3}, nullptr, {Term(kRestored), NodeId(0), Index(3)}, entries_from(1, {1, 1, 1}));
-    Message m = message(MessageType::kVote, 2, 1, kRestored + 10);
-    m.log_term = Term(row.last_term);
-    m.index = Index(row.last_index);
-    REQUIRE(member.node->step(std::move(m)).ok());
-    const std::vector<Message> sent = member.work();
-    REQUIRE(sent.size() == 1);
-    CHECK(sent.front().reject == !row.granted);
-  }
-}
-
-TEST_CASE("raft: a member restored alone accepts no entries from the unrestored cluster") {
-  for (const bool restored : {false, true}) {
-    CAPTURE(restored);
-    const uint64_t term = restored ? kRestored : 5;
-    Single member({1, 2, 3}, nullptr, {Term(term), NodeId(0), Index(3)}, entries_from(1, {1, 1, 1}));
-    (void)member.work();
-    const std::string fatal_message =
-        stopped_by([&] { (void)member.node->step(append_message(term + 1, 3, 1, {2, 2, 4, term + 1})); });
-    CHECK((fatal_message.find("the cluster goes on without the restore") != std::string::npos) == restored);
-    CHECK(member.node->raft().log().last_index() == Index(restored ? 3 : 7));
   }
 }

@@ -5,6 +5,7 @@
 #include <functional>
 #include <ostream>
 
+#include "base/text/shell_word.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/flag_review.h"
 #include "cli/utl/init/cluster_folder.h"
@@ -37,7 +38,7 @@ struct InitFlags {
   bool no_common_name = false;
 
   // For the output, as a shell word.
-  std::string shown(const std::string& path) const { return shell_word(io::join(dir, path)); }
+  std::string shown(const std::string& path) const { return base::shell_word(io::join(dir, path)); }
 };
 
 Exit init_failed(int code, const base::Status& status) { return fail(code, std::string(status.text())); }
@@ -134,7 +135,7 @@ Exit run_init_client(const Invocation& invocation, const InitFlags& flags) {
     out << flags.shown("clients/" + name) << ": "
         << (flags.no_common_name
                 ? "a certificate that names no user"
-                : "a certificate for the user " + shell_word(name) + ", whom `etcdctl user add --no-password` creates")
+                : "a certificate for the user " + base::shell_word(name) + ", whom `etcdctl user add --no-password` creates")
         << "\n";
   });
 }

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "base/text/shell_word.h"
 #include "base/text/split.h"
 #include "cli/utl/flag_review.h"
 
@@ -34,7 +35,7 @@ unset etcdctl_folder
 std::string endpoints_line(const InitMembers& members) {
   std::vector<std::string> urls;
   for (const InitMember& member : members) urls.push_back(member.client_url());
-  return std::string(kEndpointsKey) + shell_word(absl::StrJoin(urls, ","));
+  return std::string(kEndpointsKey) + base::shell_word(absl::StrJoin(urls, ","));
 }
 
 void overlay(const Settings& changes, Settings& settings) {
@@ -111,7 +112,8 @@ std::string service_environment() {
 }
 
 std::string client_environment(const InitMembers& members, const std::string& folder) {
-  return absl::StrReplaceAll(kClientTemplate, {{"@FOLDER@", shell_word(folder)}, {"@ENDPOINTS@", endpoints_line(members)}});
+  return absl::StrReplaceAll(kClientTemplate,
+                             {{"@FOLDER@", base::shell_word(folder)}, {"@ENDPOINTS@", endpoints_line(members)}});
 }
 
 std::string with_endpoints(std::string_view text, const InitMembers& members) {

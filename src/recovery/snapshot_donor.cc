@@ -1,0 +1,160 @@
+#include "recovery/snapshot_donor.h"
+
+#include <optional>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "member/await_worker.h"
+#include "member/maintenance/database_export.h"
+#include "member/stall_detector.h"
+#include "net/spawn.h"
+#include "peer/handshake.h"
+#include "peer/transport.h"
+#include "recovery/snapshot_fetch.h"
+
+namespace recovery {
+namespace {
+
+using base::Status;
+
+constexpr base::Duration kMidEntryRetry = std::chrono::milliseconds(2);
+constexpr base::Duration kRequesterCheckTimeout = std::chrono::seconds(1);
+
+struct Donation {
+  std::shared_ptr<rpc::HttpCall> call;
+  std::string to;
+  std::shared_ptr<member::DatabaseExport> database;  // null once the receiver has stalled
+};
+
+void refuse_donation(rpc::HttpCall& call, int status, std::string_view why) {
+  rpc::HttpResponse response;
+  response.status = status;
+  response.headers.add("Content-Type", "text/plain; charset=utf-8");
+  response.body = std::string(why) + "\n";
+  call.finish(std::move(response));
+}
+
+// A copy of disputed data would create a majority for it.
+Status check_own_data(const DonorParts& parts) {
+  if (!parts.health.failure().ok()) return parts.health.failure();
+  if (Status verdict = parts.divergence.check_verdict(); !verdict.ok()) return verdict;
+  for (const member::Alarm& alarm : parts.alarms.all()) {
+    if (alarm.type == member::AlarmType::kCorrupt && alarm.member == parts.membership.self()) {
+      return Status(base::Code::kUnavailable, "a CORRUPT alarm names this member");
+    }
+  }
+  return {};
+}
+
+// `parts` lives in the frame of donate(), which awaits this.
+asio::awaitable<Status> stream_database(const DonorParts& parts, std::shared_ptr<Donation> donation,
+                                        std::shared_ptr<member::StallDetector> stall) {
+  const Status abandoned(base::Code::kCancelled, "the receiver has stopped reading");
+  const bool accepts_filler = !donation->call->request().headers.find(kRepairFillerHeader).empty();
+  for (bool more = true; more;) {
+    if (donation->database == nullptr || donation->call->closed()) co_return abandoned;
+    const bool is_measuring = !donation->database->measured();
+    std::function<void()> step = [database = donation->database] { database->step(); };
+    co_await member::await_worker(parts.environment.helper, std::move(step));
+    member::DatabaseExport& database = *donation->database;
+    if (!database.status().ok()) co_return database.status();
+    more = database.more();
+    std::string chunk = std::exchange(database.buffer(), std::string());
+    if (!more) {
+      if (Status status = check_own_data(parts); !status.ok()) co_return status;
+      chunk += database.digest();
+    }
+    if (is_measuring && accepts_filler) chunk += kRepairFiller;
+    if (chunk.empty()) continue;
+    stall->begin_wait();
+    const Status written = co_await donation->call->write(std::move(chunk));
+    stall->end_wait();
+    if (!written.ok()) co_return written;
+  }
+  co_return Status();
+}
+
+// After an error the call is released without end(), which aborts the response.
+asio::awaitable<void> donate(DonorParts parts, std::shared_ptr<Donation> donation) {
+  const auto release_view = [weak = std::weak_ptr<Donation>(donation)] {
+    if (const std::shared_ptr<Donation> stalled = weak.lock()) stalled->database.reset();
+  };
+  const std::shared_ptr<member::StallDetector> stall = member::StallDetector::watch(parts.environment.loop, release_view);
+  const Status sent = co_await stream_database(parts, donation, stall);
+  stall->stop();
+  if (sent.ok()) {
+    donation->call->end();
+    base::log::info("sent a snapshot for a repair", {{"to", donation->to}});
+  } else {
+    base::log::warn("failed to send a snapshot for a repair", {{"to", donation->to}, {"error", sent}});
+  }
+}
+
+void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call,
+                    base::NodeId to, base::Index applied_min) {
+  const member::Consensus& consensus = parts.consensus;
+  if (consensus.is_mid_entry() && !consensus.stopping()) {
+    parts.environment.loop.after(kMidEntryRetry, [&loop, parts, call, to, applied_min] {
+      if (!call->closed()) begin_donation(loop, parts, call, to, applied_min);
+    });
+    return;
+  }
+  if (parts.membership.is_removed(to)) return refuse_donation(*call, 410, "this member was removed from the cluster");
+  if (parts.membership.find(to) == nullptr) return refuse_donation(*call, 403, "it does not know this member");
+  if (const Status status = check_own_data(parts); !status.ok()) return refuse_donation(*call, 503, status.text());
+  if (const Status status = parts.divergence.check_source(); !status.ok()) return refuse_donation(*call, 503, status.text());
+  if (consensus.installing() || consensus.applied_index() < applied_min) {
+    return refuse_donation(*call, 503, "it is still catching up");
+  }
+  base::Result<std::shared_ptr<member::DatabaseExport>> database = parts.maintainer.open_export();
+  if (!database.ok()) return refuse_donation(*call, 503, database.status().text());
+  rpc::Metadata headers;
+  headers.add("Content-Type", "application/octet-stream");
+  headers.add(std::string(kRepairTermHeader), base::hex(consensus.term().value()));
+  call->begin(200, std::move(headers));
+  const auto donation = std::make_shared<Donation>(Donation{call, base::hex(to.value()), std::move(*database)});
+  net::spawn(loop.get_executor(), "repair snapshot", donate(parts, donation));
+}
+
+// Member ids are public, so without peer certificates any host can use one. A request in the name of a running member is
+// refused. A member under repair is disconnected, or, while it waits for the leader's snapshot, answers other pages with 503.
+void check_requester(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call,
+                     base::NodeId to, base::Index applied_min) {
+  static constexpr std::string_view kRunning = "it is still connected to a running member with this id";
+  if (to == parts.membership.self()) return refuse_donation(*call, 403, kRunning);
+  const cluster::Member* const member = parts.membership.find(to);
+  if (member == nullptr || !parts.environment.peers->active_since(to))
+    return begin_donation(loop, parts, call, to, applied_min);
+  parts.survey.ask(*member, kRequesterCheckTimeout, [=, &loop](const member::VersionAnswer& answer) {
+    if (call->closed()) return;
+    if (answer.http_status != 503) return refuse_donation(*call, 403, kRunning);
+    begin_donation(loop, parts, call, to, applied_min);
+  });
+}
+
+// A restored member whose store was damaged before its first start knows only that it was restored.
+bool has_other_history(const datadir::Lineage& asker, const datadir::Lineage& own) {
+  return asker.is_pending ? own.has_begun() && !own.is_restored() : datadir::are_in_conflict(asker, own);
+}
+
+}  // namespace
+
+bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call) {
+  const rpc::HttpRequest& request = call->request();
+  if (!request.target.starts_with(kRepairSnapshotPage)) return false;
+  const std::optional<uint64_t> applied_min = base::parse_hex(request.target.substr(kRepairSnapshotPage.size()));
+  const std::optional<uint64_t> to = base::parse_hex(request.headers.find("x-server-from"));
+  if (request.method != "GET" || !applied_min || !to) {
+    refuse_donation(*call, 400, "malformed request");
+  } else if (request.headers.find("x-etcd-cluster-id") != base::hex(parts.membership.cluster_id())) {
+    refuse_donation(*call, 412, "it belongs to another cluster");
+  } else if (has_other_history(datadir::parse_lineage(request.headers.find(peer::kLineageField)), parts.lineage)) {
+    refuse_donation(*call, 412, "it has another history: one of the two was restored, or founded again");
+  } else {
+    check_requester(loop, parts, call, base::NodeId(*to), base::Index(*applied_min));
+  }
+  return true;
+}
+
+}  // namespace recovery

@@ -1,0 +1,28 @@
+// Fetches a database from another member for a repair. Our members serve it on their peer port, with or without a quorum. Go
+// etcd and earlier releases are asked through Maintenance.Snapshot on their client port, which authentication may forbid.
+// Blocking.
+#pragma once
+
+#include <string_view>
+
+#include "client/client.h"
+#include "cluster/config.h"
+#include "peer/dialer.h"
+#include "recovery/store_repair.h"
+
+namespace recovery {
+
+// GET on the peer port, followed by the lowest acceptable applied index in hex. The headers X-Etcd-Cluster-ID and
+// X-Server-From must name the cluster and one of its members. The response has the sender's term in kRepairTermHeader, in hex,
+// and a snapshot file as its body: a bbolt database and its SHA-256 digest. 410: the requester was removed.
+inline constexpr std::string_view kRepairSnapshotPage = "/members/snapshot/v1/";
+inline constexpr std::string_view kRepairTermHeader = "x-raft-term";
+// If the request has this header, the body begins with one kRepairFiller for each step in which the sender measures its store,
+// so that a slow sender is not silent. A database begins with a zero byte.
+inline constexpr std::string_view kRepairFillerHeader = "x-accept-filler";
+inline constexpr char kRepairFiller = '.';
+
+// `config` and `disk` outlive the result.
+FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions dial_options);
+
+}  // namespace recovery

@@ -1,0 +1,239 @@
+#include "recovery/store_repair.h"
+
+#include <algorithm>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "cluster/v2_store_json.h"
+#include "datadir/data_dir.h"
+#include "datadir/received_database.h"
+#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/log_replay.h"
+#include "datadir/repair/repair_history.h"
+#include "datadir/repair/set_aside.h"
+#include "datadir/store_head.h"
+#include "datadir/takeover/downgrade_guard.h"
+#include "datadir/verdict.h"
+#include "io/tree.h"
+#include "storage/bolt/buckets.h"
+#include "storage/bolt/database_engine.h"
+#include "storage/bolt/reader.h"
+#include "storage/snap/snap.h"
+
+namespace recovery {
+namespace {
+
+using base::Code;
+using base::Index;
+using base::Result;
+using base::Status;
+using base::Term;
+using Outcome = RepairResult::Outcome;
+
+Status unusable_snapshot(std::string why) { return Status(Code::kFailedPrecondition, std::move(why)); }
+
+// nullopt: the log does not hold that entry.
+std::optional<Term> term_in_log(const storage::WalContents& log, Index index) {
+  if (index < log.start.index || index - log.start.index > log.entries.size()) return std::nullopt;
+  return index == log.start.index ? log.start.term : log.entries[index - log.start.index - 1].term;
+}
+
+// A cluster that was restored from a backup may have the same ids as before, but its entries differ from the committed ones.
+Status check_same_history(const storage::WalContents& log, const storage::SnapFile& fetched) {
+  const Index committed = std::max(log.state.commit, log.start.index);
+  const bool continues = fetched.index <= committed ? term_in_log(log, fetched.index) == fetched.term
+                                                    : term_in_log(log, committed) <= fetched.term;
+  if (continues) return {};
+  return unusable_snapshot("its entry " + std::to_string(fetched.index.value()) + " of term " +
+                           std::to_string(fetched.term.value()) +
+                           " contradicts this member's log; one of the two was restored from a backup");
+}
+
+class StoreReplacement {
+ public:
+  StoreReplacement(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan)
+      : config_(config), disk_(disk), clock_(clock), plan_(plan) {}
+
+  RepairResult from_peer(const cluster::Member& peer, const std::string& name, Index applied_min, const FetchSnapshot& fetch) {
+    RepairResult done = fetch({plan_, peer, applied_min, fetched_});
+    if (done.ok()) done = install(done.peer_term, "member " + name);
+    // The disk may be full.
+    (void)disk_.unlink(fetched_);
+    (void)io::remove_tree(disk_, importing_);
+    return done;
+  }
+
+  // Leaves no store, so that the start applies the log from its first entry.
+  Status from_own_log() {
+    const Result<datadir::OpenedLog> log = datadir::open_log_for_replay(config_, disk_, Index(0), nullptr);
+    if (!log.ok()) return log.status();
+    Status done = mark_old_store();
+    if (done.ok()) done = record("its own log", Index(0));
+    if (done.ok()) done = set_old_store_aside();
+    if (done.ok()) finish("its own log", Index(0));
+    return done;
+  }
+
+ private:
+  RepairResult install(Term peer_term, const std::string& source) {
+    bool is_removed = false;
+    const Result<storage::SnapFile> fetched = describe_database(&is_removed);
+    if (!fetched.ok()) return {is_removed ? Outcome::kRemoved : Outcome::kFailed, fetched.status()};
+    const auto validate = [&](const storage::WalContents& log) { return check_same_history(log, *fetched); };
+    const Result<datadir::OpenedLog> log =
+        fetched->index < plan_.log_start
+            ? datadir::open_log_for_replay(config_, disk_, fetched->index, validate)
+            : storage::Wal::open_newest(disk_, config_.effective_wal_dir(), datadir::wal_options(config_), validate);
+    if (!log.ok()) return log.status();
+    Status done = import();
+    if (done.ok()) done = datadir::mark_store_as_copy(disk_, importing_);
+    if (done.ok()) done = mark_old_store();
+    if (done.ok()) done = advance_log(*log->first, log->second, *fetched, peer_term);
+    if (done.ok()) done = record(source, fetched->index);
+    if (done.ok()) done = set_old_store_aside();
+    if (done.ok()) done = disk_.rename(importing_, store_);
+    if (done.ok()) done = disk_.sync_dir(config_.member_dir());
+    if (done.ok()) finish(source, fetched->index);
+    return done;
+  }
+
+  // The fetched database as a Raft snapshot.
+  Result<storage::SnapFile> describe_database(bool* is_removed) {
+    if (Status usable = datadir::check_received_database(disk_, fetched_); !usable.ok()) return usable;
+    const auto database = storage::bolt::DatabaseEngine::open_unchecked(disk_, fetched_);
+    if (!database.ok()) return database.status();
+    const Result<datadir::StoreHead> head = datadir::read_store_head(**database);
+    if (!head.ok()) return head.status();
+    if (head->index == Index(0) || head->term == Term(0)) return unusable_snapshot("its snapshot names no applied entry");
+    storage::Backend rows(**database);
+    cluster::Membership membership(rows, plan_.self, plan_.cluster_id, 0);
+    if (Status read = membership.recover(); !read.ok()) return read;
+    *is_removed = membership.is_removed(plan_.self);
+    if (*is_removed) return unusable_snapshot("this member was removed from the cluster");
+    if (membership.find(plan_.self) == nullptr) return unusable_snapshot("its snapshot does not list this member");
+    cluster_version_ = membership.cluster_version();
+    storage::SnapFile snapshot{head->index, head->term, {}, cluster::v2_store_json(membership)};
+    for (const auto& [id, member] : membership.members()) {
+      (member.is_learner ? snapshot.conf_state.learners : snapshot.conf_state.voters).push_back(id);
+    }
+    return snapshot;
+  }
+
+  Status import() {
+    if (Status removed = io::remove_tree(disk_, importing_); !removed.ok()) return removed;
+    Result<std::unique_ptr<io::File>> file = disk_.open(fetched_, io::OpenMode::kRead);
+    if (!file.ok()) return file.status();
+    const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
+    if (!rows.ok()) return rows.status();
+    const auto engine = storage::LevelDbEngine::open(disk_, importing_, datadir::store_options(config_));
+    if (!engine.ok()) return engine.status();
+    return storage::bolt::import_rows(**rows, **engine).status();
+  }
+
+  // Fails while a tool has the store open. Also creates the snap directory, whose absence would request a rebuild.
+  Status mark_old_store() {
+    if (disk_.stat(store_).ok()) {
+      Result<std::unique_ptr<io::File>> lock =
+          datadir::open_locked(disk_, io::join(store_, "LOCK"), io::OpenMode::kCreate, nullptr);
+      if (!lock.ok()) return lock.status();
+      store_lock_ = std::move(*lock);
+      if (Status marked = datadir::write_damage_mark(disk_, config_.member_dir(), plan_.cause); !marked.ok()) return marked;
+    }
+    return io::make_dirs(disk_, config_.snap_dir());
+  }
+
+  // Does what Raft does with a snapshot message from a member in `peer_term`. The snapshot is committed, so if our log has
+  // another entry or none at its index, no later entry of ours can ever commit (Raft 5.3), and dropping them loses nothing.
+  // The term rises with the commit index, or a deposed leader would take our commit index for an acknowledgement.
+  Status advance_log(storage::Wal& wal, const storage::WalContents& log, const storage::SnapFile& fetched, Term peer_term) {
+    if (fetched.index <= std::max(log.state.commit, log.start.index)) return {};
+    storage::HardState state = log.state;
+    state.commit = fetched.index;
+    if (const Term term = std::max(peer_term, fetched.term); term > state.term) {
+      state.term = term;
+      state.vote = base::kNoNode;
+    }
+    const bool has_entry = term_in_log(log, fetched.index) == fetched.term;
+    if (!has_entry) {
+      datadir::guard_before_snapshot(disk_, config_, cluster_version_);
+      if (Status saved = storage::SnapDir(disk_, config_.snap_dir()).save(fetched); !saved.ok()) return saved;
+    }
+    const storage::WalSnapshot record{fetched.index, fetched.term, fetched.conf_state};
+    storage::WalBatch batch;
+    wal.encode({}, state, &batch, has_entry ? nullptr : &record);
+    const Status written = wal.write(batch);
+    if (!written.ok()) base::fatal("raft log: the state of the disk is unknown after a failed write: " + written.to_string());
+    return {};
+  }
+
+  // Comes before the renames, because the next start needs `replays_log`. A kill in between counts a repair twice.
+  Status record(const std::string& source, Index applied) {
+    datadir::RepairHistory history = datadir::load_repair_history(disk_, config_.member_dir());
+    const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - started_at_);
+    history.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source, applied < plan_.log_start});
+    return datadir::save_repair_history(disk_, config_.member_dir(), history);
+  }
+
+  Status set_old_store_aside() {
+    if (store_lock_ == nullptr) return {};
+    const Result<std::string> aside = datadir::set_aside(disk_, store_);
+    if (aside.ok()) base::log::info("set the damaged store aside", {{"path", *aside}});
+    return aside.status();
+  }
+
+  void finish(const std::string& source, Index applied) {
+    base::log::warn("repaired the store", {{"local-member-id", base::hex(plan_.self.value())},
+                                           {"cause", plan_.cause},
+                                           {"source", source},
+                                           {"applied-index", applied.value()},
+                                           base::log::Field::duration("took", (clock_.now() - started_at_).count())});
+    datadir::prune_set_aside(disk_, store_);
+  }
+
+  const cluster::Config& config_;
+  io::Disk& disk_;
+  const base::Clock& clock_;
+  const RepairPlan& plan_;
+  const base::Instant started_at_ = clock_.now();
+  const std::string store_ = config_.member_dir() + "/store";
+  const std::string importing_ = store_ + datadir::kImportingSuffix;
+  const std::string fetched_ = io::join(config_.member_dir(), datadir::kFetchedDatabaseName);
+  std::string cluster_version_;           // in the fetched database
+  std::unique_ptr<io::File> store_lock_;  // null: there is no old store
+};
+
+// The first attempt asks for a database that needs no replay.
+Index oldest_usable_index(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan, size_t attempt) {
+  if (attempt == 0) return plan.log_start;
+  const Result<std::vector<storage::WalSnapshot>> snapshots = storage::Wal::valid_snapshots(disk, config.effective_wal_dir());
+  return snapshots.ok() && !snapshots->empty() ? snapshots->front().index : plan.log_start;
+}
+
+}  // namespace
+
+RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
+                          const FetchSnapshot& fetch, size_t attempt) {
+  const Index applied_min = oldest_usable_index(config, disk, plan, attempt);
+  std::string reasons;
+  bool has_running_peer = false, has_other_cluster = false;
+  for (const cluster::Member& peer : plan.peers) {
+    const std::string name = peer.name.empty() ? base::hex(peer.id.value()) : peer.name;
+    RepairResult done = StoreReplacement(config, disk, clock, plan).from_peer(peer, name, applied_min, fetch);
+    if (done.ok() || done.outcome == Outcome::kRemoved) return done;
+    has_running_peer = has_running_peer || done.outcome == Outcome::kNoSnapshot;
+    has_other_cluster = has_other_cluster || done.outcome == Outcome::kOtherCluster;
+    reasons += (reasons.empty() ? "" : "; ") + name + ": " + std::string(done.error.text());
+  }
+  // Go members may have applied an entry differently than we do, and a replay would repeat that divergence.
+  if (has_running_peer && !plan.has_diverged) {
+    Status done = StoreReplacement(config, disk, clock, plan).from_own_log();
+    if (done.ok()) return done;
+    reasons += "; " + datadir::cause_of(done);
+  }
+  const Outcome outcome = has_running_peer    ? Outcome::kNoSnapshot
+                          : has_other_cluster ? Outcome::kOtherCluster
+                                              : Outcome::kFailed;
+  return {outcome, Status(Code::kUnavailable, reasons)};
+}
+
+}  // namespace recovery

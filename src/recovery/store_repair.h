@@ -1,0 +1,72 @@
+// Replaces a damaged store by a snapshot from another member. The member keeps its id, its vote and its log, so it has
+// forgotten nothing that it acknowledged. Runs while the member is closed, and takes no part in Raft. Blocking.
+//
+//   1. fetch a database to member/store.fetched, and check that it continues our log
+//   2. import it into member/store.importing
+//   3. mark the old store as damaged; from here on, every start comes back to the repair
+//   4. if the log does not hold the database's last entry, append a snapshot record, as for a snapshot from a leader
+//   5. rename store to store.set-aside-N, and store.importing to store
+//
+// Invariants: the old store is untouched until its replacement is durable. A kill at any step leaves a directory in which the
+// next start repeats the repair or finds it done. A member whose log is damaged is never repaired here.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/clock.h"
+#include "cluster/config.h"
+#include "cluster/membership.h"
+#include "datadir/lineage.h"
+#include "datadir/locked_file.h"
+#include "io/disk.h"
+
+namespace recovery {
+
+struct RepairPlan {
+  std::string cause;
+  base::NodeId self;
+  uint64_t cluster_id = 0;
+  base::Term term;
+  base::Index log_start;               // of the log's newest snapshot
+  std::vector<cluster::Member> peers;  // the id is kNoNode for those that only --initial-cluster names
+  bool has_diverged = false;
+  datadir::Lineage lineage = {};
+};
+
+// The result of fetching a snapshot, or of a whole attempt to repair.
+struct RepairResult {
+  enum class Outcome {
+    kDone,
+    kFailed,        // a later attempt may succeed
+    kNoSnapshot,    // a peer belongs to the cluster and runs, but has no way to give this member a snapshot
+    kOtherCluster,  // a member of another cluster answers at the address of a peer
+    kRemoved,       // this member was removed from the cluster
+  };
+  RepairResult(Outcome how, base::Status why) : outcome(how), error(std::move(why)) {}
+  RepairResult(base::Status status) : RepairResult(status.ok() ? Outcome::kDone : Outcome::kFailed, status) {}
+  RepairResult(base::Term term) : outcome(Outcome::kDone), peer_term(term) {}
+  RepairResult(const base::Result<base::Term>& term) : RepairResult(term.ok() ? RepairResult(*term) : term.status()) {}
+  bool ok() const { return outcome == Outcome::kDone; }
+
+  Outcome outcome;
+  base::Status error;    // ok if done
+  base::Term peer_term;  // of a fetch that is done: the peer's Raft term, read after the database was taken
+};
+
+struct SnapshotRequest {
+  const RepairPlan& plan;
+  const cluster::Member& peer;
+  base::Index applied_min;  // an older database is useless
+  std::string path;         // where to write it
+};
+using FetchSnapshot = std::function<RepairResult(const SnapshotRequest&)>;
+
+// Tries each peer once. `attempt` counts the calls from 0. The error gives the reason for each peer. The outcome is kNoSnapshot
+// if it was for any peer, and otherwise kOtherCluster if that was.
+RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
+                          const FetchSnapshot& fetch, size_t attempt);
+
+}  // namespace recovery

@@ -1,0 +1,30 @@
+// Reads a volume for the decision, sets old data aside and creates the log of a new member. Blocking. Every step may be
+// interrupted by a power failure and repeated.
+//
+//   <data-dir>/member.set-aside-N        an earlier member directory; files in a separate --wal-dir get the same suffix
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "datadir/locked_file.h"
+#include "io/disk.h"
+#include "recovery/decision.h"
+
+namespace recovery {
+
+// Fills in the volume's part of `local`. Changes nothing. A damaged store with a sound log is kLog.
+base::Status inspect_volume(const cluster::Config& config, io::Disk& disk, const datadir::WaitForLock& wait, LocalState* local);
+
+// Renames the member directory and the files of a separate --wal-dir, if there are any.
+base::Status set_member_aside(const cluster::Config& config, io::Disk& disk);
+// Gives the segments in `wal_dir` the suffix of `member_copy`, a member directory that was set aside.
+base::Status set_log_aside(io::Disk& disk, const std::string& wal_dir, const std::string& member_copy);
+// Renames what is left of an earlier member, and creates an empty log for `bootstrap`.
+// REQUIRES: the volume is empty, or a cluster has admitted this member.
+base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const datadir::Bootstrap& bootstrap);
+
+// Differs between two logs, and is empty without one. A waiting member notices a restore into its directory by it.
+std::string log_fingerprint(const cluster::Config& config, io::Disk& disk);
+
+}  // namespace recovery

@@ -1,0 +1,63 @@
+#include "datadir/markers.h"
+
+#include <doctest/doctest.h>
+
+#include "io/mem_disk.h"
+
+namespace markers_test {
+namespace {
+
+using datadir::Exclusion;
+using Kind = Exclusion::Kind;
+
+struct Directory {
+  const datadir::Markers& with(const std::string& name, const std::string& text) {
+    REQUIRE(io::make_dirs(disk, "/d/member").ok());
+    REQUIRE(io::write_file_durably(disk, "/d/member/" + name, text).ok());
+    return markers;
+  }
+
+  io::MemDisk disk;
+  const datadir::Markers markers{disk, "/d/member"};
+};
+
+TEST_CASE("markers: an exclusion is read back, and can be removed") {
+  Directory directory;
+  for (const Exclusion& exclusion :
+       {Exclusion{Kind::kCopy, "why"}, Exclusion{Kind::kRemoved, "why"},
+        Exclusion{Kind::kRolledBack, std::string(datadir::kLostEntriesText), base::Index(77)},
+        Exclusion{Kind::kOtherHistory, "why", base::Index(0), {{"http://a:1", "http://a:2"}, {"https://b:1"}}}}) {
+    REQUIRE(directory.markers.set_exclusion(exclusion).ok());
+    CHECK((directory.markers.exclusion() == exclusion));
+  }
+  REQUIRE(directory.markers.set_exclusion(std::nullopt).ok());
+  CHECK(directory.markers.check_not_excluded().ok());
+}
+
+TEST_CASE("markers: the exclusions of release 4 hold, and any other text refuses a start") {
+  Directory directory;
+  CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").exclusion() == Exclusion{Kind::kOtherHistory, "why"}));
+  const std::string lost = "the log of member 1 lacks entries that it has acknowledged";
+  CHECK((directory.with("EXCLUDED", "damaged\n" + lost + "\n").exclusion() == Exclusion{Kind::kRolledBack, lost}));
+  for (const char* text : {"", "removed", "log\nwhy\n"}) {
+    CHECK(directory.with("EXCLUDED", text).check_not_excluded().code() == base::Code::kFailedPrecondition);
+  }
+}
+
+TEST_CASE("markers: a saved first start either founds or joins") {
+  Directory directory;
+  const auto accepts = [&directory](const std::string& founders, const std::string& existing) {
+    const std::string text = R"({"id":"1","clusterID":"2","founders":[)" + founders + R"(],"existing":[)" + existing + "]}";
+    return directory.with("first-start.json", text).first_start().ok();
+  };
+  const std::string member = R"({"id":1,"peerURLs":["http://a:1"]})";
+  CHECK(accepts(member, ""));
+  CHECK(accepts("", member));
+  CHECK_FALSE(accepts(member, member));
+  CHECK_FALSE(accepts("", ""));
+  CHECK_FALSE(accepts(R"({"id":1})", ""));
+  CHECK_FALSE(accepts(std::string(50000, '[') + std::string(50000, ']'), ""));
+}
+
+}  // namespace
+}  // namespace markers_test
