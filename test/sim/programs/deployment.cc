@@ -6,6 +6,7 @@
 
 #include "base/sanitizers.h"
 #include "base/verify.h"
+#include "datadir/snapshot_file.h"
 #include "member/maintenance/database_export.h"
 #include "member/maintenance/maintainer.h"
 #include "net/run_until.h"
