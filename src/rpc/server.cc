@@ -9,6 +9,7 @@
 #include "net/listener.h"
 #include "net/spawn.h"
 #include "net/timer_wait.h"
+#include "net/tls/handshake_pacer.h"
 #include "net/tls/tls.h"
 #include "net/tls/tls_policy.h"
 #include "net/wake.h"
@@ -23,6 +24,7 @@ using base::Code;
 using base::Status;
 
 constexpr size_t kAcceptsPerTurn = 16;
+constexpr auto kAcceptRoomPause = std::chrono::milliseconds(10);
 
 class Server::Impl {
  public:
@@ -53,13 +55,13 @@ class Server::Impl {
 
   asio::awaitable<void> accept(std::shared_ptr<net::Listener> listener, std::shared_ptr<const ServerOptions> port_options) {
     for (size_t taken = 1; !core->stopping.load(std::memory_order_relaxed); ++taken) {
-      // A crowd in the kernel's queue: those who are in get their turn, or the newest would push out who is about to be served.
+      // Yield, so that new connections do not starve accepted ones.
       if (taken % kAcceptsPerTurn == 0) co_await asio::post(home, asio::use_awaitable);
-      if (connections >= port_options->connections_max) {
-        const bool room = co_await wait_for_room(port_options->connections_max);
+      const std::shared_ptr<NetLoop> loop = loops[next_loop++ % loops.size()];
+      if (!has_room(*loop, *port_options)) {
+        const bool room = co_await wait_for_room(*loop, *port_options);
         if (!room) break;
       }
-      const std::shared_ptr<NetLoop> loop = loops[next_loop++ % loops.size()];
       auto accepted = co_await listener->accept(loop->io());
       if (!accepted.ok()) break;
       std::unique_ptr<net::Stream> stream = std::move(*accepted);
@@ -73,15 +75,23 @@ class Server::Impl {
   void begin(std::shared_ptr<NetLoop> loop, std::shared_ptr<const ServerOptions> port_options,
              std::unique_ptr<net::Stream> stream) {
     ++connections;
+    if (port_options->tls) pacer_of(*loop).note_accepted();
     const auto executor = loop->io().get_executor();
     net::spawn(executor, "rpc connection", serve(std::move(loop), std::move(port_options), std::move(stream)));
   }
 
-  // The listener waits in the kernel's queue while too many are connected. False: the server stops.
-  asio::awaitable<bool> wait_for_room(size_t connections_max) {
+  static net::HandshakePacer& pacer_of(NetLoop& loop) { return asio::use_service<net::HandshakePacer>(loop.io()); }
+
+  bool has_room(NetLoop& loop, const ServerOptions& port_options) const {
+    if (port_options.tls && pacer_of(loop).is_backlogged()) return false;
+    return connections < port_options.connections_max;
+  }
+
+  // New connections wait in the kernel's queue meanwhile. False: the server stops.
+  asio::awaitable<bool> wait_for_room(NetLoop& loop, const ServerOptions& port_options) {
     asio::steady_timer pause(home);
-    while (connections >= connections_max && !core->stopping.load(std::memory_order_relaxed)) {
-      pause.expires_after(net::kAcceptPause);
+    while (!has_room(loop, port_options) && !core->stopping.load(std::memory_order_relaxed)) {
+      pause.expires_after(kAcceptRoomPause);
       co_await net::await_expiry(pause);
     }
     co_return !core->stopping.load(std::memory_order_relaxed);
@@ -89,6 +99,7 @@ class Server::Impl {
 
   asio::awaitable<void> serve(std::shared_ptr<NetLoop> loop, std::shared_ptr<const ServerOptions> port_options,
                               std::unique_ptr<net::Stream> stream) {
+    if (port_options->tls) co_await pacer_of(*loop).wait_to_start();
     co_await serve_connection(loop, core, std::move(port_options), std::move(stream));
     loop->on_home([this] {
       --connections;

@@ -16,6 +16,7 @@
 #include "net/sys.h"
 #include "net/tls/certificate.h"
 #include "net/tls/go_compat.h"
+#include "net/tls/handshake_pacer.h"
 #include "net/tls/tls_files.h"
 #include "net/tls/tls_policy.h"
 
@@ -241,7 +242,10 @@ class TlsStream final : public Stream {
       Status spoken = co_await below_->readable();
       if (!spoken.ok()) co_return spoken;
     }
-    for (;;) {
+    const asio::any_io_executor executor = co_await asio::this_coro::executor;
+    HandshakePacer& pacer = asio::use_service<HandshakePacer>(asio::query(executor, asio::execution::context));
+    for (bool has_begun = false;; has_begun = true) {
+      if (server_) co_await pacer.wait_for_turn(has_begun);
       ERR_clear_error();
       const int rc = server_ ? SSL_accept(ssl_) : SSL_connect(ssl_);
       if (rc == 1) {

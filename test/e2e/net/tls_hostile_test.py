@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """TLS under attack: sessions resumed and not, handshakes that never end, too large or weak ones; faults that are named."""
 
+import contextlib
+import functools
 import http.client
 import os
+import select
 import socket
 import ssl
 import subprocess
@@ -13,6 +16,7 @@ from pathlib import Path
 
 import harness
 from harness import certificates
+from harness.raw_grpc import PING, Connection, field, frame
 from harness.tls_client import LOCAL, REQUEST_SECONDS_MAX, TlsMember, context_for, version_page
 
 HANDSHAKE_SECONDS = 10
@@ -140,6 +144,32 @@ class Hostile(unittest.TestCase):
             self.assertEqual(version_page(member.client_url, context_for(self.ca)), 200)
             for connection in crowd:
                 connection.close()
+
+    @harness.only_ours("Overload")
+    def test_a_request_overtakes_a_burst_of_handshakes(self):
+        hello = client_hello()
+        for threads in 0, 1:
+            with TlsMember(*self.flags, f"--net-threads={threads}") as member, contextlib.ExitStack() as stack:
+                crowd = [stack.enter_context(socket.create_connection(address_of(member), 60)) for _ in range(100)]
+                context = context_for(self.ca)
+                context.set_alpn_protocols(["h2"])
+                wrap = functools.partial(context.wrap_socket, server_hostname="localhost")
+                client = stack.enter_context(Connection(member.client_url, wrap=wrap))
+                client.call("/etcdserverpb.KV/Range", field(1, b"k"))
+                member.pause()
+                os.waitid(os.P_PID, member.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+                readable = stack.enter_context(select.epoll())  # It reports sockets in the order in which their bytes arrive.
+                for connection in crowd:
+                    connection.sendall(hello)
+                    readable.register(connection, select.EPOLLIN | select.EPOLLONESHOT)
+                readable.register(client.socket, select.EPOLLIN | select.EPOLLONESHOT)
+                client.send(frame(PING, 0, 0, bytes(8)))
+                member.resume()
+                order = []
+                while len(order) <= len(crowd) and (events := readable.poll(60)):
+                    order += [number for number, _ in events]
+                self.assertEqual(len(order), len(crowd) + 1)
+                self.assertLess(order.index(client.socket.fileno()), len(crowd) // 2)
 
     @harness.only_ours("Sizes of inputs")
     def test_too_large(self):
