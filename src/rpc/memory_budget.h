@@ -27,7 +27,7 @@
 namespace rpc {
 
 inline constexpr size_t kMemoryBudgetDefaultMax = size_t{1} << 30;
-// A connection may always hold this many bytes of requests, or fewer if it is one of many: see Inflow::guaranteed_bytes().
+// A connection may always hold this many bytes of requests.
 inline constexpr size_t kGuaranteedBytes = size_t{32} << 10;
 inline constexpr size_t kChunkBytesMax = size_t{128} << 10, kChunkBytesMin = size_t{16} << 10;
 // A client that has moved no byte for this long has stalled. It is aborted only if another waits for its memory.

@@ -58,7 +58,7 @@ void InflowScheduler::run() {
     if (idle >= kUnusedLoanTime) arbiter_.limit_allowance(inflow, 0);
     // Its request waits for something else than memory, such as a lock.
     if (idle >= kIdleOverdraftTime && arbiter_.holder() == &inflow && arbiter_.overdraft_bytes() > 0) arbiter_.end_overdraft();
-    if (inflow.is_throttled_ || inflow.is_due_ || inflow.is_waiting() || inflow.held() > inflow.guaranteed_bytes_) continue;
+    if (inflow.is_throttled_ || inflow.is_due_ || inflow.is_waiting() || inflow.held() > kGuaranteedBytes) continue;
     arbiter_.remove(inflow);
     inflows_.erase(*std::exchange(inflow.place_, std::nullopt));
   }
@@ -101,31 +101,19 @@ void InflowScheduler::close_stalled(base::Instant now) {
   chosen->close("it has stalled while others wait for its memory");
 }
 
-// The n-th connection gets an n-th of an eighth of the budget, so the sum grows logarithmically until the minimum applies.
-// A budget of the full size means that memory is plentiful, and then a round trip is worth more.
-size_t InflowScheduler::next_window_bytes_max() const {
-  constexpr size_t kWindowBytesMin = 8 << 10, kPipelinesPerEighth = 2;
-  if (budget_.limit_bytes() >= kMemoryBudgetDefaultMax) return SIZE_MAX;
-  return std::max(kWindowBytesMin, kPipelinesPerEighth * arbiter_.pipeline_bytes() / (inflow_count_ + 1));
-}
-
 // --- Inflow ---
 
 Inflow::Inflow(InflowScheduler& scheduler, const MemoryAccount& account, Connection& connection, size_t request_bytes_max)
     : scheduler_(scheduler),
       account_(account),
       connection_(&connection),
-      debt_bytes_max_(account.budget().request_reserve_bytes() + kInFlightBytesMax + 2 * request_bytes_max),
-      window_bytes_max_(scheduler.next_window_bytes_max()),
-      guaranteed_bytes_(std::min(kGuaranteedBytes, window_bytes_max_ / 2)) {
-  ++scheduler_.inflow_count_;
-  floor_bytes = guaranteed_bytes_;
-  scheduler_.arbiter_.record(*this, guaranteed_bytes_);
+      debt_bytes_max_(account.budget().request_reserve_bytes() + kInFlightBytesMax + 2 * request_bytes_max) {
+  floor_bytes = kGuaranteedBytes;
+  scheduler_.arbiter_.record(*this, kGuaranteedBytes);
   scheduler_.arbiter_.forgive(*this);
 }
 
 Inflow::~Inflow() {
-  --scheduler_.inflow_count_;
   if (!place_) return;
   scheduler_.arbiter_.remove(*this);
   scheduler_.inflows_.erase(*place_);
@@ -154,19 +142,19 @@ void Inflow::resume_soon() {
 void Inflow::recount() {
   enlist();
   RequestArbiter& arbiter = scheduler_.arbiter_;
-  const size_t bytes = std::max(held(), guaranteed_bytes_);  // The share is no loan.
+  const size_t bytes = std::max(held(), kGuaranteedBytes);  // The share is no loan.
   if (bytes < held_bytes() || (bytes > held_bytes() && has_read_)) active_at_ = now();
   has_read_ = false;
   received_bytes_ += bytes - std::min(bytes, held_bytes());
   arbiter.record(*this, bytes);
   const Room room = account_.budget().request_room();
-  if (bytes <= std::max(guaranteed_bytes_, kReadMultiple * room.free())) arbiter.forgive(*this);
+  if (bytes <= std::max(kGuaranteedBytes, kReadMultiple * room.free())) arbiter.forgive(*this);
   const size_t overdraft = arbiter.holder() == this ? arbiter.overdraft_bytes() : 0;
   if (debt() + overdraft > debt_bytes_max_) close("it ignores flow control while memory is short");
 
   // The margin keeps a connection at the limit from changing its windows with every request.
   const size_t weight = is_throttled_ ? 2 * (held() + expected_bytes) : bytes;
-  const bool is_throttled = weight > guaranteed_bytes_ && room.headroom(weight) == 0;
+  const bool is_throttled = weight > kGuaranteedBytes && room.headroom(weight) == 0;
   if (std::exchange(is_throttled_, is_throttled) != is_throttled) resume_soon();
 }
 
@@ -186,7 +174,7 @@ void Inflow::note_elapsed(base::Duration elapsed) {
 
 size_t Inflow::free_bytes() const {
   const size_t bytes = held();
-  const size_t guaranteed = guaranteed_bytes_ - std::min(bytes, guaranteed_bytes_);
+  const size_t guaranteed = kGuaranteedBytes - std::min(bytes, kGuaranteedBytes);
   const size_t free = std::max(guaranteed, account_.budget().request_room().headroom(bytes, kReadMultiple));
   return free < kReadBytesMin ? 0 : free;
 }
@@ -242,7 +230,7 @@ void Inflow::wait(bool should_wait) {
 
 // A client that owes no bytes holds its requests until it has read their responses.
 bool Inflow::has_stalled(base::Instant now) const {
-  if (connection_ == nullptr || is_waiting() || unanswered_bytes > 0 || held() <= guaranteed_bytes_) return false;
+  if (connection_ == nullptr || is_waiting() || unanswered_bytes > 0 || held() <= kGuaranteedBytes) return false;
   return now - (expected_bytes > 0 ? active_at_ : std::max(active_at_, account_.read_at())) >= kStallTime;
 }
 

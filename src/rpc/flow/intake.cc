@@ -17,13 +17,6 @@ constexpr base::Duration kBacklogOverdueTime = std::chrono::milliseconds(100);
 // The session returns credit only for what it has seen, and urgent streams need some too.
 constexpr uint32_t kWindowWithBacklogBytes = 1u << 30;
 
-// A client may fill the window of each stream that it opens, so a small budget needs small windows.
-uint32_t wide_window_for(const MemoryBudget& budget) {
-  constexpr size_t kWindowBytesMin = 64 * 1024, kWindowsPerBudget = 4096;
-  return static_cast<uint32_t>(
-      std::clamp<size_t>(budget.limit_bytes() / kWindowsPerBudget, kWindowBytesMin, http2::kStreamWindowBytes));
-}
-
 // Small enough that the first windows of all the streams that a connection may open fill only a quarter of the budget.
 uint32_t narrow_window_for(const MemoryBudget& budget) {
   constexpr size_t kWindowBytesMin = 512, kWindowBytesMax = 16 * 1024;
@@ -39,20 +32,18 @@ void Upload::begin(Intake& intake, const MemoryAccount& account, http2::StreamId
   intake_ = &intake;
   id_ = id;
   is_wide_ = is_restored_ = false;
-  grown_bytes_ = 0;
   memory_.bind(account);
 }
 
 void Upload::keep_window_wide() {
   is_wide_ = true;
-  if (intake_->is_narrow_ || intake_->first_window_bytes_ < intake_->wide_window_bytes_) restore_window();
+  if (intake_->is_narrow_) restore_window();
 }
 
 // The difference lasts, so it also makes up for any later narrowing.
 void Upload::restore_window() {
   if (std::exchange(is_restored_, true)) return;
-  const size_t bytes = intake_->wide_window_bytes_ - intake_->narrow_window_bytes_ - grown_bytes_;
-  intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(bytes));
+  intake_->connection_.session().widen_window(id_, intake_->wide_window_bytes_ - intake_->narrow_window_bytes_);
 }
 
 void Upload::set_missing(size_t bytes) {
@@ -83,20 +74,10 @@ void Upload::expect(size_t missing, size_t credit) {
 void Upload::credit_rest() {
   constexpr size_t kArrivedBytesMin = 16 << 10;
   Inflow& inflow = intake_->inflow_;
-  const size_t window = intake_->first_window_bytes_;
-  if (memory_.bytes() < std::min(kArrivedBytesMin, window / 2) || size_ <= window) return;
-  if (inflow.expected_bytes > missing_ || !inflow.acquire_credit(missing_)) return grow_window();
+  if (memory_.bytes() < kArrivedBytesMin || size_ <= intake_->wide_window_bytes_) return;
+  if (inflow.expected_bytes > missing_ || !inflow.acquire_credit(missing_)) return;
   extra_credit_ = missing_;
   intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(missing_));
-}
-
-// A small first window grows to the wide one, whatever other clients do. It grows only by what has arrived beyond the
-// connection's guarantee, which the budget bounds.
-void Upload::grow_window() {
-  const size_t arrived = memory_.bytes() - std::min(memory_.bytes(), intake_->inflow_.guaranteed_bytes());
-  const size_t growth = std::min<size_t>(arrived, intake_->wide_window_bytes_ - intake_->first_window_bytes_);
-  if (is_restored_ || growth <= grown_bytes_) return;
-  intake_->connection_.session().widen_window(id_, static_cast<uint32_t>(growth - std::exchange(grown_bytes_, growth)));
 }
 
 void Upload::await_memory(size_t bytes) {
@@ -134,15 +115,17 @@ Intake::Intake(GrpcConnection& connection, Inflow& inflow, const MemoryAccount& 
       inflow_(inflow),
       account_(account),
       timers_(timers),
-      wide_window_bytes_(wide_window_for(account.budget())),
-      first_window_bytes_(stream_window_for(account.budget(), inflow)),
-      narrow_window_bytes_(std::min(first_window_bytes_, narrow_window_for(account.budget()))),
+      wide_window_bytes_(stream_window_for(account.budget())),
+      narrow_window_bytes_(narrow_window_for(account.budget())),
       timer_([](void* self) { static_cast<Intake*>(self)->fire_timer(); }, this) {
   backlog_memory_.bind(account);
 }
 
-uint32_t Intake::stream_window_for(const MemoryBudget& budget, const Inflow& inflow) {
-  return static_cast<uint32_t>(std::min<size_t>(wide_window_for(budget), inflow.window_bytes_max()));
+// A client may fill the window of each stream that it opens, so a small budget needs small windows.
+uint32_t Intake::stream_window_for(const MemoryBudget& budget) {
+  constexpr size_t kWindowBytesMin = 64 * 1024, kWindowsPerBudget = 4096;
+  return static_cast<uint32_t>(
+      std::clamp<size_t>(budget.limit_bytes() / kWindowsPerBudget, kWindowBytesMin, http2::kStreamWindowBytes));
 }
 
 void Intake::close() {
@@ -159,7 +142,7 @@ bool Intake::feed(std::string_view bytes) {
   backlog_.add(bytes);
   backlog_memory_.resize(backlog_.size());
   // What was just read has its room. The rest of a request must not wait for a second loan.
-  return regulate(account_.bytes(Use::kRequest) + inflow_.guaranteed_bytes() / 2);
+  return regulate(account_.bytes(Use::kRequest) + kGuaranteedBytes / 2);
 }
 
 // The backlog is served without asking while the connection holds less than `covered_bytes`.
@@ -178,9 +161,9 @@ bool Intake::regulate(size_t covered_bytes) {
 void Intake::update() {
   inflow_.update();
   const bool is_narrow = inflow_.is_throttled() || (is_narrow_ && !backlog_.empty());
-  if (is_narrow) inflow_.floor_bytes = inflow_.guaranteed_bytes() + connection_.calls().size() * narrow_window_bytes_;
+  if (is_narrow) inflow_.floor_bytes = kGuaranteedBytes + connection_.calls().size() * narrow_window_bytes_;
   if (std::exchange(is_narrow_, is_narrow) == is_narrow) return;
-  connection_.session().set_stream_windows(is_narrow ? narrow_window_bytes_ : first_window_bytes_);
+  connection_.session().set_stream_windows(is_narrow ? narrow_window_bytes_ : wide_window_bytes_);
   connection_.mark_dirty();
   for (Call* call : connection_.calls()) {
     Upload& upload = call->input();

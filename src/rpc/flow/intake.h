@@ -64,7 +64,6 @@ class Upload {
   void set_missing(size_t bytes);
   void restore_window();
   void credit_rest();
-  void grow_window();
 
   Intake* intake_ = nullptr;
   http2::StreamId id_ = 0;
@@ -75,7 +74,6 @@ class Upload {
   size_t missing_ = 0, credit_ = 0;
   size_t size_ = 0;              // what it will hold once nothing is missing; 0 from then on
   size_t extra_credit_ = 0;      // from Inflow::acquire_credit(), until nothing is missing
-  size_t grown_bytes_ = 0;       // what grow_window() has added
   size_t unanswered_bytes_ = 0;  // its part of the connection's
 };
 
@@ -88,7 +86,7 @@ class Intake {
   Intake& operator=(const Intake&) = delete;
 
   // The window that streams start with while the connection is not throttled.
-  static uint32_t stream_window_for(const MemoryBudget& budget, const Inflow& inflow);
+  static uint32_t stream_window_for(const MemoryBudget& budget);
 
   // As Inflow::read_limit().
   size_t read_limit() { return inflow_.read_limit(admitted_bytes_); }
@@ -119,7 +117,7 @@ class Intake {
   Inflow& inflow_;
   const MemoryAccount& account_;
   net::TimerQueue& timers_;
-  const uint32_t wide_window_bytes_, first_window_bytes_, narrow_window_bytes_;  // in descending order
+  const uint32_t wide_window_bytes_, narrow_window_bytes_;
   bool is_narrow_ = false;
   bool is_overdue_ = false;  // the backlog is to advance in any case
   bool is_lacking_ = false;  // in this turn, something has found no memory

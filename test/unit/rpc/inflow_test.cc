@@ -95,52 +95,19 @@ TEST_CASE("inflow: the credit of many large requests is bounded, and returns whe
   CHECK(credit_of(rig.upload(kSize, kSent)) >= kSize - kSent);
 }
 
-TEST_CASE("inflow: a connection that arrives among many starts with small windows") {
-  constexpr size_t kSmallWindow = 16 << 10, kWideWindow = 64 << 10;
+TEST_CASE("inflow: a connection that arrives among many has the same window and guarantee as the first") {
   InflowRig rig;
-  for (int i = 0; i < 127; ++i) rig.connect();
-  rig.run_for(5ms, 1ms);
-  const auto credit_after = [&rig](size_t sent) {
-    const Sender& sender = rig.upload(500'000, sent);
+  const auto next_window = [&rig] {
+    const Sender& sender = rig.upload(500'000, 0);
     return sender.client->session().send_window(sender.id);
   };
-  CHECK(credit_after(0) <= kSmallWindow);
-  SUBCASE("one round trip later it has credit for all of a request") { CHECK(credit_after(15'000) >= 485'000); }
-  SUBCASE("its window grows although stalled uploads hold all credit") {
-    for (int i = 0; i < 3; ++i) credit_after(15'000);
-    const size_t credit = credit_after(100'000);
-    CHECK(credit >= kWideWindow / 2);
-    CHECK(credit <= kWideWindow);
-  }
-  SUBCASE("its small requests need no room") {
-    rig.use_up_room();
-    rig.upload(1000, 1000);
-    CHECK(rig.held.size() == 1);
-  }
-  SUBCASE("connections that have ended do not count") {
-    rig.senders.clear();
-    rig.connect();
-    rig.run_for(200ms, 1ms);
-    CHECK(credit_after(0) == kWideWindow - rpc::kMessagePrefixBytes);
-  }
-}
-
-TEST_CASE("inflow: under a budget of the full size, a late connection starts with the same window as the first") {
-  const auto shrinks = [](size_t budget_bytes) {
-    InflowRig rig(budget_bytes);
-    const auto next_window = [&rig] {
-      rpc_test::Client& client = rig.connect();
-      const http2::StreamId id = client.call("/t.T/Hold", "", {}, true);  // A message's prefix would earn it credit.
-      rig.run_for(20ms, 1ms);
-      return client.session().send_window(id);
-    };
-    const auto first = next_window();
-    for (int i = 0; i < 600; ++i) rig.connect();
-    rig.run_for(5ms, 1ms);
-    return next_window() < first;
-  };
-  CHECK(shrinks(rpc::kMemoryBudgetDefaultMax - 1));
-  CHECK_FALSE(shrinks(rpc::kMemoryBudgetDefaultMax));
+  const size_t first = next_window();
+  for (int i = 0; i < 127; ++i) rig.connect();
+  rig.run_for(5ms, 1ms);
+  CHECK(next_window() == first);
+  rig.use_up_room();
+  rig.upload(30'000, 30'000);
+  CHECK(rig.held.size() == 1);
 }
 
 TEST_CASE("inflow: slow uploads leave a part of the reserve to a fast one") {
