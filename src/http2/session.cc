@@ -572,6 +572,10 @@ size_t Session::send_window(StreamId id) const {
   return static_cast<size_t>(std::max(nghttp2_session_get_stream_remote_window_size(impl_->session, id), 0));
 }
 
+bool Session::is_send_blocked(StreamId id) const {
+  return send_window(id) == 0 || nghttp2_session_get_remote_window_size(impl_->session) <= 0;
+}
+
 void Session::consumed(StreamId id, size_t bytes) {
   if (bytes > 0) (void)nghttp2_session_consume_stream(impl_->session, id, bytes);
 }

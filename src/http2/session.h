@@ -141,6 +141,8 @@ class Session {
   void resume(StreamId id);
   // What the peer's window for `id` allows to be sent now; 0 if the stream is gone.
   size_t send_window(StreamId id) const;
+  // Whether that window or the connection's is used up.
+  bool is_send_blocked(StreamId id) const;
   // The application has used `bytes` of what on_data gave for `id`.
   void consumed(StreamId id, size_t bytes);
   // Changes the receive window of all streams, open ones too, by a SETTINGS frame. What is left of a window may become

@@ -227,6 +227,11 @@ void Call::data(std::string_view bytes) { http_ != nullptr ? http_->data(bytes) 
 
 void Call::end_stream() { http_ != nullptr ? http_->end_stream() : input_.end(); }
 
+bool Call::awaits_client() const {
+  if (input_.held_bytes() == 0) return false;
+  return connection_->session().is_send_blocked(id_) || (http_ != nullptr && http_->awaits_duplex_body());
+}
+
 void Call::on_request() {
   // A write that has waited in the socket must not overtake what its client has done since it gave up.
   if (!method_->is_safe_to_retry && connection_->has_client_left()) return end_with(client_gone());

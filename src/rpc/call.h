@@ -45,6 +45,8 @@ class Call final : public detail::UnaryState {
   void stream_closed(const base::Status& why);
   // The server stops: streaming calls end with `why`, unary ones go on.
   void stop(const base::Status& why);
+  // Whether it holds request memory until its client opens a window or goes on with a duplex body.
+  bool awaits_client() const;
   CallInput& input() { return input_; }
   CallOutput& output() { return output_; }
   size_t list_slot = 0;  // the connection's, to remove it in O(1)

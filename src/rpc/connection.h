@@ -70,6 +70,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   virtual void abort() = 0;
   // There may be memory again for what it has held back (flow/inflow.h).
   virtual void resume_input() {}
+  // Whether the requests that it holds wait for the client to send or to read, and not for this server.
+  virtual bool awaits_client() const { return false; }
   // Its turn has come: reads once (NetLoop::stand_back).
   virtual void go_on() {}
   // Whatever it is asked for waits for a disk or for others.

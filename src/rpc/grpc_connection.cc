@@ -122,6 +122,12 @@ void GrpcConnection::resume_input() {
   if (was_blocked && !peer_->inflow.is_reader_blocked()) unblocked_.notify();
 }
 
+bool GrpcConnection::awaits_client() const {
+  if (blocked_) return true;
+  if (dirty || my_turn_.waiting()) return false;  // The loop has yet to send or to read.
+  return peer_->inflow.expected_bytes > 0 || std::ranges::any_of(calls_, &Call::awaits_client);
+}
+
 bool GrpcConnection::feed_session(std::string_view bytes) {
   in_turn_ = true;
   has_client_left_.reset();

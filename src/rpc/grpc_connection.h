@@ -41,6 +41,7 @@ class GrpcConnection final : public Connection, private http2::Events {
   void drain() override;
   void abort() override;
   void resume_input() override;
+  bool awaits_client() const override;
   void go_on() override;
   bool is_patient() const override { return last_method_ != nullptr && last_method_->pace == Pace::kPatient; }
 

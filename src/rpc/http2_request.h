@@ -25,6 +25,7 @@ class Http2Request final : public http2::Body, public HttpCarrier, public std::e
   void begin();
   void data(std::string_view bytes);
   void end_stream();
+  bool awaits_duplex_body() const { return is_duplex_ && unread_bytes_ == 0; }
   // The stream is gone; the last call.
   void stream_closed();
 

@@ -69,6 +69,8 @@ void HttpConnection::resume_input() {
   if (was_blocked && !inflow_->is_reader_blocked()) has_room_.notify();
 }
 
+bool HttpConnection::awaits_client() const { return sending_ || !current_ || streams_body_ || upgraded_; }
+
 void HttpConnection::drain() {
   draining_ = true;
   wake_.notify();

@@ -35,6 +35,7 @@ class HttpConnection final : public Connection, public HttpCarrier {
   void drain() override;
   void abort() override;
   void resume_input() override;
+  bool awaits_client() const override;
 
  private:
   void answer(HttpExchange* from, HttpResponse response) override;

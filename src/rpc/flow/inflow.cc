@@ -91,7 +91,7 @@ void InflowScheduler::close_stalled(base::Instant now) {
   Inflow* chosen = nullptr;
   size_t stalled_bytes = 0;
   for (Inflow* inflow : inflows_) {
-    if (!inflow->has_stalled(now)) continue;
+    if (!inflow->has_stalled()) continue;
     stalled_bytes += inflow->held();
     if (chosen == nullptr || rank(inflow) > rank(chosen)) chosen = inflow;
   }
@@ -130,7 +130,7 @@ void Inflow::enlist() {
   if (place_) return;
   if (scheduler_.inflows_.empty()) scheduler_.ran_at_ = now();
   place_ = scheduler_.inflows_.insert(scheduler_.inflows_.end(), this);
-  active_at_ = now();
+  note_active();
   scheduler_.schedule(kInflowSweepInterval);
 }
 
@@ -143,7 +143,7 @@ void Inflow::recount() {
   enlist();
   RequestArbiter& arbiter = scheduler_.arbiter_;
   const size_t bytes = std::max(held(), kGuaranteedBytes);  // The share is no loan.
-  if (bytes < held_bytes() || (bytes > held_bytes() && has_read_)) active_at_ = now();
+  if (bytes < held_bytes() || (bytes > held_bytes() && has_read_)) note_active();
   has_read_ = false;
   received_bytes_ += bytes - std::min(bytes, held_bytes());
   arbiter.record(*this, bytes);
@@ -161,10 +161,14 @@ void Inflow::recount() {
 // `elapsed`: since the scheduler's last run.
 void Inflow::note_elapsed(base::Duration elapsed) {
   if (elapsed >= kLoopHeldUpTime) {  // Nothing was read meanwhile, whatever the client has sent.
-    active_at_ = now();
+    note_active();
   } else if (expected_bytes > 0 && !is_waiting()) {
     receiving_time_ += elapsed;
   }
+  // A client that owes no bytes holds its requests until it has read their responses.
+  const base::Instant heard_at = expected_bytes > 0 ? active_at_ : std::max(active_at_, account_.read_at());
+  if (awaits_client()) silent_time_ += elapsed;
+  silent_time_ = std::min(silent_time_, now() - heard_at);
   if (received_bytes_ < kFastUploadBytes && receiving_time_ < kFastUploadTime) return;
   const bool was_slow = std::exchange(is_slow, received_bytes_ < kFastUploadBytes);
   if (is_slow && !was_slow && scheduler_.arbiter_.holder() != this) scheduler_.arbiter_.limit_allowance(*this, 0);
@@ -224,14 +228,19 @@ void Inflow::wait(bool should_wait) {
   should_wait = should_wait && connection_ != nullptr;
   if (should_wait == is_waiting()) return;
   scheduler_.arbiter_.set_waiting(*this, should_wait);
-  (should_wait ? waiting_since_ : active_at_) = now();
-  if (should_wait) scheduler_.schedule(scheduler_.arbiter_.holder() == nullptr ? base::Duration() : kWaiterPollInterval);
+  if (!should_wait) return note_active();
+  waiting_since_ = now();
+  scheduler_.schedule(scheduler_.arbiter_.holder() == nullptr ? base::Duration() : kWaiterPollInterval);
 }
 
-// A client that owes no bytes holds its requests until it has read their responses.
-bool Inflow::has_stalled(base::Instant now) const {
+void Inflow::note_active() {
+  active_at_ = now();
+  silent_time_ = {};
+}
+
+bool Inflow::awaits_client() const {
   if (connection_ == nullptr || is_waiting() || unanswered_bytes > 0 || held() <= kGuaranteedBytes) return false;
-  return now - (expected_bytes > 0 ? active_at_ : std::max(active_at_, account_.read_at())) >= kStallTime;
+  return connection_->awaits_client();
 }
 
 void Inflow::close(const char* reason) {

@@ -5,7 +5,8 @@
 //   2. whatever the budget's request_room() has for it (room.h),
 //   3. what it can borrow to finish the requests that have begun (request_arbiter.h).
 //
-// A connection is closed only if it has stalled while another starves, or if it ignores flow control. Owner: one net loop.
+// A connection is closed only if it has stalled while another starves, or if it ignores flow control. Only the time in which it
+// waits for its client counts towards a stall. Owner: one net loop.
 #pragma once
 
 #include <cstddef>
@@ -116,7 +117,9 @@ class Inflow : private RequestArbiter::Borrower {
   void note_elapsed(base::Duration elapsed);
   void settle(size_t needed, bool is_lacking);
   void wait(bool is_waiting);
-  bool has_stalled(base::Instant now) const;
+  void note_active();
+  bool awaits_client() const;
+  bool has_stalled() const { return silent_time_ >= kStallTime && awaits_client(); }
   void close(const char* reason);
 
   InflowScheduler& scheduler_;
@@ -128,7 +131,8 @@ class Inflow : private RequestArbiter::Borrower {
   bool is_due_ = false;    // for resume_input()
   bool has_read_ = false;  // since the last recount()
   Reader reader_ = Reader::kIdle;
-  base::Instant active_at_{};  // when it last received or freed bytes of requests, or stopped waiting
+  base::Instant active_at_{};     // when it last received or freed bytes of requests, or stopped waiting
+  base::Duration silent_time_{};  // for which it has waited for its client since then
   base::Instant lent_at_{}, waiting_since_{};
   // Since its speed was last judged: what it has received, and for how long it could have.
   size_t received_bytes_ = 0;

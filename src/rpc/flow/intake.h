@@ -39,6 +39,7 @@ class Upload {
   // Exempts the stream from narrow windows, because keep-alives and watches must go on.
   void keep_window_wide();
   void hold(size_t bytes) { memory_.resize(bytes); }
+  size_t held_bytes() const { return memory_.bytes(); }
   // The current message lacks `missing` bytes, and more can come only after `credit` has been returned for those that arrived.
   void expect(size_t missing, size_t credit);
   // The message is whole, or no longer wanted.

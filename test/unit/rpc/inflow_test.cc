@@ -133,6 +133,29 @@ TEST_CASE("inflow: the time in which the server did not run is no stall of a cli
   CHECK(first.client->ended);
 }
 
+TEST_CASE("inflow: the time that a handler takes is no stall of its client") {
+  InflowRig rig;
+  rig.use_up_room();
+  const Sender& first = rig.upload(kAboveReserveBytes, kAboveReserveBytes);
+  rig.run_for(300ms, 1ms);
+  REQUIRE(rig.held.size() == 1);
+  rig.upload(kAboveReserveBytes, 100'000);
+  rig.run_for(2 * rpc::kStallTime);
+  SUBCASE("the client has cancelled the call") {
+    first.client->session().reset(first.id, http2::ErrorCode::kCancel);
+    rig.run_for(2 * rpc::kStallTime);
+    CHECK_FALSE(first.client->ended);
+  }
+  SUBCASE("the client stalls only after the response") {
+    first.client->give_credit = false;
+    rig.held[0].finish(std::string(2 * size_t{http2::kStreamWindowBytes}, 'r'));
+    rig.run_for(rpc::kStallTime / 2);
+    CHECK_FALSE(first.client->ended);
+    rig.run_for(rpc::kStallTime);
+    CHECK(first.client->ended);
+  }
+}
+
 TEST_CASE("inflow: a stalled client is not closed if its memory would help nobody") {
   InflowRig rig;
   rig.use_up_room();
