@@ -80,6 +80,7 @@ std::string FrameBacklog::take_urgent() {
     at += frame_bytes;
   }
   bytes_.erase(searched_, at - searched_);
+  if (bytes_.empty()) bytes_.shrink_to_fit();
   return urgent;
 }
 

@@ -94,6 +94,7 @@ void CallInput::read_messages() {
     break;
   }
   unparsed_.erase(0, unparsed_.size() - input.size());
+  if (unparsed_.empty()) unparsed_.shrink_to_fit();  // The stream may be idle for long.
   const size_t bytes = inbox_bytes_ + unparsed_.size() + reader_.buffered_bytes();
   hold(bytes < kCallBytes ? 0 : bytes);
   // The end of the request is reported after its last message, hence not while some of it waits for room.

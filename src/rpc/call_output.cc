@@ -25,6 +25,7 @@ constexpr std::array<Header, 2> kOkTrailers = {{{"grpc-status", "0", true}, {"gr
 constexpr size_t kSharedBytesMin = 4096;       // a shorter part costs less to copy than to name
 constexpr size_t kNearlyDoneBytes = 2u << 20;  // of a long message that has begun
 constexpr size_t kLentBytesMin = 16 * 1024;    // a longer piece goes to the socket from where it is
+constexpr size_t kIdlePiecesMax = 16;          // for which an empty queue keeps room
 
 }  // namespace
 
@@ -282,6 +283,7 @@ void CallOutput::give(size_t size, std::string& out, http2::SharedParts* shared)
   // What is sent leaves the vector in large steps, so that a long queue costs no more a piece than a short one.
   if (first_piece_ == pieces_.size()) {
     pieces_.clear();
+    if (pieces_.capacity() > kIdlePiecesMax) pieces_.shrink_to_fit();
     first_piece_ = 0;
   } else if (first_piece_ > 64 && first_piece_ > pieces_.size() / 2) {
     pieces_.erase(pieces_.begin(), pieces_.begin() + static_cast<std::ptrdiff_t>(first_piece_));

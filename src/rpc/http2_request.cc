@@ -203,7 +203,7 @@ void Http2Request::take(size_t size, std::string& out) {
   sent_ += size;
   if (connection_->account().unread_bytes() > 0) connection_->note_read();
   if (2 * sent_ >= output_.size() && !done_) {  // What follows may come before all of it is sent, again and again.
-    output_ = output_.substr(sent_);
+    output_.substr(sent_).swap(output_);
     sent_ = 0;
   }
   if (exchange_ != nullptr) loop_->on_home([exchange = exchange_, size] { exchange->sent(size); });

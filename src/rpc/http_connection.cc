@@ -130,11 +130,11 @@ asio::awaitable<void> HttpConnection::read_ahead() {
   wake_.notify();
 }
 
-// Gives the parser what has been read. False when there is nothing.
+// Frees what has been parsed, and gives the parser what has been read since. False when there is nothing.
 bool HttpConnection::more_input() {
-  if (input_.empty()) return false;
-  chunk_ = std::exchange(input_, std::string());
+  std::exchange(input_, std::string()).swap(chunk_);
   unparsed_ = chunk_;
+  if (chunk_.empty()) return false;
   has_room_.notify();
   return true;
 }
@@ -158,7 +158,6 @@ asio::awaitable<bool> HttpConnection::read_request(HttpRequest& request) {
         if (more_input()) break;
         if (draining_ && parser_.idle()) co_return false;
         if (closed_ || peer_ended_) co_return false;
-        if (has_head) std::string().swap(chunk_);  // The wait may be long.
         co_await wake_.wait();
         break;
       case http1::Event::kHead: {
@@ -241,6 +240,7 @@ asio::awaitable<bool> HttpConnection::exchange(HttpRequest request) {
   while (alive && !(answer_done_ && output_.empty())) {
     if (upgraded_) pass_upgraded_bytes();
     if (streams_body_) pass_body_bytes();
+    if (unparsed_.empty()) std::string().swap(chunk_);  // The response may be a watch.
     resume_input();
     if (output_.empty()) {
       if (closed_) alive = false;
@@ -299,7 +299,6 @@ void HttpConnection::pass_body_bytes() {
       case http1::Event::kNeedMore:
         if (more_input()) break;
         if (peer_ended_) return abort();
-        std::string().swap(chunk_);  // The wait may be long.
         if (!is_duplex_) loop_->timers().arm(timer_, loop_->clock().now() + kHttpPieceTimeout);
         return;
       case http1::Event::kHead:
@@ -345,6 +344,7 @@ void HttpConnection::send_at_once() {
   if (sent.state != net::IoState::kDone) return;
   loop_->counters.bytes_sent.fetch_add(sent.bytes, std::memory_order_relaxed);
   output_.erase(0, sent.bytes);
+  if (output_.empty()) output_.shrink_to_fit();
 }
 
 asio::awaitable<bool> HttpConnection::send_output() {
