@@ -198,7 +198,8 @@ class LongRange : public std::enable_shared_from_this<LongRange> {
     timing_.record(parts_, call_, status, &answer_);
     if (!status.ok()) return call_.finish(std::move(status));
     const int64_t count = answer_.reader->count();
-    const auto producer = std::make_shared<ResponseProducer>(parts_, client_, std::move(answer_.reader));
+    const auto producer =
+        std::make_shared<ResponseProducer>(parts_, client_, call_.context().connection, std::move(answer_.reader));
     producer->adopt(std::exchange(permit_, {}));
     call_.finish(std::make_unique<RangeSource>(producer, parts_.consensus.header(answer_.reply.revision), /*is_write=*/false,
                                                count, std::string()));
@@ -222,7 +223,7 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
         call_(std::move(call)),
         origin_(origin),
         reply_(std::move(reply)),
-        producer_(std::make_shared<ResponseProducer>(parts, client, reply_)),
+        producer_(std::make_shared<ResponseProducer>(parts, client, call_.context().connection, reply_)),
         measured_(std::move(measured)) {}
 
   void start() {
@@ -344,7 +345,7 @@ asio::awaitable<Status> serve_range_stream(const KvParts& parts, member::Caller 
     Status read = co_await read_barrier(parts.consensus);
     if (!read.ok()) co_return read;
   }
-  const auto range = std::make_shared<mvcc::RangeStream>(parts.store, request, parts.config.max_request_bytes);
+  auto reader = std::make_shared<mvcc::RangeStream>(parts.store, request, parts.config.max_request_bytes);
   const std::function<Status()> check = [&access = parts.access, owned_caller = member::Caller(caller),
                                          key = std::string(request.key), end = std::string(request.range_end)]() mutable {
     return access.check_keys(owned_caller, auth::Right::kRead, {key, end});
@@ -353,12 +354,15 @@ asio::awaitable<Status> serve_range_stream(const KvParts& parts, member::Caller 
   const std::function<bool()> still_needed = [&parts, stream] { return !parts.consensus.stopping() && !stream->closed(); };
   checked = co_await confirm(parts.consensus, check);
   if (!checked.ok()) co_return checked;
-  const auto producer = std::make_shared<ResponseProducer>(parts, client_of(caller), range);
+  const std::weak_ptr<mvcc::RangeStream> range = reader;  // The producer drops it if the client stalls.
+  const auto producer =
+      std::make_shared<ResponseProducer>(parts, client_of(caller), stream->context().connection, std::move(reader));
   const auto chunk_ended = std::make_shared<net::Wake>(co_await asio::this_coro::executor);
   stream->on_closed([chunk_ended] { chunk_ended->notify(); });
   for (bool more = true; more && !stream->closed();) {
+    if (range.expired()) co_return read_aborted_error(parts.consensus);
     const base::Instant before = parts.environment.loop.clock().now();
-    const Result<bool> begun = co_await begin_chunk(parts, producer, range, still_needed);
+    const Result<bool> begun = co_await begin_chunk(parts, producer, range.lock(), still_needed);
     parts.environment.metrics.record_range(begun.ok(), parts.environment.loop.clock().now() - before);
     // The permission may have been revoked during the read.
     if (Status allowed = check(); !allowed.ok()) co_return allowed;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/log.h"
 #include "base/no_wait.h"
 #include "base/spare_buffer.h"
 #include "base/verify.h"
@@ -14,10 +15,12 @@ using base::Result;
 using base::Status;
 using Trim = mvcc::ResponseReader::Trim;
 
-ResponseProducer::ResponseProducer(const KvParts& parts, member::ClientKey client, std::shared_ptr<mvcc::ResponseReader> reader)
+ResponseProducer::ResponseProducer(const KvParts& parts, member::ClientKey client, const rpc::MemoryAccount* connection,
+                                   std::shared_ptr<mvcc::ResponseReader> reader)
     : parts_(parts),
       loop_(parts.environment.loop),
       client_(client),
+      connection_(connection != nullptr ? connection->shared_from_this() : nullptr),
       reader_(std::move(reader)),
       cache_(parts.admission.budget(), rpc::Use::kCache) {
   ++parts_.read_slots.open_responses;
@@ -54,12 +57,13 @@ uint64_t ResponseProducer::begin(std::string head) {
 }
 
 bool ResponseProducer::repeat() {
-  if (!reader_->prepare_rewind()) return false;
+  if (reader_ == nullptr || !reader_->prepare_rewind()) return false;
   repeated_head_ = buffer_;
   return true;
 }
 
 void ResponseProducer::next(size_t max, rpc::Source::Done done) {
+  if (reader_ == nullptr) return done(read_aborted_error(parts_.consensus));
   if (undelivered_bytes_ == 0 && !has_more_) {
     VERIFY(repeated_head_.has_value());
     reader_->rewind();
@@ -110,6 +114,7 @@ bool ResponseProducer::reserve_held() {
 void ResponseProducer::become_idle() {
   is_busy_ = false;
   idle_since_ = loop_.clock().now();
+  stalled_time_ = {};
   if (!reserve_held()) {
     reader_->trim(Trim::kBuffers);
     (void)reserve_held();
@@ -117,11 +122,23 @@ void ResponseProducer::become_idle() {
   if (trim_timer_ == base::kNoTimer) trim_timer_ = loop_.after(kTrimInterval, [this] { trim(); });
 }
 
+// A slow client may take many seconds to drain its socket's buffer, and asks for no chunk meanwhile.
+bool ResponseProducer::is_being_read(base::Instant now) const {
+  return connection_ != nullptr && connection_->read_at() > now - 2 * kTrimInterval && now - idle_since_ < kUnreadTimeMax;
+}
+
 void ResponseProducer::trim() {
   trim_timer_ = base::kNoTimer;
   if (is_busy_) return;
-  reader_->trim(Trim::kView);
   const base::Instant now = loop_.clock().now();
+  stalled_time_ = reader_->is_compacted() && !is_being_read(now) ? stalled_time_ + kTrimInterval : base::Duration();
+  if (stalled_time_ > rpc::kStallTime) {
+    base::log::info("ended a stalled read of a compacted revision", {{"unread-bytes", undelivered_bytes_}});
+    reader_.reset();
+    sorted_slot_.reset();
+    return cache_.resize(buffer_.size());
+  }
+  reader_->trim(Trim::kView);
   const bool is_stalled = now - idle_since_ >= kTrimInterval;
   const bool is_slot_wanted = sorted_slot_ != nullptr && parts_.read_slots.sorted_responses.is_wanted_from(client_);
   const bool fits = reserve_held();
@@ -130,7 +147,7 @@ void ResponseProducer::trim() {
     sorted_slot_.reset();
     (void)reserve_held();
   }
-  if (sorted_slot_ != nullptr || reader_->held_bytes() > 0) trim_timer_ = loop_.after(kTrimInterval, [this] { trim(); });
+  trim_timer_ = loop_.after(kTrimInterval, [this] { trim(); });
 }
 
 }  // namespace api

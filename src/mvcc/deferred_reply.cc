@@ -132,6 +132,10 @@ void DeferredReply::rewind() {
   will_rewind_ = false;
 }
 
+bool DeferredReply::is_compacted() const {
+  return std::ranges::any_of(parts_, [](const Part& part) { return part.reader != nullptr && part.reader->is_compacted(); });
+}
+
 size_t DeferredReply::held_bytes() const {
   size_t bytes = 0;
   for (const Part& part : parts_) bytes += part.bytes.size() + (part.reader != nullptr ? part.reader->held_bytes() : 0);

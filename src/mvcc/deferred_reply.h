@@ -38,6 +38,7 @@ class DeferredReply final : public ResponseReader {
   std::shared_ptr<ColdRows> cold_rows() override { return parts_.at(next_).reader->cold_rows(); }
   bool prepare_rewind() override;
   void rewind() override;
+  bool is_compacted() const override;
   size_t held_bytes() const override;
   void trim(Trim level) override;
 

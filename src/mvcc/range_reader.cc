@@ -845,6 +845,8 @@ Result<RangeReader::Section> RangeReader::begin_section(size_t bytes_max) {
   return section;
 }
 
+bool RangeReader::is_compacted() const { return before_.main < store_.finished_compact_revision(); }
+
 size_t RangeReader::held_bytes() const {
   return (split_ != nullptr && split_->bytes != nullptr ? split_->bytes->size() : 0) +
          (stored_ != nullptr ? kIteratorBytes : 0) + wanted_.capacity() * sizeof(PairReader::Slot) +

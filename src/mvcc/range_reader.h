@@ -109,6 +109,7 @@ class RangeReader final : public ResponseReader {
   base::Result<bool> read(std::string* out, size_t bytes_max) override;
   bool prepare_rewind() override { return will_rewind_ = true; }
   void rewind() override;
+  bool is_compacted() const override;
   size_t held_bytes() const override;
   void trim(Trim level) override;
 

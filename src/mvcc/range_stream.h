@@ -35,6 +35,7 @@ class RangeStream final : public ResponseReader {
   uint64_t size() const override { return size_; }
   base::Result<bool> read(std::string* out, size_t bytes_max) override;
   std::shared_ptr<ColdRows> cold_rows() override { return reader_->cold_rows(); }
+  bool is_compacted() const override { return reader_ != nullptr && reader_->is_compacted(); }
   size_t held_bytes() const override { return reader_ != nullptr ? reader_->held_bytes() : 0; }
   void trim(Trim level) override {
     if (reader_ != nullptr) reader_->trim(level);

@@ -50,6 +50,8 @@ class ResponseReader {
   virtual bool prepare_rewind() { return false; }
   virtual void rewind() {}
 
+  // Whether the store no longer has its revision, so that it keeps rows and files which nothing else needs.
+  virtual bool is_compacted() const = 0;
   // An estimate of the memory that it holds between two steps.
   virtual size_t held_bytes() const = 0;
   // REQUIRES: not while measure_all() is paused.

@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
-"""A client that stops reading gets its whole response later, and delays no other request, not even on its own connection."""
+"""A client that stops reading gets its whole response later, and delays no other request, not even on its own connection.
+Only a compaction ends the response of one that has stalled."""
 
+import contextlib
+import json
 import unittest
 
 import harness
-from harness.raw_grpc import DATA, Connection, field, fields
-from harness.stalled_clients import MB, grpc_messages, metric, open_window, put_values, wait_for_headers
+from harness.disk_figures import store_bytes
+from harness.raw_grpc import DATA, END_STREAM, RST_STREAM, Connection, field, fields
+from harness.stalled_clients import MB, anonymous_bytes, grpc_messages, metric, open_window, put_values, text, wait_for_headers
 
 RANGE, STREAM, PUT, TXN, DELETE, COMPACT = (
     f"/etcdserverpb.KV/{name}" for name in ("Range", "RangeStream", "Put", "Txn", "DeleteRange", "Compact"))
@@ -95,6 +99,46 @@ class SlowReaders(unittest.TestCase):
 
 class SlowReadersWithNetThreads(SlowReaders):
     NET_THREADS = 2
+
+
+@harness.only_ours("Unread long responses")
+class SilentClients(unittest.TestCase):
+    def test_stalled_reads_of_a_compacted_revision_end_and_free_its_files(self):
+        member = self.enterContext(harness.Member())
+        put_values(member, b"k", 8, MB)
+        member.ctl("defrag", "--command-timeout=60s")
+        full_bytes = store_bytes(member)
+        calls = (RANGE, ALL), (STREAM, ALL), (TXN, field(2, field(1, ALL))), (DELETE, ALL + field(3, 1))
+        clients = [self.enterContext(Connection(member.client_url)) for _ in calls]
+        for client, call in zip(clients, calls):
+            client.start(*call)
+            wait_for_headers(client)
+        member.ctl("put", "x", "")
+        member.ctl("compaction", "--physical", "--command-timeout=60s", member.status()["header"]["revision"])
+        harness.wait_until("the reads end", lambda: member.log.text().count("ended a stalled read") == len(calls), 60)
+        member.ctl("defrag", "--command-timeout=60s")
+        harness.wait_until("the files are gone", lambda: store_bytes(member) < full_bytes / 2)
+        for client, (path, _) in zip(clients, calls):
+            for stream in 0, 1:
+                open_window(client, stream)
+            while (got := client.read_frame())[0] != RST_STREAM and not (got[2] == 1 and got[1] & END_STREAM):
+                pass
+            self.assertEqual(got[0] == RST_STREAM, path in (RANGE, TXN), "only a unary read may be repeated")
+
+    @unittest.skipIf(harness.SANITIZED, "the sanitizers keep freed memory")
+    def test_idle_connections_keep_neither_their_request_nor_their_response(self):
+        member = self.enterContext(harness.Member(f"--memory-limit-bytes={128 * MB}"))
+        put_values(member, b"k", 1, 60_000)
+        request, count = json.dumps({"key": text(b"k00000")}).ljust(60_000), 200
+
+        def add_connections():
+            for _ in range(count):
+                connection = self.enterContext(contextlib.closing(harness.http_connection(member.client_url, 60)))
+                connection.request("POST", "/v3/kv/range", request)
+                self.assertGreater(len(connection.getresponse().read()), 60_000)
+            return anonymous_bytes(member.process)
+        before = add_connections()
+        self.assertLess((add_connections() - before) / count, 30_000)
 
 
 if __name__ == "__main__":

@@ -44,6 +44,7 @@ struct ScriptedReader final : mvcc::ResponseReader {
     cold->view = view;
     return cold;
   }
+  bool is_compacted() const override { return compacted; }
   size_t held_bytes() const override { return held; }
   void trim(Trim level) override {
     if (level == frees_memory) held = 0;
@@ -54,7 +55,7 @@ struct ScriptedReader final : mvcc::ResponseReader {
   size_t next_step = 0, held = 0, measurements = 0;
   Trim frees_memory = Trim::kOrder;
   mvcc::SortSize sort = mvcc::SortSize::kSmall;
-  bool is_measured = false;
+  bool is_measured = false, compacted = false;
   std::shared_ptr<const storage::View> view;
   std::shared_ptr<mvcc::ColdRows> cold;
 };
@@ -112,7 +113,8 @@ struct ProducerRig {
   const api::KvParts parts{machine.config, machine.environment, consensus, membership, store, access, admission, turns, slots,
                            pool,           maintainer};
   const std::shared_ptr<ScriptedReader> reader = std::make_shared<ScriptedReader>();
-  std::shared_ptr<ResponseProducer> producer = std::make_shared<ResponseProducer>(parts, kClient, reader);
+  const std::shared_ptr<rpc::MemoryAccount> connection = std::make_shared<rpc::MemoryAccount>(admission.budget());
+  std::shared_ptr<ResponseProducer> producer = std::make_shared<ResponseProducer>(parts, kClient, connection.get(), reader);
   std::vector<member::SlotPool::Slot> taken_slots;
   bool is_slot_granted = false;
 };
@@ -187,6 +189,33 @@ TEST_CASE("response producer: a client that reads slowly keeps a wanted slot for
   const base::Duration kept = rig.time.clock.now() - sorted_at;
   CHECK((kept >= ResponseProducer::kSortedSlotTime));
   CHECK((kept <= ResponseProducer::kSortedSlotTime + ResponseProducer::kTrimInterval));
+}
+
+TEST_CASE("response producer: a response ends only if it has stalled and its revision is compacted") {
+  struct Row {
+    const char* rule;
+    bool is_compacted, connection_reads;
+    base::Duration pause;
+    bool ends;
+  };
+  constexpr base::Duration kLong = 2 * rpc::kStallTime;
+  for (const Row& row :
+       {Row{"stalled and compacted", true, false, kLong, true}, Row{"only stalled", false, false, kLong, false},
+        Row{"just compacted", true, false, rpc::kStallTime / 2, false}, Row{"its socket drains", true, true, kLong, false},
+        Row{"only other streams are read", true, true, ResponseProducer::kUnreadTimeMax, true}}) {
+    CAPTURE(row.rule);
+    ProducerRig rig;
+    rig.begin();
+    CHECK(rig.take(4, 4) == "H:ab");
+    rig.time.run_for(kLong);
+    rig.reader->compacted = row.is_compacted;
+    for (base::Duration paused{}; paused < row.pause; paused += ResponseProducer::kTrimInterval) {
+      if (row.connection_reads) rig.connection->note_read(rig.time.clock.now());
+      rig.time.run_for(ResponseProducer::kTrimInterval);
+    }
+    CHECK((rig.reader.use_count() == 1) == row.ends);
+    CHECK(rig.take(4, 4) == (row.ends ? api::read_aborted_error(rig.consensus).to_string() : "cdef"));
+  }
 }
 
 TEST_CASE("response producer: when the caches are full, buffers are released at once and the order after a stall") {
