@@ -14,6 +14,14 @@
 #include "http2/block_pool.h"
 #include "http2/field_check.h"
 
+// Limits that nghttp2 added in 1.61, in 1.67 and after 1.70. GNU ld leaves weak symbols to the loader, so they are also found
+// in a shared library that is newer than the build.
+// NOLINTBEGIN(readability-redundant-declaration)
+extern "C" [[gnu::weak]] void nghttp2_option_set_max_continuations(nghttp2_option* option, size_t val);
+extern "C" [[gnu::weak]] void nghttp2_option_set_glitch_rate_limit(nghttp2_option* option, uint64_t burst, uint64_t rate);
+extern "C" [[gnu::weak]] void nghttp2_option_set_max_outbound_queue_size(nghttp2_option* option, size_t val);
+// NOLINTEND(readability-redundant-declaration)
+
 namespace http2 {
 
 using base::Code;
@@ -455,6 +463,11 @@ struct Callbacks {
       nghttp2_option_set_no_http_messaging(o, 1);  // FieldCheck does it, in a quarter of the instructions
       nghttp2_option_set_max_outbound_ack(o, kQueuedAcksMax);
       nghttp2_option_set_stream_reset_rate_limit(o, UINT32_MAX, UINT32_MAX);  // `resets` counts better
+      if (nghttp2_option_set_max_continuations != nullptr) nghttp2_option_set_max_continuations(o, kContinuationsMax);
+      // Frames that cross a reset count as glitches, and calls that time out cause many. `control` counts the useless frames.
+      if (nghttp2_option_set_glitch_rate_limit != nullptr) nghttp2_option_set_glitch_rate_limit(o, UINT32_MAX, UINT32_MAX);
+      // Every open stream may have frames queued. A server stops reading from a peer that does not take them.
+      if (nghttp2_option_set_max_outbound_queue_size != nullptr) nghttp2_option_set_max_outbound_queue_size(o, SIZE_MAX);
       // Trailers of a gRPC status may be long: nghttp2 must not refuse to send them.
       nghttp2_option_set_max_send_header_block_length(o, kHeaderListBytesMax * 2);
       return o;

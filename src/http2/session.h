@@ -24,6 +24,7 @@ inline constexpr std::string_view kClientPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n
 inline constexpr size_t kFrameHeaderBytes = 9;
 inline constexpr size_t kStreamsPerConnectionMax = 32768;      // beyond it: REFUSED_STREAM
 inline constexpr size_t kHeaderListBytesMax = 128 * 1024;      // sum of name + value + 32; beyond it the stream is reset
+inline constexpr size_t kContinuationsMax = 32;                // of a header block: the longest list in frames of 4 KiB
 inline constexpr size_t kLongHeaderListBytes = 4 * 1024;       // lists from this size on...
 inline constexpr size_t kLongHeaderListsBytesMax = 16u << 20;  // ... of a connection's open streams, in sum
 inline constexpr uint32_t kStreamWindowBytes = 256 * 1024;     // what a peer may send on a stream before we read it

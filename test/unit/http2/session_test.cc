@@ -399,6 +399,36 @@ TEST_CASE("http2: refused, reset, ping and goaway reach the other side") {
   CHECK(server.session.finished());
 }
 
+TEST_CASE("http2: the default limits of newer nghttp2 releases do not end a healthy connection") {
+  Peer server(http2::Role::kServer);
+  const auto feed = [&server](const std::string& bytes) {
+    CHECK(server.session.feed(bytes, base::Instant{}).ok());
+    std::string out;
+    server.session.drain(out, SIZE_MAX);
+  };
+  feed(hello());
+  StreamId id = 1;
+  std::string bytes;
+  SUBCASE("many resets are queued, and frames cross them") {
+    std::string late;
+    for (; id < 12'000; id += 2) {
+      bytes += frame(1, 4, id, kTinyHeaders);
+      late += frame(0, 0, id, "x") + frame(1, 5, id, "");
+    }
+    server.refuse = true;
+    feed(bytes);
+    feed(late);
+    server.refuse = false;
+  }
+  SUBCASE("a header block has many frames") {
+    for (size_t i = 1; i < http2::kContinuationsMax; ++i) bytes += frame(9, 0, id, std::string("\0\1x\1y", 5));
+    feed(frame(1, 0, id, kTinyHeaders) + bytes + frame(9, 4, id, ""));
+    id += 2;
+  }
+  feed(frame(1, 5, id, kTinyHeaders));
+  CHECK(server.streams[id].ended);
+}
+
 TEST_CASE("http2: floods and malformed frames end the connection or the stream") {
   struct Row {
     const char* what;
