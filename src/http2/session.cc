@@ -213,7 +213,7 @@ class Session::Impl {
   bool broken = false;
   bool terminated = false;
   bool goaway_received = false;
-  const char* broken_why = "";
+  std::string broken_why;
   std::string ping_after_notice;  // submitted once the notice is sent, because nghttp2 lets a PING overtake it
   std::string* out = nullptr;
   SharedParts* shared = nullptr;  // null: all is copied
@@ -384,6 +384,10 @@ struct Callbacks {
     if (frame->hd.type == NGHTTP2_GOAWAY && !me.ping_after_notice.empty()) {
       (void)nghttp2_submit_ping(session, NGHTTP2_FLAG_NONE, reinterpret_cast<const uint8_t*>(me.ping_after_notice.data()));
       me.ping_after_notice.clear();
+    }
+    if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR && me.broken_why.empty()) {
+      const std::string_view debug(reinterpret_cast<const char*>(frame->goaway.opaque_data), frame->goaway.opaque_data_len);
+      me.broken_why = debug.empty() ? nghttp2_http2_strerror(frame->goaway.error_code) : debug;
     }
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) return 0;
     me.control.give(kControlFramesPerMessage);
@@ -562,6 +566,8 @@ bool Session::finished() const {
   if (nghttp2_session_want_write(impl_->session) != 0) return false;
   return impl_->broken || impl_->terminated || nghttp2_session_want_read(impl_->session) == 0;
 }
+
+std::string_view Session::failure() const { return impl_->broken_why; }
 
 bool Session::submit_response(StreamId id, std::span<const Header> headers, Body* body) {
   const FieldList fields(headers);

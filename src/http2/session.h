@@ -133,6 +133,9 @@ class Session {
   bool wants_write() const;
   // Neither direction has anything left: close the connection.
   bool finished() const;
+  // Why this side has given up the connection; empty if it has not. After some invalid frames feed() succeeds, and this is set
+  // only when the GOAWAY is drained.
+  std::string_view failure() const;
 
   // Server. `body` null: END_STREAM on the headers. False when the stream is gone.
   bool submit_response(StreamId id, std::span<const Header> headers, Body* body);

@@ -166,8 +166,8 @@ void GrpcConnection::flush() {
     }
   }
   if (!chunk_turns_.empty() && !closed_ && !blocked_) request_chunks();
-  // The last answer is out, and nothing need come any more that would wake run().
-  if (stage_ == Stage::kDrained && !closed_ && !blocked_ && session_.finished()) {
+  // The session may finish outside of a read, and the client need not send anything that would wake run().
+  if (stage_ != Stage::kLingering && !closed_ && !blocked_ && session_.finished()) {
     begin_linger();
     stream_->shutdown_write();
   }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/log.h"
 #include "base/verify.h"
 #include "net/spawn.h"
 #include "net/tls/tls.h"
@@ -69,6 +70,12 @@ asio::awaitable<void> ClientConnection::run() {
   if (why.ok()) {
     net::spawn(shared_->loop.get_executor(), "client connection writer", write_when_blocked());
     why = co_await serve();
+    if (!session_->failure().empty()) {
+      why = read_error(Status(Code::kUnavailable, std::string(session_->failure())), !got_settings_);
+      if (got_settings_) {
+        base::log::warn("closed a connection after an HTTP/2 error", {{"remote-addr", stream_->peer()}, {"error", why}});
+      }
+    }
   }
   end(why);
 }
@@ -182,7 +189,8 @@ void ClientConnection::flush() {
       session_->drain(output_, kClientWriteBytes);
       in_session_ = false;
       if (output_.empty()) {
-        if (state_ == State::kDraining && calls_.empty()) stream_->close();  // serve() ends: we gave up the last call
+        const bool is_drained = state_ == State::kDraining && calls_.empty();
+        if (is_drained || session_->finished() || !session_->failure().empty()) stream_->close();  // serve() ends
         return;
       }
     }
