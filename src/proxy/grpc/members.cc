@@ -73,6 +73,15 @@ asio::awaitable<bool> Members::pause(base::Duration time) {
   co_return !stopped_;
 }
 
+// A stream opens as soon as it has a connection.
+asio::awaitable<void> Members::wait_until_reachable() {
+  if (stopped_) co_return;
+  rpc::CallOptions options;
+  options.wait_for_ready = true;
+  options.is_wanted = [this] { return !stopped_; };
+  (void)co_await channel_.stream("/etcdserverpb.Watch/Watch", std::move(options));
+}
+
 void Members::stop() {
   stopped_ = true;
   for (asio::steady_timer* timer : pauses_) timer->cancel();

@@ -43,6 +43,8 @@ class Members {
   bool stopped() const { return stopped_; }
   // Returns false if stop() ended the pause.
   asio::awaitable<bool> pause(base::Duration time);
+  // Returns when a member is connected, or after stop().
+  asio::awaitable<void> wait_until_reachable();
 
  private:
   enum class Role { kUnknown, kVoter, kLearner };

@@ -1,23 +1,27 @@
 #include "proxy/grpc/open_access.h"
 
+#include <utility>
+
 #include "rpc.pb.h"
 
 namespace proxy::grpc {
 
 namespace {
 constexpr base::Duration kAskInterval = std::chrono::seconds(1);
-constexpr base::Duration kAuthStatusTimeout = std::chrono::seconds(1);
+constexpr base::Duration kAccessPollTimeout = std::chrono::seconds(1);
 
-// With authentication on, a member may refuse AuthStatus itself. A missing user name is an invalid argument.
+// A missing user name is an invalid argument.
 bool is_auth_refusal(const base::Status& status) {
   return status.code() == base::Code::kInvalidArgument || status.code() == base::Code::kPermissionDenied ||
          status.code() == base::Code::kUnauthenticated;
 }
 }  // namespace
 
-bool OpenAccess::covers(const rpc::CallContext& client) const {
+bool OpenAccess::covers(const rpc::CallContext& client) {
   const auto shows = [&client](std::string_view name) { return client.metadata->find(name).data() != nullptr; };
-  return state_ == AuthState::kDisabled && !shows("token") && !shows("authorization");
+  if (shows("token") || shows("authorization")) return false;
+  has_anonymous_client_ = true;
+  return state_ == AuthState::kDisabled;
 }
 
 void OpenAccess::close() {
@@ -25,11 +29,14 @@ void OpenAccess::close() {
   for (const auto& forget : forgets_) forget();
 }
 
+// Sends an anonymous read in the branch of a transaction that is not taken, so that only its permission is checked. AuthStatus
+// would add an entry to the log of a Go member.
 asio::awaitable<OpenAccess::AuthState> OpenAccess::ask_members() {
-  const etcdserverpb::AuthStatusRequest request;
-  etcdserverpb::AuthStatusResponse response;
-  const base::Status status = co_await members_.ask("/etcdserverpb.Auth/AuthStatus", request, response, kAuthStatusTimeout);
-  if (status.ok()) co_return response.enabled() ? AuthState::kEnabled : AuthState::kDisabled;
+  etcdserverpb::TxnRequest request;
+  request.add_failure()->mutable_request_range()->set_key("grpc-proxy");
+  etcdserverpb::TxnResponse response;
+  const base::Status status = co_await members_.ask("/etcdserverpb.KV/Txn", request, response, kAccessPollTimeout);
+  if (status.ok()) co_return AuthState::kDisabled;
   co_return is_auth_refusal(status) ? AuthState::kEnabled : AuthState::kUnknown;
 }
 
@@ -41,9 +48,11 @@ asio::awaitable<bool> OpenAccess::confirm_enabled() {
 
 asio::awaitable<void> OpenAccess::follow() {
   do {
+    // Members count and audit refused reads, so those are repeated only for clients that would be refused too.
+    if (!std::exchange(has_anonymous_client_, false) && state_ == AuthState::kEnabled) continue;
     const AuthState current = co_await ask_members();
-    if (state_ == AuthState::kDisabled && current != AuthState::kDisabled) close();
-    state_ = current;
+    if (state_ == AuthState::kDisabled && current == AuthState::kEnabled) close();
+    if (current != AuthState::kUnknown) state_ = current;
   } while (co_await members_.pause(kAskInterval));
 }
 

@@ -160,6 +160,7 @@ asio::awaitable<void> RangeCache::run() {
     }
     stream->cancel();
     stream_.reset();
+    co_await members_.wait_until_reachable();
   }
   forget_all();
   running_ = false;

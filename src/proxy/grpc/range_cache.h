@@ -2,6 +2,8 @@
 //
 //   requested twice -> cached, and its range watched from the next revision -> any event, or the watch ends: evicted
 //
+// If the watches end and no member can be reached, the responses are served until one can.
+//
 // Only members can check permissions, and those can change. So the cache holds and serves responses only for clients that
 // OpenAccess covers. If a member cancels the watches because authentication was enabled, the cache is cleared immediately.
 #pragma once

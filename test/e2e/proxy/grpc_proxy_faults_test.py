@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """etcd grpc-proxy when its connection to the member ends or is delayed, when a member has no leader, and when a client lags."""
 
+import time
 import unittest
 
 import harness
 from harness.faulty_relay import CANCEL, INTERNAL_ERROR, FaultyRelay
 from harness.grpc_proxy import Proxy
 from harness.health_reports import partitionable_cluster
-from harness.raw_grpc import WINDOW_UPDATE, Connection, call_at_once, field, frame
+from harness.raw_grpc import DATA, WINDOW_UPDATE, Connection, call_at_once, field, frame
 from harness.watch_client import PUT, WINDOW, Watch, create, put_op
 
 RANGE = "/etcdserverpb.KV/Range"
@@ -40,6 +41,35 @@ class Connections(unittest.TestCase):
             relay.delay_request(b"interrupted")
             with Connection(proxy.url) as connection:
                 self.assertIn(b"value", connection.call(RANGE, field(1, b"interrupted")))
+
+    def test_an_invalid_frame_ends_the_connection_although_the_peer_keeps_it_open(self):
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay) as proxy, \
+                Watch(proxy.url, create(b"k")) as watch:
+            self.assertTrue(watch.next().created)
+            for link in list(relay.links):
+                link.requests.hold()
+                link.responses.send(frame(DATA, 0, 0, b"x"))
+            member.ctl("put", "k", "new")
+            self.assertEqual(watch.next().events[0][1][1], b"new")
+            self.assertEqual(read(proxy, "k"), "new")
+            self.assertTrue(not harness.is_ours() or proxy.log.wait_for("after an HTTP/2 error", 30))
+
+    @harness.only_ours("grpc-proxy cache")
+    def test_cached_and_leased_reads_outlast_an_outage(self):
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay, Leasing.FLAG) as proxy:
+            def read_cached():
+                return read(proxy, "cached", "--consistency=s")
+            for key in "cached", "leased":
+                member.ctl("put", key, "old")
+            harness.wait_until("a hit", lambda: read_cached() and proxy.figure("etcd_grpc_proxy_cache_hits_total"))
+            harness.wait_until("the proxy owns the key",
+                               lambda: read(proxy, "leased") and member.ctl("get", "own/leased").stdout)
+            relay.cut()
+            member.ctl("put", "cached", "new")
+            time.sleep(3)  # A poll goes unanswered.
+            self.assertEqual((read_cached(), read(proxy, "leased")), ("old", "old"))
+            relay.heal()
+            harness.wait_until("the cache is dropped", lambda: read_cached() == "new", 60)
 
 
 class NoLeader(unittest.TestCase):
@@ -122,8 +152,8 @@ class Watches(unittest.TestCase):
                 self.assertEqual([pair[1] for _, pair, _ in second.next().events], [b"new"])
 
 
-def read(target, key):
-    return target.ctl("get", key, "--print-value-only").stdout.strip()
+def read(target, key, *flags):
+    return target.ctl("get", key, "--print-value-only", *flags).stdout.strip()
 
 
 @harness.only_ours("grpc-proxy leasing under")

@@ -168,7 +168,15 @@ class ProgramRun {
     return deployment_.failure().empty();
   }
 
+  // A proxy serves its cache until it reaches the restored cluster.
+  void drop_reads_cached_before_restore() {
+    std::erase_if(last_era().history.operations, [this](const Operation& operation) {
+      return !operation.linearizable && check_operations(deployment_.eras().front().cluster.oracle(), {operation}).empty();
+    });
+  }
+
   void judge() {
+    if (plan_.restore_bump) drop_reads_cached_before_restore();
     for (Era& era : deployment_.eras()) {
       const Oracle& oracle = era.cluster.oracle();
       check(check_operations(oracle, era.history.operations));
