@@ -244,8 +244,8 @@ struct Exchange : std::enable_shared_from_this<Exchange> {
     }
     response.headers.add("Content-Type", "application/json");
     if (from_handler && call->request().secure) add_relayed(response.headers);
-    if (from_handler && accepts_trailers(call->request())) {
-      response.chunked = true;
+    response.chunked = from_handler && accepts_trailers(call->request());
+    if (response.chunked && !call->request().secure) {  // Over TLS the content type is among the relayed headers.
       response.headers.add("Trailer", "Grpc-Trailer-Content-Type");
       response.trailers.add("Grpc-Trailer-Content-Type", "application/grpc");
     }

@@ -79,6 +79,10 @@ class Tls(unittest.TestCase):
         _, headers, _ = self.member.get("/v3/kv/range", "POST", RANGE)
         self.assertEqual(headers.get("Grpc-Metadata-Access-Control-Allow-Origin"), "*")
 
+    def test_a_gateway_error_has_no_trailer(self):
+        status, headers, _ = self.member.get("/v3/kv/range", "POST", "{}", {"TE": "trailers"})
+        self.assertEqual((status, headers.get("Transfer-Encoding"), headers.get("Trailer")), (400, "chunked", None))
+
     def test_frequent_pings_do_not_end_the_connection(self):
         with self.connect() as connection:
             for _ in range(10):
