@@ -131,10 +131,19 @@ This requirement has been added to help prevent "DNS Rebinding" attacks (CVE-201
 )";
 }
 
+bool lists_origin(const std::set<std::string>& allowed, std::string_view origin) {
+  return origin != "*" && std::ranges::any_of(allowed, [origin](std::string_view listed) {
+           const std::string_view default_port = listed.starts_with("https:") ? ":443" : ":80";
+           if (listed == origin) return true;
+           if (listed.ends_with(default_port)) listed.remove_suffix(default_port.size());
+           return std::ranges::equal(listed, origin, {}, absl::ascii_tolower);
+         });
+}
+
 rpc::Metadata cors_headers(const std::set<std::string>& allowed, std::string_view origin) {
   rpc::Metadata out;
   const bool everyone = allowed.empty() || allowed.contains("*");
-  if (!everyone && !allowed.contains(std::string(origin))) return out;
+  if (!everyone && !lists_origin(allowed, origin)) return out;
   out.add("Access-Control-Allow-Headers", "accept, content-type, authorization");
   out.add("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE");
   out.add("Access-Control-Allow-Origin", everyone ? "*" : std::string(origin));
@@ -154,7 +163,7 @@ bool is_cross_origin(const rpc::Metadata& headers) {
 
 bool may_use_certificate(const rpc::Metadata& headers, const std::set<std::string>& allowed) {
   const std::string_view origin = headers.find("origin");
-  if (origin != "*" && allowed.contains(std::string(origin))) return true;
+  if (lists_origin(allowed, origin)) return true;
   if (is_cross_origin(headers)) return false;
   // Anyone on the network can forge a page at http:// and this host. Browsers tell such a page from one behind a proxy.
   return !origin.starts_with("http://") || headers.find("sec-fetch-site") == "same-origin";

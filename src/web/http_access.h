@@ -40,6 +40,8 @@ std::string host_name(std::string_view host_header);
 bool host_allowed(const std::set<std::string>& whitelist, const std::string& host);
 std::string refused_host_text(const std::string& host);
 
+// Whether `allowed` has `origin` by name. Browsers send it in lower case, and without the default port of its scheme.
+bool lists_origin(const std::set<std::string>& allowed, std::string_view origin);
 // The CORS headers for a request from `origin`; none if it is not allowed.
 rpc::Metadata cors_headers(const std::set<std::string>& allowed, std::string_view origin);
 

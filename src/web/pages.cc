@@ -147,7 +147,7 @@ bool Pages::is_trusted(const rpc::HttpRequest& request) const {
   if (!is_cross_origin(headers)) return true;
   const std::string_view origin = headers.find("origin");
   return config_.set_explicitly.contains("cors") && !origin.empty() &&
-         (config_.cors.contains("*") || config_.cors.contains(std::string(origin)));
+         (config_.cors.contains("*") || lists_origin(config_.cors, origin));
 }
 
 bool Pages::admit_cors(HttpExchange& exchange) const {

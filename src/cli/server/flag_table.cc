@@ -9,6 +9,7 @@
 #include "base/os/cgroup.h"
 #include "base/text/quote.h"
 #include "base/text/split.h"
+#include "base/text/trimmed.h"
 #include "cli/server/net_threads.h"
 
 namespace cli {
@@ -223,13 +224,23 @@ Status set_host_whitelist(Config& config, std::string_view word) {
   return {};
 }
 
+// An origin may omit the default port of its scheme, as browsers do.
+std::string with_origin_port(const std::string& origin) {
+  const Result<net::Url> url = net::parse_url(base::trimmed(origin));
+  if (!url.ok() || url->host.empty() || net::split_host_port(url->host).ok()) return origin;
+  if (url->text == "http://" + url->host) return url->text + ":80";
+  return url->text == "https://" + url->host ? url->text + ":443" : origin;
+}
+
 // "*" is added to what is there; URLs replace it.
 Status set_cors(Config& config, std::string_view word) {
   if (word == "*" || config.cors.contains(std::string(word))) {
     config.cors.emplace(word);
     return {};
   }
-  Result<net::Urls> urls = net::parse_url_list(word);
+  std::vector<std::string> origins = base::split(word, ',');
+  for (std::string& origin : origins) origin = with_origin_port(origin);
+  Result<net::Urls> urls = net::parse_urls(origins);
   if (!urls.ok()) return urls.status();
   config.cors.clear();
   for (const net::Url& url : *urls) config.cors.insert(url.text);

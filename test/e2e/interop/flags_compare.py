@@ -65,7 +65,7 @@ def cases(base):
                   ['--listen-peer-urls=http://%zz'], ['--listen-peer-urls=http://127.0.0.1:1,'],
                   ['--listen-peer-urls=http://127.0.0.1:x'], ['--listen-peer-urls=:1'], ['--listen-peer-urls=http://[::1'],
                   ['--listen-peer-urls=http://a b:1'], ['--listen-peer-urls=http://a:1\x01'],
-                  ['--listen-peer-urls=http://1:2:3'], ['--cors=foo'], ['--cors=http://a'],
+                  ['--listen-peer-urls=http://1:2:3'], ['--cors=foo'], ['--cors=http://a:1/b'],
                   ['--experimental-no-such-flag=/x'],
                   ['--name=caf\u00e9\t"', 'x"\u00e9\x7f'], ['--raft-read-timeout=x'], ['-h=1', '--foo'], ['--version']):
         yield 'syntax ' + ' '.join(words), words, {}, None

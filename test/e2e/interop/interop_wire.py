@@ -221,7 +221,7 @@ def gateway_cases_on_the_wire(client):
                          ("GET", "/Version"), ("POST", "/v3/kv/range"), ("POST", "/v3/election/observe"),
                          ("POST", "/v3/lease/keepalive"),
                          ("GET", "/health?serializable=True"), ("GET", "/readyz?verbose"), ("OPTIONS", "*")):
-        yield f"{method} {path}", client.http(method, path, headers={"Origin": "http://example.com:80"})
+        yield f"{method} {path}", client.http(method, path, headers={"Origin": "http://example.com:8080"})
 
 
 def recorded_cases(client):
@@ -276,7 +276,7 @@ def v2_cases(client):
                          ("HEAD", "/v2/members"), ("DELETE", "/v2/members"), ("DELETE", "/v2/members/x"),
                          ("GET", "/v2/members/x"), ("PUT", "/v2/machines"),
                          ("GET", "/v2/machines"), ("POST", "/v2/stats/self"), ("GET", "/v2/")):
-        yield f"{method} {path}", client.http(method, path, headers={"Origin": "http://example.com:80"})
+        yield f"{method} {path}", client.http(method, path, headers={"Origin": "http://example.com:8080"})
 
 
 def transcripts(cases, reference, flags, context):
@@ -314,7 +314,7 @@ def main():
                                 ("gateway", gateway_cases_on_the_wire, "etcd", [], None),
                                 ("gateway with TLS", gateway_cases_on_the_wire, "etcd", tls, context),
                                 ("gateway with CORS", gateway_cases_on_the_wire, "etcd",
-                                 ["--cors=http://example.com:80"], None),
+                                 ["--cors=http://example.com:8080"], None),
                                 ("recorded", recorded_cases, "etcd", [], None),
                                 ("WebSocket", websocket_cases, "etcd", [], None),
                                 ("v2", v2_cases, "etcd-3.5.37", ["--enable-v2"], None)):

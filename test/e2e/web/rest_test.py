@@ -255,6 +255,15 @@ class Switches(unittest.TestCase):
             self.assertEqual(client.put("/kv/a", "x", Origin="http://other.example")[0], 403)
             self.assertEqual(client.get("/kv/a", Host="rebound.example")[0], 421)
 
+    def test_origins_match_as_browsers_send_them(self):
+        with harness.Member("--cors=https://a.example,https://B.example:443,http://[::1],http://c.example:443") as member:
+            for origin, is_allowed in (("https://a.example", True), ("https://b.example", True), ("http://[::1]", True),
+                                       ("http://c.example:443", True), ("http://c.example", False),
+                                       ("http://a.example", False), ("https://a.example:8443", False)):
+                self.assertEqual(Client(member).put("/kv/a", "x", Origin=origin)[0], 200 if is_allowed else 403, origin)
+                headers = member.get("/version", headers={"Origin": origin})[1]
+                self.assertEqual(headers.get("Access-Control-Allow-Origin"), origin if is_allowed else None)
+
     def test_permissions(self):
         with harness.Member("--bcrypt-cost=4") as member:
             client = Client(member)
