@@ -49,14 +49,17 @@ constexpr auto kMemoryShares = std::to_array<MemoryShare>({
 });
 // clang-format on
 
-constexpr uint64_t kProcessBytes = 8 * kMebibyte;  // stacks, connections and small buffers
+constexpr uint64_t kNetThreadBytes = 4 * kMebibyte;  // its heap, pooled calls and overdraft
+constexpr uint64_t kProcessBytes = 8 * kMebibyte;    // stacks, connections and small buffers
 constexpr uint64_t kNoMemoryLimit = uint64_t{1} << 60;
 // A lower --memory-budget-bytes is raised to this, or to the default if that is less.
 constexpr uint64_t kExplicitBudgetBytesMin = 64 * kMebibyte;
 constexpr uint64_t kBudgetPerValueCache = 4;
 
 MemoryPlan plan_with_limit(const Config& config, uint64_t limit_bytes) {
-  return plan_memory(limit_bytes, config.memory_budget_bytes, config.backup_url.starts_with("s3://"));
+  MemoryPlan plan = plan_memory(limit_bytes, config.memory_budget_bytes, config.backup_url.starts_with("s3://"));
+  plan.key_index -= std::min(plan.key_index, config.net_threads * kNetThreadBytes);
+  return plan;
 }
 
 }  // namespace

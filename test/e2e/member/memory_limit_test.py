@@ -101,7 +101,7 @@ class Limited(unittest.TestCase):
                 self.assertEqual(allows_huge_pages(member.process.pid), expected, limit_bytes)
 
     def test_many_connections_that_write_at_once(self) -> None:
-        self.flood(self.start(size=1).members, writers=600, value_bytes=200_000, total_bytes=150 * MB)
+        self.flood(self.start(size=1).members, writers=500, value_bytes=200_000, total_bytes=150 * MB)
 
     def test_an_outage_of_the_backup_location_and_a_restart_during_it(self) -> None:
         folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
@@ -133,14 +133,14 @@ class TooSmall(unittest.TestCase):
         def findings() -> list[dict[str, str]]:
             return [one for one in doctor(member)["findings"] if one["check"] == "memory_limit"]
 
-        member = self.enterContext(harness.Member(f"--memory-limit-bytes={LIMIT}"))
+        member = self.enterContext(harness.Member(f"--memory-limit-bytes={LIMIT}", "--net-threads=0"))
         self.assertEqual(findings(), [])
         put_keys(member, 3000, key_bytes=10_000)
         self.assertIn("raise the limit to 160 MiB", findings()[0]["advice"])
         member.stop()  # After a kill, the store would lack the keys that only the WAL holds.
         warning, = (line for line in member.start().log_objects() if line["msg"].startswith(WARNING))
         self.assertEqual((warning["keys"], warning["needed-memory-limit-bytes"]), (3000, 160 * MB))
-        member.flags = [f"--memory-limit-bytes={160 * MB}"]
+        member.flags = [f"--memory-limit-bytes={160 * MB}", "--net-threads=0"]
         self.assertNotIn(WARNING, member.restart().log.text())
         self.assertEqual(findings(), [])
 

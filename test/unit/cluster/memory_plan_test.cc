@@ -46,6 +46,15 @@ TEST_CASE("memory plan: the buffers for a bucket count only if the backup goes t
   CHECK(memory_limit_needed(config, mebibytes(20)) > config.memory_limit_bytes);
 }
 
+TEST_CASE("memory plan: network threads count against the limit") {
+  Config config;
+  config.memory_limit_bytes = mebibytes(128);
+  config.net_threads = 2;
+  CHECK(plan_memory(config).key_index == mebibytes(16));
+  config.net_threads = 8;
+  CHECK(memory_limit_needed(config, mebibytes(1)) > config.memory_limit_bytes);
+}
+
 TEST_CASE("memory plan: the limit that is needed has room for the keys") {
   Config config;
   CHECK(memory_limit_needed(config, mebibytes(10'000)) == 0);
