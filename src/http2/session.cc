@@ -14,6 +14,14 @@
 #include "http2/block_pool.h"
 #include "http2/field_check.h"
 
+// Limits that nghttp2 added in 1.61, in 1.67 and after 1.70. GNU ld leaves weak symbols to the loader, so they are also found
+// in a shared library that is newer than the build.
+// NOLINTBEGIN(readability-redundant-declaration)
+extern "C" [[gnu::weak]] void nghttp2_option_set_max_continuations(nghttp2_option* option, size_t val);
+extern "C" [[gnu::weak]] void nghttp2_option_set_glitch_rate_limit(nghttp2_option* option, uint64_t burst, uint64_t rate);
+extern "C" [[gnu::weak]] void nghttp2_option_set_max_outbound_queue_size(nghttp2_option* option, size_t val);
+// NOLINTEND(readability-redundant-declaration)
+
 namespace http2 {
 
 using base::Code;
@@ -205,7 +213,7 @@ class Session::Impl {
   bool broken = false;
   bool terminated = false;
   bool goaway_received = false;
-  const char* broken_why = "";
+  std::string broken_why;
   std::string ping_after_notice;  // submitted once the notice is sent, because nghttp2 lets a PING overtake it
   std::string* out = nullptr;
   SharedParts* shared = nullptr;  // null: all is copied
@@ -377,6 +385,10 @@ struct Callbacks {
       (void)nghttp2_submit_ping(session, NGHTTP2_FLAG_NONE, reinterpret_cast<const uint8_t*>(me.ping_after_notice.data()));
       me.ping_after_notice.clear();
     }
+    if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR && me.broken_why.empty()) {
+      const std::string_view debug(reinterpret_cast<const char*>(frame->goaway.opaque_data), frame->goaway.opaque_data_len);
+      me.broken_why = debug.empty() ? nghttp2_http2_strerror(frame->goaway.error_code) : debug;
+    }
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) return 0;
     me.control.give(kControlFramesPerMessage);
     if (frame->hd.type == NGHTTP2_HEADERS) me.resets.give(1);
@@ -455,6 +467,11 @@ struct Callbacks {
       nghttp2_option_set_no_http_messaging(o, 1);  // FieldCheck does it, in a quarter of the instructions
       nghttp2_option_set_max_outbound_ack(o, kQueuedAcksMax);
       nghttp2_option_set_stream_reset_rate_limit(o, UINT32_MAX, UINT32_MAX);  // `resets` counts better
+      if (nghttp2_option_set_max_continuations != nullptr) nghttp2_option_set_max_continuations(o, kContinuationsMax);
+      // Frames that cross a reset count as glitches, and calls that time out cause many. `control` counts the useless frames.
+      if (nghttp2_option_set_glitch_rate_limit != nullptr) nghttp2_option_set_glitch_rate_limit(o, UINT32_MAX, UINT32_MAX);
+      // Every open stream may have frames queued. A server stops reading from a peer that does not take them.
+      if (nghttp2_option_set_max_outbound_queue_size != nullptr) nghttp2_option_set_max_outbound_queue_size(o, SIZE_MAX);
       // Trailers of a gRPC status may be long: nghttp2 must not refuse to send them.
       nghttp2_option_set_max_send_header_block_length(o, kHeaderListBytesMax * 2);
       return o;
@@ -550,6 +567,8 @@ bool Session::finished() const {
   return impl_->broken || impl_->terminated || nghttp2_session_want_read(impl_->session) == 0;
 }
 
+std::string_view Session::failure() const { return impl_->broken_why; }
+
 bool Session::submit_response(StreamId id, std::span<const Header> headers, Body* body) {
   const FieldList fields(headers);
   const nghttp2_data_provider provider = provider_of(body);
@@ -570,6 +589,10 @@ void Session::resume(StreamId id) { (void)nghttp2_session_resume_data(impl_->ses
 
 size_t Session::send_window(StreamId id) const {
   return static_cast<size_t>(std::max(nghttp2_session_get_stream_remote_window_size(impl_->session, id), 0));
+}
+
+bool Session::is_send_blocked(StreamId id) const {
+  return send_window(id) == 0 || nghttp2_session_get_remote_window_size(impl_->session) <= 0;
 }
 
 void Session::consumed(StreamId id, size_t bytes) {

@@ -24,6 +24,7 @@ inline constexpr std::string_view kClientPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n
 inline constexpr size_t kFrameHeaderBytes = 9;
 inline constexpr size_t kStreamsPerConnectionMax = 32768;      // beyond it: REFUSED_STREAM
 inline constexpr size_t kHeaderListBytesMax = 128 * 1024;      // sum of name + value + 32; beyond it the stream is reset
+inline constexpr size_t kContinuationsMax = 32;                // of a header block: the longest list in frames of 4 KiB
 inline constexpr size_t kLongHeaderListBytes = 4 * 1024;       // lists from this size on...
 inline constexpr size_t kLongHeaderListsBytesMax = 16u << 20;  // ... of a connection's open streams, in sum
 inline constexpr uint32_t kStreamWindowBytes = 256 * 1024;     // what a peer may send on a stream before we read it
@@ -132,6 +133,9 @@ class Session {
   bool wants_write() const;
   // Neither direction has anything left: close the connection.
   bool finished() const;
+  // Why this side has given up the connection; empty if it has not. After some invalid frames feed() succeeds, and this is set
+  // only when the GOAWAY is drained.
+  std::string_view failure() const;
 
   // Server. `body` null: END_STREAM on the headers. False when the stream is gone.
   bool submit_response(StreamId id, std::span<const Header> headers, Body* body);
@@ -141,6 +145,8 @@ class Session {
   void resume(StreamId id);
   // What the peer's window for `id` allows to be sent now; 0 if the stream is gone.
   size_t send_window(StreamId id) const;
+  // Whether that window or the connection's is used up.
+  bool is_send_blocked(StreamId id) const;
   // The application has used `bytes` of what on_data gave for `id`.
   void consumed(StreamId id, size_t bytes);
   // Changes the receive window of all streams, open ones too, by a SETTINGS frame. What is left of a window may become

@@ -41,8 +41,7 @@ GrpcConnection::GrpcConnection(std::shared_ptr<NetLoop> loop, std::shared_ptr<Se
       options_(std::move(options)),
       stream_(std::move(stream)),
       peer_(new_peer(*loop_, *core_, *options_, *stream_, *this), PeerInfo::release),
-      session_(http2::Role::kServer, *this,
-               session_options(*options_, Intake::stream_window_for(*core_->budget, peer_->inflow))),
+      session_(http2::Role::kServer, *this, session_options(*options_, Intake::stream_window_for(*core_->budget))),
       intake_(*this, peer_->inflow, account(), loop_->timers()),
       send_monitor_(loop_->timers(), *stream_, account()),
       unblocked_(loop_->io()),
@@ -123,6 +122,12 @@ void GrpcConnection::resume_input() {
   if (was_blocked && !peer_->inflow.is_reader_blocked()) unblocked_.notify();
 }
 
+bool GrpcConnection::awaits_client() const {
+  if (blocked_) return true;
+  if (dirty || my_turn_.waiting()) return false;  // The loop has yet to send or to read.
+  return peer_->inflow.expected_bytes > 0 || std::ranges::any_of(calls_, &Call::awaits_client);
+}
+
 bool GrpcConnection::feed_session(std::string_view bytes) {
   in_turn_ = true;
   has_client_left_.reset();
@@ -161,8 +166,8 @@ void GrpcConnection::flush() {
     }
   }
   if (!chunk_turns_.empty() && !closed_ && !blocked_) request_chunks();
-  // The last answer is out, and nothing need come any more that would wake run().
-  if (stage_ == Stage::kDrained && !closed_ && !blocked_ && session_.finished()) {
+  // The session may finish outside of a read, and the client need not send anything that would wake run().
+  if (stage_ != Stage::kLingering && !closed_ && !blocked_ && session_.finished()) {
     begin_linger();
     stream_->shutdown_write();
   }

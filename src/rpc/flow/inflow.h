@@ -5,7 +5,8 @@
 //   2. whatever the budget's request_room() has for it (room.h),
 //   3. what it can borrow to finish the requests that have begun (request_arbiter.h).
 //
-// A connection is closed only if it has stalled while another starves, or if it ignores flow control. Owner: one net loop.
+// A connection is closed only if it has stalled while another starves, or if it ignores flow control. Only the time in which it
+// waits for its client counts towards a stall. Owner: one net loop.
 #pragma once
 
 #include <cstddef>
@@ -36,7 +37,6 @@ class InflowScheduler {
   void schedule(base::Duration delay);
   void run();
   void close_stalled(base::Instant now);
-  size_t next_window_bytes_max() const;
 
   net::TimerQueue& timers_;
   const MemoryBudget& budget_;
@@ -46,7 +46,6 @@ class InflowScheduler {
   base::Instant ran_at_{};
   base::Instant closed_at_ = base::Instant::min();
   size_t credited_bytes_ = 0;  // see Inflow::acquire_credit()
-  size_t inflow_count_ = 0;    // including those that are not in `inflows_`
 };
 
 // Outlives its connection for as long as handlers hold its requests.
@@ -65,7 +64,7 @@ class Inflow : private RequestArbiter::Borrower {
 
   // Takes note of what the account holds now. Call after bytes were added.
   void update() {
-    if (place_ || held() > guaranteed_bytes_) recount();
+    if (place_ || held() > kGuaranteedBytes) recount();
   }
   // Call after a request was answered or its bytes were freed.
   void note_freed() {
@@ -86,10 +85,6 @@ class Inflow : private RequestArbiter::Borrower {
   bool is_unrestricted() const { return !is_throttled_ && account_.budget().request_room().headroom(held()) > 0; }
   size_t pipeline_bytes() const { return scheduler_.arbiter_.pipeline_bytes(); }
 
-  // What the connection may always hold, and the most that its client may send on a new stream unasked. Both lie outside the
-  // budget, so they are smaller for a connection that arrives when there are many.
-  size_t guaranteed_bytes() const { return guaranteed_bytes_; }
-  size_t window_bytes_max() const { return window_bytes_max_; }
   // What it may take without a loan.
   size_t free_bytes() const;
   // Whether it may take `bytes`, on loan if need be.
@@ -122,19 +117,22 @@ class Inflow : private RequestArbiter::Borrower {
   void note_elapsed(base::Duration elapsed);
   void settle(size_t needed, bool is_lacking);
   void wait(bool is_waiting);
-  bool has_stalled(base::Instant now) const;
+  void note_active();
+  bool awaits_client() const;
+  bool has_stalled() const { return silent_time_ >= kStallTime && awaits_client(); }
   void close(const char* reason);
 
   InflowScheduler& scheduler_;
   const MemoryAccount& account_;
   Connection* connection_;  // null: it has ended
-  const size_t debt_bytes_max_, window_bytes_max_, guaranteed_bytes_;
+  const size_t debt_bytes_max_;
   std::optional<std::list<Inflow*>::iterator> place_;
   bool is_throttled_ = false;
   bool is_due_ = false;    // for resume_input()
   bool has_read_ = false;  // since the last recount()
   Reader reader_ = Reader::kIdle;
-  base::Instant active_at_{};  // when it last received or freed bytes of requests, or stopped waiting
+  base::Instant active_at_{};     // when it last received or freed bytes of requests, or stopped waiting
+  base::Duration silent_time_{};  // for which it has waited for its client since then
   base::Instant lent_at_{}, waiting_since_{};
   // Since its speed was last judged: what it has received, and for how long it could have.
   size_t received_bytes_ = 0;
