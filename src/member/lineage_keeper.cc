@@ -112,8 +112,17 @@ bool LineageKeeper::may_exchange_snapshot(base::NodeId with, const Lineage& othe
   return other.is_pending && parts_.leads_without(with) && parts_.log().term(parts_.log().first_index() - 1) > base::Term(1);
 }
 
+// A member without a lineage that has never run in this restored cluster may still have the log from before the restore.
+bool LineageKeeper::may_bring_back_old_log(const raft::Message& message) const {
+  if (lineage_.origin == 0 || (message.type != raft::MessageType::kVote && message.type != raft::MessageType::kPreVote))
+    return false;
+  const auto other = announced_.find(message.from);
+  const cluster::Member* const member = membership_.find(message.from);
+  return other != announced_.end() && !other->second.is_known() && member != nullptr && member->client_urls.empty();
+}
+
 bool LineageKeeper::accepts(const raft::Message& message) {
-  if (!lineage_.is_pending || !guard_) return true;
+  if (!lineage_.is_pending || !guard_) return !may_bring_back_old_log(message);
   const auto other = announced_.find(message.from);
   if (other == announced_.end() || (other->second.is_known() && !datadir::are_in_conflict(lineage_, other->second)))
     return true;

@@ -92,6 +92,7 @@ class LineageKeeper {
   void save();
   void create();
   bool may_exchange_snapshot(base::NodeId with, const datadir::Lineage& other);
+  bool may_bring_back_old_log(const raft::Message& message) const;
   void adopt_if_logs_match(base::NodeId id, const datadir::Lineage& other);
   void log_other_history(base::NodeId from, const datadir::Lineage& other);
   void schedule_round();

@@ -300,9 +300,9 @@ class World {
   bool are_connected(size_t from, size_t to) const {
     const Report &own = hosts_[from].local.own, &other = hosts_[to].local.own;
     const cluster::Member* const entry = own.find(other.id);
-    // member/restore_guard.h
+    // A restored member takes nothing from the old log, and that log contradicts its entries.
     const auto is_guarded = [](const Report& a, const Report& b) {
-      return a.lineage.is_pending && a.lineage.origin != 0 && !b.lineage.is_known();
+      return a.lineage.origin != 0 && !b.lineage.is_known() && b.last_index != Index(0);
     };
     return hosts_[to].phase == Phase::kRunning && reaches(from, to) && own.cluster_id == other.cluster_id && entry != nullptr &&
            entry->peer_urls == other.peer_urls && !are_in_conflict(own.lineage, other.lineage) && !is_guarded(own, other) &&
