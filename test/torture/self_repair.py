@@ -29,7 +29,7 @@ damage_files = harness.load_script(harness.TOP / "test/damage/files")
 
 FLAGS = ["--initial-cluster-state=auto", "--scrub-interval=1s", "--snapshot-count=500", "--snapshot-catchup-entries=100"]
 # Patterns below member/. A round damages one file that matches one of them.
-FILES = {"store": ["store/*.ldb", "store/*.log", "store/MANIFEST-*", "store/CURRENT"], "values": ["store/*.values"],
+FILES = {"store": ["store/*.ldb", "store/*.recent", "store/MANIFEST-*", "store/CURRENT"], "values": ["store/*.values"],
          "index": ["index-*"], "log": ["wal/*.wal"]}
 ROUNDS = {"store": 4, "values": 3, "index": 2, "log": 3, "two_stores": 2, "wipe": 3}  # with their weights
 BALLAST_KEYS = 70_000  # enough for a saved index

@@ -53,7 +53,8 @@ base::Result<std::vector<std::string>> find_left_over(io::Disk& disk, const std:
   }
   std::vector<std::string> files;
   for (const std::string& name : names) {
-    const std::optional<uint64_t> table = number_between(name, "", ".ldb"), log = number_between(name, "", ".log");
+    const std::optional<uint64_t> table = number_between(name, "", ".ldb"),
+                                  log = number_between(name, "", name.ends_with(kLogSuffix) ? kLogSuffix : kOldLogSuffix);
     if (table && !manifest.tables.contains(*table)) files.push_back(name);
     if (!log || *log < runs.first_log || *log <= manifest.log_number) continue;
     const base::Result<io::FileInfo> info = disk.stat(io::join(dir, name));

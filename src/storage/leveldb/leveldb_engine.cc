@@ -52,14 +52,17 @@ constexpr size_t kTableBytes = 2u << 20;      // LevelDB's max_file_size
 std::function<void(LevelDbOptions&)> g_adjust_options;
 
 // A store records its format in the name of its comparator, whose order is always bytewise. LevelDB refuses an unknown name and
-// prints it. Format 1 keeps all values in the rows.
+// prints it. Format 1 keeps all values in the rows, and format 3 has other names for the logs (leveldb_records.h).
 constexpr const char* kFormat2 = "[the store has format 2: it needs the version of etcd that wrote it, or a later one]";
+constexpr const char* kFormat3 = "[the store has format 3: it needs the version of etcd that wrote it, or a later one]";
+// Two segments of the Raft log, which keeps five.
+constexpr uint64_t kLongBytesPerLogMax = 128u << 20;
 
 class RowOrder final : public leveldb::Comparator {
  public:
   // `stored_name` is the name in the existing manifest. New manifests get the current format's name.
   RowOrder(const LevelDbEnv& env, std::string stored_name) : env_(env), stored_name_(std::move(stored_name)) {}
-  const char* Name() const override { return stored_name_.empty() || env_.has_manifest() ? kFormat2 : stored_name_.c_str(); }
+  const char* Name() const override { return stored_name_.empty() || env_.has_manifest() ? kFormat3 : stored_name_.c_str(); }
   int Compare(const leveldb::Slice& a, const leveldb::Slice& b) const override { return compare_keys(to_view(a), to_view(b)); }
   void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {
     bytes_->FindShortestSeparator(start, limit);
@@ -378,6 +381,7 @@ struct LevelDbEngine::Impl {
   DamageReporter reporter;
   std::optional<ValueMover> mover;  // of the file that is being collected
   Status failure;                   // of an earlier write, whose changes to `values` must never be committed
+  uint64_t long_bytes = 0;          // written since maintain() last began a log
   uint64_t unmerged_bytes = 0;      // written since maintain() last looked at the free space
   bool logged_disk_full = false;    // GC found the disk full and has logged it
   bool is_sealed = false;           // see seal.h
@@ -422,7 +426,8 @@ Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const
   if (Status done = io::make_dirs(disk, dir); !done.ok()) return done;
   Result<LevelDbFiles> found = check_locked(disk, dir);
   if (!found.ok()) return found.status();
-  if (!found->order.empty() && found->order != leveldb::BytewiseComparator()->Name() && found->order != kFormat2) {
+  if (!found->order.empty() && found->order != leveldb::BytewiseComparator()->Name() && found->order != kFormat2 &&
+      found->order != kFormat3) {
     return Status(Code::kFailedPrecondition, "cannot open the store " + dir + " with this version of etcd: " + found->order);
   }
 
@@ -580,6 +585,12 @@ Status LevelDbEngine::maintain() {
     const Result<uint64_t> available = impl_->disk.free_bytes(impl_->dir);
     if (available.ok() && *available < kCrowdedDiskBytes && *available >= needed) merge_newest_revisions();
   }
+  // The rows of long values are short, so one log could hold the only keys of gigabytes. Salvage can replace a lost log only
+  // while the Raft log has its writes.
+  if (impl_->long_bytes >= kLongBytesPerLogMax) {
+    impl_->long_bytes = 0;
+    if (Status begun = begin_log(/*is_unlogged=*/false); !begun.ok()) return begun;
+  }
   const LevelDbEnv::ManifestSize manifest = impl_->env.manifest_size();
   if (manifest.now < manifest.initial + std::max(manifest.initial, impl_->options.manifest_growth_bytes)) return {};
   return from_leveldb(impl_->db.reopen_if_idle());
@@ -620,6 +631,7 @@ Status LevelDbEngine::write_changes(const Changes& changes) {
         values.add(ValueFiles::Source::kNew, change.key, change.value.substr(part.begin, part.bytes));
     if (!location.ok()) return location.status();
     has_long = true;
+    impl_->long_bytes += part.bytes;
     std::string rest(change.value.substr(0, part.begin));
     rest += change.value.substr(part.begin + part.bytes);
     batch.Put(to_slice(change.key), encode_reference({*location, part.begin, rest}));

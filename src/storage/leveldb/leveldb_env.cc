@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/no_wait.h"
 #include "base/text/errno_text.h"
+#include "storage/leveldb/leveldb_records.h"
 
 namespace storage {
 
@@ -32,6 +33,12 @@ leveldb::Status to_leveldb(const base::Status& status) {
 }
 
 bool is_manifest(const std::string& path) { return io::base_name(path).starts_with("MANIFEST-"); }
+
+// The file that LevelDB means by `path`.
+std::string path_on_disk(io::Disk& disk, const std::string& path) {
+  if (!path.ends_with(kOldLogSuffix) || disk.stat(path).ok()) return path;
+  return path.substr(0, path.size() - kOldLogSuffix.size()).append(kLogSuffix);
+}
 
 struct LastRead {
   std::string path;
@@ -267,7 +274,8 @@ std::vector<std::string> LevelDbEnv::recent_files() {
   return paths;
 }
 
-leveldb::Status LevelDbEnv::NewSequentialFile(const std::string& path, leveldb::SequentialFile** result) {
+leveldb::Status LevelDbEnv::NewSequentialFile(const std::string& asked, leveldb::SequentialFile** result) {
+  const std::string path = path_on_disk(disk_, asked);
   Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
   if (!file.ok()) return to_leveldb(file.status());
   *result = new SequentialFile(std::move(*file), path);
@@ -286,7 +294,7 @@ leveldb::Status LevelDbEnv::NewRandomAccessFile(const std::string& path, leveldb
 }
 
 leveldb::Status LevelDbEnv::new_writable(const std::string& path, io::OpenMode how, leveldb::WritableFile** result) {
-  const bool is_log = path.ends_with(".log");
+  const bool is_log = is_log_name(path);
   const auto failed = [&](const base::Status& why) {
     if (is_log) log_error_ = why;
     return to_leveldb(why);
@@ -309,7 +317,8 @@ leveldb::Status LevelDbEnv::new_writable(const std::string& path, io::OpenMode h
   return leveldb::Status::OK();
 }
 
-leveldb::Status LevelDbEnv::NewWritableFile(const std::string& path, leveldb::WritableFile** result) {
+leveldb::Status LevelDbEnv::NewWritableFile(const std::string& asked, leveldb::WritableFile** result) {
+  const std::string path = path_on_disk(disk_, asked);
   if (is_current_unsure_ && is_manifest(path)) return leveldb::Status::IOError(path, "may be CURRENT");
   {
     const std::lock_guard lock(mutex_);
@@ -323,20 +332,27 @@ leveldb::Status LevelDbEnv::NewWritableFile(const std::string& path, leveldb::Wr
   return new_writable(path, io::OpenMode::kTruncate, result);
 }
 
-leveldb::Status LevelDbEnv::NewAppendableFile(const std::string& path, leveldb::WritableFile** result) {
+leveldb::Status LevelDbEnv::NewAppendableFile(const std::string& asked, leveldb::WritableFile** result) {
+  const std::string path = path_on_disk(disk_, asked);
   return new_writable(path, io::OpenMode::kCreate, result);
 }
 
-bool LevelDbEnv::FileExists(const std::string& path) { return disk_.stat(path).ok(); }
+bool LevelDbEnv::FileExists(const std::string& path) { return disk_.stat(path_on_disk(disk_, path)).ok(); }
 
 leveldb::Status LevelDbEnv::GetChildren(const std::string& dir, std::vector<std::string>* result) {
   Result<std::vector<std::string>> names = disk_.list(dir);
   if (!names.ok()) return to_leveldb(names.status());
+  for (std::string& name : *names) {
+    if (name.ends_with(kLogSuffix)) name.replace(name.size() - kLogSuffix.size(), kLogSuffix.size(), kOldLogSuffix);
+  }
+  std::ranges::sort(*names);
+  names->erase(std::unique(names->begin(), names->end()), names->end());
   *result = std::move(*names);
   return leveldb::Status::OK();
 }
 
-leveldb::Status LevelDbEnv::RemoveFile(const std::string& path) {
+leveldb::Status LevelDbEnv::RemoveFile(const std::string& asked) {
+  const std::string path = path_on_disk(disk_, asked);
   if (is_current_unsure_ && is_manifest(path)) return leveldb::Status::OK();
   if (path.ends_with(".ldb")) {  // the others are small
     const std::lock_guard lock(mutex_);
@@ -358,7 +374,8 @@ leveldb::Status LevelDbEnv::unlink(const std::string& path) {
 leveldb::Status LevelDbEnv::CreateDir(const std::string& dir) { return to_leveldb(disk_.make_dir(dir)); }
 leveldb::Status LevelDbEnv::RemoveDir(const std::string& dir) { return to_leveldb(disk_.remove_dir(dir)); }
 
-leveldb::Status LevelDbEnv::GetFileSize(const std::string& path, uint64_t* size) {
+leveldb::Status LevelDbEnv::GetFileSize(const std::string& asked, uint64_t* size) {
+  const std::string path = path_on_disk(disk_, asked);
   const Result<io::FileInfo> info = disk_.stat(path);
   if (!info.ok()) return to_leveldb(info.status());
   *size = info->size_bytes;

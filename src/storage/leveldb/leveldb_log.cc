@@ -74,11 +74,14 @@ class Checker {
     const std::string old_name = leveldb_file_name(number, ".sst"), name = leveldb_file_name(number, ".ldb");
     return names_.contains(old_name) && !names_.contains(name) ? old_name : name;
   }
+  std::string log_name(uint64_t number) const {
+    return leveldb_file_name(number, names_.contains(leveldb_file_name(number, kOldLogSuffix)) ? kOldLogSuffix : kLogSuffix);
+  }
 
   // A database whose creation was interrupted has only a manifest.
   Result<LevelDbFiles> check_new() const {
     for (const std::string& name : names_) {
-      if (name.ends_with(".ldb") || name.ends_with(".sst") || name.ends_with(".log")) {
+      if (name.ends_with(".ldb") || name.ends_with(".sst") || is_log_name(name)) {
         return leveldb_data_loss("file CURRENT is missing in " + dir_ + " though there is data (" + name + ")");
       }
     }
@@ -166,16 +169,16 @@ class Checker {
   Status read_logs() {
     std::vector<uint64_t> numbers;
     for (const std::string& name : names_) {
-      if (!name.ends_with(".log") || name.find_first_not_of("0123456789") != name.size() - 4) continue;
+      if (!is_log_name(name) || name != log_name(std::strtoull(name.c_str(), nullptr, 10))) continue;
       const uint64_t number = std::strtoull(name.c_str(), nullptr, 10);
       if (number >= manifest_.log_number || number == manifest_.previous_log_number) numbers.push_back(number);
     }
     std::sort(numbers.begin(), numbers.end());
     if (manifest_.log_number != 0 && std::find(numbers.begin(), numbers.end(), manifest_.log_number) == numbers.end()) {
-      return leveldb_data_loss("file " + path(leveldb_file_name(manifest_.log_number, ".log")) + " is missing");
+      return leveldb_data_loss("file " + path(log_name(manifest_.log_number)) + " is missing");
     }
     for (const uint64_t number : numbers) {
-      if (Status done = read_log(leveldb_file_name(number, ".log")); !done.ok()) return done;
+      if (Status done = read_log(log_name(number)); !done.ok()) return done;
     }
     if (next_sequence_.has_value() && *next_sequence_ <= manifest_.last_sequence) {
       return leveldb_data_loss("the logs in " + dir_ + " end before sequence " + std::to_string(manifest_.last_sequence));

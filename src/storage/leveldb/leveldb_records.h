@@ -61,6 +61,10 @@ struct Manifest {
   bool apply(std::string_view edit);
 };
 
+// LevelDB names its logs "000007.log", which clean-up jobs delete. Stores before format 3 have such files.
+inline constexpr std::string_view kLogSuffix = ".recent", kOldLogSuffix = ".log";
+inline bool is_log_name(std::string_view name) { return name.ends_with(kLogSuffix) || name.ends_with(kOldLogSuffix); }
+
 // "000007.ldb" for 7 and ".ldb".
 std::string leveldb_file_name(uint64_t number, std::string_view suffix);
 

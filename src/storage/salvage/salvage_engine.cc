@@ -31,6 +31,11 @@ constexpr size_t kOpenValueFilesMax = 32;
 
 Status read_only() { return Status(Code::kFailedPrecondition, "the store is read-only"); }
 
+std::string log_path(io::Disk& disk, const std::string& dir, uint64_t number) {
+  const std::string old_path = io::join(dir, leveldb_file_name(number, kOldLogSuffix));
+  return disk.stat(old_path).ok() ? old_path : io::join(dir, leveldb_file_name(number, kLogSuffix));
+}
+
 class EmptySnapshot final : public EngineSnapshot {};
 
 // --- blocks of tables ---
@@ -456,7 +461,7 @@ Status SalvageEngine::list() {
     const std::string digits = name.substr(name.starts_with("MANIFEST-") ? 9 : 0);
     const uint64_t number = std::strtoull(digits.c_str(), nullptr, 10);
     if (name.starts_with("MANIFEST-")) listing.manifests.insert(number);
-    if (name.ends_with(".log")) listing.logs.insert(number);
+    if (is_log_name(name)) listing.logs.insert(number);
     if (!name.ends_with(".ldb") && !name.ends_with(".sst")) continue;
     listing.tables[number] = name;
     if (info.ok()) listing.sizes[number] = info->size_bytes;
@@ -552,13 +557,13 @@ void SalvageEngine::sort_tables() {
 void SalvageEngine::read_logs(const FileListing& listing) {
   std::optional<uint64_t> next_sequence;
   if (has_manifest_ && log_number_ != 0 && !listing.logs.contains(log_number_)) {
-    ends_early_ = Damage{path(leveldb_file_name(log_number_, ".log")), 0, "missing file"};
+    ends_early_ = Damage{log_path(disk_, dir_, log_number_), 0, "missing file"};
     return;
   }
   bool is_contiguous = true;
   for (const uint64_t number : listing.logs) {
     if (has_manifest_ && number < log_number_ && number != previous_log_number_) continue;
-    const std::string file = path(leveldb_file_name(number, ".log"));
+    const std::string file = log_path(disk_, dir_, number);
     const Result<io::FileInfo> info = disk_.stat(file);
     if (!is_contiguous && !ends_early_ && info.ok() && info->size_bytes > 0)
       ends_early_ = Damage{file, 0, "writes are missing before it"};
@@ -568,7 +573,7 @@ void SalvageEngine::read_logs(const FileListing& listing) {
 
 // False: later logs must be ignored.
 bool SalvageEngine::read_log(uint64_t number, std::optional<uint64_t>& next_sequence) {
-  const std::string file = path(leveldb_file_name(number, ".log"));
+  const std::string file = log_path(disk_, dir_, number);
   const Result<std::string> bytes = io::read_file(disk_, file, kLogFileBytesMax);
   RecordReader reader(bytes.ok() ? std::string_view(*bytes) : std::string_view());
   const auto end_here = [&](std::string what) {

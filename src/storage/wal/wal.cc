@@ -606,7 +606,8 @@ Status Wal::write(const WalBatch& batch, const std::function<void()>& written) {
 
 // Goes on in a new segment with the head of `batch`. Complete and synced before it gets its name.
 Status Wal::cut(const WalBatch& batch) {
-  if (next_file_ == nullptr) {
+  // A clean-up job may have taken it for a temporary file.
+  if (next_file_ == nullptr || disk_.stat(next_path_).status().code() == Code::kNotFound) {
     if (Status done = prepare_next(); !done.ok()) return done;
   }
   if (Status done = next_file_->write_at(0, batch.next_head_); !done.ok()) return done;

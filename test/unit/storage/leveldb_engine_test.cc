@@ -1170,7 +1170,7 @@ TEST_CASE("long values: a collection that fails at a damaged live value leaves t
   CHECK(rows_of(*open(disk, options)) == Model{{"f" + number(0), long_value(0)}});
 }
 
-TEST_CASE("formats: a store of format 1 opens and goes on; what wrote it refuses format 2 and says so") {
+TEST_CASE("formats: a store of format 1 opens and goes on; what wrote it refuses format 3 and says so") {
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, kDir).ok());
   storage::LevelDbEnv env(disk);
@@ -1196,7 +1196,7 @@ TEST_CASE("formats: a store of format 1 opens and goes on; what wrote it refuses
   }
   const leveldb::Status refused = leveldb::DB::Open(options, kDir, &db);
   CHECK_MESSAGE(
-      refused.ToString().find("the store has format 2: it needs the version of etcd that wrote it") != std::string::npos,
+      refused.ToString().find("the store has format 3: it needs the version of etcd that wrote it") != std::string::npos,
       refused.ToString());
 }
 

@@ -231,12 +231,12 @@ TEST_CASE("leveldb recovery: a store of an unknown format is refused and left al
 TEST_CASE("leveldb recovery: a damaged last record is not taken for torn if a later log has data") {
   ModelStore store;
   store.fill_and_close();
-  store.damage_last_byte(store.path_with(".log"));
-  REQUIRE(io::write_file_durably(store.disk, io::join(kStore, "000099.log"), "torn").ok());
-  store.check_refused("000099.log has data");
+  store.damage_last_byte(store.path_with(".recent"));
+  REQUIRE(io::write_file_durably(store.disk, io::join(kStore, "000099.recent"), "torn").ok());
+  store.check_refused("000099.recent has data");
   const auto remains = store.salvage();
   REQUIRE(remains->ends_early().has_value());
-  CHECK(remains->ends_early()->text() == "writes are missing before it: /store/000099.log at offset 0");
+  CHECK(remains->ends_early()->text() == "writes are missing before it: /store/000099.recent at offset 0");
   std::erase_if(store.rows, [](const auto& row) { return row.first.front() == 'b'; });
   CHECK(read_all(*remains) == store.rows);
 }
@@ -246,7 +246,7 @@ TEST_CASE("leveldb recovery: a long record of which only the later fragments rea
   store.open();
   store.put('a', 10, 20);
   const Rows before = store.rows;
-  const std::string log = store.path_with(".log");
+  const std::string log = store.path_with(".recent");
   const size_t start = store.content(log).size();
   store.put('b', 100, 900);  // three blocks of the log
   store.engine.reset();
@@ -280,7 +280,7 @@ TEST_CASE("leveldb recovery: rows written ahead are rolled back in several write
   }
   // The new log has a record for each write of the rollback.
   store.open();
-  const std::string log = store.content(store.path_with(".log"));
+  const std::string log = store.content(store.path_with(".recent"));
   size_t writes = 0;
   for (storage::RecordReader reader(log); reader.next();) ++writes;
   CHECK(writes > 3);

@@ -247,7 +247,7 @@ TEST_CASE("salvage engine: a damaged log yields exactly the writes before the da
     io::MemDisk disk;
     std::vector<Model> models;
     fill(disk, rng, models);
-    const std::string path = files(disk, ".log").back();
+    const std::string path = files(disk, ".recent").back();
     if (seed % 5 == 0) {
       REQUIRE(disk.unlink(path).ok());
     } else {
