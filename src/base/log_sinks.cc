@@ -18,10 +18,17 @@
 #include <utility>
 #include <vector>
 
+#include "base/os/owner.h"
 #include "base/text/errno_text.h"
 
 namespace base::log {
 namespace {
+
+// A log file may be a link, as to /dev/stdout.
+int open_log_file(const std::string& path, int flags, mode_t mode) {
+  const int fd = open_for_owner(AT_FDCWD, path, flags, mode);
+  return fd < 0 && errno == ELOOP ? ::open(path.c_str(), flags, mode) : fd;
+}
 
 constexpr int kWriteWaitMs = 1000;
 constexpr int64_t kMegabyte = 1024 * 1024;
@@ -102,7 +109,7 @@ class PrivateFileSink final : public Sink {
 
   Status open() {
     if (fd_ >= 0) ::close(fd_);
-    fd_ = ::open(path_.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    fd_ = open_log_file(path_, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
     if (fd_ < 0) return Status(Code::kInvalidArgument, system_error("open", path_));
     // The group keeps its permissions, which a log collector may need. /dev/stdout can lead to a file that is not ours.
     struct stat info {};
@@ -201,7 +208,7 @@ class RotatingSink final : public Sink {
       mode = info.st_mode & 07777;
       if (::rename(path_.c_str(), backup_path().c_str()) != 0) return false;
     }
-    fd_ = ::open(path_.c_str(), O_CREAT | O_WRONLY | O_TRUNC | O_CLOEXEC, mode);
+    fd_ = open_log_file(path_, O_CREAT | O_WRONLY | O_TRUNC | O_CLOEXEC, mode);
     bytes_ = 0;
     return fd_ >= 0;
   }
@@ -326,7 +333,7 @@ class JournalSink final : public Sink {
 std::unique_ptr<Sink> descriptor_sink(int fd, bool owned) { return std::make_unique<DescriptorSink>(fd, owned); }
 
 Result<std::unique_ptr<Sink>> file_sink(const std::string& path) {
-  const int fd = ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0666);
+  const int fd = open_log_file(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0666);
   if (fd < 0) return Status(Code::kInvalidArgument, system_error("open", path));
   return descriptor_sink(fd, true);
 }

@@ -14,6 +14,7 @@
 #include <cstring>
 
 #include "base/no_wait.h"
+#include "base/os/owner.h"
 #include "base/text/errno_text.h"
 #include "base/verify.h"
 #include "io/held_directories.h"
@@ -256,7 +257,8 @@ int open_at(const Place& place, int flags, uint32_t mode = 0) {
 
 Result<std::unique_ptr<File>> RealDisk::open(const std::string& path, OpenMode how, uint32_t mode) {
   const Place place = locate(held_, path);
-  const int fd = open_at(place, flags_of(how), mode);
+  const auto for_owner = [&] { return base::open_for_owner(place.fd(), place.name(), flags_of(how) | O_CLOEXEC, mode); };
+  const int fd = keeps_files_ ? open_at(place, flags_of(how), mode) : retry(for_owner);
   if (fd < 0) return trouble("open", path, errno);
   return std::unique_ptr<File>(std::make_unique<RealFile>(fd, path));
 }
@@ -299,7 +301,9 @@ Result<std::vector<std::string>> RealDisk::list(const std::string& dir) {
 Status RealDisk::make_dir(const std::string& dir, uint32_t mode) {
   if (held_ != nullptr && held_->holds(dir)) return trouble("mkdir", dir, EEXIST);
   const Place place = locate_name(held_, dir);
-  if (::mkdirat(place.fd(), place.name(), static_cast<mode_t>(mode)) != 0) return trouble("mkdir", dir, errno);
+  const int made =
+      keeps_files_ ? ::mkdirat(place.fd(), place.name(), mode) : base::mkdir_for_owner(place.fd(), place.name(), mode);
+  if (made != 0) return trouble("mkdir", dir, errno);
   return {};
 }
 

@@ -8,6 +8,7 @@
 #include <cerrno>
 
 #include "base/log.h"
+#include "base/os/owner.h"
 #include "net/sys.h"
 #include "net/tls/issuer.h"
 
@@ -26,7 +27,7 @@ Status invalid_certificate(std::string text) { return Status(Code::kInvalidArgum
 Status write_file(const std::string& path, const std::string& bytes, mode_t mode) {
   const std::string temp_path = path + ".tmp";
   (void)unlink(temp_path.c_str());
-  const int fd = ::open(temp_path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+  const int fd = base::open_for_owner(AT_FDCWD, temp_path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
   if (fd < 0) return invalid_certificate("open " + path + ": " + errno_text(errno));
   const bool written = ::write(fd, bytes.data(), bytes.size()) == static_cast<ssize_t>(bytes.size()) && fsync(fd) == 0;
   if (!written) {
@@ -43,7 +44,7 @@ Status write_file(const std::string& path, const std::string& bytes, mode_t mode
 Status make_private_folders(const std::string& dir) {
   for (size_t end = 0; end != std::string::npos;) {
     end = dir.find('/', end + 1);
-    if (mkdir(dir.substr(0, end).c_str(), 0700) == 0 || errno == EEXIST) continue;
+    if (base::mkdir_for_owner(AT_FDCWD, dir.substr(0, end), 0700) == 0 || errno == EEXIST) continue;
     return invalid_certificate("mkdir " + dir + ": " + errno_text(errno));
   }
   return Status();

@@ -1,0 +1,68 @@
+#include "base/os/owner.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+namespace base {
+namespace {
+
+// The directory of a path, if root is about to create something there for another user. It is held open, so that its owner
+// cannot swap it for a link in between.
+class OwnedParent {
+ public:
+  OwnedParent(int directory, const std::string& path) {
+    if (::geteuid() != 0) return;
+    const size_t name_at = path.rfind('/', path.find_last_not_of('/')) + 1;
+    name_ = path.substr(name_at);
+    fd_ = ::openat(directory, name_at == 0 ? "." : path.substr(0, name_at).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC);
+    // A sticky directory is shared, like /tmp.
+    is_owned_ = fd_ >= 0 && ::fstat(fd_, &info_) == 0 && info_.st_uid != 0 && (info_.st_mode & S_ISVTX) == 0;
+  }
+  ~OwnedParent() {
+    const int error = errno;
+    if (fd_ >= 0) ::close(fd_);
+    errno = error;
+  }
+  OwnedParent(const OwnedParent&) = delete;
+  OwnedParent& operator=(const OwnedParent&) = delete;
+
+  bool is_owned() const { return is_owned_; }
+  int open(int flags, mode_t mode = 0) const { return ::openat(fd_, name_.c_str(), flags | O_NOFOLLOW, mode); }
+  int mkdir(mode_t mode) const { return ::mkdirat(fd_, name_.c_str(), mode); }
+  // Root in a container may lack the capability. The file then stays its own.
+  void hand_over(int fd) const { [[maybe_unused]] const int result = ::fchown(fd, info_.st_uid, info_.st_gid); }
+
+ private:
+  int fd_ = -1;
+  std::string name_;
+  struct stat info_{};
+  bool is_owned_ = false;
+};
+
+}  // namespace
+
+int open_for_owner(int directory, const std::string& path, int flags, mode_t mode) {
+  if ((flags & O_CREAT) == 0) return ::openat(directory, path.c_str(), flags);
+  const OwnedParent parent(directory, path);
+  if (!parent.is_owned()) return ::openat(directory, path.c_str(), flags, mode);
+  // Only a new file changes its owner: an existing one may be a hard link to any other.
+  const int fd = parent.open(flags | O_EXCL, mode);
+  if (fd >= 0) parent.hand_over(fd);
+  return fd < 0 && errno == EEXIST ? parent.open(flags, mode) : fd;
+}
+
+int mkdir_for_owner(int directory, const std::string& path, mode_t mode) {
+  const OwnedParent parent(directory, path);
+  if (!parent.is_owned()) return ::mkdirat(directory, path.c_str(), mode);
+  if (parent.mkdir(mode) != 0) return -1;
+  if (const int fd = parent.open(O_RDONLY | O_DIRECTORY | O_CLOEXEC); fd >= 0) {
+    parent.hand_over(fd);
+    ::close(fd);
+  }
+  return 0;
+}
+
+}  // namespace base
