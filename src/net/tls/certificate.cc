@@ -1,6 +1,7 @@
 #include "net/tls/certificate.h"
 
 #include <absl/strings/ascii.h>
+#include <openssl/core_names.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
@@ -156,6 +157,35 @@ std::vector<CertificateValidity> trusted_certificates(SSL_CTX* context) {
   std::vector<CertificateValidity> out;
   STACK_OF(X509)* const all = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
   append_validities(all, out);
+  sk_X509_pop_free(all, X509_free);
+  return out;
+}
+
+std::string curve_of(const EVP_PKEY* key) {
+  char name[64] = "";
+  size_t size = 0;
+  const bool named = EVP_PKEY_get_group_name(key, name, sizeof name, &size) == 1;
+  ERR_clear_error();
+  return named ? name : "";
+}
+
+bool is_known_to_go(const EVP_PKEY* key) {
+  const int kind = key == nullptr ? EVP_PKEY_NONE : EVP_PKEY_get_base_id(key);
+  if (kind != EVP_PKEY_EC) return kind == EVP_PKEY_RSA || kind == EVP_PKEY_ED25519;
+  int is_explicit = 0;
+  (void)EVP_PKEY_get_int_param(key, OSSL_PKEY_PARAM_EC_DECODED_FROM_EXPLICIT_PARAMS, &is_explicit);
+  const std::string curve = is_explicit == 0 ? curve_of(key) : "";
+  return curve == "prime256v1" || curve == "secp224r1" || curve == "secp384r1" || curve == "secp521r1";
+}
+
+std::set<std::string> trusted_fingerprints(SSL_CTX* context) {
+  std::set<std::string> out;
+  STACK_OF(X509)* const all = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
+  for (int i = 0; i < sk_X509_num(all); ++i) {
+    unsigned char digest[EVP_MAX_MD_SIZE];
+    unsigned size = 0;
+    if (X509_digest(sk_X509_value(all, i), EVP_sha256(), digest, &size) == 1) out.emplace(digest, digest + size);
+  }
   sk_X509_pop_free(all, X509_free);
   return out;
 }

@@ -4,6 +4,7 @@
 #include <openssl/types.h>
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,11 @@ bool is_valid_for_host(const X509* certificate, const std::string& host);
 std::string host_mismatch_text(const X509* certificate, const std::string& host);
 // In UTF-8; empty if it has none.
 std::string common_name_of(const X509* certificate);
+// Empty for an unnamed curve, or a key that has none.
+std::string curve_of(const EVP_PKEY* key);
+// Whether Go can check a signature with this key, which may be null.
+bool is_known_to_go(const EVP_PKEY* key);
+std::set<std::string> trusted_fingerprints(SSL_CTX* context);
 
 struct CertificateValidity {
   std::string common_name;

@@ -25,7 +25,7 @@ void set_go_algorithms(asio::ssl::context& context, const std::vector<std::strin
 // Verifies chains as Go does:
 // - only the extended key usage is checked, along the whole chain, and "any" is enough;
 // - a trusted certificate needs no issuer, even if it is an intermediate CA or a leaf;
-// - a leaf with the same subject as its issuer is not treated as self-signed;
+// - every issuer with the right name and signature is tried (chain_search.h);
 // - RSA keys need at least 1024 bits, and SHA-1 signatures are rejected.
 // `allowed` lists names of which a certificate must have one, or is null to allow any. It outlives the context.
 void set_go_verification(asio::ssl::context& context, const TlsOptions* allowed = nullptr);

@@ -251,7 +251,7 @@ class TlsStream final : public Stream {
       if (rc == 1) {
         const bool must_check = !asked_.empty() && SSL_get_verify_mode(ssl_) != SSL_VERIFY_NONE;
         if (must_check && !name_checked_) co_return Status(Code::kInternal, "tls: the name in the certificate was not checked");
-        Status admitted = co_await admit_client();
+        Status admitted = co_await admit_peer();
         co_return admitted;
       }
       const int why = SSL_get_error(ssl_, rc);
@@ -415,12 +415,12 @@ class TlsStream final : public Stream {
     return take_ssl_error();
   }
 
-  // What is left for a server to check once the handshake is done.
-  asio::awaitable<Status> admit_client() {
-    X509* const certificate = server_ && material_ != nullptr ? SSL_get0_peer_certificate(ssl_) : nullptr;
+  // What is left to check once the handshake is done.
+  asio::awaitable<Status> admit_peer() {
+    X509* const certificate = material_ != nullptr ? SSL_get0_peer_certificate(ssl_) : nullptr;
     if (certificate == nullptr) co_return Status();
     revocations_ = material_->revocations();
-    if (Status revoked = check_revoked(); !revoked.ok()) co_return revoked;
+    if (Status revoked = check_revoked(); !revoked.ok() || !server_) co_return revoked;
     // A resumed session's certificate was verified when it was new.
     if (SSL_session_reused(ssl_) == 1 && X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0) {
       co_return verify_error(X509_V_ERR_CERT_HAS_EXPIRED);
@@ -460,7 +460,7 @@ class TlsStream final : public Stream {
     return Status();
   }
 
-  // Whether a list that was loaded after the handshake names the client's certificate. The stream then fails.
+  // Whether a list that was loaded after the handshake names the peer's certificate. The stream then fails.
   bool has_been_revoked() {
     while (revocations_ != nullptr && !is_revoked_) {
       std::shared_ptr<const Revocations> next = revocations_->next();

@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/key_file.h"
 #include "base/verify.h"
+#include "net/tls/certificate.h"
 #include "net/tls/openssl_types.h"
 
 namespace net {
@@ -127,15 +128,6 @@ Result<PemBlock> key_block(std::string_view pem) {
 
 // --- certificates and keys --------------------------------------------------------------------------------------------------
 
-// Empty for an unnamed curve, or a key that has none.
-std::string curve_of(const EVP_PKEY* key) {
-  char name[64] = "";
-  size_t size = 0;
-  const bool named = EVP_PKEY_get_group_name(key, name, sizeof name, &size) == 1;
-  ERR_clear_error();
-  return named ? name : "";
-}
-
 Result<Certificate> parse_certificate(const std::string& der) {
   const auto* at = reinterpret_cast<const unsigned char*>(der.data());
   Certificate certificate(d2i_X509(nullptr, &at, static_cast<long>(der.size())));
@@ -144,11 +136,7 @@ Result<Certificate> parse_certificate(const std::string& der) {
   if (at != reinterpret_cast<const unsigned char*>(der.data() + der.size())) return unusable("x509: trailing data");
   EVP_PKEY* const key = X509_get0_pubkey(certificate.get());
   ERR_clear_error();
-  if (key == nullptr || EVP_PKEY_get_base_id(key) != EVP_PKEY_EC) return certificate;
-  const std::string curve = curve_of(key);
-  for (const std::string_view known : {"prime256v1", "secp224r1", "secp384r1", "secp521r1"}) {
-    if (curve == known) return certificate;
-  }
+  if (key == nullptr || EVP_PKEY_get_base_id(key) != EVP_PKEY_EC || is_known_to_go(key)) return certificate;
   return unusable("x509: unsupported elliptic curve");
 }
 

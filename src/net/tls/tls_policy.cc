@@ -91,6 +91,7 @@ Status TlsMaterial::load() {
   if (server_) certificates_.served = presented_certificates(server_->native_handle());
   if (has_client_cert) certificates_.dialing = presented_certificates(native);
   certificates_.authorities = trusted_certificates(native);
+  if (server_) certificates_.authority_fingerprints = trusted_fingerprints(native);
   return Status();
 }
 

@@ -72,6 +72,7 @@ class TlsMaterial {
   // Of cert_file, client_cert_file and trusted_ca_file, as they were loaded.
   struct Certificates {
     std::vector<CertificateValidity> served, dialing, authorities;
+    std::set<std::string> authority_fingerprints;
   };
   const Certificates& certificates() const { return certificates_; }
 
