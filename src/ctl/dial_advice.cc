@@ -24,7 +24,7 @@ std::string advice_for(base::Cause cause, bool has_certificate) {
     case base::Cause::kCertificateRejected:
       return "the client certificate (--cert, --key) was rejected by";
     case base::Cause::kNoResponse:
-      return "the server accepts connections but does not respond, and may be hung:";
+      return "the server accepts connections but does not respond; it may lack a quorum, or be stuck:";
     case base::Cause::kClosedWithoutResponse:
       if (has_certificate) return "the client certificate may be revoked or not allowed; the connection was closed by";
       return "the server closed the connection, and may require TLS (https://, --cacert):";

@@ -99,10 +99,11 @@ void check_settings(const std::vector<MemberState>& members, std::vector<Observa
   }
   for (const auto& [flag, values] : settings) {
     const bool skips_syncs = flag == "unsafe-no-fsync" && values.contains("true");
-    const std::string advice = skips_syncs ? "remove the flag: a power cut can lose acknowledged writes and corrupt the store"
-                               : flag == "auth-token"
-                                   ? "give all members the same --auth-token and JWT keys: they refuse each other's tokens"
-                                   : "give all members the same value, and restart them one at a time";
+    const std::string advice =
+        skips_syncs               ? "remove the flag: a power cut can lose acknowledged writes and corrupt the store"
+        : flag.ends_with("-file") ? "copy the current CA file and revocation list to every member; none needs a restart"
+        : flag == "auth-token"    ? "give all members the same --auth-token and JWT keys: they refuse each other's tokens"
+                                  : "give all members the same value, and restart them one at a time";
     std::string list;
     for (const auto& [value, names] : values) list += (list.empty() ? "" : "; ") + value + " on " + absl::StrJoin(names, ", ");
     if (values.size() > 1) {

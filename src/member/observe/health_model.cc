@@ -555,6 +555,7 @@ class Assessment {
       const std::string advice =
           "check that the --backup-url storage is reachable, writable and not full; read the member's log and run "
           "`etcdutl backup verify`";
+      if (leader_ == 0 && !backup.rewound()) continue;  // The backup waits for a leader too.
       if (backup.starting()) {
         add("unchecked", name_of(state), "the backup is starting and has not been checked yet", "check again in a minute");
       } else if (backup.rewound()) {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/crc32c.h"
 #include "base/debug/process_metrics.h"
 #include "base/gather.h"
 #include "base/log.h"
@@ -118,6 +119,22 @@ void fill_tls(const std::string& side, net::TlsPolicy* policy, MemberState& stat
   fill_reload_failure(side, policy->reload_error(), state);
 }
 
+std::string summary_of(const std::set<std::string>& items, const char* what) {
+  uint32_t crc = 0;
+  for (const std::string& item : items) crc = base::crc32c_extend(crc, item);
+  return std::to_string(items.size()) + " " + what + (items.empty() ? "" : " (checksum " + base::hex(crc) + ")");
+}
+
+// Whom the member lets in, by the files as it has loaded them.
+void add_trust(net::TlsPolicy* policy, const char* ca_flag, const char* crl_flag,
+               std::map<std::string, std::string>& settings) {
+  if (policy == nullptr || policy->options().trusted_ca_file.empty()) return;
+  const std::shared_ptr<const net::TlsMaterial> material = policy->current();
+  const std::shared_ptr<const net::Revocations> revoked = material->revocations();
+  settings[ca_flag] = summary_of(material->certificates().authority_fingerprints, "trusted");
+  settings[crl_flag] = summary_of(revoked != nullptr ? revoked->serials() : std::set<std::string>(), "revoked");
+}
+
 // The settings with which a cluster behaves differently depending on the member that a client uses, or the member that leads.
 // The quota is part of the status.
 void fill_settings(const ReportParts& parts, MemberState& state) {
@@ -132,6 +149,8 @@ void fill_settings(const ReportParts& parts, MemberState& state) {
   if (!config.backup_url.empty())
     settings["backup-url"] = printable(config.backup_url.substr(0, config.backup_url.find_last_not_of('/') + 1));
   if (parts.environment.client_tls != nullptr) settings["client-cert-auth"] = on_off(config.client_tls.client_cert_auth);
+  add_trust(parts.environment.client_tls, "trusted-ca-file", "client-crl-file", settings);
+  add_trust(parts.environment.peer_tls, "peer-trusted-ca-file", "peer-crl-file", settings);
   settings["election-timeout"] = std::to_string(config.election_ms);
   settings["heartbeat-interval"] = std::to_string(config.heartbeat_ms);
   settings["max-learners"] = std::to_string(config.max_learners);

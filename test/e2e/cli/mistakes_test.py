@@ -55,7 +55,7 @@ class Mistakes(unittest.TestCase):
             member.resume()
             self.assertEqual(done.stderr.splitlines()[-2:], [
                 "Error: context deadline exceeded",
-                f"the server accepts connections but does not respond, and may be hung: {member.client_url}"])
+                f"the server accepts connections but does not respond; it may lack a quorum, or be stuck: {member.client_url}"])
 
         terminal, other_end = pty.openpty()
         command = [harness.CTL, f"--endpoints={endpoint}", "--command-timeout=20s", "get", "a"]
