@@ -207,4 +207,9 @@ Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, c
   return std::unique_ptr<ObjectStore>(std::make_unique<DirectoryStore>(std::move(path), writer));
 }
 
+Status check_store_url(const std::string& url) {
+  if (!url.starts_with(kBucketScheme)) return open_object_store(url, "", {}).status();
+  return read_s3_settings(url, [](const auto&) { return std::string(); }).status();
+}
+
 }  // namespace backup

@@ -64,5 +64,7 @@ struct BucketBuffers {
 // reader. kInvalidArgument says what is wrong with the URL.
 base::Result<std::unique_ptr<ObjectStore>> open_object_store(const std::string& url, const std::string& writer = "",
                                                              const BucketBuffers& buffers = {});
+// Checks only the form of the URL, which may be meant for another machine.
+base::Status check_store_url(const std::string& url);
 
 }  // namespace backup

@@ -77,7 +77,7 @@ std::string_view text_of(const yaml_char_t* text) { return text == nullptr ? "" 
 
 class YamlReader {
  public:
-  explicit YamlReader(std::string_view text) : text_(text) {
+  YamlReader(std::string_view text, bool is_strict) : text_(text), is_strict_(is_strict) {
     VERIFY(yaml_parser_initialize(&parser_) != 0);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()), text.size());
     // An editor may omit the UTF-16 byte order mark. Valid YAML has no zero in its first two bytes.
@@ -93,7 +93,10 @@ class YamlReader {
       Event next;
       if (yaml_parser_parse(&parser_, &next.event) == 0) return parser_error();
       const yaml_event_t& event = next.event;
-      if (event.type == YAML_STREAM_END_EVENT || event.type == YAML_DOCUMENT_END_EVENT) break;
+      if (event.type == YAML_STREAM_END_EVENT || (event.type == YAML_DOCUMENT_END_EVENT && !is_strict_)) break;
+      if (event.type == YAML_DOCUMENT_START_EVENT && root_ != nullptr) {
+        return invalid_line(event.start_mark.line + 1, "what follows --- would be ignored; remove that line");
+      }
       if (Status status = handle_event(event); !status.ok()) return status;
     }
     if (root_ == nullptr) root_ = std::make_shared<YamlValue>();
@@ -106,6 +109,7 @@ class YamlReader {
     std::shared_ptr<YamlValue> value;
     YamlValue::Shared key;  // in a map: the key whose value comes next
     bool merges = false;    // that key is `<<`
+    std::map<std::string, size_t> key_lines = {};
   };
 
   Status handle_event(const yaml_event_t& event) {
@@ -191,6 +195,9 @@ class YamlReader {
     if (parent.key == nullptr) {
       if (value->kind == Kind::kNull) return invalid_line(line, "no key before the colon");
       if (value->kind == Kind::kList || value->kind == Kind::kMap) return invalid_line(line, "a list or map cannot be a key");
+      if (const auto [first, is_new] = parent.key_lines.emplace(value->text, line); is_strict_ && !is_new) {
+        return invalid_line(line, "the key " + value->text + " is already in line " + std::to_string(first->second));
+      }
       parent.key = value;
       parent.merges = is_merge_key;
       return {};
@@ -240,6 +247,7 @@ class YamlReader {
   }
 
   const std::string_view text_;
+  const bool is_strict_;
   yaml_parser_t parser_{};
   std::shared_ptr<YamlValue> root_;
   std::vector<OpenCollection> open_;
@@ -267,6 +275,6 @@ std::string_view YamlValue::kind_name() const {
   return "null";
 }
 
-Result<YamlValue::Shared> read_yaml(std::string_view text) { return YamlReader(text).read(); }
+Result<YamlValue::Shared> read_yaml(std::string_view text, bool is_strict) { return YamlReader(text, is_strict).read(); }
 
 }  // namespace cli

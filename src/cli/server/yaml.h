@@ -30,6 +30,7 @@ struct YamlValue {
 };
 
 // The first document of `text`, in UTF-8 or UTF-16. kInvalidArgument: `yaml: line 3: could not find expected ':'`.
-base::Result<YamlValue::Shared> read_yaml(std::string_view text);
+// `is_strict`: a duplicate key is an error, and so is a second document.
+base::Result<YamlValue::Shared> read_yaml(std::string_view text, bool is_strict = false);
 
 }  // namespace cli

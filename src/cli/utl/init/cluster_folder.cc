@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <array>
 
+#include "backup/object_store.h"
 #include "base/text/trimmed.h"
 #include "cli/server/flags.h"
+#include "cli/utl/flag_review.h"
 #include "cli/utl/init/ledger.h"
 #include "cli/utl/init/settings.h"
 #include "cli/utl/init/staged_folder.h"
@@ -57,6 +59,7 @@ class FolderUpdate {
     create_authorities("ca/");
     description_ = ClusterDescription::initial();
     description_.extra_hosts = options_.extra_hosts;
+    description_.days = options_.days.value_or(kCertificateDays);
   }
 
   void open() {
@@ -88,6 +91,10 @@ class FolderUpdate {
         std::erase_if(description_.member_settings[member.name], [](const auto& one) { return one.first.ends_with("-urls"); });
       }
       description_.members.push_back(member);
+      for (const std::string& host : options_.extra_hosts) {
+        if (std::ranges::count(description_.extra_hosts, host) == 0)
+          add_missing({host}, description_.member_hosts[member.name]);
+      }
       begin_folder(folder);
     }
     for (const Status& valid : {check_distinct(description_.members), check_reachable(description_.members)}) {
@@ -114,9 +121,10 @@ class FolderUpdate {
       if (names.empty() && !is_member_folder(folder) && !has_keys(folder)) continue;
       for (const std::string& stem : stems_in(folder)) {
         const std::string path = stem + ".crt", old = files_.read(path);
-        store_certificate(stem, files_.take(net::renew_certificate(old, signer_of(stem), options_.days), path));
+        store_certificate(stem, files_.take(net::renew_certificate(old, signer_of(stem), days_of(folder)), path));
       }
       changes_.renewed.push_back(folder);
+      changes_.days[folder] = days_of(folder);
     }
   }
 
@@ -138,11 +146,13 @@ class FolderUpdate {
       if (is_member_folder(folder)) {
         std::erase_if(description_.members, [&name](const InitMember& member) { return member.name == name; });
         description_.member_settings.erase(name);
+        description_.member_hosts.erase(name);
       } else {
         description_.clients.erase(name);
       }
       for (const char* file : kGeneratedFiles) files_.remove(io::join(folder, file));
       files_.remove(folder);
+      description_.folder_days.erase(folder);
       removed_.insert(folder);
     }
     if (description_.members.empty()) files_.fail(Code::kFailedPrecondition, "the last member cannot be removed");
@@ -228,6 +238,14 @@ class FolderUpdate {
     }
     new_keys_.insert(folder);
     added_.insert(folder);
+    if (options_.days) description_.folder_days[folder] = *options_.days;
+    if (options_.days == description_.days) description_.folder_days.erase(folder);
+  }
+
+  int days_of(const std::string& folder) const {
+    const auto own = description_.folder_days.find(folder);
+    const int recorded = own != description_.folder_days.end() ? own->second : description_.days;
+    return added_.empty() ? options_.days.value_or(recorded) : recorded;
   }
 
   std::vector<std::string> described_folders() const {
@@ -374,10 +392,10 @@ class FolderUpdate {
       write_in(folder, name + ".crt", trusted(name));
       write_in(folder, name + ".crl", files_.read("ca/" + name + ".crl"));
     }
-    net::CertificateRequest request{CertificateKind::kMember, "", member.name, {member.host}, options_.days};
+    net::CertificateRequest request{CertificateKind::kMember, "", member.name, {member.host}, days_of(folder)};
     provide_certificate(folder + "/peer", request);
     add_missing(description_.extra_hosts, request.hosts);
-    if (added_.contains(folder)) add_missing(options_.extra_hosts, request.hosts);
+    if (description_.member_hosts.contains(member.name)) add_missing(description_.member_hosts[member.name], request.hosts);
     add_missing({kLoopbackHosts.begin(), kLoopbackHosts.end()}, request.hosts);
     provide_certificate(folder + "/server", request);
 
@@ -399,9 +417,14 @@ class FolderUpdate {
     cluster::Config config = cluster::Config::defaults();
     bool is_plain = false;
     std::vector<Note> notes;
-    if (const Status read = read_config_text(text, config, is_plain, notes, files_.full(path)); !read.ok()) {
-      files_.fail(read.code(), "cluster.yml gives an invalid " + path + ": " + std::string(read.text()));
+    Status valid = read_config_text(text, config, is_plain, notes, files_.full(path));
+    if (valid.ok()) {
+      const FlagReview review =
+          review_flags({"--config-file=" + files_.full(path)}, [&text](const std::string&) { return text; });
+      if (!review.refused.empty()) valid = Status(Code::kInvalidArgument, review.refused.front());
     }
+    if (valid.ok() && !config.backup_url.empty()) valid = backup::check_store_url(config.backup_url);
+    if (!valid.ok()) files_.fail(valid.code(), "cluster.yml gives an invalid " + path + ": " + std::string(valid.text()));
     for (const Note& note : notes) {
       add_missing({"cluster.yml: " + note.msg + ": " + std::string(note.fields.front().value_json())}, changes_.warnings);
     }
@@ -412,7 +435,7 @@ class FolderUpdate {
     write_in(folder, "ca.crt", trusted("ca"));
     if (new_keys_.contains(folder)) write_in(folder, "browser.password", files_.take(net::random_secret(), folder) + "\n");
     provide_certificate(folder + "/client",
-                        {CertificateKind::kClient, is_user ? name : "", is_user ? "" : name, {}, options_.days});
+                        {CertificateKind::kClient, is_user ? name : "", is_user ? "" : name, {}, days_of(folder)});
     write_in(folder, "etcdctl.env",
              files_.exists(environment) ? with_endpoints(files_.read(environment), description_.members)
                                         : client_environment(description_.members, files_.full(folder)));

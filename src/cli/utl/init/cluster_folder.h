@@ -19,6 +19,7 @@
 // - An operation computes all its files before it writes any, and can be repeated if writing fails.
 #pragma once
 
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -30,11 +31,9 @@
 
 namespace cli::utl {
 
-inline constexpr int kCertificateDaysMax = 3650;
-
 struct IssueOptions {
-  std::string folder;  // absolute
-  int days = 365;
+  std::string folder;                    // absolute
+  std::optional<int> days;               // recorded for what is created, and otherwise used once; nullopt: as recorded
   std::vector<std::string> extra_hosts;  // canonical; added to new server certificates
 };
 
@@ -43,6 +42,7 @@ struct FolderChanges {
   std::set<std::string> changed;       // folders that existed, and must be copied again
   std::set<std::string> reconfigured;  // members that need a restart after that
   std::vector<std::string> renewed;
+  std::map<std::string, int> days;  // of those
   std::vector<std::string> warnings;
 };
 using FolderResult = base::Result<FolderChanges>;

@@ -1,6 +1,7 @@
 #include "cli/utl/init/description.h"
 
 #include <absl/strings/ascii.h>
+#include <absl/strings/numbers.h>
 #include <absl/strings/str_join.h>
 #include <absl/strings/str_replace.h>
 
@@ -51,6 +52,7 @@ Status flatten(const YamlValue& block, const std::string& prefix, size_t depth, 
       if (!is_scalar(*item)) return bad_description(key + " must be a list of plain values");
       items.push_back(scalar_text(*item));
     }
+    if (out.contains(key)) return bad_description("line " + std::to_string(value->line) + ": " + key + " is set twice");
     out[key] = is_scalar(*value) ? scalar_text(*value) : "[" + absl::StrJoin(items, ", ") + "]";
   }
   return {};
@@ -80,15 +82,21 @@ Status read_members_section(const YamlValue& list, ClusterDescription& out) {
   return check_distinct(out.members);
 }
 
-Status read_hosts_section(const YamlValue& list, ClusterDescription& out) {
+Status read_hosts(const YamlValue& list, std::vector<std::string>& out) {
   const Result<std::vector<std::string>> texts = read_strings("extra-hosts", list);
   if (!texts.ok()) return texts.status();
   for (const std::string& text : *texts) {
     const Result<std::string> host = canonical_host(text);
     if (!host.ok()) return host.status();
-    out.extra_hosts.push_back(*host);
+    out.push_back(*host);
   }
   return {};
+}
+
+Status read_days(const YamlValue& value, int& days) {
+  if (absl::SimpleAtoi(value.text, &days) && days >= 1 && days <= kCertificateDaysMax) return {};
+  return bad_description("line " + std::to_string(value.line) + ": days must be between 1 and " +
+                         std::to_string(kCertificateDaysMax));
 }
 
 Status read_clients_section(const YamlValue& block, ClusterDescription& out) {
@@ -112,20 +120,24 @@ Status read_settings_block(const YamlValue& block, Settings& out) {
 
 Status read_section(const std::string& name, const YamlValue& value, ClusterDescription& out) {
   if (name == "members") return read_members_section(value, out);
-  if (name == "extra-hosts") return read_hosts_section(value, out);
+  if (name == "extra-hosts") return read_hosts(value, out.extra_hosts);
+  if (name == "days") return read_days(value, out.days);
   if (name == "settings") return read_settings_block(value, out.settings);
   if (name == "ca-rotation") {
     if (value.text != "trust" && value.text != "issue") return bad_description("ca-rotation must be `trust` or `issue`");
     out.rotation = value.text == "trust" ? Rotation::kTrust : Rotation::kIssue;
     return {};
   }
-  if (name != "clients" && name != "member-settings") {
+  if (name != "clients" && name != "member-settings" && name != "member-hosts" && name != "folder-days") {
     return bad_description("unknown section " + base::flags::quote(name) + "; a setting goes below `settings`, indented");
   }
   if (value.kind != YamlKind::kMap && value.kind != YamlKind::kNull) return bad_description(name + " must be a block of names");
   if (name == "clients") return read_clients_section(value, out);
   for (const auto& [member, block] : value.entries) {
-    if (Status read = read_settings_block(*block, out.member_settings[member]); !read.ok()) return read;
+    Status read = name == "member-hosts"  ? read_hosts(*block, out.member_hosts[member])
+                  : name == "folder-days" ? read_days(*block, out.folder_days[member])
+                                          : read_settings_block(*block, out.member_settings[member]);
+    if (!read.ok()) return read;
   }
   return {};
 }
@@ -174,7 +186,7 @@ bool is_individual(std::string_view key) {
 bool is_reserved(std::string_view key) { return key == "initial-cluster" || key == "force-new-cluster"; }
 
 Result<ClusterDescription> parse_description(std::string_view yaml) {
-  const Result<YamlValue::Shared> root = read_yaml(yaml);
+  const Result<YamlValue::Shared> root = read_yaml(yaml, /*is_strict=*/true);
   if (!root.ok()) return root.status();
   ClusterDescription description;
   for (const auto& [name, value] : (*root)->entries) {
@@ -201,6 +213,16 @@ std::string description_text(const ClusterDescription& description) {
   for (const InitMember& member : description.members) text += "  - " + yaml_quoted(member.text()) + "\n";
   text += "extra-hosts:\n";
   for (const std::string& host : description.extra_hosts) text += "  - " + yaml_quoted(host) + "\n";
+  // Release 4 refuses these sections, so they are written only if they are needed.
+  if (!description.member_hosts.empty()) text += "member-hosts:\n";
+  for (const auto& [name, hosts] : description.member_hosts) {
+    text += "  " + yaml_quoted(name) + ":\n";
+    for (const std::string& host : hosts) text += "    - " + yaml_quoted(host) + "\n";
+  }
+  if (description.days != kCertificateDays) text += "days: " + std::to_string(description.days) + "\n";
+  if (!description.folder_days.empty()) text += "folder-days:\n";
+  for (const auto& [folder, days] : description.folder_days)
+    text += "  " + yaml_quoted(folder) + ": " + std::to_string(days) + "\n";
   text += "clients:\n";
   for (const auto& [name, is_user] : description.clients) {
     text += "  " + yaml_quoted(name) + ": " + std::string(is_user ? kUserKind : kAnonymousKind) + "\n";

@@ -30,10 +30,15 @@ enum class Rotation : uint8_t {
   kIssue,  // the new CAs sign; both are trusted
 };
 
+inline constexpr int kCertificateDays = 365, kCertificateDaysMax = 3650;
+
 struct ClusterDescription {
   InitMembers members;
   std::map<std::string, bool> clients;  // true: the certificate names the client as its user
   std::vector<std::string> extra_hosts;
+  std::map<std::string, std::vector<std::string>> member_hosts;  // by name; besides `extra_hosts`
+  int days = kCertificateDays;
+  std::map<std::string, int> folder_days;           // by folder, such as "clients/root"; they override `days`
   Settings settings;                                // of all members
   std::map<std::string, Settings> member_settings;  // by name; they override `settings`
   Rotation rotation = Rotation::kNone;

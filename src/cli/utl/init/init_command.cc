@@ -33,7 +33,7 @@ constexpr int64_t kAppleCertificateDaysMax = 825;
 
 struct InitFlags {
   std::string dir = "etcd-cluster";
-  int64_t days = IssueOptions().days;
+  int64_t days = kCertificateDays;
   std::vector<std::string> extra_hosts;
   bool no_common_name = false;
 
@@ -47,7 +47,6 @@ Exit read_init_flags(const InitFlags& flags, IssueOptions& options) {
   if (flags.days < 1 || flags.days > kCertificateDaysMax) {
     return fail(kExitBadArguments, "--days must be between 1 and " + std::to_string(kCertificateDaysMax));
   }
-  options.days = static_cast<int>(flags.days);
   if (flags.dir.empty()) return fail(kExitBadArguments, "--dir must not be empty");
   std::error_code error;
   options.folder = std::filesystem::absolute(flags.dir, error);
@@ -66,7 +65,9 @@ Exit update_folder(const Invocation& invocation, const InitFlags& flags,
                    const std::function<void(std::ostream&, const FolderChanges&)>& print) {
   IssueOptions options;
   if (Exit exit = read_init_flags(flags, options); exit.code != kExitOk) return exit;
+  if (invocation.command.flags().changed("days")) options.days = static_cast<int>(flags.days);
   io::RealDisk disk;
+  disk.keep_files();  // The owner of the parent folder must not get the keys.
   FolderResult changes = operation(disk, options);
   if (!changes.ok()) return init_failed(kExitError, changes.status());
   if (flags.days > kAppleCertificateDaysMax) {
@@ -145,7 +146,9 @@ Exit run_init_renew(const Invocation& invocation, const InitFlags& flags) {
     return renew_certificates(disk, options, invocation.arguments);
   };
   return update_folder(invocation, flags, operation, [&](std::ostream& out, const FolderChanges& changes) {
-    for (const std::string& folder : changes.renewed) out << flags.shown(folder) << ": valid for " << flags.days << " days\n";
+    for (const std::string& folder : changes.renewed) {
+      out << flags.shown(folder) << ": valid for " << changes.days.at(folder) << " days\n";
+    }
   });
 }
 
@@ -192,7 +195,7 @@ Exit run_init_rotate(const Invocation& invocation, const InitFlags& flags) {
 InitFlags& add_init_flags(Command& command, Exit (*work)(const Invocation&, const InitFlags&)) {
   InitFlags& values = command.run_with(work);
   command.flags().add("dir", &values.dir, "folder with the cluster's CAs, members and clients");
-  command.flags().add("days", &values.days, "how long the certificates are valid");
+  command.flags().add("days", &values.days, "how long the certificates are valid, unless cluster.yml says it");
   return values;
 }
 

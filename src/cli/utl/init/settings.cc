@@ -57,7 +57,8 @@ std::string value_in(const Settings& settings, const std::string& key) {
 Settings edits_in(const Settings& file, const Settings& generated, const Settings& wanted) {
   Settings edits = file;
   for (const auto& [key, value] : generated) {
-    if (!key.ends_with(".crl-file")) edits.emplace(key, kNoValue);  // Earlier releases wrote no revocation lists.
+    // Earlier releases did not write these.
+    if (!key.ends_with(".crl-file") && key != "rejoin-after-removal") edits.emplace(key, kNoValue);
   }
   std::erase_if(edits, [&](const auto& edit) {
     const auto& key = edit.first;
