@@ -177,6 +177,7 @@ struct Config {
   // --- checks ---
   bool self_repair = true;                           // ours: repair a damaged store from a peer
   Duration scrub_interval = std::chrono::hours(24);  // ours; 0: off
+  Duration db_file_interval{0};                      // ours; 0: off
   Duration corrupt_check_time{0};                    // 0: off
   Duration compact_hash_check_time = std::chrono::minutes(1);
   Duration downgrade_check_time = std::chrono::seconds(5);

@@ -255,6 +255,27 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
   return moved;
 }
 
+// Runbooks reset a member by deleting or emptying member/wal and member/snap, which hold all the data of Go etcd. `rm snap/*`
+// leaves our hidden file, like a young member whose log is lost, so that counts only for a member that is to join.
+Status set_abandoned_store_aside(const cluster::Config& config, io::Disk& disk, FoundStore* store) {
+  const Result<std::vector<std::string>> names = disk.list(config.snap_dir());
+  const bool has_only_probe = names.ok() && names->size() == 1 && disk.stat(probe_path(config)).ok();
+  const bool is_reset =
+      names.ok() ? names->empty() || (has_only_probe && config.existing_cluster) : names.status().code() == Code::kNotFound;
+  const Result<bool> has_default_log = storage::Wal::exists(disk, config.member_dir() + "/wal");
+  if (store->kind != FoundStore::Kind::kOurs || !is_reset || config.force_new_cluster ||
+      (has_default_log.ok() && *has_default_log) || !refuse_half_placed_restore(config, disk).ok()) {
+    return {};
+  }
+  if (Status cleared = Markers(disk, config.member_dir()).set_exclusion(std::nullopt); !cleared.ok()) return cleared;
+  const Result<std::string> aside = set_aside(disk, store->path, store->path + kDisplacedSuffix);
+  if (!aside.ok()) return aside.status();
+  base::log::warn("the log and the snap directory were deleted; starting without the store, which was set aside",
+                  {{"path", *aside}});
+  *store = FoundStore{.path = store->path};
+  return {};
+}
+
 // Refuses a directory on which the member must not start.
 Status check_directory(const cluster::Config& config, io::Disk& disk, const FoundStore& store, bool had_log) {
   Status checked = had_log ? Status() : refuse_store_without_log(config, disk, store);
@@ -275,6 +296,11 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   const std::string store_dir = config.member_dir() + "/store";
   if (had_log && store.kind == FoundStore::Kind::kDatabase) {
     if (Status taken = take_over(store, disk, store_dir, legacy); !taken.ok()) return taken;
+    if (config.db_file_interval.count() <= 0) {
+      base::log::warn(
+          "does any script, init container or backup look at member/snap/db? Then set --db-file-interval, or the "
+          "file is absent from now on");
+    }
   }
   Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, store_options(config));
   if (!engine.ok()) return engine.status();
@@ -338,7 +364,8 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (!initialized.ok()) return initialized.status();
   Result<FoundStore> store = find_store(disk, config, wait);
   if (!store.ok()) return store.status();
-  Status status = check_directory(config, disk, *store, *initialized);
+  Status status = *initialized ? Status() : set_abandoned_store_aside(config, disk, &*store);
+  if (status.ok()) status = check_directory(config, disk, *store, *initialized);
   if (status.ok() && *initialized) status = set_purged_store_aside(config, disk, &*store);
   if (status.ok()) status = make_member_dirs(config, disk);
   if (!status.ok()) return status;

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "datadir/directory_state.h"
 #include "datadir/force_new_cluster.h"
+#include "datadir/markers.h"
 #include "datadir/received_database.h"
 #include "datadir/snapshot_file.h"
 #include "io/overlay_disk.h"
@@ -95,6 +96,7 @@ Result<FoundStore> find_database(io::Disk& disk, const std::string& member_dir, 
                     {{"store", member_dir + "/store"}, {"error", head.status()}});
     return database;
   }
+  if (is_optional && Markers(disk, member_dir).is_database_copy(head->index)) return database;
   database.kind = FoundStore::Kind::kDatabase;
   database.head = std::move(*head);
   database.database_lock = std::move(*file);

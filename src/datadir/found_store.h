@@ -3,6 +3,7 @@
 // 1. the database, if it is a snapshot file: only an operator puts one there
 // 2. the one that fits the log: the other is left over from a run after which an earlier copy was put back
 // 3. the one that has applied more entries
+// Beside a store, the copy of --db-file-interval does not count.
 #pragma once
 
 #include <memory>

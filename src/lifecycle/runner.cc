@@ -142,7 +142,8 @@ Event Runner::serve() {
   const bool may_be_downgraded = is_stopped && service_->may_be_downgraded();
   if (close()) {
     const bool was_just_taken_over = is_stopped && datadir::log_reaches_outdated_database(disk_, config_);
-    if (may_be_downgraded || was_just_taken_over) write_database_for_downgrade();
+    const bool keeps_database = is_stopped && config_.db_file_interval.count() > 0;
+    if (may_be_downgraded || was_just_taken_over || keeps_database) write_database_for_downgrade();
     return result;
   }
   if (context_.stop.stop_requested() || std::holds_alternative<event::Removed>(result)) return event::Stopped();

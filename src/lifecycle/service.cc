@@ -284,7 +284,10 @@ void Service::start() {
   }
   recorder_->start();
   node_->set_on_removed([this] { on_removed(); });
-  node_->start([this] { become_ready(); });
+  if (config_.db_file_interval.count() > 0) database_copy_ = std::make_unique<DatabaseCopy>(database_copy_parts(*node_));
+  node_->start(
+      [this] { database_copy_ != nullptr ? database_copy_->when_present([this] { become_ready(); }) : become_ready(); });
+  if (!config_.client_tls.crl_file.empty() || !config_.peer_tls.crl_file.empty()) watch_revocations();
   report_catching_up();
   if (backup_ != nullptr) backup_->start();
   file_watch_->start([this](const Status& loss) {
@@ -348,6 +351,15 @@ void Service::add_http_handler(Frontend& frontend) {
     if (kind == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->wrap_v2(std::move(call));
     pages_->serve(kind, site, std::move(call));
   });
+}
+
+// Otherwise only a new connection would load a list that names an open one.
+void Service::watch_revocations() {
+  const member::Environment& environment = node_->components().environment;
+  for (net::TlsPolicy* policy : {environment.client_tls, environment.peer_tls}) {
+    if (policy != nullptr) (void)policy->current();
+  }
+  runtime_.loop().after(kFileCheckInterval, [this] { watch_revocations(); });
 }
 
 void Service::schedule_traffic_window() {

@@ -12,6 +12,7 @@
 #include "base/fatal_handler.h"
 #include "lifecycle/audit.h"
 #include "lifecycle/call_observer.h"
+#include "lifecycle/database_copy.h"
 #include "lifecycle/file_watch.h"
 #include "lifecycle/peer_link.h"
 #include "lifecycle/ports.h"
@@ -69,6 +70,7 @@ class Service {
   void serve_ports(Frontend& frontend);
   void add_http_handler(Frontend& frontend);
   void schedule_traffic_window();
+  void watch_revocations();
   void schedule_memory_release();
 
   // --- closing ---
@@ -122,6 +124,7 @@ class Service {
   std::unique_ptr<member::HistoryRecorder> recorder_;
   std::unique_ptr<web::HistoryPages> history_pages_;
   std::optional<FileWatch> file_watch_;
+  std::unique_ptr<DatabaseCopy> database_copy_;  // null without --db-file-interval
   std::optional<base::FatalHandler> fatal_handler_;
 
   bool had_log_ = false;  // before it was opened

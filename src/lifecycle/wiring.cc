@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "member/node_wiring.h"
+#include "member/replication/raft_driver.h"
 #include "recovery/snapshot_donor.h"
 #include "web/v2_keys.h"
 
@@ -204,6 +205,21 @@ backup::MemberParts backup_parts(const member::Node& node) {
           .maintainer = all.maintainer,
           .divergence = all.divergence,
           .lineage = all.lineage.lineage()};
+}
+
+DatabaseCopy::Parts database_copy_parts(const member::Node& node) {
+  const member::Components& all = node.components();
+  const auto is_new = [&membership = all.membership] {
+    const cluster::Member* const self = membership.find(membership.self());
+    return self == nullptr || self->client_urls.empty();
+  };
+  return {.config = all.config,
+          .environment = all.environment,
+          .consensus = all.consensus,
+          .health = all.health,
+          .maintainer = all.maintainer,
+          .saved_index = [&driver = all.driver] { return driver.saved(); },
+          .is_new = is_new};
 }
 
 recovery::RemovalParts removal_parts(const member::Node& node) {

@@ -264,7 +264,9 @@ void Node::start(std::function<void()> on_ready) {
   environment_.metrics.set_server_id(base::hex(id().value()));
   set_alarm_gauges(alarms_, metrics(), true);
   // Without a database, an older etcd can start only on a log that begins at the first entry.
-  if (datadir::set_database_aside(environment_.files, config_.snap_dir()) && driver_->log().first_index() > Index(1)) {
+  const bool keeps_database = config_.db_file_interval.count() > 0;
+  if (!keeps_database && datadir::set_database_aside(environment_.files, config_.snap_dir()) &&
+      driver_->log().first_index() > Index(1)) {
     datadir::guard_before_snapshot(environment_.files, config_, membership_);
   }
   next_tick_ = environment_.loop.clock().now();

@@ -8,6 +8,7 @@
 #include "cli/completion.h"
 #include "cli/utl/commands.h"
 #include "datadir/found_store.h"
+#include "datadir/markers.h"
 #include "io/real_disk.h"
 
 namespace cli {
@@ -31,6 +32,11 @@ base::Status refuse_outdated_database(const std::string& path) {
   io::RealDisk disk;
   const base::Status found = disk.stat(path).status();
   if (found.ok() && datadir::is_database_current(disk, member)) return {};
+  const base::Result<datadir::StoreHead> head = datadir::head_of_database(disk, path);
+  if (head.ok() && datadir::Markers(disk, member).is_database_copy(head->index)) {
+    base::log::warn("this copy of --db-file-interval lacks the member's latest entries", {{"path", path}});
+    return {};
+  }
   const std::string data_dir = std::filesystem::proximate(member.parent_path(), failed);
   return base::Status(base::Code::kFailedPrecondition,
                       (found.ok() ? path + " is not this member's current store" : std::string(found.text())) +

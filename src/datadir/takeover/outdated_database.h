@@ -1,5 +1,6 @@
 // Keeps member/snap/db either current or absent. Backup scripts and recovery procedures copy that file, and nothing in a copy
-// shows that the member has moved on since. So a member renames the file to db.outdated before it serves.
+// shows that the member has moved on since. So a member renames the file to db.outdated before it serves, unless
+// --db-file-interval asks for it.
 //
 // Go etcd could have resumed from the file until the log's next snapshot. To keep that quick way back, a member that stops
 // cleanly before that snapshot writes a current database. Blocking.

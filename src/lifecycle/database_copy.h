@@ -1,0 +1,47 @@
+// --db-file-interval: keeps a complete database at member/snap/db while the member runs, for scripts that look for that file.
+// The store stays the member's data, and a marker keeps a start from taking the copy for an operator's. Owner: core loop.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "cluster/config.h"
+#include "member/consensus.h"
+#include "member/environment.h"
+#include "member/maintenance/maintainer.h"
+#include "member/observe/health.h"
+
+namespace lifecycle {
+
+class DatabaseCopy {
+ public:
+  struct Parts {
+    const cluster::Config& config;
+    const member::Environment& environment;
+    const member::Consensus& consensus;
+    const member::Health& health;
+    member::Maintainer& maintainer;
+    std::function<base::Index()> saved_index;  // of the local log
+    std::function<bool()> is_new;              // the member has never been ready
+  };
+
+  // The core loop must not run after this is destroyed.
+  explicit DatabaseCopy(Parts parts);
+  // Runs `done` once the file exists, or an attempt to write it has failed.
+  void when_present(std::function<void()> done);
+
+ private:
+  struct Job;
+  void schedule(base::Duration pause);
+  void begin();
+  void step(const std::shared_ptr<Job>& job);
+  void finish(const base::Status& status);
+
+  const Parts parts_;
+  const std::string path_;
+  base::Index written_;
+  base::TimerId timer_ = base::kNoTimer;  // none while a copy is written
+  std::function<void()> on_present_;
+};
+
+}  // namespace lifecycle
