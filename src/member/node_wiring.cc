@@ -194,20 +194,13 @@ void Node::create_maintenance() {
       .db_size_bytes = size_bytes,
       .db_size_in_use_bytes = in_use_bytes,
   });
-  // A defragmentation does not wait for slow watchers. What their compaction frees is reclaimed automatically.
-  const auto when_compacted = [this](const Done& done) {
-    if (!watchers_->hub().delays_compaction()) return maintainer_->when_compacted(done);
-    environment_.loop.after(kLateStreamInterval, [this, done] {
-      watchers_->hub().delays_compaction() ? done(base::Status()) : maintainer_->when_compacted(done);
-    });
-  };
   defragmenter_ = std::make_unique<Defragmenter>(Defragmenter::Parts{
       .config = config_,
       .environment = environment_,
       .engine = *engine_,
       .size_bytes = size_bytes,
       .in_use_bytes = in_use_bytes,
-      .when_compacted = when_compacted,
+      .when_compacted = std::bind_front(&Maintainer::when_compacted, maintainer_.get()),
   });
   auto_compactor_ = std::make_unique<AutoCompactor>(config_, environment_.loop, *store_, *this);
   corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);
@@ -227,10 +220,6 @@ void Node::create_maintenance() {
       .leads = [this] { return driver_->leads(); },
       .hand_over = [this] { driver_->transfer_to_successor("the disk is nearly full; transferring the leadership"); },
   });
-  const auto has_room_for = [this](uint64_t bytes) {
-    return !alarms_.any(AlarmType::kNoSpace) && quota_->has_room_for(bytes) && quota_->disk().has_room_for(bytes);
-  };
-  watchers_->set_space({in_use_bytes, has_room_for});
   prefix_quotas_ = std::make_unique<QuotaTable>(*store_, environment_.loop);
   divergence_ = std::make_unique<DivergenceMonitor>(DivergenceMonitor::Parts{
       .config = config_,

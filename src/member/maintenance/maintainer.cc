@@ -49,7 +49,6 @@ struct Maintainer::Work {
   std::function<void(const Status&)> done;       // of hashes
   base::metrics::Histogram* duration = nullptr;  // of hashes
   base::Instant began{};
-  bool has_stepped = false;
 
   bool is_hash() const { return duration != nullptr; }
 };
@@ -251,19 +250,11 @@ void Maintainer::step() {
   if (stopped_ || holding_) return;
   if (running_->compaction != nullptr &&
       (!store_.may_step_compaction(running_->compaction->revision()) || is_ahead_of_commits(store_.backend()))) {
-    // A slow watcher can hold a compaction back for minutes. Until its first step, the index and the rows agree for a hash.
-    const auto hash = std::ranges::find_if(queue_, &Work::is_hash);
-    if (!running_->has_stepped && hashing_ == nullptr && hash != queue_.end()) {
-      std::rotate(queue_.begin(), hash, hash + 1);
-      queue_.insert(queue_.begin() + 1, std::exchange(running_, nullptr));
-      return next();
-    }
     environment_.loop.after(kRetryDelay, [this, at = generation_] {
       if (at == generation_) step();
     });
     return;
   }
-  running_->has_stepped = true;
   const bool trims_index = running_->compaction != nullptr && running_->compaction->trims_index();
   const base::Instant before = environment_.loop.clock().now();
   const bool finished = running_->task->step();

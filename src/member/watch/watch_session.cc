@@ -205,7 +205,6 @@ void WatchSession::count_sent() {
   const double left = static_cast<double>(bytes) / static_cast<double>(before);
   queue_events_ *= left;
   queue_own_bytes_ *= left;
-  has_sent_ = true;
   queue_memory_.resize(bytes > kWatchQueuedBytesMin ? static_cast<size_t>(queue_own_bytes_) : 0);
 }
 
@@ -255,14 +254,6 @@ bool WatchSession::may_deliver(int64_t watch_id) {
 }
 
 bool WatchSession::has_missed(int64_t watch_id) const { return std::ranges::find(denied_, watch_id) != denied_.end(); }
-
-bool WatchSession::has_stalled() {
-  count_sent();
-  const rpc::MemoryAccount* account = stream_->context().connection;
-  const base::Instant read_at = account != nullptr ? account->read_at() : base::Instant();
-  const bool has_read = std::exchange(read_at_, read_at) != read_at;
-  return !std::exchange(has_sent_, false) && !has_read && queue_bytes_ > 0;
-}
 
 bool WatchSession::accepts(const mvcc::WatchBody& body) {
   if (body->size() <= rpc::kStreamWholeBytesMax) return true;

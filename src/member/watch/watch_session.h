@@ -49,7 +49,6 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   bool full() const override;
   // A long body that fits neither the watch queues nor the shared responses is declined, and room for it is requested.
   bool accepts(const mvcc::WatchBody& body) override;
-  bool has_stalled() override;
   void events(const mvcc::WatchEvents& events) override;
   void long_events(const mvcc::LongWatchEvents& events) override;
   void progress(int64_t watch_id, int64_t revision) override;
@@ -93,8 +92,6 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   double queue_events_ = 0, queue_own_bytes_ = 0;
   size_t queue_bytes_ = 0;
   rpc::Reservation queue_memory_{parts_.watchers.budget(), rpc::Use::kWatch};
-  bool has_sent_ = false;    // since the last has_stalled()
-  base::Instant read_at_{};  // the account's, at that time
 };
 
 }  // namespace member

@@ -63,7 +63,6 @@ Watchers::~Watchers() {
 
 void Watchers::on_commit(int64_t main, std::span<const mvcc::Event> events) {
   if (stopped_) return;
-  check_space();
   if (hub_.statistics().watchers == 0) return hub_.on_commit(main, events);
   const base::Instant before = environment_.loop.clock().now();
   const mvcc::WatchHub::Statistics was = hub_.statistics();
@@ -76,11 +75,21 @@ void Watchers::on_commit(int64_t main, std::span<const mvcc::Event> events) {
   environment_.metrics.watch_event_duration.observe_many(took / static_cast<double>(sent), responses);
 }
 
+void Watchers::on_compact(int64_t revision) {
+  hub_.on_compact(revision);
+  if (stopped_ || hub_.statistics().slow_watchers == 0) return;
+  compaction_timers_[revision] = environment_.loop.after(kCompactionDelayMax, [this, revision] {
+    compaction_timers_.erase(revision);
+    hub_.release_compaction(revision);
+  });
+  if (hub_.delays_compaction()) environment_.loop.post([this] { refill_queues(); });
+}
+
 void Watchers::stop() {
   stopped_ = true;
   environment_.loop.cancel(share_timer_);
   environment_.loop.cancel(rest_timer_);
-  environment_.loop.cancel(late_timer_);
+  for (const auto& [revision, timer] : compaction_timers_) environment_.loop.cancel(timer);
   last_shared_.reset();
   last_shared_body_.reset();
   while (!sessions_.empty()) sessions_.begin()->second->close();  // close() removes it from the map.
@@ -98,7 +107,6 @@ void Watchers::schedule() {
 void Watchers::work() {
   scheduled_ = false;
   if (stopped_) return;
-  arm_late_stream_timer();
   std::unique_ptr<mvcc::WatchCatchUp> catch_up = hub_.work();
   if (catch_up != nullptr) {
     catch_up_ = std::move(catch_up);
@@ -173,27 +181,11 @@ void Watchers::arm_long_revision_timer() {
   });
 }
 
-void Watchers::arm_late_stream_timer() {
-  if (late_timer_ != base::kNoTimer || !hub_.delays_compaction()) return;
-  late_timer_ = environment_.loop.after(kLateStreamInterval, [this] {
-    late_timer_ = base::kNoTimer;
-    hub_.charge_late_streams();
-    check_space();
-    arm_late_stream_timer();
-  });
+// Call when queue_limit() has risen.
+void Watchers::refill_queues() {
   for (const auto& [number, session] : sessions_) {
     if (!session->full()) session->drained();
   }
-}
-
-void Watchers::check_space() {
-  if (!hub_.delays_compaction() || !space_.used_bytes) return used_at_delay_.reset();
-  const uint64_t used = space_.used_bytes();
-  used_at_delay_ = std::min(used, used_at_delay_.value_or(used));
-  if (space_.has_room_for(2 * (used - *used_at_delay_))) return;
-  base::log::warn("the store is short of space; the compaction no longer waits for slow watchers",
-                  {{"backend-size-in-use-bytes", used}});
-  hub_.charge_late_streams(/*is_final=*/true);
 }
 
 // --- time and figures ---

@@ -2,10 +2,8 @@
 #pragma once
 
 #include <array>
-#include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -33,8 +31,8 @@ class WatchSession;
 inline constexpr size_t kWatchQueuedBytesMin = rpc::kChunkBytesMin;
 // A long revision (mvcc/watch/watch_pages.h) releases its view of the store when no page was read for this long.
 inline constexpr auto kLongRevisionRest = std::chrono::seconds(10);
-// The interval of mvcc::WatchHub::charge_late_streams(). A client that does not read delays a compaction by about 30 s.
-inline constexpr auto kLateStreamInterval = std::chrono::seconds(1);
+// How long the physical part of a compaction waits for watchers that are behind it.
+inline constexpr auto kCompactionDelayMax = std::chrono::seconds(2);
 
 class Watchers final : public mvcc::Observer {
  public:
@@ -45,18 +43,10 @@ class Watchers final : public mvcc::Observer {
   Watchers& operator=(const Watchers&) = delete;
 
   void on_commit(int64_t main, std::span<const mvcc::Event> events) override;
-  void on_compact(int64_t revision) override { hub_.on_compact(revision); }
+  void on_compact(int64_t revision) override;
   void on_restart(int64_t revision_before) { hub_.on_restart(revision_before); }
   // Ends all events and detaches the remaining sessions from the hub.
   void stop();
-
-  // The store keeps growing while a compaction waits for watchers. They may use a third of the room that it had left, so that
-  // they never cause a NOSPACE alarm or prolong one. Without this call, the room is unlimited.
-  struct Space {
-    std::function<uint64_t()> used_bytes;
-    std::function<bool(uint64_t bytes)> has_room_for;
-  };
-  void set_space(Space space) { space_ = std::move(space); }
 
   mvcc::WatchHub& hub() { return hub_; }
   void refresh_metrics();
@@ -95,8 +85,7 @@ class Watchers final : public mvcc::Observer {
   void work();
   void resume();
   void step();
-  void arm_late_stream_timer();
-  void check_space();
+  void refill_queues();
 
   Environment environment_;
   ReadPool& read_pool_;
@@ -108,8 +97,6 @@ class Watchers final : public mvcc::Observer {
   uint64_t last_session_ = 0;
   std::set<KeyWatch*> own_;
   std::unique_ptr<mvcc::Task> catch_up_;
-  Space space_;
-  std::optional<uint64_t> used_at_delay_;  // of the store, when a compaction was first seen to wait
   bool scheduled_ = false;
   bool stopped_ = false;
   // The latest results of charge(), one for each variant of a revision's events.
@@ -120,7 +107,8 @@ class Watchers final : public mvcc::Observer {
   std::unique_ptr<rpc::SharedResponse> last_shared_;
   base::TimerId share_timer_ = base::kNoTimer;  // for those two
   base::TimerId rest_timer_ = base::kNoTimer;   // for long revisions
-  base::TimerId late_timer_ = base::kNoTimer;   // for late streams
+  // By the revision of the compaction that each one releases.
+  std::map<int64_t, base::TimerId> compaction_timers_;
 };
 
 }  // namespace member

@@ -145,6 +145,11 @@ WatchHub::Previous WatchHub::previous_of(int64_t main, const Event& event) const
   return before ? Previous{before->version.revision(), nullptr} : Previous{};
 }
 
+void WatchHub::on_restart(int64_t revision_before) {
+  release_compaction(store_.compact_revision());  // The snapshot may have an unfinished one.
+  restart_watchers(revision_before, /*is_owed=*/false);
+}
+
 // What was committed after `revision_before` was sent to no watcher.
 void WatchHub::restart_watchers(int64_t revision_before, bool is_owed) {
   if (catch_up_ != nullptr) catch_up_->lose_tail();
@@ -264,7 +269,6 @@ void WatchHub::fall_behind(Watcher& watcher, Watcher::State state, int64_t next_
   watcher.flags &= static_cast<uint8_t>(~Watcher::kFuture);
   watcher.next_revision = next_revision;
   set_owed(watcher, is_owed);
-  if (is_owed) late_streams_.try_emplace(watcher.stream);
   ++watcher.stream->unsynced;
   ++statistics_.slow_watchers;
 }
@@ -293,35 +297,28 @@ void WatchHub::set_owed(Watcher& watcher, bool is_owed) {
   count = is_owed ? count + 1 : count - 1;
   if (count > (is_owed ? 1u : 0u)) return;  // The revisions in owed_ stay the same.
   if (!is_owed) owed_.erase(watcher.next_revision);
-  hold_.reset();
-  if (!owed_.empty()) hold_.emplace(store_, owed_.begin()->first - 1);
+  update_hold();
+}
+
+void WatchHub::update_hold() {
+  const auto first = owed_.upper_bound(released_);
+  hold_ = first == owed_.end() ? nullptr : std::make_unique<Store::Hold>(store_, first->first - 1);
 }
 
 void WatchHub::on_compact(int64_t) {
   for (const std::weak_ptr<LongRevision>& one : long_revisions_) {
     if (const std::shared_ptr<LongRevision> alive = one.lock()) alive->keep_rows();
   }
-  if (delays_compaction()) wake();
 }
 
-void WatchHub::charge_late_streams(bool is_final) {
-  const auto is_awaited = [this](const Watcher* one) {
-    return one->is_owed && one->next_revision <= store_.compact_revision();
-  };
-  for (auto at = late_streams_.begin(); at != late_streams_.end();) {
-    const auto entry = at++;
-    WatchStream& stream = *entry->first;
-    LateStream& late = entry->second;
-    if (stream.unsynced == 0 || std::ranges::none_of(stream.watchers, is_awaited)) {
-      late = {};
-    } else {
-      late.stalled_charges = stream.sink->has_stalled() ? late.stalled_charges + 1 : 0;
-      if (!is_final && ++late.charges < limits_.charges_max && late.stalled_charges < limits_.stalled_charges_max) continue;
-      for (Watcher* watcher : stream.watchers) set_owed(*watcher, false);
-      late = {};
-    }
-    if (stream.unsynced == 0) late_streams_.erase(entry);
-  }
+bool WatchHub::delays_compaction() const {
+  const auto first = owed_.upper_bound(released_);
+  return first != owed_.end() && first->first <= store_.compact_revision();
+}
+
+void WatchHub::release_compaction(int64_t revision) {
+  released_ = std::max(released_, revision);
+  update_hold();
 }
 
 void WatchHub::drained(WatchStream* stream) {
@@ -352,7 +349,6 @@ WatchStream* WatchHub::open(WatchSink& sink) {
 void WatchHub::close(WatchStream* stream) {
   VERIFY(stream->sink != nullptr);
   stream->sink = nullptr;
-  late_streams_.erase(stream);
   stream->closing.assign(stream->watchers.begin(), stream->watchers.end());
   stream->watchers.clear();
   closing_.push_back(stream);

@@ -12,12 +12,11 @@
 //
 // That a watcher falls behind is the member's choice: its stream is full, a previous pair needs the disk, a revision has too
 // many events or watchers. etcd would have queued those events, so they are owed: the physical part of a compaction waits until
-// the watcher has them. So it does for a watcher that began in the past. Only a client that has stalled, or that delays a
-// compaction for minutes or until the store runs short of space, loses that claim (charge_late_streams()).
+// the watcher has them. So it does for a watcher that began in the past. The owner ends that wait after a short time
+// (release_compaction()).
 #pragma once
 
-#include <absl/container/flat_hash_map.h>
-
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -60,8 +59,6 @@ class WatchSink {
   virtual ~WatchSink() = default;
   // No more now. Who says so tells the hub by drained() when that has changed.
   virtual bool full() const = 0;
-  // Whether responses have waited for the client since the previous call, and it has read none of their bytes.
-  virtual bool has_stalled() { return full(); }
   // Asked before events(). False: the watcher falls behind, and waits for drained() as if the sink were full.
   virtual bool accepts(const WatchBody& /*body*/) { return true; }
   virtual void events(const WatchEvents& events) = 0;
@@ -92,9 +89,6 @@ struct WatchLimits {
   size_t live_prev_loads_max = 64;   // previous pairs read from the engine
   size_t live_matches_max = 65'536;  // events times ranges that hold them
   size_t live_sends_max = 16'384;    // watchers
-  // --- calls of charge_late_streams() during one compaction, after which the watchers of a stream are owed nothing
-  size_t charges_max = 300;         // in all
-  size_t stalled_charges_max = 30;  // in a row that find its client stalled
   // --- of one catch-up
   size_t watchers_max = 8192;
   int64_t near_revisions = 16384;        // watchers so near to each other are caught up together
@@ -124,7 +118,7 @@ class WatchHub final : public Observer {
   WatchHub(const WatchHub&) = delete;
   WatchHub& operator=(const WatchHub&) = delete;
 
-  // `wake` is called when has_work() or delays_compaction() turns true; it may only make a note of it.
+  // `wake` is called when has_work() turns true; it may only make a note of it.
   void set_wake(std::function<void()> wake) { wake_ = std::move(wake); }
 
   // --- from the store ---
@@ -132,7 +126,7 @@ class WatchHub final : public Observer {
   void on_compact(int64_t revision) override;
 
   // A snapshot has replaced the store. Watchers catch up with what it has after `revision_before`.
-  void on_restart(int64_t revision_before) { restart_watchers(revision_before, /*is_owed=*/false); }
+  void on_restart(int64_t revision_before);
 
   // --- from the clients ---
   // `sink` lives until close().
@@ -156,9 +150,9 @@ class WatchHub final : public Observer {
   void drained(WatchStream* stream);
 
   // Whether the latest compaction waits for events that are owed.
-  bool delays_compaction() const { return !owed_.empty() && owed_.begin()->first <= store_.compact_revision(); }
-  // Call once a second while it does, and once afterwards. With `is_final`, the compaction waits no longer.
-  void charge_late_streams(bool is_final = false);
+  bool delays_compaction() const;
+  // Compactions up to `revision` wait no longer. Watchers that are behind it are cancelled once their streams have room.
+  void release_compaction(int64_t revision);
 
   // A while has passed, as some ten seconds: long revisions of which nobody took a page in it give back what they hold. False:
   // there are none.
@@ -200,9 +194,12 @@ class WatchHub final : public Observer {
   void make_compacted(Watcher& watcher);
   void fall_behind(Watcher& watcher, Watcher::State state, int64_t next_revision);
   void set_owed(Watcher& watcher, bool is_owed);
+  void update_hold();
   void restart_watchers(int64_t revision_before, bool is_owed);
   // A watcher that is behind this revision has lost events.
-  int64_t oldest_revision(bool is_owed) const { return is_owed ? store_.trimmed_revision() : store_.compact_revision(); }
+  int64_t oldest_revision(bool is_owed) const {
+    return is_owed ? std::max(store_.trimmed_revision(), released_) : store_.compact_revision();
+  }
   // What a watcher gets as prev_kv of an event of revision `main`: the version before that revision, also if the transaction
   // wrote the key twice. `pair` may be null although there is a version.
   struct Previous {
@@ -229,12 +226,10 @@ class WatchHub final : public Observer {
   std::vector<std::weak_ptr<LongRevision>> long_revisions_;  // that were handed out
   const std::shared_ptr<PageBudget> page_budget_;
 
-  struct LateStream {
-    size_t charges = 0, stalled_charges = 0;
-  };
-  absl::flat_hash_map<WatchStream*, LateStream> late_streams_;  // those that have had a watcher with owed events
-  std::map<int64_t, size_t> owed_;   // the number of owed watchers, by next_revision
-  std::optional<Store::Hold> hold_;  // of the revision before the first in owed_, for the previous pairs
+  std::map<int64_t, size_t> owed_;  // the number of owed watchers, by next_revision
+  int64_t released_ = -1;           // the highest revision given to release_compaction()
+  // For the first revision in owed_ after released_. It holds the one before, for the previous pairs.
+  std::unique_ptr<Store::Hold> hold_;
 
   struct Touched {
     WatchedRange* range = nullptr;

@@ -35,10 +35,9 @@ def put_body(size, key=b"k"):
 class BudgetCase(unittest.TestCase):
     NET_THREADS = 0
 
-    def start(self, budget=BUDGET, quota=0):
+    def start(self, budget=BUDGET):
         flags = f"--memory-budget-bytes={budget}", f"--net-threads={self.NET_THREADS}", "--election-timeout=10000"
-        self.member = self.enterContext(harness.Member(f"--quota-backend-bytes={quota}",
-                                                       *flags if harness.differs("Overload") else ()))
+        self.member = self.enterContext(harness.Member(*flags if harness.differs("Overload") else ()))
         self.url = self.member.client_url
         self.client = self.connect()
 
@@ -249,48 +248,21 @@ class Watches(BudgetCase):
         self.check_pause(BUDGET, 50, physical=True, is_current=False)
 
     @harness.only_ours("Watch catch-up")
-    def test_a_compaction_waits_for_events_that_do_not_fit_into_memory(self):
-        self.check_pause(BUDGET, 200, physical=False)
-
-    def delay_compaction(self, quota=0):
-        """Returns a paused watch and the revisions of 10 MB of events, for which a compaction waits."""
-        self.start(16 * MB, quota)
-        watch = self.watch(create(b"k"), window=65535)
-        revisions = [self.put(b"k", b"v" * 100_000) for _ in range(100)]
-        self.compact(revisions[-1])
-        return watch, revisions
-
-    @harness.only_ours("Watch catch-up")
-    def test_maintenance_neither_waits_for_a_paused_watcher_nor_cancels_it(self):
-        watch, revisions = self.delay_compaction()
-        before = self.member.hash()
+    def test_maintenance_goes_on_without_a_watcher_whose_events_do_not_fit_into_memory(self):
+        self.start(16 * MB)
+        watch, generator = self.watch(create(b"k", prev=True), window=65535), random.Random(1)
+        revisions = [self.put(b"k", generator.randbytes(100_000)) for _ in range(100)]
+        self.compact(revisions[-2])
         self.member.ctl("defrag", "--command-timeout=20s")
-        for stream in 0, watch.stream:
-            open_window(watch.connection, stream)
-        self.assertEqual(self.read_events(watch, len(revisions)), revisions)
-        harness.wait_until("the compaction", lambda: "finished scheduled compaction" in self.member.log.text())
-        self.assertEqual(self.member.hash(), before)
-
-    @harness.only_ours("Watch catch-up")
-    def test_a_paused_watcher_does_not_fill_the_store(self):
-        watch, revisions = self.delay_compaction(quota=40 * MB)
-        for _ in range(20):
-            self.compact([self.put(b"k", b"v" * 100_000) for _ in range(20)][-1])
-        self.assertEqual(self.member.ctl("alarm", "list").stdout, "")
+        self.assertLess(int(self.member.status()["dbSize"]), 5 * MB)
+        self.member.ctl("compaction", "--physical", str(revisions[-1]), "--command-timeout=20s")
         for stream in 0, watch.stream:
             open_window(watch.connection, stream)
         received = []
         while not (response := watch.next(60)).canceled:
-            received += [pair[3] for _, pair, _ in response.events]
-        self.assertEqual(received, revisions[:max(len(received), 1)])
-
-    @harness.only_ours("Watch catch-up")
-    def test_a_paused_watcher_does_not_prolong_an_alarm(self):
-        self.delay_compaction()
-        alarm = {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": self.member.status()["header"]["member_id"]}
-        self.assertEqual(self.member.get("/v3/maintenance/alarm", "POST", json.dumps(alarm))[0], 200)
-        harness.wait_until("the end of the alarm", lambda: self.member.ctl("alarm", "list").stdout == "")
-        self.assertIn("the compaction no longer waits for slow watchers", self.member.log.text())
+            received += [(prev and prev[3], pair[3]) for _, pair, prev in response.events]
+        self.assertEqual(response.compact_revision, revisions[-1])
+        self.assertEqual(received, list(zip([None, *revisions], revisions, strict=False))[:max(len(received), 1)])
 
     @harness.only_ours("Watch catch-up")
     def test_revisions_are_not_joined_into_a_response_that_a_client_refuses(self):

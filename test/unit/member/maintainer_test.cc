@@ -236,33 +236,6 @@ TEST_CASE("maintainer: a compaction slows down beside writes, unless a request w
   CHECK(paced < kRows / 1000 * 10ms);  // etcd's pauses alone
 }
 
-TEST_CASE("maintainer: hashes pass a compaction that is held back, and equal the hash after it") {
-  for (const bool keeps_key : {true, false}) {
-    CAPTURE(keeps_key);
-    MaintainedStore world;
-    world.write_history();
-    {
-      mvcc::Store::WriteTxn write(*world.db.store);
-      keeps_key ? write.put("key", "7", base::LeaseId()) : void(write.delete_range("key", ""));
-      write.commit();
-    }
-    {
-      const mvcc::Store::Hold hold(*world.db.store, 3);
-      for (const int64_t revision : {5, 6}) {
-        REQUIRE(world.db.store->compact(revision).ok());
-        world.maintainer->on_compaction();
-      }
-      world.request_hash();
-      world.request_hash();
-      REQUIRE(world.time.run_until([&world] { return world.hashes.size() == 2; }));
-      CHECK(world.db.store->finished_compact_revision() == -1);
-    }
-    REQUIRE(world.time.run_until([&world] { return world.db.store->finished_compact_revision() == 6; }));
-    CHECK(world.db.rows().size() == 2);
-    for (const auto& hash : world.hashes) CHECK(hash->hash == world.db.hash(0)->hash);
-  }
-}
-
 TEST_CASE("maintainer: a compaction erases nothing while a read holds an older revision") {
   MaintainedStore world;
   world.write_history();

@@ -41,7 +41,6 @@ class Sink final : public mvcc::WatchSink {
     has_declined = lacks_memory;
     return !has_declined;
   }
-  bool has_stalled() override { return queue.size() >= room_ && !is_trickling; }
   void events(const mvcc::WatchEvents& in) override {
     CHECK_FALSE(full());
     etcdserverpb::WatchResponse parsed;
@@ -71,7 +70,6 @@ class Sink final : public mvcc::WatchSink {
 
   std::deque<Response> queue;
   bool lacks_memory = false, has_declined = false;
-  bool is_trickling = false;  // the client reads, but the sink stays full
 
  private:
   const size_t room_;

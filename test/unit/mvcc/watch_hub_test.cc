@@ -234,7 +234,7 @@ TEST_CASE("watch: a compaction waits for a watcher that fell behind, and not for
   world.hub.close(late_stream);
 }
 
-TEST_CASE("watch: a compaction waits for a full stream, but not once its client has stalled") {
+TEST_CASE("watch: a compaction waits for a full stream until it is released") {
   const mvcc::WatchLimits limits;
   WatchFixture world(limits, {0, 0});
   Sink sink(1);
@@ -244,23 +244,20 @@ TEST_CASE("watch: a compaction waits for a full stream, but not once its client 
   world.db.put("a", "2");
   world.run();
   world.db.put("b", "1");
-  for (size_t i = 0; i < limits.charges_max; ++i) world.hub.charge_late_streams();  // No compaction waits yet.
+  REQUIRE(world.db.store->compact(3).ok());
   REQUIRE(world.db.store->compact(world.db.put("b", "2")).ok());
-  const auto charge_until_released = [&world] {
-    size_t charges = 0;
-    for (; !try_compaction(world) && charges < 1000; ++charges) world.hub.charge_late_streams();
-    return charges;
-  };
+  world.hub.release_compaction(3);
+  CHECK(world.hub.delays_compaction());
+  CHECK_FALSE(try_compaction(world));
   Texts rest{"0@0 compacted 5"};
-  SUBCASE("the client reads in time") {
-    world.hub.charge_late_streams();
-    CHECK_FALSE(try_compaction(world));
-    rest = {"0@5 PUT b=1/4 PUT b=2/5(1)"};
+  SUBCASE("the client reads in time") { rest = {"0@5 PUT b=1/4 PUT b=2/5(1)"}; }
+  SUBCASE("it does not") {
+    world.hub.release_compaction(5);
+    CHECK(try_compaction(world));
   }
-  SUBCASE("it reads nothing") { CHECK(charge_until_released() == limits.stalled_charges_max); }
-  SUBCASE("it reads too slowly") {
-    sink.is_trickling = true;
-    CHECK(charge_until_released() == limits.charges_max);
+  SUBCASE("the compaction came with a snapshot") {
+    world.hub.on_restart(5);
+    CHECK(try_compaction(world));
   }
   CHECK(sink.take() == Texts{"0@3 PUT a=2/3(1)"});
   world.hub.drained(stream);
@@ -281,7 +278,6 @@ TEST_CASE("watch: a compaction does not cancel a watcher whose events wait for t
   SUBCASE("behind another watcher of the stream") { sink.has_declined = true; }
   world.db.put("k", "1");
   REQUIRE(world.db.store->compact(world.db.put("k", "2")).ok());
-  for (size_t i = 0; i < 2 * mvcc::WatchLimits().stalled_charges_max; ++i) world.hub.charge_late_streams();
   CHECK_FALSE(try_compaction(world));
   sink.lacks_memory = sink.has_declined = false;
   world.hub.drained(stream);
@@ -294,14 +290,14 @@ TEST_CASE("watch: a compaction does not cancel a watcher whose events wait for t
 TEST_CASE("watch: a compaction does not wait forever for a watcher that the member cannot catch up") {
   mvcc::WatchLimits limits;
   limits.live_sends_max = 0;
-  limits.charges_max = limits.chunks_max = limits.chunk_rows = 1;
+  limits.chunks_max = limits.chunk_rows = 1;
   WatchFixture world(limits);
   Sink sink;
   mvcc::WatchStream* stream = world.hub.open(sink);
   world.watch(stream, watch_of("k"));
   for (int i = 2; i <= 9; ++i) world.db.put("k", std::to_string(i));
   REQUIRE(world.db.store->compact(9).ok());
-  world.hub.charge_late_streams();
+  world.hub.release_compaction(9);
   world.run();
   CHECK(sink.take() == Texts{"0@0 compacted 9"});
   CHECK(try_compaction(world));
