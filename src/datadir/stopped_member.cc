@@ -5,6 +5,8 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/verify.h"
+#include "datadir/directory_state.h"
 #include "datadir/found_store.h"
 #include "datadir/locked_file.h"
 #include "datadir/received_database.h"
@@ -19,6 +21,7 @@
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/keyspace.h"
+#include "storage/salvage/overlay_engine.h"
 #include "storage/slices.h"
 #include "storage/wal/wal.h"
 #include "wire/etcd_errors.h"
@@ -72,39 +75,73 @@ class OtherVersion final : public Rows {
 
 std::unique_ptr<Rows> unchanged(std::unique_ptr<storage::bolt::Reader> rows) { return rows; }
 
+Status unfinished_installation() {
+  return Status(Code::kFailedPrecondition,
+                "the member was killed while it installed a snapshot: its store mixes old and new rows until it has been "
+                "started again");
+}
+
+Result<mvcc::KeyHash> hash_of_rows(storage::Engine& rows, int64_t revision) {
+  storage::Backend backend(rows);
+  mvcc::Store store(backend);
+  if (Status recovered = store.recover(); !recovered.ok()) return recovered;
+  mvcc::HashTask task(store, revision);
+  do {
+    if (task.wants_read()) task.read();
+  } while (!task.step());
+  if (task.status().ok()) return task.result();
+  // etcdutl prints the store's error without the "etcdserver: " prefix of the API.
+  return Status(task.status().code(), std::string(wire::without_server_prefix(task.status().text())));
+}
+
 }  // namespace
 
 Result<std::unique_ptr<StoppedMember>> StoppedMember::open(io::Disk& disk, const std::string& data_dir,
                                                            const std::function<bool()>& wait) {
   std::unique_ptr<StoppedMember> member(new StoppedMember(disk, data_dir));
+  if (Status opened = member->open_store(io::OpenMode::kReadWrite, wait); !opened.ok()) return opened;
+  return member;
+}
+
+Result<std::unique_ptr<StoppedMember>> StoppedMember::open_read_only(io::Disk& disk, const std::string& data_dir,
+                                                                     const std::function<bool()>& wait) {
+  std::unique_ptr<StoppedMember> member(new StoppedMember(disk, data_dir));
+  Result<std::unique_ptr<io::File>> lock = open_locked(disk, data_dir + "/member/store/LOCK", io::OpenMode::kRead, wait);
+  if (!lock.ok() && lock.status().code() != Code::kNotFound) return lock.status();
+  if (lock.ok()) member->store_lock_ = std::move(*lock);
+  member->overlay_disk_ = std::make_unique<io::OverlayDisk>(disk);
+  if (Status opened = member->open_store(io::OpenMode::kRead, wait); !opened.ok()) return opened;
+  return member;
+}
+
+Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>& wait) {
   for (;;) {
-    Status opened = member->try_open();
-    if (opened.ok()) return member;
+    Status opened = try_open(mode);
     if (opened.code() != Code::kFailedPrecondition) return opened;
     if (!wait()) return lock_timed_out();
   }
 }
 
-Status StoppedMember::try_open() {
+Status StoppedMember::try_open(io::OpenMode mode) {
+  io::Disk& store_disk = overlay_disk_ != nullptr ? *overlay_disk_ : disk_;
   const std::string store = data_dir_ + "/member/store";
-  Result<bool> ours = is_leveldb_store_newer(disk_, data_dir_ + "/member", nullptr);
+  Result<bool> ours = is_leveldb_store_newer(store_disk, data_dir_ + "/member", nullptr);
   if (!ours.ok()) return ours.status();
   if (*ours) {
-    Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk_, store);
+    Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(store_disk, store);
     if (!engine.ok()) return engine.status();
     engine_ = std::move(*engine);
     return {};
   }
   if (Result<io::FileInfo> info = disk_.stat(database_path()); !info.ok()) return info.status();
-  Result<std::unique_ptr<io::File>> database = open_locked(disk_, database_path(), io::OpenMode::kReadWrite, nullptr);
+  Result<std::unique_ptr<io::File>> database = open_locked(disk_, database_path(), mode, nullptr);
   if (!database.ok()) return database.status();
   const std::string wal = data_dir_ + "/member/wal";
   Result<std::vector<std::string>> names = disk_.list(wal);
   if (!names.ok() && names.status().code() != Code::kNotFound) return names.status();  // it may be in --wal-dir
   if (names.ok()) std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal"); });
   if (names.ok() && !names->empty()) {
-    Result<std::unique_ptr<io::File>> newest =
-        open_locked(disk_, io::join(wal, names->back()), io::OpenMode::kReadWrite, nullptr);
+    Result<std::unique_ptr<io::File>> newest = open_locked(disk_, io::join(wal, names->back()), mode, nullptr);
     if (!newest.ok()) return newest.status();
     log_lock_ = std::move(*newest);
   }
@@ -112,30 +149,42 @@ Status StoppedMember::try_open() {
   return {};
 }
 
+Result<std::shared_ptr<storage::Engine>> StoppedMember::rows() const {
+  if (overlay_ != nullptr) return overlay_;
+  if (engine_ != nullptr) return std::shared_ptr<storage::Engine>(engine_);
+  Result<std::unique_ptr<storage::bolt::DatabaseEngine>> database = storage::bolt::DatabaseEngine::open(disk_, database_path());
+  if (!database.ok()) return database.status();
+  return std::shared_ptr<storage::Engine>(std::move(*database));
+}
+
+Result<std::unique_ptr<storage::Engine>> StoppedMember::add_overlay() {
+  VERIFY(overlay_disk_ != nullptr && overlay_ == nullptr);
+  Result<std::shared_ptr<storage::Engine>> below = rows();
+  if (!below.ok()) return below.status();
+  below_overlay_ = std::move(*below);
+  const auto changes = std::make_shared<storage::MemoryEngine>();
+  overlay_ = std::make_shared<storage::OverlayEngine>(*below_overlay_, changes);
+  return std::unique_ptr<storage::Engine>(std::make_unique<storage::OverlayEngine>(*below_overlay_, changes));
+}
+
+Result<mvcc::KeyHash> StoppedMember::hash(int64_t revision) const {
+  const Result<std::shared_ptr<storage::Engine>> all = rows();
+  return all.ok() ? hash_of_rows(**all, revision) : all.status();
+}
+
 Result<std::optional<std::string>> StoppedMember::meta(std::string_view key) const {
-  const std::string row = storage::row_key(Bucket::kMeta, key);
+  const Result<std::shared_ptr<storage::Engine>> all = rows();
+  if (!all.ok()) return all.status();
   std::string value;
-  Result<bool> found = false;
-  if (engine_ != nullptr) {
-    found = engine_->get(row, &value);
-  } else {
-    Result<std::unique_ptr<storage::bolt::DatabaseEngine>> database =
-        storage::bolt::DatabaseEngine::open(disk_, database_path());
-    if (!database.ok()) return database.status();
-    found = (*database)->get(row, &value);
-  }
+  const Result<bool> found = (*all)->get(storage::row_key(Bucket::kMeta, key), &value);
   if (!found.ok()) return found.status();
   return *found ? std::optional<std::string>(std::move(value)) : std::nullopt;
 }
 
 Result<int64_t> StoppedMember::revision() const {
-  std::unique_ptr<storage::bolt::DatabaseEngine> database;
-  if (engine_ == nullptr) {
-    Result<std::unique_ptr<storage::bolt::DatabaseEngine>> opened = storage::bolt::DatabaseEngine::open(disk_, database_path());
-    if (!opened.ok()) return opened.status();
-    database = std::move(*opened);
-  }
-  const std::unique_ptr<storage::EngineIterator> row = engine_ != nullptr ? engine_->iterate_outlines() : database->iterate();
+  const Result<std::shared_ptr<storage::Engine>> all = rows();
+  if (!all.ok()) return all.status();
+  const std::unique_ptr<storage::EngineIterator> row = (*all)->iterate_outlines();
   row->seek_to_last_before(storage::bucket_end(Bucket::kKey));
   if (Status read = row->status(); !read.ok()) return read;
   const Result<std::optional<std::string>> compacted = meta("scheduledCompactRev");
@@ -206,7 +255,7 @@ Status StoppedMember::rewrite_store(const Progress& progress) {
 
 Status StoppedMember::save_snapshot(const std::string& path, const Progress& progress) {
   const DatabaseFile file{path, path + ".part", true};
-  return engine_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
+  return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
 }
 
 Status StoppedMember::leave_database(const Progress& progress, const std::string& wal_dir) {
@@ -229,30 +278,38 @@ Status StoppedMember::leave_database(const Progress& progress, const std::string
 Status StoppedMember::save(const DatabaseFile& file, const Progress& progress) {
   const Result<std::optional<std::string>> installing = meta(kInstallingRow);
   if (!installing.ok()) return installing.status();
-  if (installing->has_value()) {
-    return Status(Code::kFailedPrecondition,
-                  "the member was killed while it installed a snapshot: its store mixes old and new rows until it has been "
-                  "started again");
-  }
-  const storage::View view({}, *engine_, engine_->snapshot());
+  if (installing->has_value()) return unfinished_installation();
+  const Result<std::shared_ptr<storage::Engine>> all = rows();
+  if (!all.ok()) return all.status();
+  const storage::View view({}, **all, (*all)->snapshot());
   storage::bolt::Writer writer(view);
   return write_database(disk_, writer, file, store_bytes(), progress);
 }
 
-Result<uint64_t> StoppedMember::entries_not_applied() {
-  const Result<std::optional<std::string>> row = meta("consistent_index");
-  if (!row.ok()) return row.status();
-  const uint64_t applied = row->has_value() && (*row)->size() == sizeof(uint64_t) ? base::load_be64((*row)->data()) : 0;
-  const std::string wal = data_dir_ + "/member/wal";
-  const Result<std::vector<storage::WalSnapshot>> snapshots = storage::Wal::valid_snapshots(disk_, wal);
-  if (!snapshots.ok()) return snapshots.status();
-  const storage::WalSnapshot first = snapshots->empty() ? storage::WalSnapshot() : snapshots->back();
+Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied(const std::string& wal_dir) const {
+  cluster::Config config = cluster::Config::defaults();
+  config.data_dir = data_dir_;
+  config.wal_dir = wal_dir;
+  Result<StoreHead> head = is_database() ? head_of_database(disk_, database_path()) : read_store_head(*engine_);
+  if (!head.ok()) return head.status();
+  if (head->is_installing) return unfinished_installation();
+  const Result<bool> has_log = storage::Wal::exists(disk_, config.effective_wal_dir());
+  if (!has_log.ok()) return has_log.status();
+  if (!*has_log) return Status(Code::kNotFound, "there is no log in " + config.effective_wal_dir());
+  FoundStore store;
+  store.kind = is_database() ? FoundStore::Kind::kDatabase : FoundStore::Kind::kOurs;
+  store.path = is_database() ? database_path() : data_dir_ + "/member/store";
+  store.head = std::move(*head);
+  std::vector<storage::WalEntry> entries;
   io::OverlayDisk overlay(disk_);
-  const auto log = storage::Wal::open(overlay, wal, first.index, first.term);
-  if (!log.ok()) return log.status();
-  const std::vector<storage::WalEntry>& entries = log->second.entries;
-  const uint64_t last = entries.empty() ? first.index.value() : entries.back().index.value();
-  return last - std::min(last, applied);
+  const Status read = visit_log(config, overlay, [&](const storage::WalContents& log) {
+    if (Status fits = check_log_of_store(overlay, config, store, log.start, log); !fits.ok()) return fits;
+    if (store.head.index < log.start.index) return unfinished_installation();
+    entries.assign(log.entries.begin() + static_cast<ptrdiff_t>(store.head.index - log.start.index), log.entries.end());
+    return Status();
+  });
+  if (read.ok()) return entries;
+  return read.code() == Code::kNotFound ? Status(Code::kDataLoss, std::string(read.text())) : read;
 }
 
 // A Go server that waits for the lock has the old file open. It would continue with an unlinked file and lose its writes.
@@ -279,35 +336,10 @@ Result<mvcc::KeyHash> hash_of_file(io::Disk& disk, const std::string& path, int6
                                    const std::function<bool()>& wait) {
   const Result<io::FileInfo> info = disk.stat(path);
   if (!info.ok()) return info.status();
-  std::unique_ptr<StoppedMember> member;
-  std::string database = path;
-  std::unique_ptr<io::File> lock;
-  if (!info->is_dir) {
-    Result<std::unique_ptr<io::File>> locked = open_locked(disk, path, io::OpenMode::kRead, wait);
-    if (!locked.ok()) return locked.status();
-    lock = std::move(*locked);
-  } else {
-    Result<std::unique_ptr<StoppedMember>> opened = StoppedMember::open(disk, path, wait);
-    if (!opened.ok()) return opened.status();
-    member = std::move(*opened);
-    database = path + "/member/snap/db";
-  }
-  std::unique_ptr<storage::bolt::DatabaseEngine> file;
-  if (member == nullptr || member->is_database()) {
-    Result<std::unique_ptr<storage::bolt::DatabaseEngine>> opened = storage::bolt::DatabaseEngine::open(disk, database);
-    if (!opened.ok()) return opened.status();
-    file = std::move(*opened);
-  }
-  storage::Backend backend(file != nullptr ? static_cast<storage::Engine&>(*file) : member->engine());
-  mvcc::Store store(backend);
-  if (Status recovered = store.recover(); !recovered.ok()) return recovered;
-  mvcc::HashTask task(store, revision);
-  do {
-    if (task.wants_read()) task.read();
-  } while (!task.step());
-  if (task.status().ok()) return task.result();
-  // etcdutl prints the store's error without the "etcdserver: " prefix of the API.
-  return Status(task.status().code(), std::string(wire::without_server_prefix(task.status().text())));
+  const Result<std::unique_ptr<io::File>> lock = open_locked(disk, path, io::OpenMode::kRead, wait);
+  if (!lock.ok()) return lock.status();
+  const Result<std::unique_ptr<storage::bolt::DatabaseEngine>> file = storage::bolt::DatabaseEngine::open(disk, path);
+  return file.ok() ? hash_of_rows(**file, revision) : file.status();
 }
 
 }  // namespace datadir

@@ -1,11 +1,14 @@
 // The store of a stopped member, for tools: ours (member/store), or the database of a Go etcd (member/snap/db), which is
 // changed by writing a new file and renaming it. No server can open the store meanwhile. Blocking; constant memory.
+//
+// After a crash the store lacks the last writes. Tools that read a member use backup/restore/read_member.h, which adds them.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "datadir/database_file.h"
 #include "datadir/progress.h"
@@ -13,6 +16,7 @@
 #include "mvcc/hash_cache.h"
 #include "storage/bolt/reader.h"
 #include "storage/leveldb/leveldb_engine.h"
+#include "storage/raft_state.h"
 
 namespace datadir {
 
@@ -22,6 +26,9 @@ class StoppedMember {
   // this. Errors: `stat D/member/snap/db: no such file or directory` if D holds neither kind of store; `timeout`; kDataLoss.
   static base::Result<std::unique_ptr<StoppedMember>> open(io::Disk& disk, const std::string& data_dir,
                                                            const std::function<bool()>& wait);
+  // The same with shared locks, and without changing any file. Only the functions that read may be called.
+  static base::Result<std::unique_ptr<StoppedMember>> open_read_only(io::Disk& disk, const std::string& data_dir,
+                                                                     const std::function<bool()>& wait);
 
   // Whether it is the database of an etcd written in Go.
   bool is_database() const { return engine_ == nullptr; }
@@ -31,6 +38,8 @@ class StoppedMember {
   base::Result<std::optional<std::string>> meta(std::string_view key) const;
   // The revision of the last applied write, or that of a later compaction. Reads all keys of a database.
   base::Result<int64_t> revision() const;
+  // HashKV; `revision` 0: the newest. Memory: the index of the keys. Errors: etcd's for a future or compacted revision.
+  base::Result<mvcc::KeyHash> hash(int64_t revision) const;
   // Empty: removes the row.
   base::Status set_storage_version(const std::string& version, const Progress& progress = nullptr);
   // Rewrites everything, so that what was erased takes no space.
@@ -41,12 +50,19 @@ class StoppedMember {
   // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
   // `wal_dir`: empty for member/wal. Writes nothing if the store already is such a database. Errors as above.
   base::Status leave_database(const Progress& progress = nullptr, const std::string& wal_dir = "");
-  // The number of entries in member/wal that the store has not applied: 0 after a clean stop.
-  base::Result<uint64_t> entries_not_applied();
+  // The entries that the store has not applied, committed or not. `wal_dir`: as above. kNotFound: there is no log.
+  // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
+  base::Result<std::vector<storage::WalEntry>> entries_not_applied(const std::string& wal_dir = "") const;
+  // An engine over the store whose writes stay in memory. From now on the functions that read see them. It must not outlive
+  // this object. REQUIRES: open_read_only(); call it once.
+  base::Result<std::unique_ptr<storage::Engine>> add_overlay();
 
  private:
   StoppedMember(io::Disk& disk, std::string data_dir) : disk_(disk), data_dir_(std::move(data_dir)) {}
-  base::Status try_open();
+  base::Status open_store(io::OpenMode mode, const std::function<bool()>& wait);
+  base::Status try_open(io::OpenMode mode);
+  // The rows to read: those of the overlay, our store or the database.
+  base::Result<std::shared_ptr<storage::Engine>> rows() const;
   uint64_t store_bytes() const;
   std::string database_path() const { return data_dir_ + "/member/snap/db"; }
   std::string unfinished_database() const { return database_path() + ".tmp.rewrite"; }  // servers remove db.tmp*
@@ -60,13 +76,16 @@ class StoppedMember {
 
   io::Disk& disk_;
   const std::string data_dir_;
-  std::unique_ptr<storage::LevelDbEngine> engine_;
+  // If read-only: LevelDB writes when it opens, so it runs on a disk that keeps changes in memory, and we hold its real lock.
+  std::unique_ptr<io::File> store_lock_;
+  std::unique_ptr<io::Disk> overlay_disk_;
+  std::shared_ptr<storage::LevelDbEngine> engine_;
+  std::shared_ptr<storage::Engine> below_overlay_, overlay_;
   // What Go etcd locks: its database, and its newest WAL segment unless that is in a separate directory.
   std::unique_ptr<io::File> database_lock_, log_lock_;
 };
 
-// HashKV of a file (a snapshot or a database) or of a stopped member's data directory; `revision` 0: the newest. Memory: the
-// index of its keys. Errors: `stat PATH: no such file or directory`; etcd's for a future or compacted revision; kDataLoss.
+// StoppedMember::hash() of a snapshot or a database. Other errors: `stat PATH: no such file or directory`; kDataLoss.
 base::Result<mvcc::KeyHash> hash_of_file(io::Disk& disk, const std::string& path, int64_t revision,
                                          const std::function<bool()>& wait);
 

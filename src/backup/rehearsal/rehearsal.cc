@@ -311,14 +311,14 @@ class Rehearser {
   Status compare() {
     const auto no_wait = [] { return false; };
     progress_("comparing", 0, 3);
-    const Result<mvcc::KeyHash> replayed = datadir::hash_of_file(disk_, inputs_.scratch, 0, no_wait);
+    const Result<std::unique_ptr<datadir::StoppedMember>> store = datadir::StoppedMember::open(disk_, inputs_.scratch, no_wait);
+    const Result<mvcc::KeyHash> replayed = store.ok() ? (*store)->hash(0) : store.status();
     if (!replayed.ok()) return replayed.status();
     progress_("comparing", 1, 3);
     const Result<mvcc::KeyHash> go = datadir::hash_of_file(disk_, inputs_.later_snapshot, 0, no_wait);
     if (!go.ok()) return go.status();
     progress_("comparing", 2, 3);
-    const Result<std::unique_ptr<datadir::StoppedMember>> store = datadir::StoppedMember::open(disk_, inputs_.scratch, no_wait);
-    Result<StoreComparison> comparison = store.ok() ? compare_stores((*store)->engine(), *later_.database) : store.status();
+    Result<StoreComparison> comparison = compare_stores((*store)->engine(), *later_.database);
     if (!comparison.ok()) return comparison.status();
     result_.replayed_hash = *replayed;
     result_.go_hash = *go;

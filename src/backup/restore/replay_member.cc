@@ -4,9 +4,12 @@
 #include <limits>
 #include <optional>
 
+#include "backup/restore/log_suppressor.h"
 #include "base/verify.h"
 #include "datadir/data_dir.h"
+#include "datadir/store_head.h"
 #include "io/disk_wrappers.h"
+#include "io/mem_disk.h"
 #include "io/real_disk.h"
 #include "member/applier.h"
 #include "member/metrics.h"
@@ -43,15 +46,16 @@ cluster::Config config_of(const std::string& folder) {
 }  // namespace
 
 struct ReplayMember::Runtime {
-  explicit Runtime(const std::string& folder) : config(config_of(folder)), metrics(config) {}
+  Runtime(const std::string& folder, std::unique_ptr<io::Disk> files)
+      : config(config_of(folder)), inner_disk(std::move(files)), metrics(config) {}
 
   const cluster::Config config;
   asio::io_context io_context{1};
   asio::executor_work_guard<asio::io_context::executor_type> guard = asio::make_work_guard(io_context);
   base::RealClock clock;
   net::AsioLoop loop{io_context, clock};
-  io::RealDisk real_disk;
-  io::UnsyncedDisk disk{real_disk};
+  const std::unique_ptr<io::Disk> inner_disk;
+  io::UnsyncedDisk disk{*inner_disk};
   member::Metrics metrics;
   std::unique_ptr<member::Node> node;
   raft::ConfState conf_state;
@@ -64,7 +68,7 @@ ReplayMember::~ReplayMember() = default;
 
 Result<std::unique_ptr<ReplayMember>> ReplayMember::open(const std::string& folder, storage::bolt::Rows& rows,
                                                          const Header& copy) {
-  auto runtime = std::make_unique<Runtime>(folder);
+  auto runtime = std::make_unique<Runtime>(folder, std::make_unique<io::RealDisk>());
   if (Status created = io::make_dirs(runtime->disk, folder + "/member/store"); !created.ok()) return created;
   Result<std::unique_ptr<storage::LevelDbEngine>> engine =
       storage::LevelDbEngine::open(runtime->disk, folder + "/member/store");
@@ -74,9 +78,20 @@ Result<std::unique_ptr<ReplayMember>> ReplayMember::open(const std::string& fold
   return open(std::move(runtime), std::move(*engine), copy);
 }
 
-Result<std::unique_ptr<ReplayMember>> ReplayMember::open(const std::string& folder, std::unique_ptr<storage::Engine> engine,
-                                                         const Header& copy) {
-  return open(std::make_unique<Runtime>(folder), std::move(engine), copy);
+Status ReplayMember::apply_to(std::unique_ptr<storage::Engine> engine, std::span<const storage::WalEntry> entries) {
+  const Result<datadir::StoreHead> head = datadir::read_store_head(*engine);
+  if (!head.ok()) return head.status();
+  Header copy;
+  copy.last = head->index;
+  copy.last_term = head->term;
+  const LogSuppressor suppressor;
+  const auto replay = open(std::make_unique<Runtime>("/replay", std::make_unique<io::MemDisk>()), std::move(engine), copy);
+  if (!replay.ok()) return replay.status();
+  for (const storage::WalEntry& entry : entries) {
+    (*replay)->apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
+  }
+  (*replay)->close();
+  return {};
 }
 
 Result<std::unique_ptr<ReplayMember>> ReplayMember::open(std::unique_ptr<Runtime> runtime,

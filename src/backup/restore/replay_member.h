@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -12,6 +13,7 @@
 #include "raft/types.h"
 #include "storage/bolt/rows.h"
 #include "storage/engine.h"
+#include "storage/raft_state.h"
 
 namespace backup {
 
@@ -20,9 +22,8 @@ class ReplayMember {
   // Imports the rows of the full copy with this header into `folder`.
   static base::Result<std::unique_ptr<ReplayMember>> open(const std::string& folder, storage::bolt::Rows& rows,
                                                           const Header& copy);
-  // The same for an engine that already has the rows. `folder` receives the member's other files.
-  static base::Result<std::unique_ptr<ReplayMember>> open(const std::string& folder, std::unique_ptr<storage::Engine> engine,
-                                                          const Header& copy);
+  // Applies `entries`, which follow the last one that `engine` has, and writes no file.
+  static base::Status apply_to(std::unique_ptr<storage::Engine> engine, std::span<const storage::WalEntry> entries);
   ~ReplayMember();
   ReplayMember(const ReplayMember&) = delete;
   ReplayMember& operator=(const ReplayMember&) = delete;

@@ -4,6 +4,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 
 #include "backup/restore/commit_buffer.h"
 #include "backup/restore/log_suppressor.h"
@@ -96,26 +97,15 @@ std::optional<datadir::StoreHead> find_position(const storage::SalvageEngine& re
 }
 
 // Returns the index of the last entry that was applied.
-Result<Index> apply(datadir::Salvage& salvage, const datadir::StoreHead& head, const std::vector<storage::WalEntry>& entries,
-                    const std::string& scratch) {
+Result<Index> apply(datadir::Salvage& salvage, const datadir::StoreHead& head, std::span<const storage::WalEntry> entries) {
   const std::set<std::string> keys = salvage.keys_without_value();
   const auto changes = std::make_shared<storage::MemoryEngine>();
-  Header copy;
-  copy.last = head.index;
-  copy.last_term = head.term;
-  const LogSuppressor suppressor;
-  Result<std::unique_ptr<ReplayMember>> replay_member =
-      ReplayMember::open(scratch, std::make_unique<storage::OverlayEngine>(salvage.remains(), changes), copy);
-  if (!replay_member.ok()) return replay_member.status();
-  Index last = head.index;
-  for (const storage::WalEntry& entry : entries) {
-    if (needs_value(entry, keys)) break;
-    (*replay_member)->apply({static_cast<raft::EntryType>(entry.type), entry.term, entry.index, entry.data});
-    last = entry.index;
-  }
-  (*replay_member)->close();
+  const auto end = std::ranges::find_if(entries, [&keys](const storage::WalEntry& entry) { return needs_value(entry, keys); });
+  const std::span<const storage::WalEntry> usable(entries.begin(), end);
+  Status applied = ReplayMember::apply_to(std::make_unique<storage::OverlayEngine>(salvage.remains(), changes), usable);
+  if (!applied.ok()) return applied;
   salvage.continue_with_store(std::make_unique<storage::OverlayEngine>(salvage.remains(), changes));
-  return last;
+  return head.index + usable.size();
 }
 
 // --- rebuilding the store from the log ---
@@ -261,8 +251,7 @@ std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk,
   } else if (!log->entries.empty() && salvage.has_unidentified_rows()) {
     reason = "their effects may depend on rows that are lost";
   } else if (!log->entries.empty()) {
-    const Result<Index> done = apply(salvage, *head, log->entries, scratch);
-    remove_salvage_files(disk, scratch);
+    const Result<Index> done = apply(salvage, *head, log->entries);
     if (done.ok()) applied = *done;
     if (!done.ok()) reason = done.status().text();
     if (done.ok() && applied < log->entries.back().index) reason = "the first of them depends on a value that is lost";

@@ -1,5 +1,6 @@
 #include <ostream>
 
+#include "backup/restore/read_member.h"
 #include "cli/progress_line.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
@@ -14,6 +15,15 @@ constexpr const char* kCheckDetails =
     "their consistency, the saved index, the members and the snapshot files. Each problem is printed with its file and\n"
     "offset, and the exit code is then 1. It also checks the directories of Go etcd.\n";
 
+// Operators compare this revision to choose the member to recover from.
+void add_last_revision(const Invocation& invocation, io::Disk& disk, const backup::MemberFiles& files,
+                       datadir::DataDirReport& report) {
+  const auto member = backup::read_member(disk, files, wait_for_lock(lock_timeout(invocation.command)));
+  const base::Result<int64_t> revision = member.ok() ? (*member)->revision() : member.status();
+  report.facts.push_back("store and log together: " + (revision.ok() ? "revision " + std::to_string(*revision)
+                                                                     : "not read: " + std::string(revision.status().text())));
+}
+
 Exit run_check(const Invocation& invocation, std::string wal_dir) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "check requires exactly one argument");
   std::string data_dir = invocation.arguments[0];
@@ -27,8 +37,9 @@ Exit run_check(const Invocation& invocation, std::string wal_dir) {
     return datadir::check_data_dir(counted, data_dir, wal_dir, wait_for_lock(lock_timeout(invocation.command)),
                                    line.progress());
   };
-  const base::Result<datadir::DataDirReport> report = check();
+  base::Result<datadir::DataDirReport> report = check();
   if (!report.ok()) return fail(kExitError, "cannot check " + data_dir + " (" + std::string(report.status().text()) + ")");
+  if (report->problems.empty()) add_last_revision(invocation, disk, {data_dir, wal_dir}, *report);
   for (const std::string& line : report->facts) invocation.terminal.out << line << "\n";
   for (const std::string& line : report->problems) invocation.terminal.out << "problem: " << line << "\n";
   if (report->problems.empty()) {

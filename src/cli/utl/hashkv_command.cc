@@ -1,10 +1,12 @@
 #include <ostream>
 
+#include "backup/restore/read_member.h"
 #include "base/json/writer.h"
 #include "cli/progress_line.h"
 #include "cli/table.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
+#include "cli/utl/log_flags.h"
 #include "datadir/stopped_member.h"
 #include "io/real_disk.h"
 
@@ -41,7 +43,21 @@ std::string wrong_arguments(const Command&, const std::vector<std::string>& argu
   return "accepts 1 arg(s), received " + std::to_string(arguments.size());
 }
 
-Exit run_hashkv(const Invocation& invocation, int64_t revision) {
+struct HashFlags {
+  int64_t revision = 0;
+  backup::MemberFiles files;
+};
+
+base::Result<mvcc::KeyHash> hash_of_path(io::Disk& disk, const std::string& path, HashFlags flags,
+                                         const datadir::WaitForLock& wait) {
+  const base::Result<io::FileInfo> info = disk.stat(path);
+  if (!info.ok() || !info->is_dir) return datadir::hash_of_file(disk, path, flags.revision, wait);
+  flags.files.data_dir = path;
+  const auto member = backup::read_member(disk, flags.files, wait);
+  return member.ok() ? (*member)->hash(flags.revision) : member.status();
+}
+
+Exit run_hashkv(const Invocation& invocation, const HashFlags& flags) {
   const std::string& format = global_flags(invocation.command).write_out;
   if (!is_format(format)) return fail(kExitBadFeature, "unsupported output format");
   if (const base::Status current = refuse_outdated_database(invocation.arguments[0]); !current.ok()) {
@@ -51,7 +67,7 @@ Exit run_hashkv(const Invocation& invocation, int64_t revision) {
   const auto compute = [&] {
     ProgressLine line(invocation.terminal.err, "hashing");
     CountingDisk counted(disk, line);
-    return datadir::hash_of_file(counted, invocation.arguments[0], revision, wait_for_lock(lock_timeout(invocation.command)));
+    return hash_of_path(counted, invocation.arguments[0], flags, wait_for_lock(lock_timeout(invocation.command)));
   };
   const base::Result<mvcc::KeyHash> hash = compute();
   if (!hash.ok()) return fail(kExitError, std::string(hash.status().text()));
@@ -64,8 +80,9 @@ std::unique_ptr<Command> make_hashkv_command() {
   auto command = std::make_unique<Command>("hashkv <filename>", "Shows the hash of the history of all keys");
   command->details = kHashDetails;
   command->check_arguments = wrong_arguments;
-  int64_t& revision = command->run_with(run_hashkv);
-  command->flags().add("rev", &revision, "last revision to hash (default: the newest)");
+  HashFlags& flags = command->run_with(run_hashkv);
+  command->flags().add("rev", &flags.revision, "last revision to hash (default: the newest)");
+  add_log_flags(command->flags(), flags.files);
   return command;
 }
 

@@ -121,7 +121,7 @@ Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlag
                const datadir::Progress& progress) {
   Result<MinorVersion> current = detect(member);
   if (current.status().code() == Code::kNotFound && !member.is_database()) {
-    if (const Result<uint64_t> unapplied = member.entries_not_applied(); unapplied.ok() && *unapplied > 0) {
+    if (const auto unapplied = member.entries_not_applied(flags.wal_dir); unapplied.ok() && !unapplied->empty()) {
       return Status(Code::kFailedPrecondition, "the data is only in the WAL: start the member again and stop it cleanly");
     }
   }

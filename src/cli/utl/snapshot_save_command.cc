@@ -1,10 +1,10 @@
 #include <ostream>
 
-#include "base/log.h"
+#include "backup/restore/read_member.h"
 #include "cli/progress_line.h"
 #include "cli/utl/commands.h"
 #include "cli/utl/lock_wait.h"
-#include "datadir/stopped_member.h"
+#include "cli/utl/log_flags.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
 #include "net/interruption.h"
@@ -13,16 +13,16 @@ namespace cli::utl {
 namespace {
 
 constexpr const char* kSaveDetails =
-    "Writes a snapshot file from a stopped member's store, as 'etcdctl snapshot save' does from a running member. Use it\n"
-    "when the member will not run again. 'snapshot restore', ours or Go etcd's, creates a new member from the file.\n";
+    "Writes a snapshot file from a stopped member's store and WAL, as 'etcdctl snapshot save' does from a running one.\n"
+    "Use it when the member will not run again. 'snapshot restore', ours or Go etcd's, creates a new member from the file.\n";
 
-Exit run_save(const Invocation& invocation, const std::string& data_dir) {
+Exit run_save(const Invocation& invocation, const backup::MemberFiles& files) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "snapshot save requires exactly one argument");
   const std::string& path = invocation.arguments[0];
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
-  auto member = datadir::StoppedMember::open(disk, data_dir, wait_for_lock(lock_timeout(invocation.command)));
-  if (!member.ok()) return fail(kExitError, "cannot open " + data_dir + " (" + std::string(member.status().text()) + ")");
+  auto member = backup::read_member(disk, files, wait_for_lock(lock_timeout(invocation.command)));
+  if (!member.ok()) return fail(kExitError, "cannot open " + files.data_dir + " (" + std::string(member.status().text()) + ")");
   const net::Interruption interruption([&disk] { disk.stop(); });
   base::Status saved;
   {
@@ -31,14 +31,6 @@ Exit run_save(const Invocation& invocation, const std::string& data_dir) {
   }
   if (!saved.ok() && interruption.interrupted()) return fail(kExitInterrupted, "interrupted");
   if (!saved.ok()) return fail(kExitError, "cannot save " + path + " (" + std::string(saved.text()) + ")");
-  const base::Result<uint64_t> unapplied = (*member)->entries_not_applied();
-  if (!unapplied.ok()) {
-    base::log::warn("cannot tell whether the log holds more than the snapshot", {{"error", unapplied.status()}});
-  } else if (*unapplied > 0) {
-    base::log::warn(
-        "the log holds entries that are not in the snapshot, as the member was killed: it applies them when it starts",
-        {{"entries", *unapplied}});
-  }
   invocation.terminal.out << "Snapshot saved at " << path << "\n";
   return Exit();
 }
@@ -48,9 +40,10 @@ Exit run_save(const Invocation& invocation, const std::string& data_dir) {
 std::unique_ptr<Command> make_snapshot_save_command() {
   auto command =
       std::make_unique<Command>("save <filename> --data-dir {data dir}", "Saves a stopped member's store as a snapshot file");
-  std::string& data_dir = command->run_with(run_save);
+  backup::MemberFiles& files = command->run_with(run_save);
   command->details = kSaveDetails;
-  command->flags().add("data-dir", &data_dir, "data directory of a stopped member (required)").required = true;
+  command->flags().add("data-dir", &files.data_dir, "data directory of a stopped member (required)").required = true;
+  add_log_flags(command->flags(), files);
   return command;
 }
 

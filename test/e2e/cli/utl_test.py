@@ -173,11 +173,44 @@ class StoppedMember(unittest.TestCase):
     def test_a_snapshot_of_a_stopped_member(self):
         done = self.utl("snapshot", "save", "out.db", "--data-dir", "data")
         self.assertEqual(done.stdout, "Snapshot saved at out.db\n")
-        self.assertNotIn("not in the snapshot", done.stderr)
+        self.assertEqual(done.stderr, "")
         self.assertIn(f"{self.hash['hash']}, 22, 8", self.utl("hashkv", "out.db").stdout)
         self.utl("snapshot", "restore", "out.db", "--data-dir", "restored")
         self.assertIn(f"{self.hash['hash']}, 22, 8", self.utl("hashkv", "restored").stdout)
         self.assertIn("required flag", self.utl("snapshot", "save", "out.db", code=1).stderr)
+
+    @harness.only_ours("Store")
+    def test_a_killed_member_is_read_with_its_log(self):
+        for has_committed in False, True:
+            wal = self.dir / f"wal-{has_committed}"
+            flags = [f"--wal-dir={wal}"] if has_committed else []
+            with self.subTest(has_committed), harness.Member("--backend-batch-interval=1h", *flags) as member:
+                member.ctl("put", "long", "v" * 5000)
+                if has_committed:
+                    member.restart()
+                lease = member.ctl("lease", "grant", "600").stdout.split()[1]
+                for command in "put a 1", "put a 2", "compaction 4", f"put long --ignore-value --lease={lease}", "del a":
+                    member.ctl(*command.split())
+                expected = f"{member.hash()[0]}, 6, 4\n"
+                member.kill()
+                before = contents(member.data_dir) | contents(wal)
+                self.assertEqual(self.utl("hashkv", member.data_dir, *flags).stdout, expected)
+                self.utl("snapshot", "save", "out.db", "--data-dir", member.data_dir, *flags)
+                self.assertEqual(self.utl("hashkv", "out.db").stdout, expected)
+                self.assertIn(lease, self.utl("bbolt", "keys", "--format=hex", "out.db", "lease").stdout)
+                self.assertIn("together: revision 6\n", self.utl("check", member.data_dir, *flags).stdout)
+                self.assertNotEqual(self.utl("hashkv", member.data_dir, "--without-log").stdout, expected)
+                self.assertEqual(contents(member.data_dir) | contents(wal), before)
+
+    def test_a_log_that_cannot_be_read_is_not_left_out_silently(self):
+        save = "snapshot", "save", "out.db", "--data-dir", "data"
+        self.flip("member/wal/*.wal", b"value 12")
+        self.assertIn("etcdutl salvage", self.utl(*save, code=1).stderr)
+        self.assertIn("there is no log in nowhere", self.utl(*save, "--wal-dir=nowhere", code=1).stderr)
+        self.assertFalse((self.dir / "out.db").exists())
+        self.utl(*save, "--without-log")
+        shutil.rmtree(self.data / "member/wal")
+        self.assertIn("the last writes are missing", self.utl(*save).stderr)
 
     def test_bbolt(self):
         path = str(self.root / "saved.db")

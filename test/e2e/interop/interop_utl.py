@@ -30,8 +30,8 @@ def run(program, *arguments, cwd):
 def without_prose(text):
     """Of a usage text only names and types of flags count."""
     lines = [line for line in text.splitlines() if not line.startswith(("20", "goroutine", "C++ release"))]
-    if "--target-version" in text:  # Only our migrate has this flag.
-        lines = [line for line in lines if "--wal-dir" not in line]
+    if "--target-version" in text or "--rev " in text:  # Only our migrate and hashkv have these flags.
+        lines = [line for line in lines if "--wal-dir" not in line and "--without-log" not in line]
     named = [FLAG.match(line) or COMMAND.match(line) for line in lines]
     return [found.group().strip() if found else line for found, line in zip(named, lines)]
 
@@ -117,6 +117,21 @@ class Utl(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         with ours:
             holds_all(ours)
+
+    def test_a_killed_go_member_is_read_with_its_log(self):
+        for server in SERVERS:
+            with self.subTest(server), harness.Member("--backend-batch-interval=1h", program=server) as real:
+                real.ctl("put", "old", "value")
+                real.restart()
+                for command in "put new 1", "put old --ignore-value", "put new 2":
+                    real.ctl(*command.split())
+                expected = f"{real.hash()[0]}, 5, -1\n"
+                real.kill()
+                self.assertNotEqual(run(UTL, "hashkv", real.data_dir, "--without-log", cwd=self.dir).stdout, expected)
+                self.assertEqual(run(UTL, "hashkv", real.data_dir, cwd=self.dir).stdout, expected)
+                saved = run(UTL, "snapshot", "save", "out.db", "--data-dir", real.data_dir, cwd=self.dir)
+                self.assertEqual(saved.returncode, 0, saved.stderr)
+                self.assertEqual(run(REFERENCE / "etcdutl", "hashkv", "out.db", cwd=self.dir).stdout, expected)
 
     def moved(self, member, program=None):
         """The same member, started once more."""

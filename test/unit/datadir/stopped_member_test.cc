@@ -31,7 +31,7 @@ std::string version_of(io::Disk& disk) {
 }
 
 uint32_t hash_of(io::Disk& disk, int64_t revision = 0) {
-  const Result<mvcc::KeyHash> hash = datadir::hash_of_file(disk, kDataDir, revision, never_wait);
+  const Result<mvcc::KeyHash> hash = open(disk)->hash(revision);
   REQUIRE_MESSAGE(hash.ok(), hash.status().to_string());
   return hash->hash;
 }
@@ -78,7 +78,7 @@ TEST_CASE("stopped member: hashes of future or compacted revisions fail") {
   io::MemDisk disk;
   make_ours(disk);
   const auto refusal = [&](int64_t revision) {
-    return std::string(datadir::hash_of_file(disk, kDataDir, revision, never_wait).status().text());
+    return std::string(open(disk)->hash(revision).status().text());
   };
   CHECK(refusal(2 + kKeys) == "mvcc: required revision is a future revision");
   CHECK(datadir::hash_of_file(disk, "/nowhere", 0, never_wait).status().text() == "stat /nowhere: no such file or directory");
@@ -170,7 +170,7 @@ TEST_CASE("stopped member: a snapshot file of either kind of store") {
     options.initial_cluster = kAlone;
     CHECK(datadir::restore_snapshot(*disk, options).ok());
   }
-  CHECK(*open(ours)->entries_not_applied() == 0);
+  CHECK(open(ours)->entries_not_applied()->empty());
   const std::unique_ptr<StoppedMember> member = open(ours);
   storage::WriteBatch batch;
   batch.put(storage::row_key(Bucket::kMeta, "installingSnapshot"), number(1));
