@@ -60,7 +60,6 @@ class Progress {
   ProgressState state = ProgressState::kProbe;
   Index pending_snapshot;      // kSnapshot: index of the snapshot that was sent
   Index forwarded;             // the last entry that the follower proposed
-  Index promised;              // the last commit promise that it was sent
   bool recent_active = false;  // heard from since the last quorum check
   bool append_paused = false;  // no appends before the next answer to a heartbeat
   bool resume_due = true;      // no answer to a heartbeat has come since the last periodic one

@@ -1,5 +1,5 @@
-// Commit promises. A leader that has synced an entry of its own term tells a follower so, if the two are a quorum. The follower
-// commits the entry as soon as it has synced it too. A write at a follower then takes one round trip instead of two:
+// Commit promises. A leader that has synced an entry of its own term tells its followers so, if it is a quorum with each. They
+// commit the entry as soon as they have synced it too. A write at a follower then takes one round trip instead of two:
 //
 //   follower   propose ..... append, sync ..... promise: commit, answer the client
 //   leader          append, sync, promise .............. acknowledgement: commit
@@ -18,7 +18,7 @@ namespace {
 
 // Bounds the entries that are read past one that may not be promised.
 constexpr uint64_t kPromiseScanBytes = 16 * 1024;
-// Reads at all members may have to wait until a promised entry has reached the follower. A larger backlog takes several round
+// Reads at all members may have to wait until a promised entry has reached a follower. A larger backlog takes several round
 // trips to send anyway.
 constexpr uint64_t kPromiseBacklogBytesMax = 128 * 1024;
 
@@ -32,7 +32,8 @@ bool arrives_soon(const Progress& progress, Index index) {
 
 // --- the leader ---
 
-// A new leader awaits a conf change until it has applied its whole log, so it promises only entries of its own term.
+// A new leader awaits a conf change until it has applied its whole log, so it promises only entries of its own term. Safety
+// does not need the wait for other conf changes (test/model), but reads do: a new voter may be far behind.
 bool Raft::may_promise_to(NodeId id) const {
   return takes_promises_ && id != id_ && !awaits_conf_change() && is_quorum_with(id) && takes_promises_(id);
 }
@@ -49,19 +50,30 @@ void Raft::extend_promise(Index synced) {
   }
 }
 
-// Only a follower whose clients wait for an entry, and that keeps up, gets a promise.
+// A promise covers what the followers' clients wait for. All voters get it, or none:
+//   - Reads wait for the promised entry. If the proposer fails, the other follower must be able to commit it soon.
+//   - A client that has its answer from one follower finds the write at the other, as without promises.
 void Raft::send_promises() {
   const Progress* self = group_.find(id_);
   if (self == nullptr || self->match <= log_.committed()) return;
-  for (auto& [id, progress] : group_.progress()) {
-    const Index known = std::max(log_.committed(), progress.promised);
-    if (progress.forwarded <= known || !arrives_soon(progress, progress.forwarded) || !may_promise_to(id)) continue;
-    extend_promise(std::min(self->match, progress.forwarded));
-    if (promised_ <= known) continue;
+  const auto is_follower = [this](NodeId id, const Progress& progress) { return id != id_ && !progress.is_learner; };
+  const Index known = highest_acknowledgeable();
+  Index wanted;
+  for (const auto& [id, progress] : group_.progress()) {
+    if (is_follower(id, progress)) wanted = std::max(wanted, std::min(self->match, progress.forwarded));
+  }
+  if (wanted <= known) return;
+  for (const auto& [id, progress] : group_.progress()) {
+    if (is_follower(id, progress) && !(arrives_soon(progress, wanted) && may_promise_to(id))) return;
+  }
+  extend_promise(wanted);
+  if (promised_ <= known) return;
+  for (const auto& [id, progress] : group_.progress()) {
+    if (!is_follower(id, progress)) continue;
     Message m;
     m.type = MessageType::kCommitPromise;
     m.to = id;
-    m.commit = progress.promised = promised_;
+    m.commit = promised_;
     send(std::move(m));
   }
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Commit promises between two of our members, with a Go member as the third voter."""
+"""The cases of commit promises with a Go member as the third voter. It understands none, so none is given."""
 
 import os
 import unittest
@@ -19,6 +19,10 @@ class BesideGo(cases.CommitPromise):
         cls.cluster.leader().ctl("move-leader", cls.cluster.id_of(cls.cluster.members[0]))
         harness.wait_until("our leader", lambda: cls.cluster.leader() is cls.cluster.members[0])
         return cls.cluster.members
+
+    @unittest.skip("that takes a promise")
+    def test_the_follower_answers_before_the_leader_has_applied(self) -> None:
+        pass
 
     @unittest.skip("a Go member saves its local state")
     def test_the_other_followers_snapshot_has_the_write(self) -> None:

@@ -604,6 +604,7 @@ void Cluster::sent(NodeId from, const raft::Message& message) {
   if (message.type == raft::MessageType::kApp && message.index + 1 < node.components().driver.log().first_index()) {
     probe("a leader sent entries that had left its memory");
   }
+  if (read_check_ != nullptr) read_check_->on_sent(*this, from, message);
   if (on_sent_) on_sent_(from, message);
 }
 

@@ -19,6 +19,7 @@
 #include "sim/checks/catch_up_check.h"
 #include "sim/checks/oracle.h"
 #include "sim/checks/raft_watch.h"
+#include "sim/checks/read_check.h"
 #include "sim/harness/network.h"
 #include "sim/harness/world.h"
 #include "web/pages.h"
@@ -197,6 +198,8 @@ class Cluster {
   void fail(const std::string& what);
   const std::string& failure() const { return failure_; }
   bool failed() const { return !failure_.empty(); }
+  // From now on, leaders also get the reads of checks/read_check.h.
+  void check_reads() { read_check_ = std::make_unique<ReadCheck>(); }
   RaftWatch& raft_watch() { return raft_watch_; }
   // The story, for who reads a failure.
   void tell(const std::string& what);
@@ -213,6 +216,7 @@ class Cluster {
   Oracle oracle_;
   RaftWatch raft_watch_;
   CatchUpCheck catch_up_check_;
+  std::unique_ptr<ReadCheck> read_check_;
   int64_t quota_bytes_ = 0;
   Network::OnSent on_sent_;
   std::function<void(peer::Answer&)> on_answer_;

@@ -83,6 +83,7 @@ class Story {
 
   void play() {
     if (has_quota()) cluster_.set_quota_bytes(plan_.quota_bytes);
+    cluster_.check_reads();
     cluster_.start_all();
     watch_over();
     const auto all_serve = [this] {

@@ -61,3 +61,28 @@ TEST_CASE("commit stall: the leader stays if one follower is enough, or if the o
   CHECK(group.cluster.leader()->node().term() == term);
   CHECK(group.cluster.leader()->node().components().driver.cannot_commit() == is_stalled);
 }
+
+TEST_CASE("commit stall: reads go on if a writer dies while the other follower is behind") {
+  NarrowPath group;
+  sim::Machine &leader = *group.cluster.leader(), &writer = group.follower();
+  SUBCASE("it waits for a snapshot") {
+    sim::Machine& behind = *group.others(leader).back();
+    behind.kill();
+    group.write_a_lot();
+    group.cluster.network().set_snapshot_delay_max(100h);
+    group.cluster.start(behind);
+  }
+  SUBCASE("its entries are lost") { (void)group.block_entries(1); }
+  group.cluster.world().run_for(2s);
+  group.cluster.network().set_fixed_delay(20ms);
+  const auto last_index = [&leader] { return leader.node().components().driver.log().last_index(); };
+  const base::Index before = last_index();
+  group.ask(writer, wire::Op::kPut, NarrowPath::put(), [](const sim::Answer&) {});
+  REQUIRE(group.cluster.world().run_while_not(1s, [&] { return last_index() > before; }));
+  writer.cut_power();
+  group.cluster.check_reads();
+  group.cluster.world().run_for(6s);
+  REQUIRE(group.cluster.leader() == &leader);
+  CHECK(leader.node().committed_index() == before);
+  CHECK(group.cluster.failure() == "");
+}

@@ -18,9 +18,10 @@ using raft::NodeId;
 using raft::test::message;
 using raft::test::Single;
 
-// Member 3 is of Go etcd.
+constexpr uint64_t kGoMember = 9;
+
 void enable_promises(raft::Config& config) {
-  config.takes_promises = [](NodeId id) { return id != NodeId(3); };
+  config.takes_promises = [](NodeId id) { return id != NodeId(kGoMember); };
   config.may_promise = [](const raft::Entry& entry) { return entry.payload() != "revoke"; };
 }
 
@@ -60,13 +61,14 @@ Index committed_at(const Single& member) { return member.node->raft().log().comm
 
 }  // namespace
 
-TEST_CASE("promises: the proposer gets one after the leader's sync") {
+TEST_CASE("promises: both followers get one after the leader's sync") {
   Promiser leader;
   leader.receive(MessageType::kProp, 2, "put");
   CHECK(leader.node->raft().promised() == Index(0));
   const std::vector<Message> promises = leader.sent(MessageType::kCommitPromise);
-  REQUIRE(promises.size() == 1);
+  REQUIRE(promises.size() == 2);
   CHECK(promises[0].to == NodeId(2));
+  CHECK(promises[1].to == NodeId(3));
   CHECK(promises[0].commit == Index(2));
   CHECK(committed_at(leader) == Index(1));
 }
@@ -78,8 +80,8 @@ TEST_CASE("promises: none is given where it is useless or unsound") {
     CHECK(leader.sent(MessageType::kCommitPromise).empty());
   }
   SUBCASE("a member that does not understand it") {
-    Promiser leader;
-    leader.receive(MessageType::kProp, 3, "put");
+    Promiser leader({1, 2, kGoMember});
+    for (const uint64_t proposer : {uint64_t{2}, kGoMember}) leader.receive(MessageType::kProp, proposer, "put");
     CHECK(leader.sent(MessageType::kCommitPromise).empty());
   }
   SUBCASE("five voters") {
@@ -95,7 +97,7 @@ TEST_CASE("promises: none is given where it is useless or unsound") {
   }
 }
 
-TEST_CASE("promises: a follower with a backlog gets none, because all reads would wait for it") {
+TEST_CASE("promises: none is given while a follower has a backlog, because all reads might wait for it") {
   Promiser leader;
   SUBCASE("a large entry is on its way") {
     REQUIRE(leader.node->propose(raft::make_entry(std::string(1 << 20, 'x')).data).ok());
@@ -103,6 +105,10 @@ TEST_CASE("promises: a follower with a backlog gets none, because all reads woul
   SUBCASE("the leader has lost track of its log") {
     REQUIRE(leader.node->propose(raft::make_entry("lost").data).ok());
     leader.node->report_unreachable(NodeId(2));
+  }
+  SUBCASE("it has lost track of the other follower's") {
+    REQUIRE(leader.node->propose(raft::make_entry("lost").data).ok());
+    leader.node->report_unreachable(NodeId(3));
   }
   (void)leader.work();
   leader.receive(MessageType::kProp, 2, "put");
@@ -113,6 +119,7 @@ TEST_CASE("promises: a follower with a backlog gets none, because all reads woul
   CHECK(responses[0].index == Index(1));
 
   REQUIRE(leader.acknowledge(2, 2).ok());
+  REQUIRE(leader.acknowledge(3, 2).ok());
   leader.receive(MessageType::kProp, 2, "put");
   (void)leader.work();
   CHECK(leader.node->raft().promised() == Index(4));
@@ -125,16 +132,18 @@ TEST_CASE("promises: an excluded entry holds back those after it until it is com
   CHECK(leader.sent(MessageType::kCommitPromise).empty());
   REQUIRE(leader.acknowledge(3, 2).ok());
   const std::vector<Message> promises = leader.sent(MessageType::kCommitPromise);
-  REQUIRE(promises.size() == 1);
+  REQUIRE(promises.size() == 2);
   CHECK(promises[0].commit == Index(3));
 }
 
-TEST_CASE("promises: a read covers what is promised, and only a taker gets its index before the commit") {
+TEST_CASE("promises: a read covers what is promised, and gets its index before the commit only with a promise") {
   Promiser leader;
   leader.receive(MessageType::kProp, 2, "put");
   (void)leader.work();
-  leader.receive(MessageType::kReadIndex, 2, "ours");
-  leader.receive(MessageType::kReadIndex, 3, "Go's");
+  leader.receive(MessageType::kReadIndex, 2, "first");
+  // No promise is given from here on.
+  REQUIRE(leader.node->propose_conf_change(raft::ConfChange{1, raft::ConfChangeType::kAddNode, NodeId(4), ""}).ok());
+  leader.receive(MessageType::kReadIndex, 3, "second");
   std::vector<Message> responses = leader.sent(MessageType::kReadIndexResp);
   REQUIRE(responses.size() == 1);
   CHECK(responses[0].to == NodeId(2));
