@@ -3,7 +3,9 @@
 
 #include <doctest/doctest.h>
 
+#include <map>
 #include <optional>
+#include <tuple>
 
 #include "member/engine_commits.h"
 #include "member/errors.h"
@@ -234,6 +236,41 @@ TEST_CASE("maintainer: a compaction slows down beside writes, unless a request w
   CHECK(paced > time_of(/*has_writes=*/false, /*is_awaited=*/false) * 5 / 4);
   CHECK(paced > time_of(/*has_writes=*/true, /*is_awaited=*/true) * 5 / 4);
   CHECK(paced < kRows / 1000 * 10ms);  // etcd's pauses alone
+}
+
+// A corruption check, ours or Go etcd's, compares two hashes only if both of their revisions are equal.
+TEST_CASE("maintainer: running and merged compactions do not change the hash for a pair of revisions") {
+  // By history, compact revision and revision. Without a live key, a cached hash differs from a computed one, as in Go etcd.
+  std::map<std::tuple<uint64_t, int64_t, int64_t, bool>, uint32_t> known;
+  size_t compared = 0;
+  for (uint64_t seed = 0; seed < 24; ++seed) {
+    CAPTURE(seed);
+    MaintainedStore world;
+    mvcc::Store& store = *world.db.store;
+    base::Rng history(seed / 4), timing(seed);
+    const bool keeps_key = seed / 4 % 2 == 1;
+    if (keeps_key) world.db.put("kept", "value");
+    const auto compare = [&](bool is_cached, const Result<member::HashAnswer>& answer) {
+      if (!answer.ok()) return;
+      const auto [entry, is_new] =
+          known.try_emplace({seed / 4, answer->compact_revision, answer->revision, is_cached && !keeps_key}, answer->hash);
+      compared += is_new ? 0 : 1;
+      CHECK(entry->second == answer->hash);
+    };
+    for (int step = 0; step < 40; ++step) {
+      const std::string key = std::to_string(history.below(2));
+      history.one_in(2) ? void(world.db.put(key, "value")) : void(world.db.erase(key, ""));
+      const int64_t revision = store.current_revision() - static_cast<int64_t>(history.below(2));
+      if (history.one_in(3) && store.compact(revision).ok()) world.maintainer->on_compaction();
+      for (const int64_t asked : {int64_t{0}, store.compact_revision()}) {
+        const bool is_cached = asked != 0 && store.hashes().find(asked) != nullptr;
+        world.maintainer->hash_kv(asked, std::bind_front(compare, is_cached));
+      }
+      if (timing.one_in(1 + seed % 4)) world.time.run_for(1s);
+    }
+    world.time.run_for(1s);
+  }
+  CHECK(compared > 500);
 }
 
 TEST_CASE("maintainer: a compaction erases nothing while a read holds an older revision") {
