@@ -196,11 +196,12 @@ class QueuedCall final : public Admission::Job {
   rpc::UnaryCall call_;
 };
 
-void serve_or_enqueue(const EntryParts& parts, const Method& method, member::RequestForm form, AuditLog* audit,
+void serve_or_enqueue(const EntryParts& parts, const Method& method, std::optional<member::RequestForm> form, AuditLog* audit,
                       rpc::UnaryCall call) {
+  if (!form) return serve_unary(parts, method, audit, std::move(call));
   Admission& admission = parts.admission;
   const PreparedRequest* prepared = prepared_request(call.context());
-  member::Demand demand = prepared != nullptr ? prepared->demand : member::demand_of(form, call.context(), call.request());
+  member::Demand demand = prepared != nullptr ? prepared->demand : member::demand_of(*form, call.context(), call.request());
   if (demand.has_ranges && demand.lane == member::Lane::kWrite) {
     const wire::Op op = form == member::RequestForm::kTxn ? wire::Op::kTxn : wire::Op::kDeleteRange;
     const mvcc::ApplyWork work = mvcc::apply_work(parts.store, op, call.request());
@@ -212,6 +213,20 @@ void serve_or_enqueue(const EntryParts& parts, const Method& method, member::Req
   if (admission.try_start(demand, start)) return;
   const std::string name = queue_name(parts, call.context());
   admission.enqueue(demand, name, std::make_unique<QueuedCall>(parts, method, audit, std::move(call)));
+}
+
+// --- commit promises ---
+
+// A leader shows every write that a follower has acknowledged, so its calls wait for an open promise. Those that are ordered
+// after it anyway would only lose a round trip: writes, linearizable reads, and lease lookups (Leases::when_primary()).
+bool waits_for_promise(const EntryParts& parts, std::optional<member::RequestForm> form, wire::Op op,
+                       const rpc::UnaryCall& call) {
+  if (!parts.consensus.is_leader() || !parts.consensus.has_open_promise()) return false;
+  if (op != wire::Op::kRange && op != wire::Op::kTxn) return !form || form == member::RequestForm::kScan;
+  const PreparedRequest* prepared = prepared_request(call.context());
+  if (prepared != nullptr && prepared->kv) return prepared->kv->status.ok() && prepared->kv->checked.serializable;
+  mvcc::Checked checked;
+  return mvcc::check_request(op, call.request(), parts.config.max_txn_ops, &checked).ok() && checked.serializable;
 }
 
 // --- streams ----------------------------------------------------------------------------------------------------------------
@@ -339,10 +354,14 @@ void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLear
                      wire::Op kv_op) {
   const auto method = std::make_shared<const Method>(Method{std::move(path), needs, on_learner, std::move(handler), nullptr});
   const std::optional<member::RequestForm> form = member::request_form(method->path);
-  const auto serve = [parts = parts_, method, form, audit = audit_, tracer = tracer_](rpc::UnaryCall call) {
+  const auto serve = [parts = parts_, method, form, kv_op, audit = audit_, tracer = tracer_](rpc::UnaryCall call) {
     if (tracer != nullptr) call = tracer->trace(std::move(call));
-    if (form) return serve_or_enqueue(*parts, *method, *form, audit, std::move(call));
-    serve_unary(*parts, *method, audit, std::move(call));
+    if (!waits_for_promise(*parts, form, kv_op, call)) {
+      return serve_or_enqueue(*parts, *method, form, audit, std::move(call));
+    }
+    parts->consensus.after_promise([parts, method, form, audit, waiting = std::make_shared<rpc::UnaryCall>(std::move(call))] {
+      serve_or_enqueue(*parts, *method, form, audit, std::move(*waiting));
+    });
   };
   const wire::MethodKind kind = wire::method_kind(method->path);
   const bool prepares = form && kind != wire::MethodKind::kWholeRead;

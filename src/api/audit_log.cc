@@ -382,31 +382,38 @@ void AuditLog::Stream::record_end(const Status& status) {
 
 asio::awaitable<base::Result<std::optional<std::string>>> AuditLog::Stream::read() {
   base::Result<std::optional<std::string>> message = co_await stream_->read();
-  if (message.ok() && message->has_value()) request_ = **message;
+  if (!message.ok() || !message->has_value()) co_return message;
+  request_ = **message;
+  etcdserverpb::WatchRequest watch;
+  if (method_ == kWatchMethod && watch.ParseFromString(request_) && watch.has_create_request()) creations_.push_back(request_);
   co_return message;
 }
 
-// A handler answers each request before it reads the next one.
 asio::awaitable<Status> AuditLog::Stream::write(std::string message) {
-  inspect_response(message, request_);
+  inspect_response(message);
   Status written = co_await stream_->write(std::move(message));
   co_return written;
 }
 
-// On a watch stream, these are responses that no request asked for. Those with `shared` hold events.
+// Responses with `shared` hold events.
 bool AuditLog::Stream::try_write(std::string prefix, std::shared_ptr<const std::string> shared) {
-  if (shared == nullptr) inspect_response(prefix, method_ == kWatchMethod ? std::string_view() : std::string_view(request_));
+  if (shared == nullptr) inspect_response(prefix);
   return stream_->try_write(std::move(prefix), std::move(shared));
 }
 
-void AuditLog::Stream::inspect_response(std::string_view message, std::string_view request) {
-  if (method_ == kKeepAliveMethod) return log_.record({context(), user, request, message, Status()});
+void AuditLog::Stream::inspect_response(std::string_view message) {
+  if (method_ == kKeepAliveMethod) return log_.record({context(), user, request_, message, Status()});
   if (method_ != kWatchMethod) {
     if (is_one_of(kMethodsWithResponse, method_)) response_ = message;
     return;
   }
   etcdserverpb::WatchResponse response;
   if (!response.ParseFromArray(message.data(), static_cast<int>(message.size()))) return;
+  std::string request;
+  if (response.created() && !creations_.empty()) {
+    request = std::move(creations_.front());
+    creations_.pop_front();
+  }
   if (response.created() && !response.canceled()) return log_.record({context(), user, request, message, Status()});
   // A watch that was refused, or lost its permission, has the text of a gRPC error as its reason.
   const std::optional<Status> refusal = wire::parse_rpc_error(response.cancel_reason());

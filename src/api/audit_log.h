@@ -6,6 +6,7 @@
 #pragma once
 
 #include <functional>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -109,13 +110,15 @@ class AuditLog::Stream final : public rpc::ServerStream {
   void end(base::Status why) override { stream_->end(std::move(why)); }
 
  private:
-  void inspect_response(std::string_view message, std::string_view request);
+  void inspect_response(std::string_view message);
 
   AuditLog& log_;
   const std::shared_ptr<rpc::ServerStream> stream_;
   const std::string_view method_;
   std::string request_;   // the latest
   std::string response_;  // of Lock and Campaign
+  // The unanswered requests to create a watch. Each gets one response, in order, but later requests may be read before that.
+  std::list<std::string> creations_;
 };
 
 }  // namespace api

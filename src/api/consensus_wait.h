@@ -25,6 +25,14 @@ inline asio::awaitable<base::Status> await_barrier(member::Consensus& consensus,
   co_return **result;
 }
 
+// Consensus::after_promise() for a coroutine, which may resume some entries later.
+inline asio::awaitable<void> await_promise(member::Consensus& consensus) {
+  if (!consensus.has_open_promise()) co_return;
+  const auto wake = std::make_shared<net::Wake>(co_await asio::this_coro::executor);
+  consensus.after_promise([wake] { wake->notify(); });
+  co_await wake->wait();
+}
+
 // A proposal on behalf of the caller of `stream`. It is proposed on construction and awaited when its outcome is needed.
 class Proposal {
  public:

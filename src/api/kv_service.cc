@@ -180,22 +180,12 @@ const KvRequest& kv_request(const KvParts& parts, const rpc::UnaryCall& call, Op
   return local;
 }
 
-// Whether a serializable read names a revision that a follower may have acknowledged before this leader has applied it.
-bool may_read_promised_revision(const KvParts& parts, Op op, std::string_view body) {
-  if (!parts.consensus.has_open_promise()) return false;
-  if (op == Op::kTxn) return mvcc::check_ranges(parts.store, body) == mvcc::errors::future_revision();
-  wire::RangeRequest request;
-  return wire::parse(body, request) && request.revision > parts.store.current_revision();
-}
-
 void range(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   KvRequest local;
   const KvRequest& request = kv_request(parts, call, Op::kRange, local);
   if (!request.status.ok()) return call.finish(request.status);
   trace_read(call.context(), Op::kRange, call.request());
-  if (request.checked.serializable && !may_read_promised_revision(parts, Op::kRange, call.request())) {
-    return answer_range(parts, std::move(caller), std::move(call), std::nullopt);
-  }
+  if (request.checked.serializable) return answer_range(parts, std::move(caller), std::move(call), std::nullopt);
   if (parts.consensus.is_learner()) return call.finish(member::errors::learner_unsupported());
   parts.consensus.linearizable_read(std::make_unique<KvReader>(parts, Op::kRange, std::move(caller), std::move(call)));
 }
@@ -208,9 +198,8 @@ void write(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   const mvcc::Checked checked = request.checked;
   if (op == Op::kTxn && checked.read_only) {
     trace_read(call.context(), op, call.request());
-    const bool is_local = checked.serializable && !may_read_promised_revision(parts, op, call.request());
     auto reader = std::make_unique<KvReader>(parts, op, std::move(caller), std::move(call));
-    if (is_local) return reader->read(Status());
+    if (checked.serializable) return reader->read(Status());
     return parts.consensus.linearizable_read(std::move(reader));
   }
   const std::string_view body = call.request();

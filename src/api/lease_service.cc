@@ -188,10 +188,7 @@ void answer_lease_list(const LeaseParts& parts, member::Caller caller, rpc::Unar
 void list(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseLeasesRequest request;
   if (!read_request(call, &request)) return;
-  if (!parts.consensus.has_open_promise()) return answer_lease_list(parts, std::move(caller), std::move(call), {});
-  parts.consensus.catch_up([&parts, caller, waiting = std::make_shared<rpc::UnaryCall>(std::move(call))](const Status& status) {
-    status.ok() ? answer_lease_list(parts, caller, std::move(*waiting), {}) : waiting->finish(status);
-  });
+  answer_lease_list(parts, std::move(caller), std::move(call), {});
 }
 
 // --- LeaseKeepAlive ---------------------------------------------------------------------------------------------------------

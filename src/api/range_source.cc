@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "api/consensus_wait.h"
 #include "api/long_read.h"
 #include "api/proto_call.h"
 #include "api/request_spans.h"
@@ -343,6 +344,8 @@ asio::awaitable<Status> serve_range_stream(const KvParts& parts, member::Caller 
   if (!request.serializable) {
     Status read = co_await read_barrier(parts.consensus);
     if (!read.ok()) co_return read;
+  } else if (parts.consensus.is_leader()) {
+    co_await await_promise(parts.consensus);
   }
   const auto range = std::make_shared<mvcc::RangeStream>(parts.store, request, parts.config.max_request_bytes);
   const std::function<Status()> check = [&access = parts.access, owned_caller = member::Caller(caller),

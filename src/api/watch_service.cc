@@ -23,10 +23,57 @@ asio::awaitable<void> wait_for_end(std::shared_ptr<rpc::ServerStream> stream) {
   co_await closed->wait();
 }
 
+// The requests of a stream that wait for a commit promise, and those behind them. The stream is read on meanwhile, so that each
+// waits only for what was promised when it arrived. The constructor's arguments outlive this.
+class DeferredRequests : public std::enable_shared_from_this<DeferredRequests> {
+ public:
+  DeferredRequests(member::Consensus& consensus, member::WatchSession& session, rpc::ServerStream& stream, WatchSpans& spans,
+                   const asio::any_io_executor& executor)
+      : consensus_(consensus), session_(session), stream_(stream), spans_(spans), emptied_(executor) {}
+
+  // False: the caller handles the request itself, after drain().
+  bool defer(const std::string& message) {
+    using Timing = member::WatchSession::Timing;
+    if (!consensus_.has_open_promise() || bytes_ >= kBytesMax || session_.full()) return false;
+    const Timing timing = session_.timing_of(message);
+    if (timing == Timing::kRefused || (timing == Timing::kAny && empty())) return false;
+    bytes_ += message.size() + kOverheadBytes;
+    consensus_.after_promise([weak = weak_from_this(), message] {
+      if (const auto self = weak.lock()) self->handle(message);
+    });
+    return true;
+  }
+  bool empty() const { return bytes_ == 0; }
+  asio::awaitable<void> drain() {
+    while (!empty()) co_await emptied_.wait();
+  }
+
+ private:
+  static constexpr size_t kBytesMax = 256u << 10, kOverheadBytes = 128;
+
+  void handle(const std::string& message) {
+    bytes_ -= message.size() + kOverheadBytes;
+    if (empty()) emptied_.notify();
+    Result<std::string> answer = session_.handle(message);
+    if (!answer.ok()) return stream_.end(answer.status());
+    spans_.answered(message, *answer);
+    if (!answer->empty()) (void)stream_.try_write(std::move(*answer), nullptr);
+  }
+
+  member::Consensus& consensus_;
+  member::WatchSession& session_;
+  rpc::ServerStream& stream_;
+  WatchSpans& spans_;
+  net::Wake emptied_;
+  size_t bytes_ = 0;
+};
+
 // Handles requests in order until the stream ends, and returns why it ended.
 asio::awaitable<Status> serve(const WatchParts& parts, std::shared_ptr<member::WatchSession> session,
                               std::shared_ptr<rpc::ServerStream> stream) {
   WatchSpans spans(stream->context());
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  const auto deferred = std::make_shared<DeferredRequests>(parts.consensus, *session, *stream, spans, executor);
   for (;;) {
     Result<std::optional<std::string>> message = co_await stream->read();
     if (!message.ok()) co_return message.status();
@@ -35,6 +82,8 @@ asio::awaitable<Status> serve(const WatchParts& parts, std::shared_ptr<member::W
       Result<std::optional<std::string>> end = co_await stream->read();
       co_return end.status();
     }
+    if (deferred->defer(**message)) continue;
+    if (!deferred->empty()) co_await deferred->drain();
     Result<std::string> answer = session->handle(**message, /*is_final=*/false);
     if (is_auth_refusal(answer.status())) {
       (void)co_await catch_up(parts.consensus);  // An error would end the stream's other watches too.

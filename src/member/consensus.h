@@ -57,6 +57,9 @@ class Consensus {
   // A barrier for decisions that need an answer without a quorum too: it also succeeds as soon as is_leaderless(). It may
   // complete before it returns.
   virtual void catch_up(Done done) = 0;
+  // Runs `resume` at once unless has_open_promise(). Otherwise it runs right after the promised entry is applied, or after five
+  // heartbeat intervals, in the order of the calls. It sends no message, and needs no quorum.
+  virtual void after_promise(std::function<void()> resume) = 0;
 
   // --- state ---
   virtual wire::ResponseHeader header(int64_t revision) const = 0;
@@ -69,8 +72,7 @@ class Consensus {
   virtual base::Term term() const = 0;
   virtual base::Index committed_index() const = 0;
   virtual base::Index applied_index() const = 0;
-  // This member leads, and a follower may have acknowledged a write or a lease grant that is not applied here. A request that
-  // the leader answers from its own state needs catch_up() first.
+  // A follower may have acknowledged a write or a lease grant that is not applied here (raft/promises.cc).
   virtual bool has_open_promise() const = 0;
   // An entry that takes several turns is partly applied, so the store is not a consistent snapshot.
   virtual bool is_mid_entry() const = 0;

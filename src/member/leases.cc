@@ -264,7 +264,7 @@ void Leases::when_primary(LeaseId id, Continuation resume) {
       resume(applied.ok() && !lessor_.is_primary() ? errors::not_primary() : applied);
     });
   };
-  if (!leadership_in_doubt() && lessor_.exists(id) && !parts_.consensus.has_open_promise()) return when_applied();
+  if (!leadership_in_doubt() && lessor_.exists(id)) return parts_.consensus.after_promise(when_applied);
   const Instant asked = loop_.clock().now();
   parts_.consensus.linearizable_barrier([this, asked, resume, when_applied](const Status& read) {
     if (!read.ok() || !may_work() || !parts_.leads()) return resume(errors::not_primary());

@@ -508,6 +508,8 @@ void Node::catch_up(Done done) {
                       driver_->can_skip_read_index() || is_leaderless());
 }
 
+void Node::after_promise(std::function<void()> resume) { driver_->after_promise(std::move(resume)); }
+
 void Node::read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed) {
   if (stopping_) return reader->read(errors::stopped());
   if (reads_.size() >= kReadsMax) return reader->read(errors::too_many_requests());

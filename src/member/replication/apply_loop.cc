@@ -25,9 +25,10 @@ void ApplyLoop::enqueue(std::vector<raft::Entry> entries, std::vector<raft::Mess
   queue_.push_back({std::move(entries), 0, std::move(responses)});
 }
 
-bool ApplyLoop::run_turn() {
+bool ApplyLoop::run_turn(base::Index last) {
   if (empty()) return true;
   if (waits_for_disk_) return false;
+  last_of_turn_ = last;
   (void)fiber_.resume();
   waits_for_disk_ = fiber_.notify_when_ready([this] {
     waits_for_disk_ = false;
@@ -76,6 +77,7 @@ bool ApplyLoop::apply_batch() {
       if (!pass_failpoint(entry)) return false;
       const bool is_long = entry.payload().size() >= kLongEntryBytes;
       apply(entry);
+      if (index_ == last_of_turn_) budget = 1;
       if ((is_long || budget % kEntriesPerClockRead == 0) && clock.now() >= end) budget = 1;
     }
     if (request.next < request.entries.size()) break;

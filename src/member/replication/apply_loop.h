@@ -36,8 +36,8 @@ class ApplyLoop {
   // The store is at this entry, after a start or a snapshot install. REQUIRES: empty().
   void reset(base::Index index, base::Term term);
   void enqueue(std::vector<raft::Entry> entries, std::vector<raft::Message> responses);
-  // Applies entries for one turn. False: it stopped inside an entry or at a failpoint.
-  bool run_turn();
+  // Applies entries for one turn, which ends early after entry `last`. False: it stopped inside an entry or at a failpoint.
+  bool run_turn(base::Index last = {});
   // Applies everything that is queued, without pauses and regardless of backpressure.
   void drain();
 
@@ -70,7 +70,7 @@ class ApplyLoop {
   const Parts parts_;
   std::deque<Request> queue_;
   base::Fiber fiber_{[this] { run_fiber(); }};
-  base::Index index_;
+  base::Index index_, last_of_turn_;
   base::Term term_;
   bool in_entry_ = false;   // written by the fiber
   bool mid_entry_ = false;  // in_entry_ as of the fiber's last pause

@@ -239,14 +239,28 @@ bool RaftDriver::can_skip_read_index() const {
   return raft.role() == raft::Role::kLeader && is_alone && applied_term() == raft.term() && applied() >= commit_at_conf_change_;
 }
 
-bool RaftDriver::has_open_promise() const {
-  const raft::Raft& raft = raft_->raft();
-  return raft.role() == raft::Role::kLeader && raft.promised() > applied();
+// A member that stops or installs a snapshot will not apply the promised entry, so it counts as past all of them.
+PromiseWaits::Position RaftDriver::promise_position() const {
+  return {term(), raft_->raft().promised(), parts_.consensus.stopping() || installing() ? Index(UINT64_MAX) : applied()};
+}
+
+bool RaftDriver::has_open_promise() const { return promise_waits_.must_wait(promise_position()); }
+
+void RaftDriver::after_promise(std::function<void()> resume) {
+  constexpr int kHeartbeatsMax = 5;  // A commit takes a round trip, and operators set the heartbeat interval to about that.
+  if (!has_open_promise()) return resume();
+  const base::Duration bound = kHeartbeatsMax * std::chrono::milliseconds(config_.heartbeat_ms);
+  promise_waits_.add(promise_position(), environment_.loop.clock().now() + bound, std::move(resume));
+}
+
+void RaftDriver::run_promise_waits() {
+  if (!promise_waits_.empty()) promise_waits_.run(promise_position(), environment_.loop.clock().now());
 }
 
 std::string RaftDriver::status_json() const { return raft::to_json(raft_->status()); }
 
 void RaftDriver::tick() {
+  run_promise_waits();
   if (paused_by_failpoint()) return;
   ++ticks_;
   raft_->tick();
@@ -493,7 +507,9 @@ void RaftDriver::turn() {
   if (parts_.consensus.stopping()) wal_->save_commit_soon();
   wal_->start_batch();
   // 3. The store.
+  run_promise_waits();
   apply_some();
+  run_promise_waits();
   g_term.store(term().value(), std::memory_order_relaxed);
   g_committed.store(committed_.value(), std::memory_order_relaxed);
   g_applied.store(apply_.index().value(), std::memory_order_relaxed);
@@ -613,7 +629,7 @@ Index RaftDriver::wal_needed_from() const { return catch_up_.needed_from(); }
 
 void RaftDriver::apply_some() {
   if (installing() || apply_.paused_by_failpoint() || (apply_.mid_entry() && parts_.must_pause_entry())) return;
-  if (!apply_.run_turn()) {
+  if (!apply_.run_turn(promise_waits_.next_index())) {
     if (apply_.mid_entry() && (!apply_.waits_for_disk() || raft_->has_ready())) wake();
     return;
   }

@@ -36,6 +36,7 @@
 #include "member/replication/outgoing_snapshots.h"
 #include "member/replication/peer_messages.h"
 #include "member/replication/peer_roster.h"
+#include "member/replication/promise_waits.h"
 #include "member/replication/proposal_batch.h"
 #include "member/replication/wal_catch_up.h"
 #include "member/replication/wal_writer.h"
@@ -171,8 +172,9 @@ class RaftDriver final : public peer::Events {
   base::Term term() const;
   base::Index committed() const { return committed_; }
   base::Index applied() const { return apply_.applied(); }
-  // A follower may have acknowledged a write that this leader has not applied (raft/promises.cc).
+  // As in Consensus.
   bool has_open_promise() const;
+  void after_promise(std::function<void()> resume);
   // This member leads, but its entries have not reached a quorum for several election timeouts.
   bool cannot_commit() const { return commit_stall_.is_stalled(); }
   base::Term applied_term() const { return apply_.term(); }
@@ -226,6 +228,8 @@ class RaftDriver final : public peer::Events {
   bool handle_ready();  // whether Raft had any output
   void route(std::vector<raft::Message> messages);
   void apply_some();
+  PromiseWaits::Position promise_position() const;
+  void run_promise_waits();
   void apply_conf_change(const raft::Entry& entry);
   void send_snapshot(raft::Message message);
   void finish_install(std::vector<raft::Message> responses);
@@ -280,6 +284,7 @@ class RaftDriver final : public peer::Events {
 
   CommitStall commit_stall_{config_.election_ticks()};
   ProposalBatch batch_{environment_.loop.clock()};
+  PromiseWaits promise_waits_;
   HeldProposals held_proposals_{memory_.held_proposals}, held_changes_{memory_.held_proposals};  // requests; membership changes
   EarlyAppends early_appends_{memory_.in_flight};
   base::TimerId early_appends_timer_ = base::kNoTimer;

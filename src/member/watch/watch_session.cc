@@ -33,6 +33,11 @@ std::string cancel_reason(const Status& refused) {
   return client::rpc_error_text(shown);
 }
 
+mvcc::RangeKey watched_range(const etcdserverpb::WatchCreateRequest& request) {
+  static constexpr std::string_view kSmallestKey("\0", 1);
+  return {request.key().empty() ? kSmallestKey : std::string_view(request.key()), request.range_end()};
+}
+
 // Whether a long body must wait in the rpc::ResponseQueue.
 bool lacks_room(const Watchers& watchers, const rpc::MemoryAccount* account) {
   return !watchers.has_plenty_of_room() && !rpc::ResponseQueue::has_room(account);
@@ -144,10 +149,18 @@ Result<std::string> WatchSession::handle(std::string_view message, bool is_final
   return std::string();
 }
 
+WatchSession::Timing WatchSession::timing_of(std::string_view message) {
+  etcdserverpb::WatchRequest request;
+  if (!request.ParseFromArray(message.data(), static_cast<int>(message.size()))) return Timing::kRefused;
+  if (!request.has_create_request()) return request.has_progress_request() ? Timing::kAfterPromise : Timing::kAny;
+  const mvcc::RangeKey range = watched_range(request.create_request());
+  if (!parts_.access.check_keys(caller_, auth::Right::kRead, {range.begin, range.range_end}).ok()) return Timing::kRefused;
+  return request.create_request().start_revision() == 0 ? Timing::kAfterPromise : Timing::kAny;
+}
+
 Result<std::string> WatchSession::create(const etcdserverpb::WatchCreateRequest& request, bool is_final) {
-  static constexpr std::string_view kSmallestKey("\0", 1);
   mvcc::WatchRequest watch;
-  watch.range = {request.key().empty() ? kSmallestKey : std::string_view(request.key()), request.range_end()};
+  watch.range = watched_range(request);
   if (request.start_revision() < 0) return refuse(mvcc::errors::compacted().text());
   // The token may have expired since the stream began. Clients cannot send a new one, and give up a refused watch for good.
   const Status allowed = parts_.access.check_keys(caller_, auth::Right::kRead, {watch.range.begin, watch.range.range_end});

@@ -43,6 +43,13 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   // Handles a WatchRequest and returns the response, or "" if there is none. kInternal: the message does not parse.
   // Unless `is_final`, a watch that lacks permission gets no response, and the refusal is returned as the error.
   base::Result<std::string> handle(std::string_view message, bool is_final = true);
+  // When a request should be handled while a commit promise is open.
+  enum class Timing {
+    kAfterPromise,  // it refers to the current revision: a watch from now, or a progress request
+    kAny,
+    kRefused,  // it does not parse, or lacks permission
+  };
+  Timing timing_of(std::string_view message);
   // Removes the session's watchers from the hub.
   void close();
 

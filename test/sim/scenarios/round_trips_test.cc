@@ -271,6 +271,56 @@ TEST_CASE("round trips: the leader shows at once what a follower has acknowledge
   CHECK(leases.leases_size() == 10);
 }
 
+TEST_CASE("round trips: only calls that read the leader's own state wait for a promise") {
+  ZoneGroup group;
+  etcdserverpb::PutRequest put;
+  put.set_key("k");
+  etcdserverpb::RangeRequest get;
+  get.set_key("k");
+  get.set_serializable(true);
+  Machine& leader = *group.cluster.leader();
+  const auto cost_now = [&](const std::string& method, const google::protobuf::Message& request) {
+    const base::Instant began = group.cluster.world().now();
+    return group.cost(began, group.start(leader, "/etcdserverpb.KV/" + method, request));
+  };
+  (void)group.cost(group.follower(), "/etcdserverpb.KV/Put", put);
+  CHECK(cost_now("Put", put) == "1 R + 1 S");
+  (void)group.cost(group.follower(), "/etcdserverpb.KV/Put", put);
+  CHECK(cost_now("Range", get) == "0.5 R + 0 S");
+
+  // A promise that cannot be committed delays only the first calls.
+  for (Machine* other : group.others(leader)) other->disk_worker().set_cost([] { return Duration(1h); });
+  group.follower().serve("/etcdserverpb.KV/Put", put.SerializeAsString(), sim::as_root(),
+                         [](const base::Status&, int64_t, const std::string&) {});
+  group.run_for(kRoundTrip);
+  REQUIRE(leader.node().has_open_promise());
+  const ZoneGroup::Responses first = group.start(leader, "/etcdserverpb.KV/Range", get);
+  group.rest();
+  CHECK(first->size() == 1);
+  CHECK(cost_now("Range", get) == "0 R + 0 S");
+}
+
+TEST_CASE("round trips: a wait for a promise ends before the next entry is applied") {
+  ZoneGroup group;
+  member::Node& leader = group.cluster.leader()->node();
+  etcdserverpb::PutRequest put;
+  put.set_key("k");
+  // The acknowledgements of the first write are lost, so the leader commits both at once.
+  const base::Index promised = leader.applied_index() + 1;
+  group.cluster.network().set_loss(
+      [promised](const raft::Message& m) { return m.type == raft::MessageType::kAppResp && m.index == promised; });
+  (void)group.cost(group.follower(), "/etcdserverpb.KV/Put", put);
+  base::Index applied, committed;
+  leader.after_promise([&] {
+    applied = leader.applied_index();
+    committed = leader.committed_index();
+  });
+  (void)group.start(*group.cluster.leader(), "/etcdserverpb.KV/Put", put);
+  group.rest();
+  CHECK(applied == promised);
+  CHECK(committed == promised + 1);
+}
+
 TEST_CASE("round trips: a follower acknowledges nothing that only one member has synced") {
   static constexpr Duration kSlowSync = 5 * kRoundTrip;
   for (const bool is_leader_fast : {true, false}) {
