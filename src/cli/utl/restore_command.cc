@@ -183,7 +183,7 @@ std::function<uint64_t(int64_t)> bump_chooser(const cluster::Config& config, con
                                               std::optional<uint64_t> given) {
   return [&config, from, given](int64_t revision) {
     io::RealDisk disk;
-    const KnownRevisions known = read_known_revisions(disk, config.data_dir, {config.backup_url, from});
+    const KnownRevisions known = read_known_revisions(disk, {config.data_dir, config.wal_dir}, {config.backup_url, from});
     if (!given) return static_cast<uint64_t>(restored_revision(revision, known, backup::unix_ms(base::RealClock())) - revision);
     if (const int64_t highest = std::max(known.in_store, known.in_backup); std::cmp_less(*given, highest - revision)) {
       base::log::warn("--bump-revision stays below revisions that clients may have seen", {{"highest", highest}});

@@ -3,17 +3,17 @@
 #include <algorithm>
 
 #include "backup/coverage.h"
+#include "backup/restore/read_member.h"
 #include "base/log.h"
 #include "cli/utl/restore.h"
-#include "datadir/stopped_member.h"
-#include "io/overlay_disk.h"
 
 namespace cli::utl {
 namespace {
 
-base::Result<int64_t> revision_in_directory(io::Disk& disk, const std::string& data_dir) {
-  io::OverlayDisk overlay(disk);  // LevelDB writes when it opens
-  const auto member = datadir::StoppedMember::open(overlay, data_dir, [] { return false; });
+base::Result<int64_t> revision_in_directory(io::Disk& disk, backup::MemberFiles files) {
+  auto member = backup::read_member(disk, files, [] { return false; });
+  files.without_log = true;  // A damaged log may be the reason for the restore.
+  if (!member.ok()) member = backup::read_member(disk, files, [] { return false; });
   if (member.status().code() == base::Code::kNotFound) return int64_t{0};
   return member.ok() ? (*member)->revision() : member.status();
 }
@@ -36,7 +36,8 @@ int64_t restored_revision(int64_t restored, const KnownRevisions& known, int64_t
   return by_clock > highest ? by_clock : add_saturating(highest, kBumpStep);
 }
 
-KnownRevisions read_known_revisions(io::Disk& disk, const std::string& data_dir, const std::set<std::string>& backup_urls) {
+KnownRevisions read_known_revisions(io::Disk& disk, const backup::MemberFiles& files,
+                                    const std::set<std::string>& backup_urls) {
   const auto is_read = [](const std::string& source, const base::Status& status) {
     if (!status.ok()) {
       base::log::warn("cannot read the last revision, so the new one is chosen without it",
@@ -45,7 +46,7 @@ KnownRevisions read_known_revisions(io::Disk& disk, const std::string& data_dir,
     return status.ok();
   };
   KnownRevisions known;
-  if (const auto revision = revision_in_directory(disk, data_dir); is_read(data_dir, revision.status()))
+  if (const auto revision = revision_in_directory(disk, files); is_read(files.data_dir, revision.status()))
     known.in_store = *revision;
   for (const std::string& url : backup_urls) {
     if (url.empty()) continue;

@@ -12,6 +12,7 @@
 #include <set>
 #include <string>
 
+#include "backup/restore/read_member.h"
 #include "io/disk.h"
 
 namespace cli::utl {
@@ -34,6 +35,6 @@ int64_t restored_revision(int64_t restored, const KnownRevisions& known, int64_t
 
 // Reads the store of a stopped member and these backups; an empty URL is skipped. So is a source that cannot be read, with a
 // warning: it may be the reason for the restore. Changes nothing. Blocking.
-KnownRevisions read_known_revisions(io::Disk& disk, const std::string& data_dir, const std::set<std::string>& backup_urls);
+KnownRevisions read_known_revisions(io::Disk& disk, const backup::MemberFiles& files, const std::set<std::string>& backup_urls);
 
 }  // namespace cli::utl
