@@ -2,6 +2,7 @@
 """TLS between members: mutual, self-made, refused for each reason and the log says which, and files that change under load."""
 
 import os
+import shutil
 import tempfile
 import threading
 import unittest
@@ -52,6 +53,33 @@ class PeerTls(unittest.TestCase):
             wait_until("the version of all", lambda: (harness.http_request(fourth.client_url, "/version")[2]
                                                       .find(b'"etcdcluster":"3.7.0"') >= 0))
             self.assertNotIn(REJECTED, "".join(member.log.text() for member in cluster.members))
+
+    def test_an_authority_that_was_issued_again_with_another_identifier(self):
+        ca = certificates.Authority(self.folder, "again")
+        pair = ca.sign("before", "before", LOCAL)
+        certificates.openssl("req", "-x509", "-new", "-key", ca.key, "-days", "30", "-subj", "/CN=again", "-out", ca.file,
+                             "-addext", "subjectKeyIdentifier=0102")
+        with Cluster(*self.flags(pair, ca.file), size=2, peer_scheme="https") as cluster:
+            cluster.put("key", "value")
+            self.assertEqual([self.value_at(member, "key") for member in cluster.members], ["value"] * 2)
+
+    @harness.only_ours("Revocation lists")
+    def test_a_revoked_member_is_cut_off_in_both_directions(self):
+        ca = certificates.Authority(self.folder, "revoking")
+        kept, stolen = (ca.sign(name, name, LOCAL) for name in ("kept", "stolen"))
+        cluster = Cluster(peer_scheme="https")
+        *others, thief = cluster.members
+        for member in cluster.members:
+            member.flags += self.flags(stolen if member is thief else kept, ca.file, f"--peer-crl-file={member.root / 'crl'}")
+            shutil.move(ca.revoke(), member.root / "crl")
+        with cluster:
+            shutil.move(ca.revoke(stolen[0]), others[0].root / "crl")
+            wait_until("a finding", lambda: "differ in --peer-crl-file" in others[1].ctl("doctor", check=False).stdout)
+            shutil.move(ca.revoke(stolen[0]), others[1].root / "crl")
+            wait_until("the thief to lose its leader", lambda: "leader" not in thief.status())
+            cluster.put("secret", "new", at=others[0])
+            self.assertNotIn("leader", thief.status())
+            self.assertEqual(thief.ctl("get", "secret", "--consistency=s").stdout, "")
 
     def test_usage_of_the_kubernetes_manual(self):
         pair = self.ca.sign("kubernetes", "member", LOCAL, key_usage="keyEncipherment,dataEncipherment",
@@ -113,7 +141,7 @@ class PeerTls(unittest.TestCase):
                         (line for line in list(seen.lines) if REJECTED in line and text in line), None))
                     self.assertIn('"remote-addr"', line)
                     cluster.put("still", "here")
-                    if rule == "revoked":  # As in etcd, the list counts for those who dial us: by our ways to it it takes part.
+                    if rule == "revoked" and not harness.differs("Revocation lists"):  # Go checks only those who dial it.
                         self.assertIsNotNone(third.log.wait_for(harness.READY, WAIT_SECONDS_MAX))
                     else:
                         self.assertNotIn(harness.READY, third.log.text())
