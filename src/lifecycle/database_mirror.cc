@@ -1,4 +1,4 @@
-#include "lifecycle/database_copy.h"
+#include "lifecycle/database_mirror.h"
 
 #include <utility>
 
@@ -18,7 +18,7 @@ constexpr uint64_t kCopySyncBytes = 4u << 20;
 }  // namespace
 
 // The helper thread owns it during a step.
-struct DatabaseCopy::Job {
+struct DatabaseMirror::Job {
   io::Disk& disk;
   std::string member_dir, path, unfinished;
   std::shared_ptr<member::DatabaseExport> source;
@@ -54,23 +54,23 @@ struct DatabaseCopy::Job {
   }
 };
 
-DatabaseCopy::DatabaseCopy(Parts parts)
+DatabaseMirror::DatabaseMirror(Parts parts)
     : parts_(std::move(parts)), path_(io::join(parts_.config.snap_dir(), datadir::kDatabaseName)) {
   schedule(base::Duration(0));
 }
 
-void DatabaseCopy::when_present(std::function<void()> done) {
+void DatabaseMirror::when_present(std::function<void()> done) {
   if (parts_.environment.files.stat(path_).ok()) return done();
   on_present_ = std::move(done);
   if (timer_ != base::kNoTimer) schedule(base::Duration(0));
 }
 
-void DatabaseCopy::schedule(base::Duration pause) {
+void DatabaseMirror::schedule(base::Duration pause) {
   parts_.environment.loop.cancel(timer_);
   timer_ = parts_.environment.loop.after(pause, [this] { begin(); });
 }
 
-void DatabaseCopy::begin() {
+void DatabaseMirror::begin() {
   timer_ = base::kNoTimer;
   if (parts_.consensus.stopping()) return;
   const base::Index index = parts_.consensus.applied_index();
@@ -86,7 +86,7 @@ void DatabaseCopy::begin() {
   step(std::make_shared<Job>(Job{parts_.environment.files, parts_.config.member_dir(), path_, unfinished, *source, index}));
 }
 
-void DatabaseCopy::step(const std::shared_ptr<Job>& job) {
+void DatabaseMirror::step(const std::shared_ptr<Job>& job) {
   if (parts_.consensus.stopping()) return;
   // Go etcd continues the file with the log, so it must not be ahead of that.
   if (parts_.saved_index() < job->index) {
@@ -104,7 +104,7 @@ void DatabaseCopy::step(const std::shared_ptr<Job>& job) {
   });
 }
 
-void DatabaseCopy::finish(const base::Status& status) {
+void DatabaseMirror::finish(const base::Status& status) {
   if (!status.ok()) base::log::error("cannot update the database file", {{"path", path_}, {"error", status}});
   schedule(parts_.config.db_file_interval);
   if (on_present_ != nullptr) std::exchange(on_present_, nullptr)();

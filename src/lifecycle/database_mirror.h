@@ -13,7 +13,7 @@
 
 namespace lifecycle {
 
-class DatabaseCopy {
+class DatabaseMirror {
  public:
   struct Parts {
     const cluster::Config& config;
@@ -26,7 +26,7 @@ class DatabaseCopy {
   };
 
   // The core loop must not run after this is destroyed.
-  explicit DatabaseCopy(Parts parts);
+  explicit DatabaseMirror(Parts parts);
   // Runs `done` once the file exists, or an attempt to write it has failed.
   void when_present(std::function<void()> done);
 

@@ -12,7 +12,7 @@
 #include "base/fatal_handler.h"
 #include "lifecycle/audit.h"
 #include "lifecycle/call_observer.h"
-#include "lifecycle/database_copy.h"
+#include "lifecycle/database_mirror.h"
 #include "lifecycle/file_watch.h"
 #include "lifecycle/peer_link.h"
 #include "lifecycle/ports.h"
@@ -124,7 +124,7 @@ class Service {
   std::unique_ptr<member::HistoryRecorder> recorder_;
   std::unique_ptr<web::HistoryPages> history_pages_;
   std::optional<FileWatch> file_watch_;
-  std::unique_ptr<DatabaseCopy> database_copy_;  // null without --db-file-interval
+  std::unique_ptr<DatabaseMirror> database_mirror_;  // null without --db-file-interval
   std::optional<base::FatalHandler> fatal_handler_;
 
   bool had_log_ = false;  // before it was opened

@@ -207,7 +207,7 @@ backup::MemberParts backup_parts(const member::Node& node) {
           .lineage = all.lineage.lineage()};
 }
 
-DatabaseCopy::Parts database_copy_parts(const member::Node& node) {
+DatabaseMirror::Parts database_mirror_parts(const member::Node& node) {
   const member::Components& all = node.components();
   const auto is_new = [&membership = all.membership] {
     const cluster::Member* const self = membership.find(membership.self());

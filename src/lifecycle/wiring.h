@@ -7,7 +7,7 @@
 
 #include "api/services.h"
 #include "backup/live/member_parts.h"
-#include "lifecycle/database_copy.h"
+#include "lifecycle/database_mirror.h"
 #include "member/history/recorder.h"
 #include "member/node.h"
 #include "recovery/auto_member.h"
@@ -24,7 +24,7 @@ api::EntryParts entry_parts(const member::Node& node);
 web::Rest::Parts rest_parts(const member::Node& node);
 member::HistoryRecorder::Parts recorder_parts(const member::Node& node);
 backup::MemberParts backup_parts(const member::Node& node);
-DatabaseCopy::Parts database_copy_parts(const member::Node& node);
+DatabaseMirror::Parts database_mirror_parts(const member::Node& node);
 recovery::RemovalParts removal_parts(const member::Node& node);
 std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node);
 // recovery::donate_snapshot() for this node, which must live as long as `loop` runs.

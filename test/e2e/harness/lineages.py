@@ -35,11 +35,11 @@ def start_together(*members):
         wait_for_line(member, harness.READY)
 
 
-def restore(member, snapshot, founders=None, program=UTL):
+def restore(member, snapshot, founders=None, program=UTL, flags=()):
     """As one of `founders`, or alone."""
     initial = ",".join(f"{other.name}={other.peer_url}" for other in founders or [member])
     done = subprocess.run([program, "snapshot", "restore", snapshot, f"--data-dir={member.data_dir}", f"--name={member.name}",
-                           f"--initial-cluster={initial}", f"--initial-advertise-peer-urls={member.peer_url}"],
+                           f"--initial-cluster={initial}", f"--initial-advertise-peer-urls={member.peer_url}", *flags],
                           capture_output=True, text=True, env=harness.clean_environment())
     assert done.returncode == 0, done.stderr
 

@@ -33,7 +33,8 @@ class QuietDisk(unittest.TestCase):
         with Member() as member:
             self.assertTrue(put(member, b"key", b"the only value"))
             logs = (member.data_dir / "member/store").glob
-            wait_until("the value in the store", lambda: any(b"the only value" in path.read_bytes() for path in logs("*.recent")))
+            wait_until("the value in the store",
+                       lambda: any(b"the only value" in path.read_bytes() for path in logs("*.recent")))
 
     def test_liveness_probes_write_nothing(self):
         with Member() as member:

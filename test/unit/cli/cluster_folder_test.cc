@@ -127,6 +127,41 @@ TEST_CASE("cluster folder: each step of a rotation can be repeated after a faile
   }
 }
 
+TEST_CASE("cluster folder: a description that a member would refuse, or that hides a line, is an error") {
+  InitFolder folder;
+  const std::string text = folder.files().at("/c/cluster.yml");
+  const std::string head = text.substr(0, text.rfind("\nsettings:")) + "\nsettings:\n";
+  using Row = std::pair<const char*, const char*>;
+  for (const Row& row :
+       {Row{"  auto-compaction-retention: 7d\n", "7d"}, Row{"  heartbeat-interval: 500\n", "heartbeat-interval"},
+        Row{"  backup-url: /backups\n", "file:///path"}, Row{"  backup-url: 's3://'\n", "bucket"},
+        Row{"  max-wals: 3\nsettings:\n", "the key settings is already in line"},
+        Row{"  max-wals: 3\n  Max-Wals: 4\n", "set twice"}, Row{"---\nsettings:\n", "would be ignored"}}) {
+    REQUIRE(io::write_file_durably(folder.disk, "/c/cluster.yml", head + row.first).ok());
+    const std::string error(utl::apply_description(folder.disk, folder.options).status().text());
+    CHECK_MESSAGE(error.find(row.second) != std::string::npos, std::string(row.first), error);
+  }
+}
+
+TEST_CASE("cluster folder: later commands use the days and hosts that were chosen") {
+  io::MemDisk disk;
+  REQUIRE(utl::create_cluster(disk, {"/c", 700}, parsed("a=10.0.0.1")).ok());
+  REQUIRE(utl::add_client(disk, {"/c", 7}, "guest", true).ok());
+  REQUIRE(utl::add_members(disk, {"/c", std::nullopt, {"b.example"}}, parsed("b=10.0.0.2")).ok());
+  const std::map<std::string, int> days{{"clients/guest", 7}, {"clients/root", 700}, {"members/a", 700}, {"members/b", 700}};
+  CHECK((utl::renew_certificates(disk, {"/c"}, {})->days == days));
+  const auto description = utl::parse_description(datadir::stopped_data::files_of(disk, "/c").at("/c/cluster.yml"));
+  CHECK(description->member_hosts.at("b") == Names{"b.example"});
+}
+
+TEST_CASE("cluster folder: a setting that an earlier release did not write is no edit") {
+  InitFolder folder;
+  const std::string path = "/c/members/a/etcd.yml", line = "rejoin-after-removal: false\n", text = folder.files().at(path);
+  REQUIRE(io::write_file_durably(folder.disk, path, std::string(text).erase(text.find(line), line.size())).ok());
+  CHECK(utl::apply_description(folder.disk, folder.options)->warnings.empty());
+  CHECK(folder.files().at(path) == text);
+}
+
 TEST_CASE("cluster folder: a refused operation writes nothing") {
   InitFolder folder;
   io::MemDisk& disk = folder.disk;
