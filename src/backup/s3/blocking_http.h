@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "backup/object_store.h"
 #include "backup/s3/http_route.h"
 #include "base/clock.h"
 #include "base/status.h"
@@ -30,7 +31,9 @@ class BlockingHttp {
   base::Status check(const peer::PeerUrl& address);
   // Any HTTP status is a result. Errors: kUnavailable, kDeadlineExceeded for a stall, kInvalidArgument for a response that is
   // not HTTP, kResourceExhausted for one over its bound, kCancelled after abort().
-  base::Result<peer::Answer> call(peer::Question question, const HttpOptions& options);
+  // With `body`, the request gets its own connection, and the body of a 200, which may have any size, is left to be read from
+  // there. That source must not outlive this object.
+  base::Result<peer::Answer> call(peer::Question question, const HttpOptions& options, std::shared_ptr<Source>* body = nullptr);
   // Blocks for `time`, or until abort().
   void pause(base::Duration time);
   // Any thread. Fails the current request and all later ones.
@@ -38,9 +41,13 @@ class BlockingHttp {
   const std::atomic<bool>& aborted() const { return aborted_; }
 
  private:
+  class Download;
   using Outcome = std::optional<base::Result<peer::Answer>>;
 
   base::Status load_tls();
+  // Runs `work` until it has set `outcome`, or until abort().
+  template <typename T>
+  base::Result<T> run(asio::awaitable<void> work, std::optional<base::Result<T>>& outcome);
   asio::awaitable<void> perform(peer::Question question, bool keep_alive, Outcome* outcome);
 
   const Variable variable_;

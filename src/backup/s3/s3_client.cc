@@ -37,12 +37,13 @@ int status_of_embedded_error(const std::string& code) {
   return 500;
 }
 
-S3Response parse_response(const S3Call& call, peer::Answer answer) {
+S3Response parse_response(const S3Call& call, peer::Answer answer, std::shared_ptr<Source> stream) {
   S3Response response;
+  response.stream = std::move(stream);
   response.http = std::move(answer);
   int& status = response.http.status;
   const std::string& body = response.http.body;
-  if (status == 206) return response;  // object data
+  if (call.reads_object() && response.has_object()) return response;
   if (status == 200 && call.completes_upload() && base::trimmed(body).empty()) {
     status = 500;
     response.error_message = "the response ended before its result";
@@ -87,6 +88,11 @@ Result<HttpUrl> redirect_target(const HttpUrl& from, const std::string& location
 }
 
 }  // namespace
+
+bool S3Response::has_object() const {
+  if (http.status != 200) return http.status == 206;
+  return !http.find("etag").empty() && !http.find("content-type").starts_with("text/html");
+}
 
 Status s3_error(const S3Call& call, const S3Response& response) {
   const int status = response.http.status;
@@ -136,7 +142,8 @@ Result<S3Response> S3Client::send(const S3Call& call) {
   int stalls = 0;
   bool refreshed = false;
   for (int attempt = 1;; ++attempt, backoff *= 2) {
-    Result<S3Response> response = send_once(call);
+    Result<S3Response> response = send_once(call, false);
+    if (call.reads_object() && response.status().code() == Code::kResourceExhausted) response = send_once(call, true);
     const bool last = attempt == kAttemptsMax;
     if (response.ok()) {
       response->retried = attempt > 1;
@@ -161,7 +168,7 @@ Result<S3Response> S3Client::require(const S3Call& call) {
 }
 
 // Redirects are temporary, so each call starts at the configured endpoint. The host is signed, so each hop is signed again.
-Result<S3Response> S3Client::send_once(const S3Call& call) {
+Result<S3Response> S3Client::send_once(const S3Call& call, bool streams) {
   const Result<Credentials> credentials = credentials_.get(now_s());
   if (!credentials.ok()) return credentials.status();
   Result<HttpUrl> url = url_of(call.key);
@@ -178,10 +185,14 @@ Result<S3Response> S3Client::send_once(const S3Call& call) {
     question.fields = std::move(request.headers);
     question.body = call.body;
     question.answer_bytes_max = kResponseBytesMax;
-    Result<peer::Answer> answer = http_.call(std::move(question), HttpOptions{settings_.stall_timeout});
+    const HttpOptions options{settings_.stall_timeout};
+    std::shared_ptr<Source> stream;
+    Result<peer::Answer> answer = http_.call(std::move(question), options, streams ? &stream : nullptr);
     if (!answer.ok()) return answer.status();
     const std::string location(answer->find("location"));
-    if ((answer->status != 307 && answer->status != 308) || location.empty()) return parse_response(call, std::move(*answer));
+    if ((answer->status != 307 && answer->status != 308) || location.empty()) {
+      return parse_response(call, std::move(*answer), std::move(stream));
+    }
     if (const std::string_view bucket_region = answer->find("x-amz-bucket-region"); !bucket_region.empty())
       region = bucket_region;
     url = redirect_target(*url, location);

@@ -21,6 +21,7 @@ struct S3Call {
   std::string_view body = {};
   Pairs headers = {};
 
+  bool reads_object() const { return method == "GET" && !key.empty(); }
   bool completes_upload() const { return method == "POST" && !body.empty(); }
 };
 
@@ -30,8 +31,12 @@ struct S3Response {
   std::string error_message;
   std::string server_time;  // from the same document
   bool retried = false;     // an earlier attempt may have taken effect
+  // Replaces http.body if the service ignored the range and sends an object that is too large to buffer.
+  std::shared_ptr<Source> stream;
 
   bool ok() const { return http.status / 100 == 2; }
+  // For a GET of an object: the body is all or part of it, and not the page of a captive portal.
+  bool has_object() const;
 };
 
 // The Status for a response that is not ok(). Only 412 gives kAlreadyExists: 409 reports a race, not an existing object.
@@ -58,7 +63,7 @@ class S3Client {
 
  private:
   base::Result<HttpUrl> url_of(const std::string& key) const;
-  base::Result<S3Response> send_once(const S3Call& call);
+  base::Result<S3Response> send_once(const S3Call& call, bool streams);
   bool correct_clock(const S3Response& response);
 
   const S3Settings settings_;

@@ -1,5 +1,7 @@
 #include "backup/s3/s3_store.h"
 
+#include <absl/strings/numbers.h>
+#include <absl/strings/str_split.h>
 #include <openssl/evp.h>
 
 #include <algorithm>
@@ -98,13 +100,17 @@ class S3Bucket {
     const Result<S3Response> response = client_.send(call);
     if (!response.ok()) return response.status();
     const int status = response->http.status;
-    if (status == 206 || status == 416) return Status(Code::kAlreadyExists, "PUT " + key + ": the object already exists");
+    if (response->has_object() || status == 416) {
+      return Status(Code::kAlreadyExists, "PUT " + key + ": the object already exists");
+    }
     if (status == 404 || (status == 403 && (enforces_conditions() || listing_lacks(key)))) return {};
     return response->ok() ? not_s3_error(call) : s3_error(call, *response);
   }
 
   // Sends a request that creates an object, with the condition that its key is new if the service accepts that condition.
+  // Unless the service is known to enforce it, the key is looked up first.
   Result<S3Response> create_object(const S3Call& call) {
+    if (Status absent = enforces_conditions() ? Status() : check_absent(call.key); !absent.ok()) return absent;
     if (conditions_ == Conditions::kRejected) return client_.send(call);
     Result<S3Response> response = client_.send(conditional(call));
     if (!response.ok() || !is_unimplemented(*response)) return response;
@@ -149,31 +155,39 @@ class S3Bucket {
 
 // --- reading ---
 
+// A service may answer a range with a shorter one, or with the whole object (RFC 9110, 14.2 and 15.3.7). Alibaba's OSS does the
+// latter if the range ends beyond the object, so only the first request, which learns the size, may ask for too much.
 class ObjectSource final : public Source {
  public:
   ObjectSource(std::shared_ptr<S3Bucket> bucket, std::string key) : bucket_(std::move(bucket)), key_(std::move(key)) {}
 
-  // Appends the next range of the object to the buffer.
+  // Appends the next bytes of the object to the buffer.
   Status fill() {
-    const size_t size = offset_ == 0 ? kFirstReadBytes : bucket_->read_bytes();
+    if (stream_ != nullptr && read_stream().ok()) return {};  // A stream that broke after some progress is requested again.
+    const uint64_t wanted = std::min<uint64_t>(offset_ == 0 ? kFirstReadBytes : bucket_->read_bytes(), size_ - offset_);
     S3Call call{"GET", key_};
-    call.headers = {{"range", "bytes=" + std::to_string(offset_) + "-" + std::to_string(offset_ + size - 1)}};
+    call.headers = {{"range", "bytes=" + std::to_string(offset_) + "-" + std::to_string(offset_ + wanted - 1)}};
     const Result<S3Response> response = bucket_->client().send(call);
     if (!response.ok()) return response.status();
     const peer::Answer& http = response->http;
-    ended_ = http.status == 416;  // the previous range ended exactly at the end
-    if (ended_) return {};
+    if (http.status == 416) {
+      size_ = offset_;
+      return {};
+    }
     if (http.status == 403 && bucket_->listing_lacks(key_)) return Status(Code::kNotFound, "GET " + key_ + ": no such object");
     if (!response->ok()) return s3_error(call, *response);
-    if (http.status != 206) return not_s3_error(call);
-    buffer_ += http.body;
-    offset_ += http.body.size();
-    ended_ = http.body.size() < size;
+    if (!response->has_object()) return not_s3_error(call);
+    if (http.status == 206) return take_range(http, wanted) ? Status() : not_s3_error(call);
+    position_ = 0;
+    stream_ = response->stream;
+    if (stream_ != nullptr) return read_stream();
+    take(http.body);
+    size_ = offset_;
     return {};
   }
 
   Result<std::string> read(size_t n) override {
-    while (buffer_.size() - consumed_ < n && !ended_) {
+    while (buffer_.size() - consumed_ < n && offset_ < size_) {
       buffer_.erase(0, std::exchange(consumed_, 0));
       if (Status filled = fill(); !filled.ok()) return filled;
     }
@@ -183,12 +197,50 @@ class ObjectSource final : public Source {
   }
 
  private:
+  static constexpr uint64_t kUnknownSize = UINT64_MAX;
+
+  // Takes the next bytes of a response, except those that an earlier one had. REQUIRES: position_ <= offset_.
+  void take(std::string_view bytes) {
+    buffer_ += bytes.substr(static_cast<size_t>(std::min<uint64_t>(offset_ - position_, bytes.size())));
+    position_ += bytes.size();
+    offset_ = std::max(offset_, position_);
+  }
+
+  // False if the response lacks the next byte.
+  bool take_range(const peer::Answer& http, uint64_t wanted) {
+    // "bytes FIRST-LAST/SIZE", where SIZE may be "*"
+    std::vector<std::string> words = absl::StrSplit(std::string(http.find("content-range")), absl::ByAnyChar(" -/"));
+    words.resize(4);
+    if (!absl::SimpleAtoi(words[1], &position_)) position_ = offset_;
+    if (uint64_t size = 0; absl::SimpleAtoi(words[3], &size)) size_ = size;
+    if (size_ == kUnknownSize && http.body.size() < wanted) size_ = position_ + http.body.size();
+    if (position_ > offset_) return false;
+    const uint64_t before = offset_;
+    take(http.body);
+    return offset_ > before || offset_ >= size_;
+  }
+
+  Status read_stream() {
+    for (const uint64_t before = offset_; offset_ == before && offset_ < size_;) {
+      const Result<std::string> bytes = stream_->read(kFirstReadBytes);
+      if (!bytes.ok()) {
+        stream_.reset();
+        return bytes.status().with_context("GET " + key_);
+      }
+      take(*bytes);
+      if (bytes->empty()) size_ = offset_;
+    }
+    return {};
+  }
+
   const std::shared_ptr<S3Bucket> bucket_;
   const std::string key_;
-  uint64_t offset_ = 0;  // in the object
+  std::shared_ptr<Source> stream_;  // the rest of a response with the whole object
+  uint64_t size_ = kUnknownSize;
+  uint64_t offset_ = 0;    // in the object: the end of buffer_
+  uint64_t position_ = 0;  // in the object: the next byte of the response
   std::string buffer_;
   size_t consumed_ = 0;  // of buffer_
-  bool ended_ = false;
 };
 
 // --- writing ---
@@ -245,6 +297,7 @@ class ObjectSink final : public Sink {
   }
 
   Status start_upload() {
+    if (Status absent = bucket_->check_absent(key_); !absent.ok()) return absent;  // saves a useless upload
     const S3Call call{"POST", key_, {{"uploads", ""}}, {}, bucket_->client().settings().encryption_headers};
     const Result<S3Response> response = bucket_->client().require(call);
     if (!response.ok()) return response.status();
@@ -282,8 +335,6 @@ class ObjectSink final : public Sink {
 
   Status complete_upload() {
     if (Status uploaded = buffer_.empty() ? Status() : upload_part(); !uploaded.ok()) return uploaded;
-    // The check in create() is as old as the upload.
-    if (Status absent = bucket_->enforces_conditions() ? Status() : bucket_->check_absent(key_); !absent.ok()) return absent;
     const std::string body = list_of_parts();
     const S3Call call{"POST", key_, {{"uploadId", upload_id_}}, body, {{"content-type", "application/xml"}}};
     const Result<S3Response> response = bucket_->create_object(call);
@@ -342,11 +393,8 @@ class S3Store final : public ObjectStore {
     return std::unique_ptr<Source>(std::move(source));
   }
 
-  // The check saves a useless upload, and is the only protection where the service ignores If-None-Match.
   Result<std::unique_ptr<Sink>> create(const std::string& name, bool) override {
-    const std::string key = bucket_->prefix() + name;
-    if (Status absent = bucket_->check_absent(key); !absent.ok()) return absent;
-    return std::unique_ptr<Sink>(std::make_unique<ObjectSink>(bucket_, key));
+    return std::unique_ptr<Sink>(std::make_unique<ObjectSink>(bucket_, bucket_->prefix() + name));
   }
 
   Status replace(const std::string& name, std::string_view bytes) override {

@@ -18,7 +18,7 @@ import harness
 from harness.certificates import Authority
 from harness.etcdutl import utl
 from harness.object_store_driver import Store
-from harness.s3_mock import KEY_ID, SECRET, Bucket
+from harness.s3_mock import KEY_ID, PAGE, SECRET, Bucket
 from harness.splice import splice
 
 LARGE = os.urandom(17 << 20)  # three parts
@@ -91,6 +91,39 @@ class Objects(BucketCase):
             for name in names:
                 self.check_round_trip(store, name)
             self.assertEqual(store.names(), names)
+
+    def test_every_answer_to_a_range_that_http_allows(self):
+        objects = [LARGE[:size] for size in (0, 5, 256 << 10, (256 << 10) + 1, 5 << 20)] + [b"<Error><Code>A</Code></Error>"]
+        for self.bucket.ranges in ("served", "inside only", "ignored", "shortened", "without size"):
+            with self.subTest(self.bucket.ranges), self.store() as store:
+                for data in objects:
+                    self.bucket.objects["of/us/a"] = data
+                    self.assertTrue(store.get("a") == data, len(data))
+                    self.assertRegex(store.put("a", b"other"), "^AlreadyExists")
+                self.assertEqual(self.bucket.ranges_past_end > 0, self.bucket.ranges == "without size")
+
+    def test_a_download_without_ranges_is_continued_while_it_makes_progress(self):
+        self.bucket.ranges, self.bucket.objects["of/us/a"] = "ignored", LARGE
+        with self.store() as store:
+            self.bucket.faults = {"get": [9 << 20] * 3}
+            self.assertTrue(store.get("a") == LARGE)
+            self.bucket.faults = {"get": [5 << 20] * 20}
+            self.assertRegex(store.get("a"), "^Unavailable")
+
+    def test_neither_a_web_page_nor_another_range_is_taken_for_the_object(self):
+        with self.store() as store:
+            for response in ((200, PAGE), (200, PAGE, {"ETag": '"1"', "Content-Type": "text/html"}),
+                             (206, "ta", {"Content-Range": "bytes 2-3/4"}), (206, "", {"Content-Range": "bytes 0-3/4"})):
+                self.bucket.faults = {"get": [response]}
+                self.assertIn("no S3 service", store.get("a"))
+
+    def test_a_small_file_takes_one_request_where_conditions_are_enforced(self):
+        with self.store() as store:
+            self.check_round_trip(store)
+            self.bucket.operations.clear()
+            self.assertEqual((store.put("b", b"data"), self.bucket.operations), ("OK", ["put"]))
+            self.assertRegex(store.put("b", LARGE[:8 << 20]), "^AlreadyExists")
+            self.assertEqual(self.bucket.parts, 0)
 
     def test_a_failed_request_is_retried_without_restarting_the_upload(self):
         self.bucket.faults = {"start": [error(200, "InternalError")], "part 1": [error(400, "RequestTimeout")],

@@ -59,6 +59,7 @@ class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     muted = False  # the request takes effect, but the connection closes without a response
+    cut_at = None  # the connection closes after this many bytes of the body
 
     def log_message(self, *_):
         pass
@@ -77,7 +78,8 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(data)))
         self.end_headers()
         if self.command != "HEAD":
-            self.wfile.write(data)
+            self.wfile.write(data[:self.cut_at])
+        self.close_connection |= self.cut_at is not None
 
     def error(self, status, code):
         self.respond(status, f"<Error><Code>{code}</Code><Message>no</Message></Error>")
@@ -145,6 +147,7 @@ class Handler(BaseHTTPRequestHandler):
             self.respond(*fault)
         else:
             self.muted = fault == "lose response"
+            self.cut_at = fault if isinstance(fault, int) else None
             with bucket.lock:
                 if callable(fault):
                     fault()
@@ -216,12 +219,17 @@ class Handler(BaseHTTPRequestHandler):
     def read(self, data):
         tag = {"ETag": f'"{id(data):x}"'}
         byte_range = re.fullmatch(r"bytes=(\d+)-(\d+)", self.headers.get("range", ""))
-        if not byte_range:
+        bucket = self.server.bucket
+        first, last = map(int, byte_range.groups()) if byte_range else (0, 0)
+        bucket.ranges_past_end += first > 0 and last >= len(data)
+        if not byte_range or bucket.ranges == "ignored" or (bucket.ranges == "inside only" and last >= len(data)):
             self.respond(200, data, tag)
-        elif int(byte_range[1]) >= len(data):
+        elif first >= len(data):
             self.error(416, "InvalidRange")
         else:
-            self.respond(206, data[int(byte_range[1]):int(byte_range[2]) + 1], tag)
+            part = data[first:last + 1][:200_000 if bucket.ranges == "shortened" else None]
+            size = "*" if bucket.ranges == "without size" else len(data)
+            self.respond(206, part, tag | {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{size}"})
 
     def list(self, bucket, query):
         names = sorted(name for name in bucket.objects
@@ -239,7 +247,9 @@ class Bucket:
 
     failure_mode  None, one of FAILURES, "slow" or "hangs": applies to every request
     faults        operation -> what happens to its next requests: a response as (status, body[, headers]), "stall",
-                  "lose response", or a function that runs first. `operations` records the requests under the same names
+                  "lose response", the number of bytes after which the body breaks off, or a function that runs first.
+                  `operations` records the requests under the same names
+    ranges        Range is "served", "ignored", "shortened", served "without size", or "inside only" as by Alibaba's OSS
     conditions    If-None-Match is "enforced", "ignored" or "rejected"
     may_list      if set, the prefixes that may be listed; a missing object is then a 403
     tokens        if set, the session tokens that are valid
@@ -253,6 +263,7 @@ class Bucket:
         self.requests = self.unsigned = self.parts = self.expired = self.clock_offset = 0
         self.faults, self.operations, self.encryption = {}, [], {}
         self.conditions, self.may_list, self.tokens = "enforced", None, None
+        self.ranges, self.ranges_past_end = "served", 0
         self.closed = threading.Event()
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.daemon_threads = True
