@@ -11,7 +11,8 @@ namespace backup {
 using base::Status;
 
 base::Duration AuditRunner::interval(bool is_busy, bool is_writer) const {
-  base::Duration interval = is_busy ? kBusyAuditInterval : is_writer ? kWriterAuditInterval : kOtherAuditInterval;
+  base::Duration interval = is_writer ? kWriterAuditInterval : kOtherAuditInterval;
+  if (is_busy) interval = is_writer ? kBusyAuditInterval : kOtherBusyAuditInterval;
   if (!verdict_.ok()) interval = std::min(interval, retry_);
   if (is_rewound_) interval = std::min<base::Duration>(interval, kBusyAuditInterval);
   if (has_unread_copy_) interval = kAuditRetry;
@@ -26,7 +27,6 @@ void AuditRunner::step(AuditRequest request) {
   audited_reach_ = request.reach;
   request.now = began_ = member_.now();
   request.unix_ms = unix_ms(member_.loop().clock());
-  request.scrubbed_files_max = is_busy ? kBusyScrubbedFilesMax : kIdleScrubbedFilesMax;
   const auto result = std::make_shared<AuditResult>();
   io_.submit([auditor = auditor_, request, result](Archive& archive) { *result = auditor->run(archive, request); },
              [this, request, result] {

@@ -11,8 +11,8 @@
 
 namespace backup {
 
-// Between audits: while the backup grows, and otherwise on the writer and on the other members.
-inline constexpr auto kBusyAuditInterval = std::chrono::seconds(5);
+// Between audits on the writer, which repairs what it finds, and on the other members: while the backup grows, and otherwise.
+inline constexpr auto kBusyAuditInterval = std::chrono::seconds(5), kOtherBusyAuditInterval = std::chrono::seconds(15);
 inline constexpr auto kWriterAuditInterval = std::chrono::seconds(30), kOtherAuditInterval = std::chrono::seconds(45);
 inline constexpr auto kAuditRetry = std::chrono::seconds(2);  // doubles up to kAuditRetryMax while the verdict is bad
 inline constexpr auto kAuditRetryMax = std::chrono::seconds(10);
@@ -20,7 +20,6 @@ inline constexpr auto kAuditRetryMax = std::chrono::seconds(10);
 inline constexpr auto kAuditOverdueAfter = std::chrono::seconds(30);
 // The listing of an append-only store keeps growing. Its size limits how often it is read, and extends the deadline.
 inline constexpr auto kAuditTimePerFile = std::chrono::milliseconds(2);
-inline constexpr size_t kBusyScrubbedFilesMax = 16, kIdleScrubbedFilesMax = 2;
 
 class AuditRunner {
  public:
@@ -28,7 +27,7 @@ class AuditRunner {
   AuditRunner(LocalMember& member, IoWorker& io, OnResult on_result)
       : member_(member), io_(io), on_result_(std::move(on_result)) {}
 
-  // Starts an audit if one is due; fills in the time and the scrubbing bound. Call regularly.
+  // Starts an audit if one is due; fills in the time. Call regularly.
   void step(AuditRequest request);
   // The backup has changed: discards the result of a running audit and makes the next one due.
   void invalidate();

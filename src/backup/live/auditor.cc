@@ -164,7 +164,7 @@ Status Auditor::scrub(Archive& archive, const std::vector<ArchiveFile>& needed, 
   for (const std::string& name : queue) {
     File& file = files_.at(name);
     uint64_t& budget = file.verified_at ? scrub_budget : first_read_budget;
-    if (budget == 0 || (file.verified_at && ++scrubbed_files > request.scrubbed_files_max)) break;
+    if (budget == 0 || (file.verified_at && ++scrubbed_files > kScrubbedFilesMax)) break;
     Result<std::unique_ptr<Reader>> reader = std::move(scrub_reader_);
     if (*reader == nullptr || (*reader)->name() != name) reader = archive.read(name);
     if (!reader.ok()) {

@@ -19,6 +19,7 @@ namespace backup {
 inline constexpr uint64_t kSmallFileBytes = 256u << 10;  // read completely when it is first opened: that is one request
 // Bounds for one audit. A larger file is continued by the next audit.
 inline constexpr uint64_t kFirstReadBytesMax = 16u << 20, kScrubBytesMax = 4u << 20;
+inline constexpr size_t kScrubbedFilesMax = 2;  // small chunks are many, but the merger soon reads them anyway
 // A file is scrubbed again after this interval, or later if the average rate would otherwise be exceeded.
 inline constexpr auto kScrubIntervalMin = std::chrono::seconds(20);
 inline constexpr uint64_t kScrubBytesPerSecond = 256u << 10;
@@ -30,7 +31,6 @@ struct AuditRequest {
   base::Index copy;                    // the newest full copy must not be older
   base::Index verified_copy;           // this copy was just read back, so it needs no first read
   bool reads_contents = false;
-  size_t scrubbed_files_max = 0;
   base::Instant now{};
   int64_t unix_ms = 0;
 };

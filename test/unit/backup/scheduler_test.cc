@@ -198,6 +198,17 @@ TEST_CASE("scheduler: an idle cluster makes a few requests a minute") {
   check_all_healthy(cluster);
 }
 
+TEST_CASE("scheduler: a busy cluster makes few requests beside those for each chunk") {
+  SimWorld world;
+  SimCluster cluster(world, world.storage, 3);
+  cluster.start_all();
+  cluster.run_with_load(130);
+  world.storage.requests = 0;
+  cluster.run_with_load(128);
+  // A chunk is written, read back, audited by each member, merged and removed.
+  CHECK(world.storage.requests <= 128 * (7 + 1));
+}
+
 TEST_CASE("scheduler: a member with another URL writes nothing there, and reports that") {
   SimWorld world;
   SimStorage elsewhere;
