@@ -201,8 +201,8 @@ struct Config {
   TracingConfig tracing;
 
   // --- how it came about ---
-  std::set<std::string> set_explicitly;             // flag names given by flag, environment or file
-  std::vector<std::string> ignored_settings;        // "--name", "ETCD_NAME": without effect beside a configuration file
+  std::set<std::string> set_explicitly;             // flag names given by flag, environment or file; also the file's keys
+  std::vector<std::string> ignored_settings;        // "--name", "ETCD_NAME": beside a configuration file, or a root password
 
   // etcd's defaults, URLs included.
   static Config defaults();

@@ -165,6 +165,7 @@ class ConfigReader {
     const ServerFlag* flag = find_key(path);
     if (flag == nullptr) return tell_unknown(prefix, key, value);
     config_.set_explicitly.emplace(flag->name);
+    config_.set_explicitly.emplace(path);
     const FileProblem problem = flag->binding.from_file(config_, value);
     switch (problem.kind) {
       case FileProblem::Kind::kNone: return check_unit(*flag, value);

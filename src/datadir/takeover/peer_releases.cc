@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "client/client.h"
+#include "cluster/leftover_settings.h"
 #include "datadir/repair/snapshot_fetch.h"
 #include "etcdserver.pb.h"
 #include "rpc.pb.h"
@@ -102,7 +103,7 @@ Result<cluster::ClusterUse> read_cluster_use(const storage::Backend& rows) {
 
 Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask,
                                    const FoundStore& store, const storage::WalContents& log) {
-  if (store.kind != FoundStore::Kind::kDatabase || config.force_new_cluster) return {};
+  if (store.kind != FoundStore::Kind::kDatabase) return {};
   // The takeover reports an unreadable log or database.
   etcdserverpb::Metadata metadata;
   const auto database = storage::bolt::DatabaseEngine::open_unchecked(disk, store.path);
@@ -111,6 +112,11 @@ Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config
   cluster::Membership membership(rows, base::kNoNode, 0, 0);
   Result<cluster::ClusterUse> use = read_use(rows, store.head.index, log);
   if (!use.ok() || !membership.recover().ok()) return {};
+  for (const cluster::LeftoverSetting& setting : cluster::leftover_settings(config, membership.cluster_version())) {
+    base::log::warn("a setting that Go etcd ignored now takes effect; remove it unless you want that",
+                    {{"setting", setting.name}, {"effect", setting.effect}});
+  }
+  if (config.force_new_cluster) return {};
   use->v2 = config.enable_v2;
   std::vector<cluster::Member> members;
   for (const auto& [id, member] : membership.members()) members.push_back(member);

@@ -17,6 +17,7 @@ namespace datadir {
 base::Result<cluster::ClusterUse> read_cluster_use(const storage::Backend& rows);
 
 // For the takeover of a Go etcd's database; accepts any other store. kFailedPrecondition names the release to upgrade to.
+// Also logs the settings that this Go etcd ignored (cluster/leftover_settings.h).
 base::Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask,
                                          const FoundStore& store, const storage::WalContents& log);
 

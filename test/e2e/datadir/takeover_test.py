@@ -65,6 +65,14 @@ class Takeover(unittest.TestCase):
             self.assertEqual(member.start().ctl("get", "k").stdout, "k\nnew\n")
             self.assertFalse(database.exists())
 
+    def test_only_a_takeover_names_the_variables_that_go_ignored(self):
+        with harness.Member() as member:
+            self.leave_as_go_directory(member, "3.7")
+            member.environment = {"ETCD_DEBUG": "true"}
+            self.assertRegex(member.start().log.text(), "Go etcd ignored.*ETCD_DEBUG.*pprof")
+            member.stop()
+            self.assertNotIn("Go etcd ignored", member.start().log.text())
+
     def test_health_checks_and_time_signals_in_the_log(self):
         with harness.Member() as member:
             member.ctl("put", "k", "v")
