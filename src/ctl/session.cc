@@ -11,6 +11,7 @@
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/text/quote.h"
+#include "base/text/secrets.h"
 #include "base/text/trimmed.h"
 #include "cli/full_names.h"
 #include "cli/password.h"
@@ -85,7 +86,7 @@ Exit read_environment(const Command& command) {
       continue;
     }
     if (text.starts_with("ETCDCTL_") && text != "ETCDCTL_API=2")
-      base::log::warn("unrecognized environment variable", {{"environment-variable", text}});
+      base::log::warn("unrecognized environment variable", {{"environment-variable", base::redacted_variable(text)}});
   }
   return Exit();
 }

@@ -7,10 +7,12 @@
 
 #include "base/flags.h"
 #include "base/text/quote.h"
+#include "base/text/secrets.h"
 #include "cli/go_flag_set.h"
 #include "cli/server/flag_table.h"
 #include "cli/subcommands.h"
 #include "cli/suggest.h"
+#include "cluster/leftover_settings.h"
 
 namespace cli {
 namespace {
@@ -270,8 +272,10 @@ class CommandLineReader {
         error = "invalid value " + quote(found->second) + " for " + variable + ": " + std::string(set.text());
         continue;
       }
+      const std::string_view value = found->second;
+      const bool has_password = name == "discovery-password" || value.find('@', value.find("://")) != std::string_view::npos;
       note(Level::kInfo, "recognized and used environment variable",
-           {{"variable-name", variable}, {"variable-value", found->second}});
+           {{"variable-name", variable}, {"variable-value", has_password ? base::kRedacted : value}});
     }
     for (const std::string& entry : environment_) {
       const std::string variable = entry.substr(0, entry.find('='));
@@ -282,7 +286,7 @@ class CommandLineReader {
         continue;
       }
       if (entry.starts_with("ETCD_")) {
-        note(Level::kWarn, "unrecognized environment variable", {{"environment-variable", entry}});
+        note(Level::kWarn, "unrecognized environment variable", {{"environment-variable", base::redacted_variable(entry)}});
       }
     }
     if (!error.empty()) return end(Outcome::kInvalid, std::move(error));
@@ -323,6 +327,9 @@ CommandLine read_command_line(std::span<const std::string> arguments, std::span<
   CommandLine line = CommandLineReader(environment, read_file).read(arguments);
   if (line.config.warning_unary_request_duration.count() == 0) {
     line.config.warning_unary_request_duration = std::chrono::milliseconds(300);
+  }
+  for (const auto& [name, value] : to_map(environment)) {
+    if (cluster::is_root_password(name) && !value.empty()) line.config.ignored_settings.push_back(name);
   }
   return line;
 }

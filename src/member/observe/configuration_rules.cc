@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "cluster/leftover_settings.h"
 #include "member/operations/quorum_check.h"
 
 namespace member {
@@ -86,6 +87,23 @@ void check_key_files(const MemberState& state, std::vector<Observation>& out) {
 
 // --- flags ---
 
+void check_ignored_settings(const MemberState& state, std::vector<Observation>& out) {
+  std::vector<std::string> passwords, others;
+  for (const std::string& name : state.ignored_settings()) {
+    (cluster::is_root_password(name) ? passwords : others).push_back(name);
+  }
+  if (!passwords.empty()) {
+    out.push_back({"root_password_ignored", display_name(state.member()),
+                   "ignores " + absl::StrJoin(passwords, ", ") + ", and authentication is off: clients need no password",
+                   "check that it uses the intended data directory, then run `etcdctl --user root auth enable --create-root`"});
+  }
+  if (!others.empty()) {
+    out.push_back({"settings_ignored", display_name(state.member()),
+                   "has a configuration file, and so ignores " + absl::StrJoin(others, ", "),
+                   "move these settings into that file, or into cluster.yml if it is from `etcdutl init`, and restart it"});
+  }
+}
+
 // Only members that report a setting are compared.
 void check_settings(const std::vector<MemberState>& members, std::vector<Observation>& out) {
   std::map<std::string, std::map<std::string, std::multiset<std::string>>> settings;  // flag -> value -> names of members
@@ -125,11 +143,7 @@ std::vector<Observation> check_configuration(const std::vector<MemberState>& mem
                      "runs with --force-new-cluster: another start with that flag removes all other members",
                      "remove the flag from its configuration, then restart it"});
     }
-    if (!state.ignored_settings().empty()) {
-      out.push_back({"settings_ignored", display_name(state.member()),
-                     "has a configuration file, and so ignores " + absl::StrJoin(state.ignored_settings(), ", "),
-                     "move these settings into that file, or into cluster.yml if it is from `etcdutl init`, and restart it"});
-    }
+    check_ignored_settings(state, out);
   }
   check_settings(members, out);
   return out;

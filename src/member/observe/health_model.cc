@@ -73,6 +73,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"reload_failed", Severity::kWarning},
     {"force_new_cluster", Severity::kWarning},
     {"settings_differ", Severity::kWarning},
+    {"root_password_ignored", Severity::kWarning},
     {"settings_ignored", Severity::kWarning},
     {"audit_incomplete", Severity::kWarning},
     {"wrong_address", Severity::kWarning, true},

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/read_time.h"
 #include "cluster/config.h"
+#include "cluster/leftover_settings.h"
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
 #include "cluster/memory_plan.h"
@@ -190,7 +191,9 @@ MemberState state_in_memory(const ReportParts& parts) {
   fill_settings(parts, state);
   fill_full_quotas(parts.prefix_quotas, state);
   state.set_force_new_cluster(parts.config.was_forced);
-  for (const std::string& name : parts.config.ignored_settings) state.add_ignored_settings(name);
+  for (const std::string& name : parts.config.ignored_settings) {
+    if (!cluster::is_root_password(name) || !parts.access.enabled()) state.add_ignored_settings(name);
+  }
   if (parts.environment.recent_audit_drops) state.set_audit_lines_dropped(parts.environment.recent_audit_drops());
   if (parts.config.hold_cluster_version) state.set_held_cluster_version(parts.membership.cluster_version());
   state.set_backup_configured(parts.maintainer.backup() != nullptr);

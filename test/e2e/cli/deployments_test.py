@@ -8,6 +8,7 @@ from pathlib import Path
 
 import harness
 from harness.certificates import Authority
+from harness.health_reports import doctor, findings
 
 
 class Deployed(harness.Member):
@@ -114,6 +115,19 @@ class Deployments(unittest.TestCase):
             self.assertEqual([line.split("=")[0] for line in added.splitlines() if line.startswith("ETCD_")],
                              ["ETCD_NAME", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_ADVERTISE_PEER_URLS",
                               "ETCD_INITIAL_CLUSTER_STATE"])
+
+    @harness.only_ours("Values of unknown variables, and passwords in known ones")
+    def test_secrets_in_variables_are_not_logged_and_doctor_reports_a_root_password(self):
+        variables = {"ETCD_ROOT_PASSWORD": "zq-j", "ETCD_ADMIN": "root:zq-j", "ETCD_DISCOVERY_PASSWORD": "zq-j",
+                     "ETCD_DISCOVERY_USER": "me", "ETCD_DISCOVERY_PROXY": "http://me:zq-j@127.0.0.1:1", "ETCD_ON_K8S": "no"}
+        with harness.Member("--bcrypt-cost=4", environment=variables) as member:
+            log = member.log.text() + member.ctl("get", "k", environment={"ETCDCTL_PASS": "zq-j"}).stderr
+            self.assertNotIn("zq-j", log)
+            for shown in (*variables, "ETCDCTL_PASS", "ETCD_ON_K8S=no"):
+                self.assertIn(shown, log)
+            before = findings(doctor(member))
+            member.ctl("--user=root:zq-j", "auth", "enable", "--create-root")
+            self.assertEqual(before ^ findings(doctor(member, "--user=root:zq-j")), {("root_password_ignored", "default")})
 
 
 if __name__ == "__main__":
