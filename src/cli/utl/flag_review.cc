@@ -52,8 +52,8 @@ FlagReview review_flags(const Words& words, const ReadFile& read_file) {
   }
   review.arguments.assign(word, words.end());
 
-  const CommandLine line =
-      read_command_line(accepted_arguments(review.arguments, read_file, review.refused), review.variables, read_file);
+  const Words accepted = accepted_arguments(review.arguments, read_file, review.refused);
+  const CommandLine line = read_command_line(accepted, review.variables, read_file);
   if (!line.error.empty()) review.refused.push_back(line.error);
   if (review.refused.empty()) {
     if (const base::Status valid = check_config(line.config); !valid.ok()) review.refused.emplace_back(valid.text());
@@ -71,6 +71,11 @@ FlagReview review_flags(const Words& words, const ReadFile& read_file) {
   review.data_dir = line.config.data_dir.empty() ? line.config.name + ".etcd" : line.config.data_dir;
   review.wal_dir = line.config.wal_dir;
   review.enable_v2 = line.config.enable_v2;
+  review.config = line.config;
+  if (line.config_file.empty()) {
+    const CommandLine only_flags = read_command_line(accepted, {}, read_file);
+    for (const std::string& name : only_flags.config.set_explicitly) review.config.set_explicitly.erase(name);
+  }
   return review;
 }
 

@@ -16,6 +16,8 @@ struct FlagReview {
   std::vector<std::string> no_effect;  // "--name", or a key of the file
   std::string name, data_dir, wal_dir;
   bool enable_v2 = false;
+  // Its set_explicitly lacks the flags of the command line: Go etcd refuses those that it does not know, so none is a leftover.
+  cluster::Config config;
 };
 
 // `words`: as in a shell, optional NAME=value assignments, then the optional program, then its flags.

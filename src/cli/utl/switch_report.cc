@@ -6,11 +6,14 @@
 #include <algorithm>
 
 #include "base/bytes.h"
+#include "base/flags.h"
 #include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/quote.h"
+#include "base/text/secrets.h"
 #include "base/text/size_text.h"
 #include "cluster/go_releases.h"
+#include "cluster/leftover_settings.h"
 #include "datadir/bootstrap.h"
 
 namespace cli::utl {
@@ -91,13 +94,27 @@ void judge_v2(SwitchReport& report) {
   }
 }
 
+void judge_leftovers(SwitchReport& report, const cluster::Config& config) {
+  Lines versions = report.releases;
+  versions.push_back(report.rehearsal.cluster_version);
+  for (const std::string& version : versions) {
+    for (const cluster::LeftoverSetting& setting : cluster::leftover_settings(config, version)) {
+      std::string text = fmt::format("Go etcd {} ignores {}, but with this program it {}. Remove it before the switch.",
+                                     minor_of(version), setting.name, setting.effect);
+      if (std::ranges::count(report.obstacles, text) == 0) report.obstacles.push_back(std::move(text));
+    }
+  }
+}
+
 // --- commands ---
 
 std::string start_command(const FlagReview& flags, bool hold) {
   Lines words;
   for (const std::string& variable : flags.variables) {
-    const size_t value = variable.find('=') + 1;
-    words.push_back(variable.substr(0, value) + shell_word(variable.substr(value)));
+    const std::string name = variable.substr(0, variable.find('='));
+    const auto is_its_flag = [&name](const std::string& flag) { return base::flags::environment_name("ETCD", flag) == name; };
+    const bool is_hidden = base::names_secret(name) && std::ranges::none_of(flags.config.set_explicitly, is_its_flag);
+    words.push_back(name + "=" + (is_hidden ? "\"$" + name + "\"" : shell_word(variable.substr(name.size() + 1))));
   }
   words.emplace_back("etcd");
   for (const std::string& argument : flags.arguments) words.push_back(shell_word(argument));
@@ -166,10 +183,14 @@ void judge(SwitchReport& report) {
   judge_v2(report);
   if (report.flags) {
     for (const std::string& error : report.flags->refused) report.obstacles.push_back("A flag is refused: " + error);
+    judge_leftovers(report, report.flags->config);
   } else {
     report.missing.emplace_back("the members' flags; give --config-file, or a command line after --");
   }
   report.not_checked = report.missing;
+  report.not_checked.emplace_back(
+      "whether anything looks at member/snap/db: does an init container, entry point or backup script test or copy that "
+      "file? Then add --db-file-interval, without which it is absent");
   report.not_checked.emplace_back("reads and watches, which the log does not contain");
   report.not_checked.emplace_back("your clients, certificates and network");
   for (const cluster::Member& member : report.rehearsal.members) add_commands(report, member);

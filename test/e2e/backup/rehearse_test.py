@@ -166,6 +166,17 @@ class Rehearsal(unittest.TestCase):
         self.assertRegex("\n".join(report["refusedFlags"]), r"^.*no-such-flag\n.*quota-backend-bytes.*$")
         self.assertRegex("\n".join(report["flagsWithoutEffect"]), r"^--backend-bbolt-freelist-type\n.*ETCD_NO_SUCH.*$")
 
+    def test_variables_that_go_ignored_are_obstacles(self):
+        report = self.report("--", "ETCD_CA_FILE=/ca.pem", "ETCD_DEBUG=true", "etcd", "--auto-tls", code=2)
+        self.assertRegex("\n".join(report["obstacles"]), r"^.*ETCD_CA_FILE.*refuses clients.*\n.*ETCD_DEBUG.*pprof.*$")
+        self.assertTrue(self.report("--", "ETCD_CA_FILE=/without-tls.pem", "etcd", "--debug")["safe"])
+
+    def test_the_report_asks_about_the_database_file_and_has_no_password(self):
+        text = self.rehearse("--", "ETCD_ROOT_PASSWORD=hunter2", "ETCD_AUTH_TOKEN=simple", "etcd", "--name=m1").stdout
+        self.assertRegex(text, r"member/snap/db.*\?.*--db-file-interval")
+        self.assertIn('ETCD_ROOT_PASSWORD="$ETCD_ROOT_PASSWORD" ETCD_AUTH_TOKEN=simple etcd', text)
+        self.assertNotIn("hunter2", text)
+
     def test_a_configuration_file_is_checked_without_opening_its_log(self):
         config = self.scratch / "etcd.yml"
         config.write_text(f"name: m1\r\nlog-outputs: [{self.scratch}/etcd.log]\r\nsnapshot-cuont: 5\r\n")
