@@ -158,7 +158,8 @@ class Pod(threading.Thread):
             self.bind(libraries, libraries)
         for device in ("/dev/null", "/dev/urandom"):
             self.bind(device, device, writable=True)
-        for program in ("etcd", "etcdctl", "etcdutl"):
+        self.bind(self.node.servers.get(container["image"], harness.BIN / "etcd").resolve(), "/usr/local/bin/etcd")
+        for program in ("etcdctl", "etcdutl"):
             self.bind((harness.BIN / program).resolve(), f"/usr/local/bin/{program}")
         (self.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n{self.address} {self.host_name or ''} {self.name}\n")
         (self.root / "etc/resolv.conf").write_text(
@@ -309,6 +310,7 @@ class Node(threading.Thread):
         self.api, self.folder = api, folder
         self.pods = {}  # by UID, in the order of their creation; deleted ones stay
         self.errors = []
+        self.servers = {}  # image -> its etcd, if that is not ours
         self.missing_in_dns = set()  # names of pods
         self.unable_to_start = set()
         self.dns_lag_seconds = DNS_LAG_SECONDS

@@ -3,6 +3,7 @@
 
   KUBERNETES  the directory of kubeadm, kube-apiserver and kube-controller-manager (default: where PATH has kube-apiserver)
   CRDS        a directory with the CRDs of cert-manager and the Prometheus operator; without it, one test is skipped
+  ETCD_REFERENCE  the directory of Go's etcd-3.5.37, which `make interop` builds; without it, one test is skipped
 """
 
 import base64
@@ -35,6 +36,7 @@ CONTROLLERS = "statefulset,job,disruption,garbagecollector,serviceaccount,pvc-pr
 WAIT_SECONDS_MAX = 240
 WAITING = "waiting to start"
 MANUAL = (harness.TOP / "man/kubernetes.md").read_text()
+GO_SERVER = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference/bin"), "etcd-3.5.37")
 
 
 def collection_of(manifest):
@@ -496,6 +498,45 @@ class Secure(Release):
         self.wait_for_cluster(3)
         for pod in self.members():
             self.assertEqual(self.ctl("get", "key", "--print-value-only", pod=pod), "value\n")
+
+
+class FromBitnami(Release):
+    def install_go(self):
+        self.node.servers["go-etcd"] = GO_SERVER
+        self.helm("install", "etcd", Path(__file__).with_name("bitnami_layout"))
+
+    def uninstall(self):
+        self.helm("uninstall", "etcd")
+        self.wait("the pods are deleted", lambda: not self.node.get(f"{self.objects}/pods")["items"])
+
+    def check_keys(self, keys):
+        for pod in self.members():
+            self.assertEqual(self.ctl("get", "", "--prefix", "--keys-only", pod=pod).split(), keys)
+            anonymous = {"ETCDCTL_USER": "", "ETCDCTL_PASSWORD": ""}
+            self.assertIn("user name is empty", pod.execute("etcdctl", "get", "before", variables=anonymous)[1])
+
+    @unittest.skipUnless(GO_SERVER.exists(), "needs Go etcd 3.5")
+    def test_the_recipe_there_and_back(self):
+        self.create_secret("etcd-root", {"password": b"secret"})
+        self.install_go()
+        cluster = self.wait_for_cluster(3)
+        self.ctl("auth", "enable", "--create-root")
+        self.ctl("put", "before", "1")
+        self.wait("cluster version 3.5", lambda: all(
+            b'"3.5.0"' in harness.http_request(f"http://{pod.address}:2379", "/version")[2] for pod in self.members()))
+        self.uninstall()
+
+        recipe = re.search(r"```yaml\n(fullnameOverride.*?)```", (harness.TOP / "man/bitnami.md").read_text(), re.DOTALL)
+        self.deploy(**yaml.safe_load(recipe[1]))
+        self.assertEqual(self.wait_for_cluster(3), cluster)
+        self.check_keys(["before"])
+        self.ctl("put", "after", "2")
+        self.deploy()  # The Jobs of an upgrade can log in.
+        self.uninstall()
+
+        self.install_go()
+        self.assertEqual(self.wait_for_cluster(3), cluster)
+        self.check_keys(["after", "before"])
 
 
 class Manifests(Release):

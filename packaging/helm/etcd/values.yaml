@@ -50,6 +50,8 @@ auth:
   # A Secret with the password of the user root. If set, a Job creates that user and enables authentication. Needs tls.peer.
   existingSecret: ""
   passwordKey: password
+  # Allows that without tls.peer, for volumes whose peer URLs are already http. The peer port then gives all data without a login.
+  allowPlainPeers: false
 
 backup:
   # s3://bucket/prefix, or file:///backup/etcd together with existingClaim.

@@ -31,7 +31,7 @@ class Shipped(unittest.TestCase):
             self.assertEqual(subprocess.check_output([harness.BIN / program, "version"], text=True).splitlines()[2:], [line])
         tag = f"{etcd_lines[0].split()[-1]}-{line.split()[-1]}"
         for file in ("packaging/compose.yaml", "packaging/kubeadm/etcd.yaml", "packaging/helm/etcd/Chart.yaml",
-                     "man/kubernetes.md"):
+                     "man/bitnami.md", "man/kubernetes.md"):
             named = re.findall(r'(?:/etcd:|appVersion: ")(\d[\d.-]*)', (harness.TOP / file).read_text())
             self.assertEqual(set(named), {tag}, file)
         self.assertIn(f"`{tag}`", (harness.TOP / "man/operations.md").read_text())

@@ -5,7 +5,7 @@ need `lookup` pass without it; guards.yaml has the guards for that case.
 {{- $name := include "etcd.name" . }}
 {{- $peer := include "etcd.scheme" .Values.tls.peer }}
 {{- $backup := .Values.backup }}
-{{- if and .Values.auth.existingSecret (ne $peer "https") }}
+{{- if and .Values.auth.existingSecret (ne $peer "https") (not .Values.auth.allowPlainPeers) }}
 {{- fail "auth needs tls.peer: without peer certificates, the peer port gives access to all data without a login" }}
 {{- end }}
 {{- if and (not $backup.url) (or $backup.existingClaim $backup.credentialsSecret $backup.keySecret) }}
