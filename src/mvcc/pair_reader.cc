@@ -27,7 +27,10 @@ Result<bool> PairReader::find(Revision revision) {
   const RowKey key(revision, false);
   const int64_t last = std::exchange(last_, revision).main;
   is_point_read_ = std::abs(revision.main - last) > kSameTableRevisions;
-  if (is_point_read_) return view_.get(key.view(), &point_read_);
+  if (is_point_read_) {
+    ++point_reads_;
+    return view_.get(key.view(), &point_read_);
+  }
   if (rows_ == nullptr) rows_ = view_.iterate_outlines();  // Skipped rows need no value.
   if (rows_->find(key.view())) return true;
   return rows_->status().ok() ? Result<bool>(false) : rows_->status();

@@ -52,6 +52,9 @@ class PairReader {
   };
   base::Result<size_t> copy(std::span<const Target> pairs);
 
+  // The number of pairs so far that were far from the previous one, each of which cost a lookup of its own.
+  size_t point_reads() const { return point_reads_; }
+
  private:
   template <class TargetOf>
   base::Result<size_t> copy_all(size_t count, const TargetOf& target_of);
@@ -63,6 +66,7 @@ class PairReader {
   Revision last_;
   bool is_point_read_ = false;  // the current pair is in point_read_
   std::string point_read_;
+  size_t point_reads_ = 0;
 };
 
 }  // namespace mvcc

@@ -41,6 +41,8 @@ constexpr size_t kKeptAnswerBytesMax = 1u << 20;
 constexpr int64_t kNearRevisions = 8;
 constexpr size_t kViewedPairsMin = 16;  // for fewer, a view costs more than it saves
 constexpr size_t kIteratorBytes = 64u << 10;  // about what a PairReader holds
+constexpr size_t kScatteredRows = 32;         // after so many point reads, a list reads ahead
+constexpr size_t kAheadPairsMin = 1024, kAheadBytesMin = 256u << 10;  // fewer rarely share a block
 
 size_t tail_size(bool more, int64_t count) {
   return wire::range_response_size({}, 0, more, count) - wire::range_response_size({}, 0, false, 0);
@@ -164,6 +166,7 @@ void RangeReader::pin() {
 
 void RangeReader::use_view(std::shared_ptr<const storage::View> view) {
   rest();
+  ahead_.reset();
   view_ = std::move(view);
   if (sorter_ != nullptr) sorter_->forget_records();
   for (SortedPair& pair : sorted_) pair.record = nullptr;
@@ -337,10 +340,13 @@ void RangeReader::roll_back(Progress to) {
   more_ = to.more;
 }
 
+bool RangeReader::reads_values() const {
+  return measured_ ? !request_.keys_only : mode_ == Mode::kSorted && request_.sort_target == SortTarget::kValue;
+}
+
 void RangeReader::plan_fetch(size_t bytes_max) {
   cold_ = std::make_shared<ColdRows>();
-  const bool needs_values =
-      measured_ ? !request_.keys_only : mode_ == Mode::kSorted && request_.sort_target == SortTarget::kValue;
+  const bool needs_values = reads_values();
   uint64_t left = measured_                ? std::min(pairs_, section_end_) - produced_
                   : mode_ == Mode::kSorted ? UINT64_MAX
                                            : limit_ - pairs_;
@@ -404,6 +410,54 @@ Result<bool> RangeReader::run_step(size_t bytes_max, const Step& step) {
   Result<bool> result = step();
   cold_.reset();
   return result;
+}
+
+// --- reading ahead (read_ahead.h) ---
+
+// Before each step. True: reading ahead has taken the place of the step.
+bool RangeReader::read_ahead() {
+  if (cold_ != nullptr) return false;
+  const uint64_t position = measured_ ? produced_ : sort_inputs_;
+  if (ahead_ != nullptr && ahead_->is_ready() && position >= ahead_end_) {
+    ahead_.reset();
+    ahead_pairs_max_ = std::min(2 * ahead_pairs_max_, ReadAhead::kPairsMax);
+  }
+  if (ahead_ == nullptr && stored_ != nullptr && stored_->point_reads() >= kScatteredRows) begin_read_ahead(position);
+  if (ahead_ == nullptr || ahead_->is_ready()) return false;
+  ahead_->is_planned() ? ahead_->read_step() : plan_read_ahead();
+  units_ += kStepUnits;
+  return true;
+}
+
+void RangeReader::begin_read_ahead(uint64_t position) {
+  const uint64_t pairs = std::min<uint64_t>(ahead_pairs_max_, measured_ ? pairs_ - position : UINT64_MAX);
+  const size_t bytes = (store_.options().sorted_value_bytes_max - store_.read_ahead_bytes_) / 2;
+  if (pairs < kAheadPairsMin || bytes < kAheadBytesMin || !reads_values()) return;
+  stored_.reset();
+  ahead_ = std::make_unique<ReadAhead>(*view_, bytes, &store_.read_ahead_bytes_);
+  ahead_place_ = place_;
+  ahead_end_ = position;
+  ahead_end_max_ = position + pairs;
+}
+
+void RangeReader::plan_read_ahead() {
+  bool wants_more = true;
+  const auto add = [&](const KeyRecord* record, const Version& version) {
+    const bool is_left_out = version.size > kShortPairBytesMax || (record != nullptr && store_.has_hot(*record, version));
+    wants_more = (is_left_out || ahead_->add(version)) && ++ahead_end_ < ahead_end_max_;
+    return wants_more;
+  };
+  const auto visit = [&](const Pair& pair) { return !passes_filters(pair) || add(pair.record, pair.at.version); };
+  if (measured_ && mode_ == Mode::kSorted) {
+    while (wants_more) add(nullptr, sorted_[ahead_end_].version);
+  } else if (walk(&ahead_place_, kMeasureStep, visit)) {
+    wants_more = false;
+  }
+  if (!wants_more) ahead_->finish_plan();
+}
+
+std::string_view RangeReader::read_earlier(const Version& version) const {
+  return ahead_ != nullptr ? ahead_->find(version) : std::string_view();
 }
 
 // --- the size ---
@@ -511,6 +565,7 @@ Result<bool> RangeReader::measure() {
     finish_measure();
     return true;
   }
+  if (read_ahead()) return false;
   const bool count_on = !counted_ && count_what_ == Count::kRange;
   // The walk holds a cursor, so it must not pause. The sorter does, afterwards.
   const Result<bool> through = run_step(kStepUnits * kBytesPerUnit, [&] { return measure_step(count_on); });
@@ -547,6 +602,7 @@ Status RangeReader::collect(const Pair& pair) {
 
 // False: the sorter needs the pairs once more.
 Result<bool> RangeReader::finish_sort() {
+  ahead_.reset();
   const Result<bool> is_final = sorter_->finish();
   if (!is_final.ok()) return is_final;
   if (!*is_final) {
@@ -569,6 +625,7 @@ Result<bool> RangeReader::finish_sort() {
 Result<PairBytes> RangeReader::fetch(const KeyRecord* record, const Version& version) const {
   units_ += read_units(version.size);
   if (PairBytes pair = fetched(version, /*needs_value=*/true)) return pair;
+  if (const std::string_view pair = read_earlier(version); !pair.empty()) return std::make_shared<const std::string>(pair);
   if (record != nullptr && (view_ == nullptr || store_.has_hot(*record, version))) {
     PairBytes pair = store_.load(*record, version);
     if (pair == nullptr) return base::NoWait::error();
@@ -710,6 +767,8 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
     } else if (PairBytes ready = fetched(pair.version, /*needs_value=*/true)) {
       ready->copy(to, pair.version.size);
       if (pair.record != nullptr && size_ <= kKeptAnswerBytesMax) store_.keep_hot(*pair.record, pair.version, std::move(ready));
+    } else if (const std::string_view earlier = read_earlier(pair.version); !earlier.empty()) {
+      earlier.copy(to, earlier.size());
     } else {
       pair.at = static_cast<size_t>(to - out->data());
       wanted_[stored++] = pair;
@@ -797,6 +856,7 @@ Status RangeReader::read_stored(std::string* out) {
 Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
+  if (size_ > kKeptAnswerBytesMax && read_ahead()) return true;
   const size_t begin = out->size();
   const Result<bool> through = run_step(bytes_max, [&] {
     Result<bool> result = request_.keys_only ? read_keys(out, bytes_max) : read_rows(out, bytes_max);
@@ -805,6 +865,7 @@ Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   });
   if (!through.ok() || !*through) return through.ok() ? Result<bool>(true) : through;
   rest();
+  if (produced_ == pairs_) ahead_.reset();
   if (layout_ == Layout::kRange) wire::append_range_tail(more_, count_, *out);
   done_ = produced_ == pairs_ && !will_rewind_;
   return false;
@@ -850,12 +911,14 @@ bool RangeReader::is_compacted() const { return before_.main < store_.finished_c
 size_t RangeReader::held_bytes() const {
   return (split_ != nullptr && split_->bytes != nullptr ? split_->bytes->size() : 0) +
          (stored_ != nullptr ? kIteratorBytes : 0) + wanted_.capacity() * sizeof(PairReader::Slot) +
-         sorted_.capacity() * sizeof(SortedPair) + (cold_ != nullptr ? cold_->fetched_bytes() : 0);
+         sorted_.capacity() * sizeof(SortedPair) + (cold_ != nullptr ? cold_->fetched_bytes() : 0) +
+         (ahead_ != nullptr ? ahead_->bytes() : 0);
 }
 
 void RangeReader::trim(Trim level) {
   rest();
   cold_.reset();
+  if (std::exchange(ahead_, nullptr) != nullptr) ahead_pairs_max_ /= 2;
   if (split_ != nullptr) split_->bytes.reset();
   if (level >= Trim::kView && registered_ && before_.main > store_.compact_revision()) view_.reset();
   if (level < Trim::kOrder || sorted_.empty() || done_) return;

@@ -24,6 +24,7 @@
 #include "mvcc/outline_reader.h"
 #include "mvcc/pair_reader.h"
 #include "mvcc/range_sorter.h"
+#include "mvcc/read_ahead.h"
 #include "mvcc/read_cost.h"
 #include "mvcc/response_reader.h"
 #include "wire/codec.h"
@@ -195,6 +196,11 @@ class RangeReader final : public ResponseReader {
   template <class Step>
   base::Result<bool> run_step(size_t bytes_max, const Step& step);
   PairBytes fetched(const Version& version, bool needs_value) const;
+  bool reads_values() const;
+  bool read_ahead();
+  void begin_read_ahead(uint64_t position);
+  void plan_read_ahead();
+  std::string_view read_earlier(const Version& version) const;
   bool sorter_has_all() const;
   base::Result<bool> measure_step(bool count_on);
   base::Status collect(const Pair& pair);
@@ -254,6 +260,12 @@ class RangeReader final : public ResponseReader {
   mutable std::unique_ptr<OutlineReader> outlines_;  // null: at rest
   mutable std::unique_ptr<PairReader> stored_;  // from the view; null: at rest
   std::vector<PairReader::Slot> wanted_;        // of one call of read(); records are null if the index no longer has them
+
+  std::unique_ptr<ReadAhead> ahead_;
+  Place ahead_place_;                              // of its last pair
+  uint64_t ahead_end_ = 0;                         // of produced_, or of sort_inputs_ while the answer is measured
+  uint64_t ahead_end_max_ = 0;                     // where its plan ends at the latest
+  size_t ahead_pairs_max_ = ReadAhead::kPairsMax;  // shrinks while the client is too slow to use them
 
   Place place_;
   uint64_t produced_ = 0;

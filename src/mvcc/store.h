@@ -46,7 +46,7 @@ using PairBytes = std::shared_ptr<const std::string>;
 struct Options {
   size_t hot_bytes_max = 32u << 20;  // newest values kept in memory; 0: none
   size_t compaction_batch_rows = 0;  // --compaction-batch-limit; 0: as many as take about a millisecond
-  size_t sorted_value_bytes_max = 32u << 20;  // see RangeSorter
+  size_t sorted_value_bytes_max = 32u << 20;  // of each RangeSorter, and of all ReadAheads together
 };
 
 // What the store needs of the lessor. Called from the core loop, in log order.
@@ -248,6 +248,7 @@ class Store {
   bool compaction_running_ = false;
   int64_t newest_ = 1;                   // main of the newest version in the index: current_, or that of the open transaction
   mutable std::multiset<int64_t> held_;  // by Holds
+  mutable size_t read_ahead_bytes_ = 0;      // reserved by all readers
   mutable std::list<RangeReader*> readers_;  // those that walk the index at a fixed revision
   mutable std::shared_ptr<DroppedVersions> dropped_;  // for readers_; null: none
   OutlineReader outlines_{*this};  // finds the leases of the pairs that the open transaction replaces

@@ -90,8 +90,10 @@ bool has_moved(const LocalState& local, const Contacts& contacts) {
 bool names_cluster(const LocalState& local, const Contacts& contacts) {
   return std::ranges::any_of(contacts, [&](const Contact& contact) {
     if (contact.founder_name.empty() || share_url(contact.urls, local.own.peer_urls) || is_self(local, contact)) return false;
-    return local.own.find_at(contact.urls) != nullptr || share_url(contact.urls, local.known_as.peer_urls) ||
-           (contact.answer.ok() && contact.answer->cluster_id == local.own.cluster_id);
+    if (local.own.find_at(contact.urls) != nullptr || share_url(contact.urls, local.known_as.peer_urls)) return true;
+    // Another clone has the same cluster id, but never lists both its own address and this member.
+    return contact.answer.ok() && contact.answer->cluster_id == local.own.cluster_id &&
+           contact.answer->find_at(contact.urls) != nullptr && contact.answer->find(local.own.id) != nullptr;
   });
 }
 
@@ -162,13 +164,21 @@ Responders find_rivals(const LocalState& local, const Contacts& contacts, const 
   return rivals;
 }
 
+// Also true of members that are no rivals, because they have no leader at the moment or cannot run on their log.
+bool holds_other_data(const Report& own, const Contact& contact) {
+  const Report& other = *contact.answer;
+  if (is_rival(own, false, contact)) return true;
+  if (other.state == State::kEmpty || other.token_digest != own.token_digest || other.lineage.is_pending) return false;
+  return other.lineage.has_begun() && own.lineage.has_begun() ? other.lineage.id() != own.lineage.id() : other.cluster_id == 0;
+}
+
 // The other history may have taken writes, so it counts as gone only once its addresses answer without it.
 Decision decide_after_giving_way(const LocalState& local, const Exclusion& exclusion, const Contacts& contacts) {
   for (const Contact& contact : contacts) {
     const auto is_contact = [&](const std::vector<std::string>& urls) { return share_url(urls, contact.urls); };
     const bool had_it = exclusion.addresses.empty() ? !share_url(contact.urls, local.own.peer_urls)
                                                     : std::ranges::any_of(exclusion.addresses, is_contact);
-    if (!had_it || (contact.answer.ok() && !is_rival(local.own, false, contact))) continue;
+    if (!had_it || (contact.answer.ok() && !holds_other_data(local.own, contact))) continue;
     return wait_for_choice(local, exclusion.reason + (contact.answer.ok() ? "" : "; " + contact.label() + " does not answer"));
   }
   return act(Action::kReadmit, "the other history is gone");
@@ -189,6 +199,9 @@ std::optional<Decision> avoid_other_history(const LocalState& local, const Conta
   }
   datadir::Addresses addresses = local.exclusion ? local.exclusion->addresses : datadir::Addresses();
   const size_t recorded = addresses.size();
+  const auto record = [&](const std::vector<std::string>& urls) {
+    if (std::ranges::count(addresses, urls) == 0) addresses.push_back(urls);
+  };
   for (const Contact* rival : rivals) {
     const Report& other = *rival->answer;
     if (is_same_restore(local, other) && other.runs()) {
@@ -196,7 +209,11 @@ std::optional<Decision> avoid_other_history(const LocalState& local, const Conta
     }
     const bool goes_first = is_same_restore(local, other) && other.lineage.is_pending && own.name < other.name;
     const bool must_give_way = other.serves() || (own.lineage.is_pending && !goes_first);
-    if (must_give_way && std::ranges::count(addresses, rival->urls) == 0) addresses.push_back(rival->urls);
+    if (!must_give_way) continue;
+    record(rival->urls);
+    for (const cluster::Member& member : other.members) {
+      if (!share_url(member.peer_urls, own.peer_urls)) record(member.peer_urls);
+    }
   }
   const std::string reason = describe_histories(own, *rivals.front());
   if (addresses.size() == recorded) return wait_for_choice(local, reason);
@@ -592,6 +609,8 @@ Report LocalState::report() const {
   out.state = volume == VolumeState::kEmpty ? State::kEmpty : State::kHasData;
   out.proposed_cluster_id = proposed_cluster_id;
   out.gave_way = gave_way;
+  // A clone must not lead the members beside it to the cluster of its original.
+  if (!known_as.peer_urls.empty() && !share_address(known_as.peer_urls, own.peer_urls)) out.members.clear();
   if (keeps_id()) {
     if (exclusion) out.gave_way = exclusion->reason;
     return out;

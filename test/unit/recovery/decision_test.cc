@@ -270,6 +270,50 @@ TEST_CASE("auto start: a restore replaces only the clusters that the backup held
   CHECK(decide(round.local, round.contacts).reason.starts_with("this restore is outdated"));
 }
 
+TEST_CASE("auto start: a member that has given way waits while any member of the other history has its data") {
+  Round round;
+  round.has_log();
+  round.runs(2, NodeId(1)).lineage = round.local.own.lineage;
+  round.was_forced();
+  round.local.own.members.clear();
+  const Report empty = round.of(3);
+  round.time_out(3);
+  const Decision first = decide(round.local, round.contacts);
+  REQUIRE(first.action == Action::kExclude);
+  round.local.exclusion = first.exclusion;
+  round.contacts[2].answer = empty;
+
+  SUBCASE("it runs without a leader") { round.of(2).leader = base::kNoNode; }
+  SUBCASE("its log is damaged") {
+    round.of(2).state = State::kHasData;
+    round.of(2).leader = base::kNoNode;
+    round.of(2).cluster_id = 0;
+  }
+  SUBCASE("it has never answered") {
+    round.of(2) = empty;
+    round.time_out(3);
+  }
+  CHECK(decide(round.local, round.contacts).action == Action::kWait);
+  round.contacts[1].answer = round.contacts[2].answer = empty;
+  CHECK(decide(round.local, round.contacts).action == Action::kReadmit);
+}
+
+TEST_CASE("auto start: a clone does not reach its original cluster through another clone") {
+  Round round;
+  round.has_log();
+  round.local.known_as = {NodeId(1), "p1", {peer_url(11)}, {}, false};
+  round.local.own.members = {{NodeId(2), "p2", {peer_url(12)}, {}, false}};
+  Report original = round.runs(2, NodeId(1));
+  original.id = NodeId(1);
+  original.peer_urls = {peer_url(11)};
+  original.members = {round.local.known_as, round.local.own.members[0]};
+  round.contacts.push_back({"", {peer_url(11)}, original});
+  SUBCASE("the other one was forced") { round.of(2).members = {round.of(2).members[1]}; }
+  SUBCASE("the other one still lists the original members") { round.of(2).members = original.members; }
+  CHECK(decide(round.local, round.contacts).reason.ends_with("names no member of that cluster"));
+  CHECK(round.local.report().members.empty());
+}
+
 TEST_CASE("auto start: a late founder writes the same first entries as the first one") {
   Round round;
   const datadir::Bootstrap first = decide(round.local, round.contacts).bootstrap;

@@ -1,0 +1,51 @@
+// The next pairs of a long list, read ahead in the order of their revisions. Rows are stored in that order, so keys that were
+// written out of key order cost one block read each, unless so many are read together that they share blocks.
+//
+// It is only a cache: it stops at the first row that is damaged or needs the disk, and the list reads that row itself.
+// Owner: core loop.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "mvcc/index/key_record.h"
+#include "mvcc/pair_reader.h"
+
+namespace mvcc {
+
+class ReadAhead {
+ public:
+  // Sorting this many takes about 3 ms.
+  static constexpr size_t kPairsMax = 32768;
+
+  // Adds `bytes_max` to `*reserved_bytes` for its lifetime. That and `view` must outlive it.
+  ReadAhead(const storage::View& view, size_t bytes_max, size_t* reserved_bytes);
+  ~ReadAhead() { *reserved_bytes_ -= bytes_max_; }
+  ReadAhead(const ReadAhead&) = delete;
+  ReadAhead& operator=(const ReadAhead&) = delete;
+
+  // False: there is no room for the pair. REQUIRES: !is_planned().
+  bool add(const Version& version);
+  void finish_plan();
+  bool is_planned() const { return buffer_ != nullptr; }
+  // Reads a bounded number of pairs. REQUIRES: is_planned() && !is_ready().
+  void read_step();
+  bool is_ready() const { return reader_ == nullptr; }
+
+  // Empty: the pair was not read.
+  std::string_view find(const Version& version) const;
+  size_t bytes() const { return pair_bytes_ + pairs_.size() * sizeof(PairReader::Target); }
+
+ private:
+  const size_t bytes_max_;
+  size_t* const reserved_bytes_;
+  std::unique_ptr<PairReader> reader_;
+  std::vector<PairReader::Target> pairs_;  // by revision, once planned
+  size_t pairs_read_ = 0;
+  size_t pair_bytes_ = 0;
+  std::unique_ptr<char[]> buffer_;
+};
+
+}  // namespace mvcc
