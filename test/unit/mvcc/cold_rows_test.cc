@@ -22,6 +22,7 @@ using wire::Op;
 
 thread_local bool t_is_core_loop = false;
 size_t g_blocking_reads = 0;  // on the core loop
+size_t g_core_reads = 0;      // blocking or not
 
 class WatchedDisk final : public io::ForwardingDisk {
  public:
@@ -32,6 +33,7 @@ class WatchedDisk final : public io::ForwardingDisk {
     using ForwardingFile::ForwardingFile;
     Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
       if (t_is_core_loop && !base::NoWait::active()) ++g_blocking_reads;
+      if (t_is_core_loop) ++g_core_reads;
       return ForwardingFile::read_at(offset, into, n);
     }
   };
@@ -157,6 +159,31 @@ TEST_CASE("cold rows: random requests get the same responses as from memory, wit
     CHECK(cold.leases.keys == leases.keys);
     CHECK(cold.fetches > 30);
     CHECK(cold.damage_reports == 0);
+    CHECK(g_blocking_reads == 0);
+  }
+}
+
+TEST_CASE("read-ahead: a list of scattered rows reads each block about once") {
+  constexpr size_t kKeys = 4000;
+  ColdStore cold(UINT64_MAX);
+  for (size_t i = 0; i < kKeys; ++i) {
+    cold.f.put("k" + std::to_string(kKeys + i * 1543 % kKeys), std::to_string(i * 2477 % kKeys) + std::string(400, 'v'));
+  }
+  cold.flush();
+  std::vector<RangeRequest> requests(4, range_of("k", "l"));
+  requests[1].set_sort_order(RangeRequest::DESCEND);
+  requests[1].set_limit(3500);
+  requests[2].set_min_mod_revision(500);
+  requests[3].set_sort_target(RangeRequest::VALUE);
+  for (const RangeRequest& request : requests) {
+    CAPTURE(request.ShortDebugString());
+    const Result<mvcc::Reply> expected = mvcc::execute_read(*cold.f.store, Op::kRange, request.SerializeAsString());
+    cold.files.set_cold_reads(nullptr);
+    g_core_reads = 0;
+    check_equal(cold.range(request), expected);
+    CHECK(g_core_reads < kKeys / 4);
+    cold.files.set_cold_reads([reads = 0]() mutable { return ++reads % 60 == 0; });
+    check_equal(cold.range(request), expected);
     CHECK(g_blocking_reads == 0);
   }
 }
