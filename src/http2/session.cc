@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "base/verify.h"
-#include "http2/block_pool.h"
 #include "http2/field_check.h"
 
 // Limits that nghttp2 added in 1.61, in 1.67 and after 1.70. GNU ld leaves weak symbols to the loader, so they are also found
@@ -495,8 +494,8 @@ Session::Session(Role role, Events& events, const SessionOptions& options)
     : impl_(std::make_unique<Impl>(role, events, options)) {
   const int rc =
       role == Role::kServer
-          ? nghttp2_session_server_new3(&impl_->session, Callbacks::table(), impl_.get(), Callbacks::options(), block_pool())
-          : nghttp2_session_client_new3(&impl_->session, Callbacks::table(), impl_.get(), Callbacks::options(), block_pool());
+          ? nghttp2_session_server_new2(&impl_->session, Callbacks::table(), impl_.get(), Callbacks::options())
+          : nghttp2_session_client_new2(&impl_->session, Callbacks::table(), impl_.get(), Callbacks::options());
   VERIFY(rc == 0);
   std::array<nghttp2_settings_entry, 6> entries;
   size_t n = 0;
