@@ -52,16 +52,15 @@ bool is_utf16(std::string_view text) {
 
 bool get_line(std::istream& in, std::string& line) {
   line.clear();
-  for (;;) {
-    const int next = in.get();  // not of its buffer, which throws what went wrong
-    if (next == std::char_traits<char>::eof()) return !line.empty() && !in.bad();
-    if (next == '\n') return true;
-    if (line.size() == kInputBytesMax) {
-      in.setstate(std::ios::badbit);
-      return false;
-    }
-    line.push_back(static_cast<char>(next));
-    if (line == kByteOrderMark) line.clear();
+  for (char piece[4096];;) {
+    in.getline(piece, sizeof piece);
+    const bool has_line_end = in.good();
+    line.append(piece, static_cast<size_t>(in.gcount()) - (has_line_end ? 1 : 0));
+    while (line.starts_with(kByteOrderMark)) line.erase(0, kByteOrderMark.size());
+    if (line.size() > kInputBytesMax) in.setstate(std::ios::badbit);
+    if (in.bad()) return false;
+    if (has_line_end || in.eof() || in.gcount() == 0) return has_line_end || !line.empty();
+    in.clear();  // The piece was full.
   }
 }
 

@@ -36,6 +36,16 @@ TEST_CASE("input: lines as std::getline reads them") {
   CHECK(*cli::read_all(all) == std::string("a\0\nb", 4));
 }
 
+TEST_CASE("input: long lines, with and without a line end") {
+  for (const size_t size : {4094, 4095, 4096, 8190, 8191}) {
+    const std::string text(size, 'x');
+    std::istringstream in(text + "\n" + text);
+    std::string line;
+    for (int i = 0; i < 2; ++i) CHECK((cli::get_line(in, line) && line == text));
+    CHECK_FALSE(cli::get_line(in, line));
+  }
+}
+
 TEST_CASE("input: a byte order mark is not part of the first line") {
   std::istringstream in(
       "\xef\xbb\xbf"
