@@ -90,9 +90,15 @@ test: deps-test  ## install dependencies, build, and test every behaviour of the
 	@$(E2E_ENV) test/run $(TEXT_TESTS) $(SIM_TESTS) $(MODULE_TESTS) $(INPUT_TESTS) $(E2E_TESTS) $(ZONES_SAMPLE)
 test-programs: all $(TEST_PROGRAMS) $(CLIENTS)
 with_sizes = $(shell grep -rl '\bsized(.*)' --include='*_test.*' $(1))
+# Of these long files, only the named cases have two sizes.
+sized_memory_test.py := DifferentResponses.test_one_member DifferentResponses.test_a_follower
+sized_backup_s3_test.py := test_writes_during_an_outage
+sized_catch_up_test.py := test_one_snapshot_although
+sized_watch_test.py := test_a_crowd_of_watchers
 test-full-size: test-programs  ## the tests that have two sizes, at the larger one
 	@$(E2E_ENV) FULL_SIZE=1 test/run $(patsubst %,"$(SIM) -sf=*%",$(call with_sizes,test/sim)) \
-	  $(patsubst %,"$(UNIT) -sf=*%",$(call with_sizes,test/unit)) $(INPUT_TESTS) $(call with_sizes,test/e2e)
+	  $(patsubst %,"$(UNIT) -sf=*%",$(call with_sizes,test/unit)) $(INPUT_TESTS) \
+	  $(foreach file,$(call with_sizes,test/e2e),"$(strip $(file) $(sized_$(notdir $(file))))")
 test-packages: deps-test  ## the static programs, installation and the Debian package; needs Debian
 	@$(MAKE) --no-print-directory all
 	@$(MAKE) --no-print-directory static
@@ -125,7 +131,8 @@ test-browser: deps-browser  ## the console in Chromium, with TLS and authenticat
 	@$(E2E_ENV) test/e2e/web/browser.py
 
 # Members that start, stop and crash find the bugs of object lifetimes.
-SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process datadir/restart lifecycle/shutdown storage/crash lifecycle/embed)
+SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process lifecycle/shutdown storage/crash lifecycle/embed) \
+  "test/e2e/datadir/restart_test.py after_a_stop"
 .PHONY: sanitize sanitized-tests
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory DEV=1 UNITY=module SAN=address,undefined sanitized-tests
@@ -225,7 +232,7 @@ failpoints:  ## a build with etcd's failpoints in build/failpoints, and their te
 
 # --- comparison with real etcd ---
 .PHONY: reference test-acceptance interop interop-quick twins raft-scripts
-.PHONY: bench bench-cluster bench-zones bench-instructions
+.PHONY: bench bench-all bench-cluster bench-zones bench-instructions
 reference:  ## build real etcd 3.7.5, 3.6 and 3.5 with Go into build/reference, for interop and bench
 	@test/e2e/interop/build_reference $(REFERENCE)
 test-acceptance: deps-interop  ## etcd's own acceptance tests, or those of ARGS="TestName..."; needs root and Go
@@ -246,6 +253,8 @@ raft-scripts: $(OUT)/test/script_raft  ## the Raft test scripts of etcd-io/raft 
 bench: deps-bench  ## the table of test/bench/README.md: ours compared with real etcd, if REFERENCE has it
 	@$(MAKE) --no-print-directory all $(BENCHES)
 	@$(E2E_ENV) test/bench/bench $(ARGS)
+bench-all: all  ## the CPU time of many kinds of work compared with etcd, the worst first
+	@$(E2E_ENV) test/bench/all_work $(ARGS)
 bench-cluster: deps-bench  ## three members compared with etcd: speed, leader loss, joining a member
 	@$(MAKE) --no-print-directory all
 	@$(E2E_ENV) test/bench/cluster_bench $(ARGS)
