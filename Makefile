@@ -117,7 +117,7 @@ COLD := $(addsuffix /%,$(addprefix src/,cluster datadir recovery backup lifecycl
 HOT := src/cli/benchmark/% src/cli/utl/snapshot_status_command.cc src/lifecycle/call_observer.cc \
   $(patsubst %,src/member/%.cc,$(addprefix maintenance/,checksum_votes maintainer quota) observe/request_log observe/traffic)
 # The other names of the executable, from the table in main.cc.
-NAMES := $(shell sed -n 's/^ *{"\([a-z]*\)", *"[^"]*", *[a-z_:]*_main}.*/\1/p' src/main.cc | grep -v '^etcd$$')
+NAMES := $(shell sed -n 's/^ *{"[a-z]*", "\([a-z]*\)", .*_main},$$/\1/p' src/main.cc)
 
 .PHONY: all help run cluster clean FORCE
 all: $(OUT)/bin/etcd $(OUT)/compile_commands.json  ## build the programs into build/bin

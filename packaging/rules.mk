@@ -45,8 +45,8 @@ DOCDIR := $(SHARE)/doc/etcd-cpp
 MANUAL := $(wildcard man/*.md man/*.png)
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 # program:shell:path of the completion script below share/
-COMPLETIONS := $(foreach p,etcdctl etcdutl,$(p):bash:bash-completion/completions/$(p) $(p):zsh:zsh/site-functions/_$(p) \
-  $(p):fish:fish/vendor_completions.d/$(p).fish)
+COMPLETIONS := $(foreach p,etcd etcdctl etcdutl,$(p):bash:bash-completion/completions/$(p) \
+  $(p):zsh:zsh/site-functions/_$(p) $(p):fish:fish/vendor_completions.d/$(p).fish)
 
 .PHONY: settings install uninstall deb deb-package dist
 settings: all  ## add new server flags to packaging/etcd.default and etcd.conf.yml

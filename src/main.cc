@@ -2,9 +2,9 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
-#include <cstring>
-#include <iterator>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -13,57 +13,55 @@
 #include "base/os/clone3.h"
 #include "base/os/signals.h"
 #include "cli/benchmark/benchmark_main.h"
+#include "cli/completion.h"
 #include "cli/gateway/gateway_main.h"
 #include "cli/grpc_proxy/grpc_proxy_main.h"
 #include "cli/server/server_main.h"
-#include "cli/subcommands.h"
+#include "cli/suggest.h"
+#include "cli/utl/commands.h"
 #include "cli/utl/utl_main.h"
+#include "ctl/commands/commands.h"
 #include "ctl/ctl_main.h"
 
 namespace {
 
+using Words = std::vector<std::string>;
+using Program = int (*)(int argc, char** argv);  // argv[0] is the name; returns the exit code
+
+int start_main(int argc, char** argv);
+int snapshot_main(int argc, char** argv);
+
 struct Mode {
-  const char* name;
+  const char* word;  // argv[1] of etcd
+  const char* link;  // another name of the executable; a mode that has none gets the word too
   const char* what;
-  int (*run)(int argc, char** argv);  // argv[0] is the name; returns the exit code
+  Program run;
 };
 
 // The Makefile reads the names for the links from these rows.
 constexpr Mode kModes[] = {
-    {"etcd", "run a member", cli::server_main},
-    {"etcdctl", "talk to a cluster", ctl::ctl_main},
-    {"etcdutl", "work on the files of a stopped member", cli::utl_main},
-    {"benchmark", "put load on a cluster", cli::benchmark_main},
+    {"server", nullptr, "run a member", start_main},
+    {"ctl", "etcdctl", "talk to a cluster", ctl::ctl_main},
+    {"utl", "etcdutl", "work on the files of a stopped member", cli::utl_main},
+    {"benchmark", "benchmark", "put load on a cluster", cli::benchmark_main},
+    {"snapshot", nullptr, "save, restore or inspect a snapshot", snapshot_main},
+    {"gateway", nullptr, "forward TCP connections to members", cli::gateway_main},
+    {"grpc-proxy", nullptr, "proxy gRPC requests to members", cli::grpc_proxy_main},
 };
 
-// argv[1] of etcd, and the mode it stands for; `kept`: the mode gets the word too.
-struct Word {
-  const char* word;
-  const char* mode;
-  bool kept;
-};
-constexpr Word kWords[] = {
-    {"ctl", "etcdctl", false}, {"utl", "etcdutl", false}, {"benchmark", "benchmark", false}, {"snapshot", "etcdctl", true}};
-
-// argv[1] of etcd that has no name of its own; it gets the arguments as they are.
-constexpr Mode kParts[] = {{"gateway", "forward TCP connections to members", cli::gateway_main},
-                           {"grpc-proxy", "proxy gRPC requests to members", cli::grpc_proxy_main}};
-
-static_assert(std::size(cli::kSubcommands) == std::size(kWords) + std::size(kParts) + 2);  // and server, help
-
-const Mode* find_mode(std::string_view name) {
+const Mode* find_mode(std::string_view word) {
   for (const Mode& mode : kModes) {
-    if (name == mode.name) return &mode;
+    if (word == mode.word) return &mode;
   }
   return nullptr;
 }
 
-// Copies are renamed: "etcdctl-3.7.5", "my-etcdctl".
+// Copies are renamed: "etcdctl-3.7.5", "my-etcdctl". Null: it is etcd.
 const Mode* mode_of_program(std::string_view name) {
   for (const Mode& mode : kModes) {
-    if (&mode != &kModes[0] && name.find(mode.name) != name.npos) return &mode;
+    if (mode.link != nullptr && name.find(mode.link) != name.npos) return &mode;
   }
-  return &kModes[0];
+  return nullptr;
 }
 
 std::string_view base_name(std::string_view path) {
@@ -71,13 +69,74 @@ std::string_view base_name(std::string_view path) {
   return slash == std::string_view::npos ? path : path.substr(slash + 1);
 }
 
-// Runs the mode with its own name and what follows the first `skipped` arguments.
-int run_without(const Mode& mode, int argc, char** argv, int skipped) {
-  std::string name = mode.name;
-  std::vector<char*> arguments{name.data()};
+// Runs the program with `first` in place of the name and the next `skipped` arguments.
+int run_without(Program run, Words first, int argc, char** argv, int skipped) {
+  std::vector<char*> arguments;
+  for (std::string& word : first) arguments.push_back(word.data());
   for (int i = 1 + skipped; i < argc; ++i) arguments.push_back(argv[i]);
   arguments.push_back(nullptr);
-  return mode.run(static_cast<int>(arguments.size()) - 1, arguments.data());
+  return run(static_cast<int>(arguments.size()) - 1, arguments.data());
+}
+
+// The modes as commands, for completion.
+int describe_modes(int argc, char** argv) {
+  cli::Command root("etcd", "");
+  for (const Mode& mode : kModes) {
+    cli::Command& command = root.add(std::make_unique<cli::Command>(mode.word, mode.what));
+    if (mode.link != nullptr) continue;
+    command.valid_arguments = mode.run == snapshot_main ? Words{"restore", "save", "status"} : Words{"start"};
+  }
+  root.add(cli::make_completion_command("etcd"));
+  cli::add_complete_commands(root);
+  return cli::run_program(root, argc, argv);
+}
+
+int start_main(int argc, char** argv) {
+  if (argc > 2 && std::string_view(argv[2]) == "start") {
+    return run_without([](int count, char** words) { return cli::server_main(count, words); }, {"etcd"}, argc, argv, 2);
+  }
+  std::fprintf(stderr, "etcd: usage: etcd server start [flags]\n");
+  return 1;
+}
+
+// Files are etcdutl's, what asks a member is etcdctl's.
+const Mode& snapshot_tool(std::string_view command) {
+  return *find_mode(command == "restore" || command == "status" ? "utl" : "ctl");
+}
+
+int snapshot_main(int argc, char** argv) {
+  const std::string_view command = argc > 2 ? argv[2] : "--help";
+  if (command == "--help" || command == "-h") {
+    std::printf(
+        "usage: etcd snapshot save FILE      save a snapshot of a running member\n"
+        "       etcd snapshot restore FILE   create a data directory from a snapshot\n"
+        "       etcd snapshot status FILE    print the hash, revision and size of a snapshot\n"
+        "Each command lists its flags with --help.\n");
+    return 0;
+  }
+  const Mode& tool = snapshot_tool(command);
+  return run_without(tool.run, {tool.link}, argc, argv, 0);
+}
+
+// `etcd __complete WORD...`, of which the last is being typed.
+int complete_main(int argc, char** argv) {
+  const Mode* const mode = argc > 3 ? find_mode(argv[2]) : nullptr;
+  if (mode != nullptr && mode->link != nullptr) return run_without(mode->run, {mode->link, argv[1]}, argc, argv, 2);
+  if (mode != nullptr && mode->run == snapshot_main && argc > 4) return snapshot_tool(argv[3]).run(argc, argv);
+  return describe_modes(argc, argv);
+}
+
+// What may have been meant by a first word that names no mode. Empty: nothing.
+std::string intended_command(const std::string& word) {
+  if (word.empty() || word.starts_with('-') || word == "version") return {};
+  const auto has_command = [&](const cli::Command& tool) {
+    return std::ranges::any_of(tool.children(), [&](const auto& command) { return command->name() == word; });
+  };
+  if (has_command(*ctl::make_ctl_commands())) return "ctl " + word;
+  if (has_command(*cli::utl::make_utl_commands())) return "utl " + word;
+  Words words{"help"};
+  for (const Mode& mode : kModes) words.emplace_back(mode.word);
+  return cli::closest_match(word, words);
 }
 
 // Whoever starts us may have closed input, output or errors. The next file opened would get that number, and what is printed or
@@ -92,11 +151,11 @@ void print_help() {
   std::printf(
       "usage: etcd [flags]                run a member; etcd --help lists the flags\n"
       "       etcd server start [flags]   the same\n");
-  for (const Word& word : kWords) {
-    std::printf("       etcd %-9s ...          %s; the same as %s%s\n", word.word, find_mode(word.mode)->what, word.mode,
-                word.kept ? (std::string(" ") + word.word).c_str() : "");
+  for (const Mode& mode : kModes) {
+    const std::string alias = mode.link != nullptr ? std::string("; the same as ") + mode.link : "";
+    if (mode.run != start_main) std::printf("       etcd %-10s ...         %s%s\n", mode.word, mode.what, alias.c_str());
   }
-  for (const Mode& part : kParts) std::printf("       etcd %-10s ...         %s\n", part.name, part.what);
+  std::printf("       etcd completion SHELL       print a script for completion in that shell\n");
 }
 
 }  // namespace
@@ -111,28 +170,17 @@ int main(int argc, char** argv) {
   }
   base::survive_stray_signals();
   base::honor_stop_signals_as_init();
-  const Mode* mode = mode_of_program(argc > 0 ? base_name(argv[0]) : "");
-  if (mode != &kModes[0]) return mode->run(argc, argv);
+  if (const Mode* mode = mode_of_program(argc > 0 ? base_name(argv[0]) : "")) return mode->run(argc, argv);
   base::print_stacks_on_quit();
-  const std::string_view first = argc > 1 ? argv[1] : "", second = argc > 2 ? argv[2] : "";
-  // Files are etcdutl's, what asks a member is etcdctl's.
-  if (first == "snapshot" && (second == "restore" || second == "status")) {
-    return run_without(*find_mode("etcdutl"), argc, argv, 0);
+  const std::string first = argc > 1 ? argv[1] : "";
+  if (const Mode* mode = find_mode(first)) {
+    return mode->link != nullptr ? run_without(mode->run, {mode->link}, argc, argv, 1) : mode->run(argc, argv);
   }
-  for (const Word& word : kWords) {
-    if (first == word.word) return run_without(*find_mode(word.mode), argc, argv, word.kept ? 0 : 1);
-  }
-  for (const Mode& part : kParts) {
-    if (first == part.name) return part.run(argc, argv);
-  }
+  if (first == "completion") return describe_modes(argc, argv);
+  if (first.starts_with("__complete")) return complete_main(argc, argv);
   if (first == "help") {
     print_help();
     return 0;
   }
-  if (first == "server") {
-    if (argc > 2 && std::strcmp(argv[2], "start") == 0) return run_without(kModes[0], argc, argv, 2);
-    std::fprintf(stderr, "etcd: usage: etcd server start [flags]\n");
-    return 1;
-  }
-  return kModes[0].run(argc, argv);  // says that the word is no flag
+  return cli::server_main(argc, argv, intended_command(first));  // says that the word is no flag
 }

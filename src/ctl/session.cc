@@ -85,7 +85,7 @@ Exit read_environment(const Command& command) {
                       {{"environment-variable", name}});
       continue;
     }
-    if (text.starts_with("ETCDCTL_") && text != "ETCDCTL_API=2")
+    if (text.starts_with("ETCDCTL_") && text != "ETCDCTL_API=2" && text != "ETCDCTL_API=3")
       base::log::warn("unrecognized environment variable", {{"environment-variable", base::redacted_variable(text)}});
   }
   return Exit();

@@ -10,7 +10,6 @@
 #include "base/text/secrets.h"
 #include "cli/go_flag_set.h"
 #include "cli/server/flag_table.h"
-#include "cli/subcommands.h"
 #include "cli/suggest.h"
 #include "cluster/leftover_settings.h"
 
@@ -136,7 +135,7 @@ class CommandLineReader {
       return end(Outcome::kSyntax, std::move(parsed.error));
     }
     if (!parsed.rest.empty()) {
-      out_.hint = word_hint(parsed.rest.front());
+      out_.hint = flag_hint(parsed.rest.front());
       return end(Outcome::kInvalid, quote(parsed.rest.front()) + " is not a valid flag");
     }
     if (version_) return end(Outcome::kVersion);
@@ -175,11 +174,6 @@ class CommandLineReader {
     for (const auto& [known, flag] : flags_.all()) names.push_back(known);
     const std::string meant = closest_match(name, names);
     return meant.empty() ? meant : "Did you mean --" + meant + "?\n";
-  }
-
-  std::string word_hint(std::string_view word) const {
-    const std::string meant = closest_match(word, kSubcommands);
-    return meant.empty() ? flag_hint(word) : "Did you mean \"etcd " + meant + "\"?\n";
   }
 
   void note(Level level, std::string msg, std::vector<Field> fields) {

@@ -143,7 +143,7 @@ std::vector<std::string> shown_arguments(int argc, char** argv) {
 
 }  // namespace
 
-int server_main(int argc, char** argv) {
+int server_main(int argc, char** argv, const std::string& intended_command) {
 #ifdef ETCD_FAILPOINTS
   base::failpoint::serve_if_asked();
 #endif
@@ -155,6 +155,7 @@ int server_main(int argc, char** argv) {
   for (char** entry = environ; *entry != nullptr; ++entry) environment.emplace_back(*entry);
 
   CommandLine line = read_command_line(arguments, environment);
+  if (!intended_command.empty()) line.hint = "Did you mean \"etcd " + intended_command + "\"?\n";
   write_notes(line.notes);
   leave_unless_run(line);
   cluster::Config& config = line.config;

@@ -14,11 +14,27 @@ class Mistakes(unittest.TestCase):
     @harness.only_ours("A mistyped flag")
     def test_server(self) -> None:
         """An unknown flag exits with 2 and an unknown argument with 1, as in etcd."""
-        for word, code, hint in (("--data-dri", 2, "Did you mean --data-dir?"), ("crtl", 1, 'Did you mean "etcd ctl"?')):
+        for word, code, hint in (("--data-dri", 2, "Did you mean --data-dir?"), ("crtl", 1, 'Did you mean "etcd ctl"?'),
+                                 ("put", 1, 'Did you mean "etcd ctl put"?'), ("init", 1, 'Did you mean "etcd utl init"?')):
             with self.subTest(word):
                 done = harness.run_server(word, *(["x"] if code == 2 else []))
                 self.assertEqual(done.returncode, code, done)
                 self.assertEqual(done.stderr.splitlines()[-1], hint)
+
+    @harness.only_ours("A mistyped flag")
+    def test_help_and_completion_name_the_modes(self) -> None:
+        self.assertIn("etcd server start", harness.run_server("--help").stderr)
+        self.assertIn("etcd snapshot restore", harness.run_server("snapshot", "--help").stdout)
+        self.assertIn("complete -F __etcd_candidates etcd\n", harness.run_server("completion", "bash").stdout)
+        for line, expected in (("g", "gateway grpc-proxy"), ("server ", "start"), ("ctl member l", "list"),
+                               ("snapshot s", "save status"), ("snapshot restore --data", "--data-dir")):
+            with self.subTest(line):
+                self.assertEqual(harness.run_server("__completeNoDesc", *line.split(" ")).stdout.split()[:-1], expected.split())
+
+    @harness.only_ours("A mistyped flag")
+    def test_the_api_variable_of_tutorials_causes_no_warning(self) -> None:
+        with harness.Member() as member:
+            self.assertEqual(member.ctl("get", "a", environment={"ETCDCTL_API": "3"}).stderr, "")
 
     @harness.only_ours("A mistyped flag")
     def test_ctl(self) -> None:

@@ -248,7 +248,6 @@ def connection_cases(endpoint):
     yield Case("--endpoints", DEAD, "--dial-timeout", "100ms", "--user", "a:b", "get", "a", endpoint=False)
     yield Case("get", "none", env={"ETCDCTL_ENDPOINTS": endpoint}, endpoint=False)
     yield Case("get", "none", env={"ETCDCTL_FOO": "1"})
-    yield Case("get", "none", env={"ETCDCTL_API": "3"})
     yield Case("get", "none", env={"ETCDCTL_HEX": "zz"})
     yield Case("get", "none", env={"ETCDCTL_WRITE_OUT": "json"})
     yield Case("get", "none", env={"ETCDCTL_WRITE_OUT": "bogus"})

@@ -189,7 +189,7 @@ class Gateway(unittest.TestCase):
             self.assertRegex(stacks[0], rb"^" + name + rb" profile: total \d+$")
             for line in stacks[1:]:
                 self.assertRegex(line, rb"^(#.*|\d+ @( 0x[0-9a-f]+)+|)$")
-        self.assertRegex(self.member.get("/debug/pprof/goroutine")[2], rb"\tcli::server_main\(int, char\*\*\)\n")
+        self.assertRegex(self.member.get("/debug/pprof/goroutine")[2], rb"\tcli::server_main\(int, char\*\*, .*\)\n")
         if not harness.SANITIZED:  # ThreadSanitizer has a thread that blocks all signals, and delays those of other threads.
             harness.wait_until("every thread has a stack",
                                lambda: b"1 @ 0x1\n" not in self.member.get("/debug/pprof/goroutine")[2])

@@ -485,7 +485,6 @@ TEST_CASE("server flags: a word that is wrong brings the one that was probably m
                          Row{"--nothing-like-it", Outcome::kSyntax, ""},
                          Row{"--max-txn-ops=x", Outcome::kSyntax, ""},
                          Row{"x", Outcome::kInvalid, ""},
-                         Row{"crtl", Outcome::kInvalid, "Did you mean \"etcd ctl\"?\n"},
                          Row{"version", Outcome::kInvalid, "Did you mean --version?\n"}}) {
     CAPTURE(row.word);
     const CommandLine line = read({row.word});
