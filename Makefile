@@ -96,7 +96,10 @@ DEPS := $(strip $(foreach name,$(DEPS_VARIABLES),$(if $($(name)),$(name)=$(call 
 # pkg-config takes a second for Abseil, so it is asked once, and only if something is built.
 LIBRARY_CFLAGS = $(eval LIBRARY_CFLAGS := $(if $(COUNTING),,$(shell $(DEPS) cflags)))$(LIBRARY_CFLAGS)
 LIBRARY_LIBS = $(eval LIBRARY_LIBS := $(if $(COUNTING),,$(filter-out -lmimalloc,$(shell $(DEPS) libs))))$(LIBRARY_LIBS)
-ALL_LDLIBS = $(if $(SAN),,-lmimalloc) $(LIBRARY_LIBS) $(LDLIBS)
+# mimalloc 3.0, as in Debian 13, kept 100 MB more than 2.0 or glibc under stalled watchers, which breaks the memory budget.
+WITHOUT_MIMALLOC = $(or $(SAN),$(shell $(CXX) $(CPPFLAGS) $(LIBRARY_CFLAGS) -E -dM -include mimalloc.h -x c /dev/null \
+  2>/dev/null | grep -w 'MI_MALLOC_VERSION 30.'))
+ALL_LDLIBS = $(if $(WITHOUT_MIMALLOC),,-lmimalloc) $(LIBRARY_LIBS) $(LDLIBS)
 
 Q := $(if $(V),,@)
 # Starts each recipe: prints one short line and makes the target's folder.

@@ -112,7 +112,8 @@ STATIC_LDLIBS = $(filter-out -lmimalloc,$(shell $(DEPS) libs --static)) -lmd
 $(STATIC): $(PROGRAM) $(OUT)/obj/packaging/static_libs.o $(OUT)/obj/mimalloc.o $(LINKED_AS)
 	$(call begin,LINK,$@)
 	$(Q)said=$$($(CXX) -static-pie -pthread -Wl,--build-id=none,--wrap=dlopen,-z,relro,-z,now,-z,noexecstack -o $@ \
-	  $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(STATIC_LDLIBS) -Wl,--end-group,-t,-t 2>&1 > $(OUT)/static/inputs) || \
+	  $(LDFLAGS) $(filter-out $(if $(WITHOUT_MIMALLOC),%/mimalloc.o),$(filter %.o,$^)) \
+	  -Wl,--start-group $(STATIC_LDLIBS) -Wl,--end-group,-t,-t 2>&1 > $(OUT)/static/inputs) || \
 	  { echo "$$said" >&2; exit 1; }
 	$(Q)for name in $(NAMES); do ln -sfn etcd $(@D)/$$name; done
 

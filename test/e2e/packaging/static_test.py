@@ -41,6 +41,7 @@ class Static(unittest.TestCase):
         self.assertEqual(done.returncode, 1, done.stderr)
         return done.stderr
 
+    @unittest.skipIf("MI_MALLOC_VERSION 30" in Path("/usr/include/mimalloc.h").read_text(), "mimalloc 3.0 is not used")
     def test_malloc_is_mimalloc(self):
         symbols = subprocess.run(["nm", "--defined-only", STATIC], capture_output=True, text=True, check=True).stdout
         addresses = {line.split()[2]: line.split()[0] for line in symbols.splitlines()}
