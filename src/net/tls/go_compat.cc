@@ -110,7 +110,8 @@ void set_go_algorithms(asio::ssl::context& context, const std::vector<std::strin
   // A library that refuses a list, as in FIPS mode, keeps its own. Since 3.5, its groups include Go's post-quantum exchange.
   constexpr unsigned long kPostQuantumVersion = 0x30500000;
   (void)SSL_CTX_set_ciphersuites(native, kCipherSuites13);
-  if (OpenSSL_version_num() < kPostQuantumVersion) (void)SSL_CTX_set1_groups_list(native, kGroups);
+  const char* const groups = OpenSSL_version_num() < kPostQuantumVersion ? kGroups : "DEFAULT:-ffdhe2048:-ffdhe3072";
+  (void)SSL_CTX_set1_groups_list(native, groups);
   (void)SSL_CTX_set1_sigalgs_list(native, kSignatures);
   ERR_clear_error();
   set_cipher_suites(native, cipher_suites);

@@ -233,14 +233,16 @@ class Hostile(unittest.TestCase):
         }
         unknown, expired = "signed by unknown authority", "has expired or is not yet valid"
         small = twins.make(twins.AUTHORITY, bits=1024)  # enough for Go
-        refused = {name: (twins.make(twins.CLIENT, signer), unknown) for name, signer in signers.items()}
+        reasons = (expired, "invalid CA", "certificate signing", "incompatible key usage", "unhandled critical", "subtree")
+        refused = {name: (twins.make(twins.CLIENT + "subjectAltName=DNS:y.invalid\n", signer), why)
+                   for (name, signer), why in zip(signers.items(), reasons)}
         refused |= {
             "stranger": (twins.make(twins.CLIENT, twins.make(twins.AUTHORITY)), unknown),
             "itself": (twins.make(twins.CLIENT), unknown),
             "expired leaf": (twins.make(twins.CLIENT, good, days=-1), expired),
             "for servers": (twins.make("extendedKeyUsage=serverAuth\n", good), "incompatible key usage"),
             "old digest": (twins.make(twins.CLIENT, good, digest="sha1"), ""),
-            "weak key": (twins.make(twins.CLIENT, good, bits=1024), ""),
+            "weak key": (twins.make(twins.CLIENT, good, bits=768), "too weak"),
             "unknown demand": (twins.make(twins.CLIENT + "1.2.3.4=critical,ASN1:NULL\n", good), ""),
         }
         bundle = twins.bundle(*signers.values(), good, between, small)
