@@ -12,6 +12,7 @@
 #include "base/text/quote.h"
 #include "datadir/database_file.h"
 #include "datadir/found_store.h"
+#include "datadir/markers.h"
 #include "datadir/received_database.h"
 #include "io/overlay_disk.h"
 #include "lease.pb.h"
@@ -188,7 +189,8 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   if (is_ours && *database) {
     io::OverlayDisk overlay(disk);
     const Result<bool> newer = is_leveldb_store_newer(overlay, member, wait);
-    is_ours = !newer.ok() || *newer;
+    const Result<StoreHead> head = head_of_database(overlay, member + "/snap/db");
+    is_ours = !newer.ok() || *newer || (head.ok() && Markers(disk, member).is_database_copy(head->index));
   }
   if (!is_ours) {
     return Status(Code::kUnimplemented,

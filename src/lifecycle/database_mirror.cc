@@ -4,8 +4,10 @@
 
 #include "base/log.h"
 #include "datadir/data_dir.h"
+#include "datadir/found_store.h"
 #include "datadir/markers.h"
 #include "datadir/received_database.h"
+#include "datadir/takeover/outdated_database.h"
 #include "member/maintenance/database_export.h"
 
 namespace lifecycle {
@@ -56,6 +58,13 @@ struct DatabaseMirror::Job {
 
 DatabaseMirror::DatabaseMirror(Parts parts)
     : parts_(std::move(parts)), path_(io::join(parts_.config.snap_dir(), datadir::kDatabaseName)) {
+  // A file that an operator has put there must not be overwritten.
+  io::Disk& disk = parts_.environment.files;
+  const base::Result<datadir::StoreHead> head = datadir::head_of_database(disk, path_);
+  if (head.ok() && head->index != parts_.consensus.applied_index() &&
+      !datadir::Markers(disk, parts_.config.member_dir()).is_database_copy(head->index)) {
+    (void)datadir::set_database_aside(disk, parts_.config.snap_dir());
+  }
   schedule(base::Duration(0));
 }
 

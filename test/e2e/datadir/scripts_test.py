@@ -74,6 +74,26 @@ class DatabaseFile(unittest.TestCase):
             member.stop()
             self.assertEqual(copied_revision(member), 3)
 
+    def test_a_file_of_the_operator_is_kept(self):
+        with Member("--db-file-interval=1h") as member, Member("--db-file-interval=1h") as other:
+            for target in [member] * 9 + [other] * 3:
+                self.assertTrue(put(target, b"key", b"value"))
+            member.stop()
+            aside = member.start().data_dir / "member/snap/db.outdated"
+            self.assertFalse(aside.exists())
+            member.stop()
+            other.stop()
+            copied = shutil.copy(other.data_dir / "member/snap/db", aside.with_name("db")).read_bytes()
+            self.assertEqual(copied_revision(member.start()), 10)
+            self.assertTrue(aside.read_bytes() == copied)
+
+    def test_it_does_not_keep_salvage_from_the_store(self):
+        with Member("--db-file-interval=1h") as member:
+            self.assertTrue(put(member, b"key", b"value"))
+            member.kill()
+            (member.data_dir / "member/store/CURRENT").unlink()
+            self.assertIn("Saved 1 key", utl("salvage", "--data-dir", member.data_dir, member.root / "saved.db").stdout)
+
     def test_it_follows_the_writes_and_is_never_taken_over(self):
         with Member("--db-file-interval=100ms") as member:
             self.assertTrue(put(member, b"key", b"value"))
