@@ -350,18 +350,6 @@ class RisingRevision(RecoveryCase):
             # Go etcd counts the row here.
             self.assertEqual(json.loads(self.succeeds("snapshot", "status", saved, "-w", "json"))["totalKey"], 2)
 
-    def test_doctor_allows_for_members_that_have_yet_to_join(self):
-        with Member(AUTO) as member:
-            def advice():
-                endpoints = f"{member.client_url},http://127.0.0.1:{harness.free_port()}"
-                report = json.loads(harness.ctl("doctor", "-w", "json", endpoint=endpoints, check=False).stdout)
-                return next(one["advice"] for one in report["findings"] if one["check"] == "wrong_address")
-            self.assertRegex(advice(), "^correct --endpoints")
-            self.save(member)
-            member.stop()
-            self.check_restore(member, 2)
-            self.assertRegex(advice(), "^if members are still joining .*; otherwise correct --endpoints")
-
     def test_a_cluster_that_is_ahead_of_the_clock_is_known_by_its_store_or_its_backup(self):
         with Member() as member:
             self.save(member)

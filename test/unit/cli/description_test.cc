@@ -42,7 +42,8 @@ TEST_CASE("cluster description: mistakes are named") {
                          Row{"member-settings: {b: {cors: x}}", "no member"}, Row{"clients: {../a: user}", "slashes"},
                          Row{"clients: {a: root}", "must be `user`"}, Row{"ca-rotation: x", "must be `trust`"}}) {
     CAPTURE(row.first);
-    const base::Status refused = parse_description(std::string("members: [a=h]\n") + row.first).status();
+    const std::string text = row.first;
+    const base::Status refused = parse_description(text.starts_with("members:") ? text : "members: [a=h]\n" + text).status();
     CHECK(refused.text().find(row.second) != std::string::npos);
   }
 }
