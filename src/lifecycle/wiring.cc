@@ -243,7 +243,7 @@ std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node) {
                                     .driver = all.driver,
                                     .reconfiguration = all.reconfiguration,
                                     .consensus = node};
-  return std::make_unique<recovery::AutoMember>(std::move(parts));
+  return std::make_unique<recovery::AutoMember>(parts);
 }
 
 bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const std::shared_ptr<rpc::HttpCall>& call) {

@@ -55,7 +55,7 @@ Status retryable_error(const std::string& what, const Status& cause) {
 
 }  // namespace
 
-AutoMember::AutoMember(Parts parts) : parts_(std::move(parts)) {
+AutoMember::AutoMember(Parts parts) : parts_(parts) {
   VERIFY(parts_.config.is_auto() && parts_.environment.members != nullptr && parts_.environment.peers != nullptr);
   if (Result<net::UrlsMap> founders = net::parse_urls_map(parts_.config.initial_cluster); founders.ok())
     founders_ = std::move(*founders);
@@ -249,7 +249,7 @@ void AutoMember::check_own_address() {
   const std::vector<std::string> urls = net::texts(parts_.config.advertise_peer_urls);
   const auto retry = [this] { parts_.environment.loop.after(kReportTimeout, [this] { has_checked_address_ = false; }); };
   const auto update = [this, urls, retry](bool is_reachable) {
-    if (!is_reachable) return (void)retry();
+    if (!is_reachable) return retry();
     parts_.reconfiguration.update(self(), urls, [urls, retry](const Status& updated) {
       if (updated.ok()) return base::log::info("this member has moved; updated its peer URLs", {{"peer-urls", urls}});
       base::log::warn("this member has moved, but cannot update its peer URLs yet", {{"peer-urls", urls}, {"error", updated}});
@@ -258,7 +258,7 @@ void AutoMember::check_own_address() {
   };
   parts_.consensus.linearizable_barrier([this, urls, retry, update](const Status& current) {
     const cluster::Member* const entry = parts_.membership.find(self());
-    if (!current.ok() || entry == nullptr) return (void)retry();
+    if (!current.ok() || entry == nullptr) return retry();
     if (share_address(entry->peer_urls, urls)) return;
     ask_for_self(entry->peer_urls, [this, urls, update](bool is_there) {
       if (!is_there) ask_for_self(urls, update);
