@@ -133,10 +133,14 @@ test-browser: deps-browser  ## the console in Chromium, with TLS and authenticat
 # Members that start, stop and crash find the bugs of object lifetimes.
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process lifecycle/shutdown storage/crash lifecycle/embed) \
   "test/e2e/datadir/restart_test.py after_a_stop"
-.PHONY: sanitize sanitized-tests
+SANITIZED := DEV=1 UNITY=module SAN=address,undefined
+.PHONY: sanitize sanitized-programs sanitized-inputs sanitized-tests
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
-	@$(MAKE) --no-print-directory DEV=1 UNITY=module SAN=address,undefined sanitized-tests
-sanitized-tests: all $(SIM) $(UNIT) $(CLIENTS)
+	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-tests
+sanitized-programs:
+	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-inputs
+sanitized-inputs: all $(SIM) $(UNIT) $(CLIENTS)
+sanitized-tests: sanitized-inputs
 	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(MODULE_TESTS) $(SANITIZED_E2E)
 
 ARM64_ROOT := build/arm64/sysroot
