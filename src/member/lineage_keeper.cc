@@ -228,7 +228,9 @@ void LineageKeeper::adopt_or_create(const Answers& answers) {
   if (parts_.consensus.leader() == base::kNoNode || membership_.find(membership_.self()) == nullptr) return;
   for (const auto& [id, answer] : answers) {
     const bool is_vouched_for = (began_empty_ && id == parts_.consensus.leader()) || parts_.has_same_data(id);
-    if (answer.lineage.has_begun() && is_vouched_for) return set(answer.lineage);
+    // A member whose log ends before a forced start may be one that it has removed.
+    const bool has_reached_it = parts_.consensus.applied_index() > answer.lineage.forced_after;
+    if (answer.lineage.has_begun() && is_vouched_for && has_reached_it) return set(answer.lineage);
   }
   const auto leaves_it_to_us = [&](const auto& member) {
     if (member.first == membership_.self()) return !member.second.is_learner;
