@@ -82,6 +82,13 @@ void run_flood(uint64_t seed) {
   flood.cluster = polite.cluster = &group.cluster;
   flood.kind = static_cast<Kind>(seed % 3);
   polite.kind = flood.kind == Kind::kList ? Kind::kList : Kind::kPut;
+  // Simulated members need no CPU time, so if small puts waited for anything, PipelineEstimate would rightly admit them all.
+  if (flood.kind == Kind::kPut) {
+    group.cluster.network().set_fixed_delay(std::chrono::microseconds(50));
+    for (const auto& machine : group.cluster.machines()) {
+      machine->disk_worker().set_cost([] { return std::chrono::microseconds(100); });
+    }
+  }
   flood.prefix = "/flood/";
   polite.prefix = "/polite/";
   flood.name = polite.name = rng.below(2) == 0 ? "" : "apiserver";
