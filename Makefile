@@ -111,13 +111,13 @@ progress = $(if $(COUNTING),step,$(eval STARTED += x)[$(words $(STARTED))/$(STEP
 
 # --- programs ---
 # One library for each folder of src/. A module uses only modules before it; test/tidy has the exact table.
-MODULES := base wire io raft storage mvcc lease auth net http1 http2 rpc client peer cluster datadir \
-  member recovery backup api web lifecycle proxy cli ctl
+MODULES := base wire io raft storage mvcc lease auth net cli http1 http2 rpc client peer cluster datadir \
+  member recovery backup api web lifecycle proxy modes
 $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$(m) := $(LIBS)))
 # No request spends its time in these folders, except in the files of HOT.
-COLD := $(addsuffix /%,$(addprefix src/,cluster datadir recovery backup lifecycle cli ctl) \
+COLD := $(addsuffix /%,$(addprefix src/,cluster datadir recovery backup lifecycle cli modes) \
   $(addprefix src/member/,history maintenance observe operations repair))
-HOT := src/cli/benchmark/% src/cli/utl/snapshot_status_command.cc src/lifecycle/call_observer.cc \
+HOT := src/modes/benchmark/% src/modes/utl/snapshot_status_command.cc src/lifecycle/call_observer.cc \
   $(patsubst %,src/member/%.cc,$(addprefix maintenance/,checksum_votes maintainer quota) observe/request_log observe/traffic)
 # The other names of the executable, from the table in main.cc.
 NAMES := $(shell sed -n 's/^ *{"[a-z]*", "\([a-z]*\)", .*_main},$$/\1/p' src/main.cc)
@@ -151,9 +151,9 @@ endef
 # --- objects and libraries ---
 # Headers take most of the compile time, so the .cc files of one module are compiled together, as a unity group. Names in
 # anonymous namespaces must therefore be unique within a module. A group is named after a folder, and its cold files form a
-# second group. Two subfolders are compiled apart: one to be left out of the program, one to bound the compiler's memory.
+# second group. Some subfolders are compiled apart, so that programs can leave them out or to bound the compiler's memory.
 UNITY ?= $(if $(DEV),folder,module)
-GROUPS_module := src/base/failpoint src/member/replication $(MODULES:%=src/%) test/sim
+GROUPS_module := src/base/failpoint src/member/replication src/modes/ctl src/modes/snapshot $(MODULES:%=src/%) test/sim
 sources = $(sort $(shell find $(1) -name '*.cc'))
 folder_of = $(firstword $(foreach g,$(GROUPS_$(UNITY)),$(if $(filter $(g)/%,$(1)),$(g))) $(patsubst %/,%,$(dir $(1))))
 group_of = $(call folder_of,$(1))$(if $(filter-out $(HOT),$(filter $(COLD),$(1))),$(COLD_SUFFIX))

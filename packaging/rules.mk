@@ -81,7 +81,7 @@ deb-package: all
 # operators new and delete are made weak, and mimalloc is left out.
 WEAKEN_NEW := --wildcard --weaken-symbol='_Zn[wa]m*' --weaken-symbol='_Zd[la]Pv*'
 LIBRARY := $(OUT)/library/libetcd.a
-$(LIBRARY): $(LIBS_cli)
+$(LIBRARY): $(LIBS_modes)
 	$(call begin,AR,$@)
 	$(Q)rm -f $@.tmp && for archive in $^; do ar t $$archive; done | xargs ar qcs $@.tmp
 	$(Q)objcopy --strip-debug $(WEAKEN_NEW) $@.tmp $@ && rm $@.tmp

@@ -1,10 +1,12 @@
 // One executable, many names: that in the base name of argv[0], or the first word after `etcd`, picks the program.
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
 #include <memory>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -12,16 +14,17 @@
 #include "base/debug/stacks_on_quit.h"
 #include "base/os/clone3.h"
 #include "base/os/signals.h"
-#include "cli/benchmark/benchmark_main.h"
 #include "cli/completion.h"
-#include "cli/gateway/gateway_main.h"
-#include "cli/grpc_proxy/grpc_proxy_main.h"
-#include "cli/server/server_main.h"
 #include "cli/suggest.h"
-#include "cli/utl/commands.h"
-#include "cli/utl/utl_main.h"
-#include "ctl/commands/commands.h"
-#include "ctl/ctl_main.h"
+#include "modes/benchmark/benchmark_main.h"
+#include "modes/ctl/commands/commands.h"
+#include "modes/ctl/ctl_main.h"
+#include "modes/gateway/gateway_main.h"
+#include "modes/grpc_proxy/grpc_proxy_main.h"
+#include "modes/server/server_main.h"
+#include "modes/snapshot/snapshot_main.h"
+#include "modes/utl/commands.h"
+#include "modes/utl/utl_main.h"
 
 namespace {
 
@@ -29,24 +32,24 @@ using Words = std::vector<std::string>;
 using Program = int (*)(int argc, char** argv);  // argv[0] is the name; returns the exit code
 
 int start_main(int argc, char** argv);
-int snapshot_main(int argc, char** argv);
 
 struct Mode {
   const char* word;  // argv[1] of etcd
   const char* link;  // another name of the executable; a mode that has none gets the word too
+  const char* commands;  // separated by "|"; a mode with a link lists and completes its own
   const char* what;
   Program run;
 };
 
 // The Makefile reads the names for the links from these rows.
 constexpr Mode kModes[] = {
-    {"server", nullptr, "run a member", start_main},
-    {"ctl", "etcdctl", "talk to a cluster", ctl::ctl_main},
-    {"utl", "etcdutl", "work on the files of a stopped member", cli::utl_main},
-    {"benchmark", "benchmark", "put load on a cluster", cli::benchmark_main},
-    {"snapshot", nullptr, "save, restore or inspect a snapshot", snapshot_main},
-    {"gateway", nullptr, "forward TCP connections to members", cli::gateway_main},
-    {"grpc-proxy", nullptr, "proxy gRPC requests to members", cli::grpc_proxy_main},
+    {"server", nullptr, "start", "run a member", start_main},
+    {"ctl", "etcdctl", "", "talk to a cluster", ctl::ctl_main},
+    {"utl", "etcdutl", "", "work on the files of a stopped member", cli::utl_main},
+    {"benchmark", "benchmark", "", "put load on a cluster", cli::benchmark_main},
+    {"snapshot", nullptr, "restore|save|status", "save, restore or inspect a snapshot", cli::snapshot_main},
+    {"gateway", nullptr, "start", "forward TCP connections to members", cli::gateway_main},
+    {"grpc-proxy", nullptr, "start", "proxy gRPC requests to members", cli::grpc_proxy_main},
 };
 
 const Mode* find_mode(std::string_view word) {
@@ -83,46 +86,42 @@ int describe_modes(int argc, char** argv) {
   cli::Command root("etcd", "");
   for (const Mode& mode : kModes) {
     cli::Command& command = root.add(std::make_unique<cli::Command>(mode.word, mode.what));
-    if (mode.link != nullptr) continue;
-    command.valid_arguments = mode.run == snapshot_main ? Words{"restore", "save", "status"} : Words{"start"};
+    for (const auto name : std::views::split(std::string_view(mode.commands), '|')) {
+      command.valid_arguments.emplace_back(name.begin(), name.end());
+    }
   }
   root.add(cli::make_completion_command("etcd"));
   cli::add_complete_commands(root);
   return cli::run_program(root, argc, argv);
 }
 
+std::string modes_help() {
+  std::string text = "Modes, each with a --help of its own:\n\n";
+  for (const Mode& mode : kModes) {
+    const std::string use = fmt::format("{} {}", mode.word, mode.link != nullptr ? "..." : mode.commands);
+    const std::string alias = mode.link != nullptr ? std::string("; the same as ") + mode.link : "";
+    text += fmt::format("  etcd {:<30}{}{}\n", use, mode.what, alias);
+  }
+  return text + fmt::format("  etcd {:<30}print a script for completion in that shell\n\n", "completion SHELL");
+}
+
 int start_main(int argc, char** argv) {
   if (argc > 2 && std::string_view(argv[2]) == "start") {
-    return run_without([](int count, char** words) { return cli::server_main(count, words); }, {"etcd"}, argc, argv, 2);
+    const Program server = [](int count, char** words) { return cli::server_main(count, words, modes_help()); };
+    return run_without(server, {"etcd"}, argc, argv, 2);
+  }
+  if (argc > 2 && (std::string_view(argv[2]) == "--help" || std::string_view(argv[2]) == "-h")) {
+    return cli::server_main(argc - 1, argv + 1, modes_help());
   }
   std::fprintf(stderr, "etcd: usage: etcd server start [flags]\n");
   return 1;
-}
-
-// Files are etcdutl's, what asks a member is etcdctl's.
-const Mode& snapshot_tool(std::string_view command) {
-  return *find_mode(command == "restore" || command == "status" ? "utl" : "ctl");
-}
-
-int snapshot_main(int argc, char** argv) {
-  const std::string_view command = argc > 2 ? argv[2] : "--help";
-  if (command == "--help" || command == "-h") {
-    std::printf(
-        "usage: etcd snapshot save FILE      save a snapshot of a running member\n"
-        "       etcd snapshot restore FILE   create a data directory from a snapshot\n"
-        "       etcd snapshot status FILE    print the hash, revision and size of a snapshot\n"
-        "Each command lists its flags with --help.\n");
-    return 0;
-  }
-  const Mode& tool = snapshot_tool(command);
-  return run_without(tool.run, {tool.link}, argc, argv, 0);
 }
 
 // `etcd __complete WORD...`, of which the last is being typed.
 int complete_main(int argc, char** argv) {
   const Mode* const mode = argc > 3 ? find_mode(argv[2]) : nullptr;
   if (mode != nullptr && mode->link != nullptr) return run_without(mode->run, {mode->link, argv[1]}, argc, argv, 2);
-  if (mode != nullptr && mode->run == snapshot_main && argc > 4) return snapshot_tool(argv[3]).run(argc, argv);
+  if (mode != nullptr && mode->run == cli::snapshot_main && argc > 4) return mode->run(argc, argv);
   return describe_modes(argc, argv);
 }
 
@@ -147,17 +146,6 @@ void fill_standard_descriptors() {
   if (opened >= 0) ::close(opened);
 }
 
-void print_help() {
-  std::printf(
-      "usage: etcd [flags]                run a member; etcd --help lists the flags\n"
-      "       etcd server start [flags]   the same\n");
-  for (const Mode& mode : kModes) {
-    const std::string alias = mode.link != nullptr ? std::string("; the same as ") + mode.link : "";
-    if (mode.run != start_main) std::printf("       etcd %-10s ...         %s%s\n", mode.word, mode.what, alias.c_str());
-  }
-  std::printf("       etcd completion SHELL       print a script for completion in that shell\n");
-}
-
 }  // namespace
 
 // `etcd ctl get a` is `etcdctl get a`, `etcd server start` is `etcd`. Anything else goes to the server, whose first arguments
@@ -179,8 +167,8 @@ int main(int argc, char** argv) {
   if (first == "completion") return describe_modes(argc, argv);
   if (first.starts_with("__complete")) return complete_main(argc, argv);
   if (first == "help") {
-    print_help();
+    std::printf("usage: etcd [flags]    run a member; etcd --help lists the flags\n\n%s", modes_help().c_str());
     return 0;
   }
-  return cli::server_main(argc, argv, intended_command(first));  // says that the word is no flag
+  return cli::server_main(argc, argv, modes_help(), intended_command(first));  // says that the word is no flag
 }

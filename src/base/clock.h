@@ -7,6 +7,8 @@
 namespace base {
 
 using Duration = std::chrono::nanoseconds;
+// Longer times mean "never". Sums of a few of them still fit into a Duration.
+inline constexpr Duration kDurationMax = std::chrono::hours(24 * 3650);
 // Monotonic: time since an arbitrary start; never jumps back.
 using Instant = std::chrono::time_point<std::chrono::steady_clock, Duration>;
 

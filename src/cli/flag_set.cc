@@ -13,7 +13,6 @@
 #include "base/text/quote.h"
 #include "base/verify.h"
 #include "cli/text.h"
-#include "cluster/config_limits.h"
 
 namespace cli {
 namespace {
@@ -193,7 +192,7 @@ Flag& FlagSet::add(std::string name, base::Duration* target, std::string usage, 
     const Result<int64_t> value = base::flags::parse_duration(text);
     if (!value.ok()) return value.status();
     // So that what is added to the time of the day, or taken three times, stays in range.
-    *target = std::clamp(base::Duration(*value), -cluster::kDurationMax, cluster::kDurationMax);
+    *target = std::clamp(base::Duration(*value), -base::kDurationMax, base::kDurationMax);
     return Status();
   };
   flag.text = [target] { return base::log::duration_text(target->count()); };

@@ -34,7 +34,7 @@ ProgressLine::~ProgressLine() {
   if (draws_ > 0) err_ << kEraseLine << std::flush;
 }
 
-datadir::Progress ProgressLine::progress() {
+std::function<void(uint64_t, uint64_t)> ProgressLine::progress() {
   if (!is_terminal_) return nullptr;
   return [this](uint64_t done, uint64_t total) { show(done, total); };
 }

@@ -13,7 +13,6 @@
 #include <string_view>
 #include <thread>
 
-#include "datadir/progress.h"
 #include "io/disk_wrappers.h"
 #include "net/lifetime.h"
 
@@ -29,7 +28,7 @@ class ProgressLine {
   ProgressLine& operator=(const ProgressLine&) = delete;
 
   // Returns a callback for the work, or an empty one without a terminal. It must not outlive this object.
-  datadir::Progress progress();
+  std::function<void(uint64_t done, uint64_t total)> progress();
   // "restoring 31 %"
   void show(uint64_t done, uint64_t total);
   // "importing 1,250,000 keys", for work of unknown size. Shows nothing during the first second.

@@ -6,7 +6,7 @@
 #include <cstdio>
 
 #include "base/log.h"
-#include "cli/server/notify.h"
+#include "cli/notify.h"
 #include "net/spawn.h"
 #include "net/sys.h"
 

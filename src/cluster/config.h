@@ -1,4 +1,4 @@
-// A member's configuration, filled from flags, the environment or a file by cli/server/flags.h. Plain data: durations in
+// A member's configuration, filled from flags, the environment or a file by modes/server/flags.h. Plain data: durations in
 // nanoseconds, sizes in bytes. The defaults are those of etcd 3.7. Source: etcd server/embed/config.go.
 #pragma once
 

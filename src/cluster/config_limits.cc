@@ -25,7 +25,7 @@ void clamp_durations(Config& config) {
         &config.warning_apply_duration, &config.warning_unary_request_duration, &config.corrupt_check_time,
         &config.compact_hash_check_time, &config.downgrade_check_time, &config.discovery.dial_timeout,
         &config.discovery.request_timeout, &config.discovery.keepalive_time, &config.discovery.keepalive_timeout}) {
-    *duration = std::clamp(*duration, -kDurationMax, kDurationMax);
+    *duration = std::clamp(*duration, -base::kDurationMax, base::kDurationMax);
   }
 }
 
@@ -41,8 +41,8 @@ void clamp_intervals(Config& config) {
   // A value of 0 or less disables the pings, or their timeout.
   Duration& interval = config.grpc_keepalive_interval;
   Duration& timeout = config.grpc_keepalive_timeout;
-  interval = interval.count() <= 0 ? kDurationMax : std::max(interval, kPingIntervalMin);
-  timeout = timeout.count() <= 0 ? kDurationMax : std::max(timeout, kPingTimeoutMin);
+  interval = interval.count() <= 0 ? base::kDurationMax : std::max(interval, kPingIntervalMin);
+  timeout = timeout.count() <= 0 ? base::kDurationMax : std::max(timeout, kPingTimeoutMin);
   if (config.corrupt_check_time.count() > 0) config.corrupt_check_time = std::max(config.corrupt_check_time, kCheckIntervalMin);
   config.compact_hash_check_time = std::max(config.compact_hash_check_time, kCheckIntervalMin);
 }
@@ -73,7 +73,8 @@ Status enforce_limits(Config& config) {
   }
   constexpr uint64_t kMegabytesMax = UINT64_MAX >> 20;
   config.bootstrap_defrag_threshold_megabytes = std::min(config.bootstrap_defrag_threshold_megabytes, kMegabytesMax);
-  const auto seconds_max = static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(kDurationMax).count());
+  const auto seconds_max =
+      static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(base::kDurationMax).count());
   config.auth_token_ttl_s = std::min(config.auth_token_ttl_s, seconds_max);
   return {};
 }

@@ -10,8 +10,6 @@
 
 namespace cluster {
 
-// Longer times mean "never". Sums of a few of them still fit into a Duration.
-inline constexpr base::Duration kDurationMax = std::chrono::hours(24 * 3650);
 // A shorter period would compact what clients have just written.
 inline constexpr base::Duration kCompactionPeriodMin = std::chrono::seconds(1);
 

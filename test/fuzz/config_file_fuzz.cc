@@ -3,8 +3,8 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "cli/server/flags.h"
 #include "cluster/config.h"
+#include "modes/server/flags.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   cluster::Config config = cluster::Config::defaults();

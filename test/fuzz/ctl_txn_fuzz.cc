@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "base/verify.h"
-#include "ctl/commands/txn_grammar.h"
+#include "modes/ctl/commands/txn_grammar.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace cli;  // NOLINT: the whole function is about it

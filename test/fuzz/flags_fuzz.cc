@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "cli/server/flags.h"
 #include "cluster/config.h"
+#include "modes/server/flags.h"
 #include "net/url.h"
 
 namespace {

@@ -17,8 +17,8 @@
 
 #include "base/fiber.h"
 #include "client/client.h"
-#include "ctl/interrupts.h"
-#include "ctl/session.h"
+#include "modes/ctl/interrupts.h"
+#include "modes/ctl/session.h"
 #include "sim/harness/clients.h"
 #include "sim/harness/cluster.h"
 #include "sim/harness/nemesis.h"

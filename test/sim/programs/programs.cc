@@ -8,8 +8,8 @@
 
 #include "client/key_requests.h"
 #include "client/watch_client.h"
-#include "ctl/commands/contender.h"
-#include "ctl/commands/mirror.h"
+#include "modes/ctl/commands/contender.h"
+#include "modes/ctl/commands/mirror.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
 #include "net/timer_wait.h"

@@ -11,7 +11,7 @@
 #include <set>
 #include <string>
 
-#include "ctl/commands/contender.h"
+#include "modes/ctl/commands/contender.h"
 #include "sim/checks/checkers.h"
 #include "sim/harness/seeds.h"
 #include "unit/sized.h"

@@ -8,7 +8,7 @@
 
 using base::Duration;
 using cluster::Config;
-using cluster::kDurationMax;
+using base::kDurationMax;
 
 namespace {
 

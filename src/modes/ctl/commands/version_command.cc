@@ -1,0 +1,19 @@
+#include <ostream>
+
+#include "cluster/config.h"
+#include "cluster/version.h"
+#include "modes/ctl/commands/commands.h"
+
+namespace ctl {
+
+std::unique_ptr<Command> make_version_command() {
+  auto command = std::make_unique<Command>("version", "Shows the version of etcdctl");
+  command->run = [](const Invocation& invocation) {
+    invocation.terminal.out << "etcdctl version: " << cluster::kVersion << "\nAPI version: " << cluster::kMinorVersion << "\n"
+                            << cluster::release_line();
+    return Exit();
+  };
+  return command;
+}
+
+}  // namespace ctl

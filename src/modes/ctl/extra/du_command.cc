@@ -1,0 +1,189 @@
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <ostream>
+
+#include "api/usage.h"
+#include "base/json/writer.h"
+#include "base/text/size_text.h"
+#include "browse.pb.h"
+#include "member/errors.h"
+#include "modes/ctl/extra/folder_walk.h"
+#include "modes/ctl/extra/key_pages.h"
+#include "modes/ctl/extra/own_commands.h"
+#include "modes/ctl/extra/quota_text.h"
+#include "modes/ctl/extra/readable.h"
+
+namespace ctl {
+namespace {
+
+using api::kUsagePartsMax;
+using api::Usage;
+using base::Code;
+using base::Status;
+using cli::draw_table;
+using cli::fail;
+using cli::kExitBadArguments;
+using cli::kExitOk;
+
+constexpr const char* kDuDetails =
+    R"(Shows how much space the keys below a prefix take, largest group first: the bytes of live keys and values, the number of
+keys, and the number of writes to them. If there are old versions or deleted keys, HISTORY shows their bytes, which a
+compaction frees. Kubernetes keys (below /registry/) are grouped by resource, other keys by their first folder, or by more
+folders with --depth. Go etcd has to send all values for this, and does not report history. Quotas that overlap the
+prefix follow, fullest first.)";
+
+struct DuOptions {
+  uint64_t depth = 0;
+};
+
+struct DuQuotas {
+  QuotaStates fullest;
+  uint64_t count = 0;
+};
+
+void print_quotas(const DuQuotas& quotas, Format format, std::ostream& out) {
+  if (quotas.count == 0) return;
+  out << "\nQUOTAS\n" << quotas_text(quotas.fullest, format);
+  const uint64_t omitted = quotas.count - static_cast<uint64_t>(quotas.fullest.size());
+  if (omitted > 0) out << "and " << omitted << " more; see etcdctl quota list\n";
+}
+
+// History and quotas appear only where there are any.
+void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usage& total, const DuQuotas& quotas,
+              Format format, std::ostream& out) {
+  const bool has_history = total.history_bytes > 0;
+  if (format == Format::kJson) {
+    base::JsonWriter json(base::kTerminalJson);
+    const auto write_usage = [&json, has_history](const Usage& usage) {
+      json.field("bytes", usage.bytes).field("keys", usage.keys).field("versions", usage.versions);
+      if (has_history) json.field("history_bytes", usage.history_bytes);
+    };
+    json.begin_object().key("parts").begin_array();
+    for (const auto& [name, usage] : parts) {
+      json.begin_object().bytes_field("name", name);
+      write_usage(usage);
+      json.end_object();
+    }
+    json.end_array().key("total").begin_object();
+    write_usage(total);
+    json.end_object();
+    if (quotas.count > 0) json.key("quotas").raw(quotas_json(quotas.fullest)).field("quota_count", quotas.count);
+    out << json.end_object().take() << "\n";
+    return;
+  }
+  if (format == Format::kTable) {
+    Row header = {"name", "bytes", "keys", "versions"};
+    if (has_history) header.emplace_back("history");
+    std::vector<Row> rows;
+    for (const auto& [name, usage] : parts) {
+      rows.push_back({name.empty() ? "(in no folder)" : escape_name(name), base::size_text(usage.bytes),
+                      std::to_string(usage.keys), std::to_string(usage.versions)});
+      if (has_history) rows.back().push_back(base::size_text(usage.history_bytes));
+    }
+    out << draw_table(header, rows);
+    return print_quotas(quotas, format, out);
+  }
+  const auto line = [&](const Usage& usage, const std::string& name) {
+    out << fmt::format("{:>9} {:10} {:10}  ", base::size_text(usage.bytes), usage.keys, usage.versions)
+        << (has_history ? fmt::format("{:>8}  ", base::size_text(usage.history_bytes)) : "") << name << "\n";
+  };
+  out << "    BYTES       KEYS   VERSIONS  " << (has_history ? " HISTORY  " : "") << "NAME\n";
+  for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : escape_name(name));
+  line(total, "(total)");
+  print_quotas(quotas, format, out);
+}
+
+using Parts = std::map<std::string, Usage, std::less<>>;
+
+void add(const Usage& part, Usage& sum) {
+  sum.keys += part.keys;
+  sum.bytes += part.bytes;
+  sum.versions += part.versions;
+  sum.history_bytes += part.history_bytes;
+}
+
+// Checks that a member answers, with the short command timeout; the scan itself gets a longer one.
+Status check_reachable(Connection& connection, const Setup& setup, const std::string& prefix) {
+  etcdserverpb::RangeRequest request;
+  request.set_key(prefix.empty() ? "a" : prefix);
+  request.set_serializable(true);
+  request.set_count_only(true);
+  etcdserverpb::RangeResponse response;
+  return range_reader(connection, setup)(request, response);
+}
+
+// The server does the scan. It throttles the scan under write load, so this may take longer than other commands.
+constexpr int kUsageTimeoutFactor = 12;
+Status request_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found,
+                     DuQuotas& quotas) {
+  browsepb::UsageRequest request;
+  request.set_prefix(prefix);
+  request.set_depth(depth);
+  browsepb::UsageResponse response;
+  const Status status = connection.client->call("/browsepb.Browse/Usage", request, client::Retry::kRead,
+                                                connection.clock.now() + kUsageTimeoutFactor * setup.command_timeout, response);
+  for (const browsepb::UsagePart& part : response.parts()) {
+    found[part.name()] = {part.keys(), part.versions(), part.bytes(), part.history_bytes()};
+  }
+  quotas = {response.quotas(), response.quota_count()};
+  return status;
+}
+
+Status scan_usage(Connection& connection, const Setup& setup, const std::string& prefix, uint64_t depth, Parts& found) {
+  KeyPages pages(connection, setup.command_timeout, prefix, 0);
+  for (;;) {
+    etcdserverpb::RangeResponse page;
+    if (Status status = pages.next(page); !status.ok()) return status;
+    if (page.kvs().empty()) return Status();
+    for (const mvccpb::KeyValue& pair : page.kvs()) {
+      const std::string_view part = api::usage_part(pair.key(), prefix.size(), depth);
+      auto at = found.find(part);
+      if (at == found.end()) at = found.emplace(part, Usage()).first;
+      add({1, static_cast<uint64_t>(pair.version()), pair.key().size() + pair.value().size()}, at->second);
+    }
+    if (found.size() > kUsagePartsMax) return member::errors::too_many_parts();
+  }
+}
+
+Exit run_du(const Invocation& invocation, const DuOptions& options) {
+  if (invocation.arguments.size() > 1) return fail(kExitBadArguments, "du takes one prefix");
+  Setup setup;
+  Connection connection;
+  Exit exit = prepare(invocation, setup, {Format::kSimple, Format::kJson, Format::kTable});
+  if (exit.code != kExitOk) return exit;
+  setup.config.quiet = true;  // Go etcd rejects the Usage call
+  exit = connect(setup.config, connection);
+  if (exit.code != kExitOk) return exit;
+  const std::string prefix = invocation.arguments.empty() ? "" : invocation.arguments[0];
+  Parts found;
+  DuQuotas quotas;
+  Status status = check_reachable(connection, setup, prefix);
+  if (status.ok()) status = request_usage(connection, setup, prefix, options.depth, found, quotas);
+  if (status.code() == Code::kUnimplemented) {
+    invocation.terminal.err << "note: this server does not report history; only live keys are counted\n";
+    status = scan_usage(connection, setup, prefix, options.depth, found);
+  }
+  if (!status.ok()) return failed(status);
+  Usage total;
+  for (const auto& [name, part] : found) add(part, total);
+  std::vector<std::pair<std::string, Usage>> parts(found.begin(), found.end());
+  std::ranges::stable_sort(parts, std::greater<>(),
+                           [](const auto& part) { return part.second.bytes + part.second.history_bytes; });
+  print_du(parts, total, quotas, setup.printer->format(), invocation.terminal.out);
+  return exit;
+}
+
+}  // namespace
+
+std::unique_ptr<Command> make_du_command() {
+  auto command = std::make_unique<Command>("du [options] [prefix]", "Shows which keys fill the store");
+  DuOptions& options = command->run_with(run_du);
+  command->flags().add("depth", &options.depth, "group by this many folder levels (0: one level, or by Kubernetes resource)");
+  accept_prefix_flag(*command);
+  command->details = kDuDetails;
+  return command;
+}
+
+}  // namespace ctl

@@ -1,0 +1,39 @@
+// Walks keys as a tree in which "/" ends a folder name. A folder at the requested depth is skipped at a cost of two requests,
+// whatever it holds. Uses only Range requests, so it works with any etcd 3.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "base/status.h"
+#include "modes/ctl/session.h"
+#include "rpc.pb.h"
+
+namespace ctl {
+
+using RangeReader = std::function<base::Status(const etcdserverpb::RangeRequest&, etcdserverpb::RangeResponse&)>;
+
+// Each request gets --command-timeout. The arguments must outlive the returned function.
+RangeReader range_reader(Connection& connection, const Setup& setup);
+
+struct FolderEntry {
+  std::string name;  // the full path; a folder's ends with "/"
+  bool is_folder = false;
+  uint64_t keys = 0;
+  uint64_t bytes = 0;  // of keys and values, if asked for
+};
+
+struct WalkOptions {
+  std::string prefix;
+  uint64_t depth = 1;
+  bool sizes = false;  // reads every value, so nothing is skipped
+};
+
+// Calls `visit` for each entry in name order; an error from it ends the walk. Each request reads the current revision, so
+// concurrent changes may or may not be seen.
+base::Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
+                          const std::function<base::Status(FolderEntry)>& visit);
+
+}  // namespace ctl

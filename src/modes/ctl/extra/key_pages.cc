@@ -1,0 +1,57 @@
+#include "modes/ctl/extra/key_pages.h"
+
+#include "client/key_requests.h"
+#include "net/run_until.h"
+
+namespace ctl {
+
+using base::Code;
+using base::Result;
+using base::Status;
+using client::keys_per_page;
+using client::set_prefix;
+
+namespace {
+
+// Start with a small page, since values may be large. A Go server counts all remaining keys for every page, so a few large
+// pages are cheaper than many small ones.
+constexpr int64_t kPageKeysMax = 20'000, kPageKeysFirst = 64;
+
+}  // namespace
+
+KeyPages::KeyPages(Connection& connection, base::Duration page_timeout, const std::string& prefix, int64_t revision)
+    : connection_(connection), page_timeout_(page_timeout) {
+  set_prefix(prefix, request_);
+  request_.set_revision(revision);
+  request_.set_limit(kPageKeysFirst);
+}
+
+void KeyPages::request_page() {
+  response_ = std::make_shared<PendingResponse>();
+  connection_.client->unary("/etcdserverpb.KV/Range", request_.SerializeAsString(), client::Retry::kRead, std::nullopt,
+                            [response = response_](Result<std::string> result) { *response = std::move(result); });
+  if (connection_.loop.stopped()) connection_.loop.restart();
+  connection_.loop.poll();  // sends the request
+}
+
+Status KeyPages::next(etcdserverpb::RangeResponse& page) {
+  page.Clear();
+  if (ended_) return Status();
+  if (response_ == nullptr) request_page();
+  if (!net::run_until(connection_.loop, [this] { return response_->has_value(); }, page_timeout_)) {
+    return Status(Code::kDeadlineExceeded, "context deadline exceeded");
+  }
+  const Result<std::string> response = std::move(**response_);
+  response_.reset();
+  if (!response.ok()) return response.status();
+  if (!page.ParseFromString(*response)) return Status(Code::kInternal, "malformed Range response");
+  if (request_.revision() <= 0) request_.set_revision(page.header().revision());
+  ended_ = !page.more() || page.kvs().empty();
+  if (ended_) return Status();
+  request_.set_key(page.kvs().rbegin()->key() + '\0');
+  request_.set_limit(keys_per_page(page, kPageKeysMax));
+  request_page();
+  return Status();
+}
+
+}  // namespace ctl

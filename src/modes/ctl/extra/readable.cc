@@ -1,0 +1,55 @@
+#include "modes/ctl/extra/readable.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/text/shell_word.h"
+#include "base/text/utf8.h"
+#include "cli/text.h"
+
+namespace ctl {
+namespace {
+
+using base::hex_escaped;
+using base::is_control;
+
+// The length of the ASCII prefix that needs no escaping.
+size_t plain_bytes(std::string_view text) {
+  const auto plain = [](char c) { return c >= 0x20 && c < 0x7f && c != '\\'; };
+  return static_cast<size_t>(std::find_if_not(text.begin(), text.end(), plain) - text.begin());
+}
+
+std::string escape_for_terminal(std::string_view bytes, bool is_name) {
+  std::string out;
+  while (!bytes.empty()) {
+    const size_t plain = plain_bytes(bytes);
+    out += bytes.substr(0, plain);
+    bytes.remove_prefix(plain);
+    if (bytes.empty()) break;
+    const base::Rune rune = base::decode_rune(bytes);
+    if (!rune.valid || (rune.value < 0x80 && is_control(rune.value))) {
+      if (rune.value == '\n')
+        out += "\\n";
+      else if (rune.value == '\t')
+        out += is_name ? "\\t" : "\t";
+      else
+        out += base::hex_escaped(bytes.substr(0, 1));
+    } else if (is_control(rune.value)) {
+      out += fmt::format("\\u{:04x}", rune.value);
+    } else if (is_name && rune.value == '\\') {
+      out += "\\\\";
+    } else {
+      out += bytes.substr(0, rune.bytes);
+    }
+    bytes.remove_prefix(rune.bytes);
+  }
+  return out;
+}
+
+}  // namespace
+
+std::string escape_name(std::string_view bytes) { return escape_for_terminal(bytes, true); }
+std::string escape_line(std::string_view text) { return escape_for_terminal(text, false); }
+
+}  // namespace ctl

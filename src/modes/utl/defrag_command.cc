@@ -1,0 +1,26 @@
+#include "cli/progress_line.h"
+#include "datadir/stopped_member.h"
+#include "io/real_disk.h"
+#include "modes/utl/commands.h"
+#include "modes/utl/lock_wait.h"
+
+namespace cli::utl {
+
+Exit defragment_directory(const Invocation& invocation, const std::string& data_dir) {
+  io::RealDisk disk;
+  ProgressLine line(invocation.terminal.err, "defragmenting");
+  line.count_seconds();
+  auto member = datadir::StoppedMember::open(disk, data_dir, wait_for_lock(lock_timeout(invocation.command)));
+  const base::Status done = member.ok() ? (*member)->defragment(line.progress()) : member.status();
+  if (done.ok()) return Exit();
+  return fail(kExitError, "Failed to defragment etcd data[" + data_dir + "] (" + std::string(done.text()) + ")");
+}
+
+std::unique_ptr<Command> make_defrag_command() {
+  auto command = std::make_unique<Command>("defrag", "Reclaims the disk space of deleted data");
+  std::string& data_dir = command->run_with(defragment_directory);
+  command->flags().add("data-dir", &data_dir, "data directory of a stopped member (required)").required = true;
+  return command;
+}
+
+}  // namespace cli::utl
