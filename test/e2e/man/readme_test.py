@@ -13,6 +13,7 @@ README = (harness.TOP / "README.md").read_text()
 MAN = harness.TOP / "man"
 GUIDES = [harness.TOP / name for name in ("README.md", "src/README.md", "test/README.md", "test/sim/README.md")]
 PAGES = {path: path.read_text() for path in GUIDES + sorted(MAN.glob("*.md"))}
+SOURCE_PAGES = {path: path.read_text() for path in sorted(harness.TOP.glob("src/*/**/*.md"))}
 
 
 def blocks(text):
@@ -42,7 +43,7 @@ class Readme(unittest.TestCase):
         self.assertEqual(targets - set(re.findall(r"^  ([a-z]\S*)", listed, re.MULTILINE)), set())
 
     def test_links(self):
-        for page, text in PAGES.items():
+        for page, text in (PAGES | SOURCE_PAGES).items():
             for file, anchor in links(text):
                 with self.subTest(page=str(page), file=file, anchor=anchor):
                     target = (page.parent / file).resolve() if file else page
@@ -63,6 +64,11 @@ class Readme(unittest.TestCase):
             if page.name != "README.md":
                 self.assertIn(f"](man/{page.name})", README)
                 self.assertIn(f"]({page.name})", PAGES[MAN / "README.md"])
+
+    def test_the_readme_of_a_folder_links_to_its_other_pages(self):
+        for page in SOURCE_PAGES:
+            if page.name != "README.md":
+                self.assertIn(f"]({page.name})", SOURCE_PAGES[page.with_name("README.md")])
 
     def test_every_folder_of_src_is_in_the_guide(self):
         for folder in (harness.TOP / "src").iterdir():
