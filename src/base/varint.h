@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace base {
 
@@ -44,6 +45,16 @@ inline void append_varint(std::string& out, uint64_t value) {
 inline bool take_varint(const char** at, const char* end, uint64_t* value, size_t bytes_max = kVarintBytesMax) {
   if (*at == end || static_cast<unsigned char>(**at) >= 0x80) return take_long_varint(at, end, value, bytes_max);
   *value = static_cast<unsigned char>(*(*at)++);
+  return true;
+}
+
+// The same as Go reads it: bits beyond the 64th are an error.
+inline bool take_strict_varint(std::string_view* in, uint64_t* value) {
+  const char* at = in->data();
+  if (!take_varint(&at, at + in->size(), value)) return false;
+  const auto bytes = static_cast<size_t>(at - in->data());
+  if (bytes == kVarintBytesMax && at[-1] > 1) return false;
+  in->remove_prefix(bytes);
   return true;
 }
 

@@ -73,8 +73,7 @@ Status enforce_limits(Config& config) {
   }
   constexpr uint64_t kMegabytesMax = UINT64_MAX >> 20;
   config.bootstrap_defrag_threshold_megabytes = std::min(config.bootstrap_defrag_threshold_megabytes, kMegabytesMax);
-  const auto seconds_max =
-      static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(base::kDurationMax).count());
+  const auto seconds_max = static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::seconds>(base::kDurationMax).count());
   config.auth_token_ttl_s = std::min(config.auth_token_ttl_s, seconds_max);
   return {};
 }

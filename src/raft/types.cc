@@ -4,99 +4,18 @@
 #include <array>
 #include <optional>
 
+#include "base/proto.h"
 #include "base/varint.h"
 
 namespace raft {
 
 namespace {
 
-using base::append_varint;
 using base::Code;
 using base::Status;
 using base::varint_size;
-
-// --- protobuf, as much as two small messages need ---------------------------------------------------------------------------
-
-constexpr unsigned kVarint = 0, kFixed64 = 1, kBytes = 2, kFixed32 = 5;
-
-void append_number(std::string& out, unsigned field, uint64_t value) {
-  append_varint(out, field << 3 | kVarint);
-  append_varint(out, value);
-}
-
-void append_bytes(std::string& out, unsigned field, std::string_view bytes) {
-  append_varint(out, field << 3 | kBytes);
-  append_varint(out, bytes.size());
-  out += bytes;
-}
-
-struct Field {
-  unsigned number = 0;
-  unsigned wire_type = 0;
-  uint64_t value = 0;      // of a number
-  std::string_view bytes;  // of kBytes
-};
-
-// Fields one after the other; stops for good at bytes that are no field.
-class FieldReader {
- public:
-  explicit FieldReader(std::string_view in) : in_(in) {}
-
-  bool next(Field& field) {
-    if (in_.empty() || broken_) return false;
-    broken_ = !read(field);
-    return !broken_;
-  }
-  bool broken() const { return broken_; }
-
- private:
-  bool read(Field& field) {
-    uint64_t tag = 0;
-    if (!read_varint(tag) || tag >> 3 == 0 || tag >> 32 != 0) return false;
-    field.number = static_cast<unsigned>(tag >> 3);
-    field.wire_type = tag & 7;
-    switch (field.wire_type) {
-      case kVarint:
-        return read_varint(field.value);
-      case kFixed64:
-        return skip(8);
-      case kFixed32:
-        return skip(4);
-      case kBytes: {
-        uint64_t size = 0;
-        if (!read_varint(size) || size > in_.size()) return false;
-        field.bytes = in_.substr(0, size);
-        return skip(size);
-      }
-      default:
-        return false;
-    }
-  }
-  bool read_varint(uint64_t& value) {
-    value = 0;
-    for (unsigned shift = 0; shift < 70; shift += 7) {
-      if (in_.empty()) return false;
-      const auto byte = static_cast<uint8_t>(in_.front());
-      in_.remove_prefix(1);
-      if (shift == 63 && byte > 1) return false;
-      value |= static_cast<uint64_t>(byte & 0x7f) << shift;
-      if (byte < 0x80) return true;
-    }
-    return false;
-  }
-  bool skip(size_t size) {
-    if (size > in_.size()) return false;
-    in_.remove_prefix(size);
-    return true;
-  }
-
-  std::string_view in_;
-  bool broken_ = false;
-};
-
-bool known(const Field& field, unsigned number, unsigned wire_type) {
-  return field.number == number && field.wire_type == wire_type;
-}
+using base::proto::append_bytes;
+using base::proto::append_number;
 
 Status not_a_conf_change() { return {Code::kInvalidArgument, "raft: malformed conf change"}; }
 
@@ -206,35 +125,35 @@ std::string encode(const ConfChangeV2& change) {
 
 base::Result<ConfChange> decode_conf_change(std::string_view bytes) {
   ConfChange change;
-  FieldReader reader(bytes);
-  for (Field field; reader.next(field);) {
-    if (known(field, 1, kVarint)) change.id = field.value;
-    if (known(field, 2, kVarint)) change.type = static_cast<ConfChangeType>(field.value);
-    if (known(field, 3, kVarint)) change.node_id = NodeId(field.value);
-    if (known(field, 4, kBytes)) change.context = field.bytes;
+  base::proto::Reader reader(bytes);
+  while (reader.next()) {
+    if (reader.is_number(1)) change.id = reader.number();
+    if (reader.is_number(2)) change.type = static_cast<ConfChangeType>(reader.number());
+    if (reader.is_number(3)) change.node_id = NodeId(reader.number());
+    if (reader.is_bytes(4)) change.context = reader.bytes();
   }
-  if (reader.broken()) return not_a_conf_change();
+  if (!reader.ok()) return not_a_conf_change();
   return change;
 }
 
 base::Result<ConfChangeV2> decode_conf_change_v2(std::string_view bytes) {
   ConfChangeV2 change;
-  FieldReader reader(bytes);
-  for (Field field; reader.next(field);) {
-    if (known(field, 1, kVarint)) change.transition = static_cast<ConfChangeTransition>(field.value);
-    if (known(field, 3, kBytes)) change.context = field.bytes;
-    if (!known(field, 2, kBytes)) continue;
+  base::proto::Reader reader(bytes);
+  while (reader.next()) {
+    if (reader.is_number(1)) change.transition = static_cast<ConfChangeTransition>(reader.number());
+    if (reader.is_bytes(3)) change.context = reader.bytes();
+    if (!reader.is_bytes(2)) continue;
     if (change.changes.size() == kChangesMax) return not_a_conf_change();
     ConfChangeSingle single;
-    FieldReader inner(field.bytes);
-    for (Field part; inner.next(part);) {
-      if (known(part, 1, kVarint)) single.type = static_cast<ConfChangeType>(part.value);
-      if (known(part, 2, kVarint)) single.node_id = NodeId(part.value);
+    base::proto::Reader inner(reader.bytes());
+    while (inner.next()) {
+      if (inner.is_number(1)) single.type = static_cast<ConfChangeType>(inner.number());
+      if (inner.is_number(2)) single.node_id = NodeId(inner.number());
     }
-    if (inner.broken()) return not_a_conf_change();
+    if (!inner.ok()) return not_a_conf_change();
     change.changes.push_back(single);
   }
-  if (reader.broken()) return not_a_conf_change();
+  if (!reader.ok()) return not_a_conf_change();
   return change;
 }
 

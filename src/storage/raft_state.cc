@@ -2,7 +2,8 @@
 
 #include <optional>
 
-#include "storage/proto.h"
+#include "base/proto.h"
+
 
 namespace storage {
 
@@ -18,17 +19,17 @@ namespace {
 Status damaged(const char* message) { return Status(Code::kDataLoss, std::string("storage: not a valid ") + message); }
 
 void append_ids(std::string& out, uint32_t field, const std::vector<NodeId>& ids) {
-  for (const NodeId id : ids) proto::append_number(out, field, id.value());
+  for (const NodeId id : ids) base::proto::append_number(out, field, id.value());
 }
 
 // proto2 repeats the field; a packed list is read too.
-bool take_ids(const proto::Reader& in, uint32_t field, std::vector<NodeId>& ids) {
+bool take_ids(const base::proto::Reader& in, uint32_t field, std::vector<NodeId>& ids) {
   if (in.is_number(field)) ids.push_back(NodeId(in.number()));
   if (!in.is_bytes(field)) return true;
   std::string_view packed = in.bytes();
   while (!packed.empty()) {
     uint64_t v;
-    if (!proto::take_varint(&packed, &v)) return false;
+    if (!base::take_strict_varint(&packed, &v)) return false;
     ids.push_back(NodeId(v));
   }
   return true;
@@ -41,12 +42,12 @@ void encode_conf_state(const ConfState& conf_state, std::string& out) {
   append_ids(out, 2, conf_state.learners);
   append_ids(out, 3, conf_state.voters_outgoing);
   append_ids(out, 4, conf_state.learners_next);
-  proto::append_number(out, 5, conf_state.auto_leave ? 1 : 0);
+  base::proto::append_number(out, 5, conf_state.auto_leave ? 1 : 0);
 }
 
 Result<ConfState> decode_conf_state(std::string_view bytes) {
   ConfState out;
-  proto::Reader in(bytes);
+  base::proto::Reader in(bytes);
   while (in.next()) {
     if (!take_ids(in, 1, out.voters) || !take_ids(in, 2, out.learners) || !take_ids(in, 3, out.voters_outgoing) ||
         !take_ids(in, 4, out.learners_next)) {
@@ -59,14 +60,14 @@ Result<ConfState> decode_conf_state(std::string_view bytes) {
 }
 
 void encode_hard_state(const HardState& state, std::string& out) {
-  proto::append_number(out, 1, state.term.value());
-  proto::append_number(out, 2, state.vote.value());
-  proto::append_number(out, 3, state.commit.value());
+  base::proto::append_number(out, 1, state.term.value());
+  base::proto::append_number(out, 2, state.vote.value());
+  base::proto::append_number(out, 3, state.commit.value());
 }
 
 Result<HardState> decode_hard_state(std::string_view bytes) {
   HardState out;
-  proto::Reader in(bytes);
+  base::proto::Reader in(bytes);
   while (in.next()) {
     if (in.is_number(1)) {
       out.term = Term(in.number());
@@ -83,18 +84,18 @@ Result<HardState> decode_hard_state(std::string_view bytes) {
 }
 
 void encode_wal_snapshot(const WalSnapshot& snapshot, std::string& out) {
-  proto::append_number(out, 1, snapshot.index.value());
-  proto::append_number(out, 2, snapshot.term.value());
+  base::proto::append_number(out, 1, snapshot.index.value());
+  base::proto::append_number(out, 2, snapshot.term.value());
   // etcd writes the first record of a log, the empty snapshot, without one.
   if (snapshot.index == Index(0)) return;
   std::string conf_state;
   encode_conf_state(snapshot.conf_state, conf_state);
-  proto::append_bytes(out, 3, conf_state);
+  base::proto::append_bytes(out, 3, conf_state);
 }
 
 Result<WalSnapshot> decode_wal_snapshot(std::string_view bytes) {
   WalSnapshot out;
-  proto::Reader in(bytes);
+  base::proto::Reader in(bytes);
   while (in.next()) {
     if (in.is_number(1)) out.index = Index(in.number());
     if (in.is_number(2)) out.term = Term(in.number());
@@ -111,7 +112,7 @@ Result<WalSnapshot> decode_wal_snapshot(std::string_view bytes) {
 Result<WalEntry> decode_entry(std::string_view bytes) {
   WalEntry out;
   std::optional<std::string_view> data;
-  proto::Reader in(bytes);
+  base::proto::Reader in(bytes);
   while (in.next()) {
     if (in.is_number(1)) out.type = static_cast<uint32_t>(in.number());
     if (in.is_number(2)) out.term = Term(in.number());

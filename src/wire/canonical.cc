@@ -48,16 +48,7 @@ class GoScanner {
   }
 
  private:
-  bool take_varint(uint64_t& value) {
-    value = 0;
-    for (size_t i = 0; i < base::kVarintBytesMax && i < rest_.size(); ++i) {
-      const auto byte = static_cast<uint8_t>(rest_[i]);
-      if (i + 1 == base::kVarintBytesMax && byte > 1) return false;
-      value |= static_cast<uint64_t>(byte & 0x7f) << (7 * i);
-      if (byte < 0x80) return skip(i + 1);
-    }
-    return false;
-  }
+  bool take_varint(uint64_t& value) { return base::take_strict_varint(&rest_, &value); }
 
   bool skip(uint64_t size) {
     if (size > rest_.size()) return false;

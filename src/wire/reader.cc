@@ -2,20 +2,6 @@
 
 namespace wire {
 
-bool Reader::long_varint(int bytes_max, uint64_t* value) {
-  uint64_t result = 0;
-  for (int i = 0; i < bytes_max && at_ != end_; ++i) {
-    const auto byte = static_cast<uint8_t>(*at_++);
-    result |= static_cast<uint64_t>(byte & 0x7f) << (7 * i);
-    if (byte < 0x80) {
-      *value = result;
-      return true;
-    }
-  }
-  ok_ = false;
-  return false;
-}
-
 size_t Reader::take_size() {
   uint64_t size = 0;
   if (!varint(prefix_bytes_max_, &size)) return 0;

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <string_view>
 
+#include "base/varint.h"
+
 namespace wire {
 
 enum class WireType : uint32_t { kVarint = 0, kFixed64 = 1, kBytes = 2, kGroup = 3, kGroupEnd = 4, kFixed32 = 5 };
@@ -76,14 +78,11 @@ class Reader {
   static constexpr uint32_t kSizeMax = 0x7fffffff - 16;
 
   bool varint(int bytes_max, uint64_t* value) {
-    if (at_ != end_ && static_cast<uint8_t>(*at_) < 0x80) {
-      *value = static_cast<uint8_t>(*at_++);
-      return true;
-    }
-    return long_varint(bytes_max, value);
+    if (base::take_varint(&at_, end_, value, static_cast<size_t>(bytes_max))) return true;
+    at_ = end_;
+    return ok_ = false;
   }
 
-  bool long_varint(int bytes_max, uint64_t* value);
   size_t take_size();
   void skip_at(uint32_t tag, int depth_left);
   void skip_group(uint32_t field, int depth_left);

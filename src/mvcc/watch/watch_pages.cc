@@ -39,11 +39,10 @@ wire::KeyValue tombstone_pair(std::string_view key, int64_t main) { return {key,
 
 uint64_t take_varint(const std::string& bytes, size_t* at) {
   uint64_t value = 0;
-  for (int shift = 0;; shift += 7) {
-    const auto byte = static_cast<uint8_t>(bytes[(*at)++]);
-    value |= static_cast<uint64_t>(byte & 0x7f) << shift;
-    if (byte < 0x80) return value;
-  }
+  const char* next = bytes.data() + *at;
+  VERIFY(base::take_varint(&next, bytes.data() + bytes.size(), &value));
+  *at = static_cast<size_t>(next - bytes.data());
+  return value;
 }
 
 // Zigzag encoding: small numbers of either sign stay small.

@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "storage/proto.h"
+#include "base/varint.h"
 
 namespace storage {
 namespace {
@@ -90,7 +90,7 @@ class EditReader {
  private:
   uint64_t take_varint() {
     uint64_t v;
-    if (proto::take_varint(&in_, &v)) return v;
+    if (base::take_strict_varint(&in_, &v)) return v;
     in_ = {};
     ok_ = false;
     return 0;

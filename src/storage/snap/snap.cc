@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/log.h"
-#include "storage/proto.h"
+#include "base/proto.h"
 
 namespace storage {
 
@@ -35,17 +35,17 @@ std::string encode_snap(const SnapFile& snap) {
   std::string conf_state;
   encode_conf_state(snap.conf_state, conf_state);
   std::string metadata;
-  proto::append_bytes(metadata, 1, conf_state);
-  proto::append_number(metadata, 2, snap.index.value());
-  proto::append_number(metadata, 3, snap.term.value());
+  base::proto::append_bytes(metadata, 1, conf_state);
+  base::proto::append_number(metadata, 2, snap.index.value());
+  base::proto::append_number(metadata, 3, snap.term.value());
   std::string inner;
   inner.reserve(snap.data.size() + metadata.size() + 16);
-  proto::append_bytes(inner, 1, snap.data);
-  proto::append_bytes(inner, 2, metadata);
+  base::proto::append_bytes(inner, 1, snap.data);
+  base::proto::append_bytes(inner, 2, metadata);
   std::string out;
   out.reserve(inner.size() + 16);
-  proto::append_number(out, 1, base::crc32c(inner));
-  proto::append_bytes(out, 2, inner);
+  base::proto::append_number(out, 1, base::crc32c(inner));
+  base::proto::append_bytes(out, 2, inner);
   return out;
 }
 
@@ -53,7 +53,7 @@ Result<SnapFile> decode_snap(std::string_view bytes) {
   if (bytes.empty()) return damaged_snap("empty snapshot");
   uint64_t crc = 0;
   std::string_view inner;
-  proto::Reader outer_fields(bytes);
+  base::proto::Reader outer_fields(bytes);
   while (outer_fields.next()) {
     if (outer_fields.is_number(1)) crc = outer_fields.number();
     if (outer_fields.is_bytes(2)) inner = outer_fields.bytes();
@@ -64,12 +64,12 @@ Result<SnapFile> decode_snap(std::string_view bytes) {
 
   SnapFile out;
   std::string_view metadata;
-  proto::Reader fields(inner);
+  base::proto::Reader fields(inner);
   while (fields.next()) {
     if (fields.is_bytes(1)) out.data = fields.bytes();
     if (fields.is_bytes(2)) metadata = fields.bytes();
   }
-  proto::Reader metadata_fields(metadata);
+  base::proto::Reader metadata_fields(metadata);
   while (metadata_fields.next()) {
     if (metadata_fields.is_bytes(1)) {
       Result<ConfState> conf_state = decode_conf_state(metadata_fields.bytes());

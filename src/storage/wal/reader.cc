@@ -4,8 +4,8 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
+#include "base/varint.h"
 #include "io/zeros.h"
-#include "storage/proto.h"
 #include "storage/wal/record.h"
 #include "storage/wal/wal.h"
 
@@ -34,7 +34,7 @@ constexpr size_t kRecordHeadBytes = 18;  // most that stands before a record's d
 
 std::optional<uint64_t> take_varint(std::string_view& in) {
   uint64_t value;
-  return proto::take_varint(&in, &value) ? std::optional(value) : std::nullopt;
+  return base::take_strict_varint(&in, &value) ? std::optional(value) : std::nullopt;
 }
 
 // What a record says of its own size, and how many bytes say it.

@@ -1,8 +1,8 @@
 #include "storage/wal/record.h"
 
 #include "base/bytes.h"
+#include "base/proto.h"
 #include "base/varint.h"
-#include "storage/proto.h"
 
 namespace storage::wal {
 
@@ -33,7 +33,7 @@ size_t begin_frame(std::string& out, uint32_t type, uint32_t crc, size_t data_fi
 
 std::optional<Record> decode_record(std::string_view bytes) {
   Record record;
-  proto::Reader in(bytes);
+  base::proto::Reader in(bytes);
   while (in.next()) {
     if (in.is_number(kTypeField)) {
       if (in.number() == 0 || in.number() > UINT32_MAX) return std::nullopt;

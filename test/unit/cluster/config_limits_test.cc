@@ -7,8 +7,8 @@
 #include "base/log.h"
 
 using base::Duration;
-using cluster::Config;
 using base::kDurationMax;
+using cluster::Config;
 
 namespace {
 

@@ -1,4 +1,4 @@
-// Just enough of the protobuf encoding for the small messages of log and snapshot files. Internal to storage/.
+// Just enough of the protobuf encoding for the small messages of Raft and of log and snapshot files.
 #pragma once
 
 #include <cstdint>
@@ -7,15 +7,7 @@
 
 #include "base/varint.h"
 
-namespace storage::proto {
-
-// As base::take_varint, at the front of `in`.
-inline bool take_varint(std::string_view* in, uint64_t* value) {
-  const char* at = in->data();
-  if (!base::take_varint(&at, at + in->size(), value)) return false;
-  in->remove_prefix(static_cast<size_t>(at - in->data()));
-  return true;
-}
+namespace base::proto {
 
 // Field numbers here are below 16: a key is one byte.
 inline void append_number(std::string& out, uint32_t field, uint64_t v) {
@@ -76,7 +68,7 @@ class Reader {
     in_.remove_prefix(n);
     return true;
   }
-  bool take_varint(uint64_t& v) { return proto::take_varint(&in_, &v) || fail(); }
+  bool take_varint(uint64_t& v) { return take_strict_varint(&in_, &v) || fail(); }
 
   std::string_view in_;
   bool ok_ = true;
@@ -86,4 +78,4 @@ class Reader {
   std::string_view bytes_;
 };
 
-}  // namespace storage::proto
+}  // namespace base::proto
