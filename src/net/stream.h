@@ -87,7 +87,4 @@ asio::awaitable<base::Result<std::unique_ptr<Stream>>> connect_unix(asio::io_con
 // Takes over a connected stream socket (TCP or unix); makes it non-blocking.
 std::unique_ptr<Stream> make_socket_stream(asio::io_context& loop, int fd, std::string peer);
 
-// Two connected ends in memory on one loop; each direction holds at most `capacity` bytes.
-std::pair<std::unique_ptr<Stream>, std::unique_ptr<Stream>> make_memory_pair(asio::io_context& loop, size_t capacity);
-
 }  // namespace net

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/verify.h"
-#include "raft/describe.h"
 
 namespace raft {
 

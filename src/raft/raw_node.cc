@@ -5,7 +5,6 @@
 
 #include "base/json/writer.h"
 #include "base/verify.h"
-#include "raft/describe.h"
 
 namespace raft {
 

@@ -4,7 +4,8 @@
 #include <strings.h>
 #include <algorithm>
 
-#include "raft/describe.h"
+#include "unit/raft/describe_state.h"
+
 
 namespace raft::test {
 

@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/verify.h"
 #include "http2/session.h"
+#include "unit/memory_stream.h"
 
 namespace sim {
 namespace {

@@ -10,6 +10,7 @@
 #include "net/stream.h"
 #include "sim/harness/seeds.h"
 #include "sim/harness/three.h"
+#include "unit/memory_stream.h"
 
 namespace {
 

@@ -24,6 +24,7 @@
 #include "net/tls/tls_files.h"
 #include "net/wake.h"
 #include "sim/harness/sim_loop.h"
+#include "unit/memory_stream.h"
 
 namespace {
 

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "unit/memory_stream.h"
 
 namespace peer {
 namespace {

@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "base/rng.h"
-#include "raft/describe.h"
+#include "unit/raft/describe_state.h"
 
 using namespace raft;
 

@@ -6,7 +6,7 @@
 #include <tuple>
 
 #include "base/bytes.h"
-#include "raft/describe.h"
+#include "unit/raft/describe_state.h"
 #include "unit/raft/support.h"
 
 using namespace raft;

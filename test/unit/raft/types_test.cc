@@ -3,7 +3,6 @@
 #include <doctest/doctest.h>
 
 #include "base/bytes.h"
-#include "raft/describe.h"
 
 using namespace raft;
 

@@ -6,6 +6,7 @@
 #include "net/wake.h"
 #include "rpc/grpc_text.h"
 #include "sim/harness/sim_loop.h"
+#include "unit/memory_stream.h"
 #include "unit/rpc/test_client.h"
 
 using rpc::gzip;

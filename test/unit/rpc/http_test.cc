@@ -6,6 +6,7 @@
 #include "base/debug/process_metrics.h"
 #include "base/sanitizers.h"
 #include "net/spawn.h"
+#include "unit/memory_stream.h"
 #include "unit/rpc/test_client.h"
 
 using rpc_test::World;

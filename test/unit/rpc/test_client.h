@@ -13,6 +13,7 @@
 #include "net/stream.h"
 #include "rpc/message_reader.h"
 #include "rpc/server.h"
+#include "unit/memory_stream.h"
 #include "unit/rpc/awaited.h"
 
 namespace rpc_test {

@@ -1,17 +1,14 @@
 // Two ends joined in memory: the transport of tests and of the simulator.
+#pragma once
+
 #include "net/stream.h"
 #include "net/wake.h"
 
 namespace net {
 
-using base::Code;
-using base::Status;
-
-namespace {
-
 // One direction. Both ends share it, so either may die first.
-struct Pipe {
-  Pipe(asio::io_context& loop, size_t bytes_max) : capacity(bytes_max), has_bytes(loop), has_room(loop) {}
+struct MemoryPipe {
+  MemoryPipe(asio::io_context& loop, size_t bytes_max) : capacity(bytes_max), has_bytes(loop), has_room(loop) {}
   const size_t capacity;
   std::string bytes;
   bool ended = false;   // the writer has finished
@@ -22,7 +19,7 @@ struct Pipe {
 
 class MemoryStream final : public Stream {
  public:
-  MemoryStream(std::shared_ptr<Pipe> in, std::shared_ptr<Pipe> out) : in_(std::move(in)), out_(std::move(out)) {}
+  MemoryStream(std::shared_ptr<MemoryPipe> in, std::shared_ptr<MemoryPipe> out) : in_(std::move(in)), out_(std::move(out)) {}
   ~MemoryStream() override { MemoryStream::close(); }
 
   IoResult try_read(char* to, size_t size_max) override {
@@ -42,13 +39,13 @@ class MemoryStream final : public Stream {
     out_->has_bytes.notify();
     return {IoState::kDone, size};
   }
-  asio::awaitable<Status> readable() override {
+  asio::awaitable<base::Status> readable() override {
     while (!closed_ && in_->bytes.empty() && !in_->ended) co_await in_->has_bytes.wait();
-    co_return closed_ ? Status(Code::kCancelled, "use of closed network connection") : Status();
+    co_return closed_ ? base::Status(base::Code::kCancelled, "use of closed network connection") : base::Status();
   }
-  asio::awaitable<Status> writable() override {
+  asio::awaitable<base::Status> writable() override {
     while (!closed_ && !out_->broken && !out_->ended && out_->bytes.size() >= out_->capacity) co_await out_->has_room.wait();
-    co_return closed_ ? Status(Code::kCancelled, "use of closed network connection") : Status();
+    co_return closed_ ? base::Status(base::Code::kCancelled, "use of closed network connection") : base::Status();
   }
   void shutdown_write() override {
     out_->ended = true;
@@ -63,22 +60,21 @@ class MemoryStream final : public Stream {
   }
   bool closed() const override { return closed_; }
   bool has_peer_closed() const override { return in_->ended; }
-  Status error() const override {
-    return Status(Code::kUnavailable, closed_ ? "use of closed network connection" : "broken pipe");
+  base::Status error() const override {
+    return base::Status(base::Code::kUnavailable, closed_ ? "use of closed network connection" : "broken pipe");
   }
   const std::string& peer() const override { return peer_; }
 
  private:
-  std::shared_ptr<Pipe> in_, out_;
+  std::shared_ptr<MemoryPipe> in_, out_;
   const std::string peer_ = "memory";
   bool closed_ = false;
 };
 
-}  // namespace
-
-std::pair<std::unique_ptr<Stream>, std::unique_ptr<Stream>> make_memory_pair(asio::io_context& loop, size_t capacity) {
-  auto left_to_right = std::make_shared<Pipe>(loop, capacity);
-  auto right_to_left = std::make_shared<Pipe>(loop, capacity);
+// Two connected ends in memory on one loop; each direction holds at most `capacity` bytes.
+inline std::pair<std::unique_ptr<Stream>, std::unique_ptr<Stream>> make_memory_pair(asio::io_context& loop, size_t capacity) {
+  auto left_to_right = std::make_shared<MemoryPipe>(loop, capacity);
+  auto right_to_left = std::make_shared<MemoryPipe>(loop, capacity);
   return {std::make_unique<MemoryStream>(right_to_left, left_to_right),
           std::make_unique<MemoryStream>(left_to_right, right_to_left)};
 }
