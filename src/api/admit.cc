@@ -18,7 +18,7 @@
 
 namespace api {
 
-base::Status admit(std::string_view kind, const EntryParts& parts, const rpc::CallContext& context, OnLearner on_learner) {
+base::Status admit(std::string_view kind, const Components& parts, const rpc::CallContext& context, OnLearner on_learner) {
   if (parts.consensus.stopping()) return member::errors::stopped();
   if (parts.membership.cluster_version().empty()) return member::errors::not_capable();
   if (on_learner == OnLearner::kRefused && parts.consensus.is_learner()) return member::errors::learner_unsupported();
@@ -45,7 +45,7 @@ bool is_diagnostic(std::string_view path) {
          path == "/browsepb.Browse/Members" || path == "/browsepb.Browse/Fitness";
 }
 
-Status admit_method(std::string_view kind, const EntryParts& parts, const rpc::CallContext& context, const Method& method) {
+Status admit_method(std::string_view kind, const Components& parts, const rpc::CallContext& context, const Method& method) {
   const Status& failure = parts.health.failure();
   if (failure.ok() || is_diagnostic(method.path)) return admit(kind, parts, context, method.on_learner);
   return parts.alarms.any(member::AlarmType::kCorrupt) ? member::errors::corrupt() : failure;
@@ -59,7 +59,7 @@ void attach_audit(AuditLog* audit, rpc::UnaryCall& call, const std::string& user
 
 // One run of a call. The first run of a member with peers may end in a stale refusal (stale_refusal.h).
 struct Attempt {
-  const EntryParts& parts;
+  const Components& parts;
   const Method& method;
   AuditLog* audit;
   bool is_final;
@@ -101,7 +101,7 @@ class UnconfirmedCall final : public rpc::detail::UnaryState {
     serve_attempt(attempt_, std::move(call_));
   }
   bool has_changed(const Status& refusal) const {
-    const EntryParts& parts = attempt_.parts;
+    const Components& parts = attempt_.parts;
     return is_auth_refusal(refusal) ? parts.access.changes() != auth_changes_ : parts.consensus.applied_index() != applied_;
   }
   // Destroys this object.
@@ -159,14 +159,14 @@ void serve_attempt(const Attempt& attempt, rpc::UnaryCall call) {
   });
 }
 
-void serve_unary(const EntryParts& parts, const Method& method, AuditLog* audit, rpc::UnaryCall call) {
+void serve_unary(const Components& parts, const Method& method, AuditLog* audit, rpc::UnaryCall call) {
   serve_attempt({parts, method, audit, /*is_final=*/parts.membership.members().size() == 1}, std::move(call));
 }
 
 // --- the admission queue ---
 
 // The name under which a call is queued. A token that has not been verified yet gives none.
-std::string queue_name(const EntryParts& parts, const rpc::CallContext& context) {
+std::string queue_name(const Components& parts, const rpc::CallContext& context) {
   auth::Identity who;
   const std::optional<Status> identified = parts.access.enabled() ? parts.access.identify(context, &who) : std::nullopt;
   if (identified && identified->ok() && !who.user.empty()) return std::move(who.user);
@@ -176,7 +176,7 @@ std::string queue_name(const EntryParts& parts, const rpc::CallContext& context)
 // All checks are made when the call starts, so that they hold for the state that it runs in.
 class QueuedCall final : public Admission::Job {
  public:
-  QueuedCall(const EntryParts& parts, const Method& method, AuditLog* audit, rpc::UnaryCall call)
+  QueuedCall(const Components& parts, const Method& method, AuditLog* audit, rpc::UnaryCall call)
       : parts_(parts), method_(method), audit_(audit), call_(std::move(call)) {}
   void start(Admission::Slot slot) override {
     serve_unary(parts_, method_, audit_, parts_.admission.attach(std::move(call_), std::move(slot)));
@@ -190,13 +190,13 @@ class QueuedCall final : public Admission::Job {
   bool needs_leader() const override { return member::needs_leader(call_.context()); }
 
  private:
-  const EntryParts& parts_;
+  const Components& parts_;
   const Method& method_;
   AuditLog* const audit_;
   rpc::UnaryCall call_;
 };
 
-void serve_or_enqueue(const EntryParts& parts, const Method& method, std::optional<member::RequestForm> form, AuditLog* audit,
+void serve_or_enqueue(const Components& parts, const Method& method, std::optional<member::RequestForm> form, AuditLog* audit,
                       rpc::UnaryCall call) {
   if (!form) return serve_unary(parts, method, audit, std::move(call));
   Admission& admission = parts.admission;
@@ -219,7 +219,7 @@ void serve_or_enqueue(const EntryParts& parts, const Method& method, std::option
 
 // A leader shows every write that a follower has acknowledged, so its calls wait for an open promise. Those that are ordered
 // after it anyway would only lose a round trip: writes, linearizable reads, and lease lookups (Leases::when_primary()).
-bool waits_for_promise(const EntryParts& parts, std::optional<member::RequestForm> form, wire::Op op,
+bool waits_for_promise(const Components& parts, std::optional<member::RequestForm> form, wire::Op op,
                        const rpc::UnaryCall& call) {
   if (!parts.consensus.is_leader() || !parts.consensus.has_open_promise()) return false;
   if (op != wire::Op::kRange && op != wire::Op::kTxn) return !form || form == member::RequestForm::kScan;
@@ -254,7 +254,7 @@ Status check_requirement(Access& access, Needs needs, Caller& caller) {
 }
 
 // The checks before a stream's handler runs. Sets `caller.who`.
-asio::awaitable<Status> admit_stream(const EntryParts& parts, const Method& method, std::shared_ptr<rpc::ServerStream> stream,
+asio::awaitable<Status> admit_stream(const Components& parts, const Method& method, std::shared_ptr<rpc::ServerStream> stream,
                                      Caller& caller) {
   Access& access = parts.access;
   Status status = admit_method("stream", parts, stream->context(), method);
@@ -277,7 +277,7 @@ asio::awaitable<Status> admit_stream(const EntryParts& parts, const Method& meth
 }
 
 // Stores the caller's name in `user`, unless that is null.
-asio::awaitable<Status> serve_stream(const EntryParts& parts, std::shared_ptr<const Method> method,
+asio::awaitable<Status> serve_stream(const Components& parts, std::shared_ptr<const Method> method,
                                      std::shared_ptr<rpc::ServerStream> stream, std::string* user) {
   Access& access = parts.access;
   Caller caller{&stream->context(), {}};
@@ -301,7 +301,7 @@ asio::awaitable<Status> serve_stream(const EntryParts& parts, std::shared_ptr<co
   co_return done;
 }
 
-asio::awaitable<Status> serve_audited(const EntryParts& parts, std::shared_ptr<const Method> method,
+asio::awaitable<Status> serve_audited(const Components& parts, std::shared_ptr<const Method> method,
                                       std::shared_ptr<AuditLog::Stream> stream) {
   Status ended = co_await serve_stream(parts, method, stream, &stream->user);
   stream->record_end(ended);
@@ -345,8 +345,8 @@ asio::awaitable<Status> read_barrier(member::Consensus& consensus) {
   return await_barrier(consensus, &member::Consensus::linearizable_barrier);
 }
 
-Services::Services(rpc::Server& server, const EntryParts& parts, AuditLog* audit, rpc::Tracer* tracer)
-    : server_(server), parts_(std::make_shared<const EntryParts>(parts)), audit_(audit), tracer_(tracer) {
+Services::Services(rpc::Server& server, const Components& parts, AuditLog* audit, rpc::Tracer* tracer)
+    : server_(server), parts_(std::make_shared<const Components>(parts)), audit_(audit), tracer_(tracer) {
   server_.set_memory_budget(parts.admission.budget());
 }
 

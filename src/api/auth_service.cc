@@ -18,21 +18,21 @@ using base::Status;
 using member::Caller;
 using wire::Op;
 
-void answer_auth(const AuthParts& parts, rpc::UnaryCall& call, member::Outcome outcome) {
+void answer_auth(const Components& parts, rpc::UnaryCall& call, member::Outcome outcome) {
   if (!outcome.status.ok()) return call.finish(std::move(outcome.status));
   call.finish(with_header(parts.consensus.header(outcome.revision), outcome.fields));
 }
 
 class ChangeWaiter : public CallWaiter {
  public:
-  ChangeWaiter(const AuthParts& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
+  ChangeWaiter(const Components& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
   void done(member::Outcome outcome) override { answer_auth(parts_, call_, std::move(outcome)); }
 
  private:
-  const AuthParts& parts_;
+  const Components& parts_;
 };
 
-void propose(const AuthParts& parts, const Caller& caller, Op op, const google::protobuf::Message& request,
+void propose(const Components& parts, const Caller& caller, Op op, const google::protobuf::Message& request,
              rpc::UnaryCall call) {
   propose_for(parts.consensus, caller, op, request.SerializeAsString(), std::make_unique<ChangeWaiter>(parts, std::move(call)));
 }
@@ -48,26 +48,26 @@ Status check_row_size(size_t bytes, size_t added_bytes) {
 }
 
 template <class Request>
-Status check_size(const AuthParts&, const Request&) {
+Status check_size(const Components&, const Request&) {
   return {};
 }
-Status check_size(const AuthParts&, const etcdserverpb::AuthRoleAddRequest& request) {
+Status check_size(const Components&, const etcdserverpb::AuthRoleAddRequest& request) {
   return check_name_length(request.name());
 }
-Status check_size(const AuthParts& parts, const etcdserverpb::AuthUserGrantRoleRequest& request) {
+Status check_size(const Components& parts, const etcdserverpb::AuthUserGrantRoleRequest& request) {
   return check_row_size(parts.access.store().user_bytes(request.user()), request.role().size());
 }
 
 // Proposes the request unchanged.
 template <class Request, Op op>
-void propose_change(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
+void propose_change(const Components& parts, Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   if (Status fits = check_size(parts, request); !fits.ok()) return call.finish(std::move(fits));
   propose(parts, caller, op, request, std::move(call));
 }
 
-void enable_auth(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
+void enable_auth(const Components& parts, Caller caller, rpc::UnaryCall call) {
   const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
   parts.releases.check_auth_enable([&parts, who = std::move(caller), waiting](const Status& safe) {
     if (!safe.ok()) return waiting->finish(safe);
@@ -79,7 +79,7 @@ void enable_auth(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
 
 // The log entry holds the hash, never the password.
 template <class Request, Op op>
-void hash_and_propose(const AuthParts& parts, Caller caller, Request request, rpc::UnaryCall call) {
+void hash_and_propose(const Components& parts, Caller caller, Request request, rpc::UnaryCall call) {
   // Hashing is expensive, so check the permission first.
   if (Status allowed = parts.access.check_admin(caller); !allowed.ok()) return call.finish(std::move(allowed));
   const std::string password = request.password();
@@ -92,7 +92,7 @@ void hash_and_propose(const AuthParts& parts, Caller caller, Request request, rp
   });
 }
 
-void add_user(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
+void add_user(const Components& parts, Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AuthUserAddRequest request;
   if (!read_request(call, &request)) return;
   if (Status fits = check_name_length(request.name()); !fits.ok()) return call.finish(std::move(fits));
@@ -104,7 +104,7 @@ void add_user(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
   propose(parts, caller, Op::kAuthUserAdd, request, std::move(call));
 }
 
-void change_password(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
+void change_password(const Components& parts, Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AuthUserChangePasswordRequest request;
   if (!read_request(call, &request)) return;
   constexpr Op kOp = Op::kAuthUserChangePassword;
@@ -113,7 +113,7 @@ void change_password(const AuthParts& parts, Caller caller, rpc::UnaryCall call)
                                                                      std::move(call));
 }
 
-void log_in(const AuthParts& parts, Caller, rpc::UnaryCall call) {
+void log_in(const Components& parts, Caller, rpc::UnaryCall call) {
   etcdserverpb::AuthenticateRequest request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
@@ -134,7 +134,7 @@ class CompletionWaiter final : public ChangeWaiter {
 // one. Revoking it first removes it on all members.
 class GrantAfterRevoke final : public CallWaiter {
  public:
-  GrantAfterRevoke(const AuthParts& parts, Caller caller, etcdserverpb::AuthRoleGrantPermissionRequest request,
+  GrantAfterRevoke(const Components& parts, Caller caller, etcdserverpb::AuthRoleGrantPermissionRequest request,
                    rpc::UnaryCall call)
       : CallWaiter(std::move(call)), parts_(parts), caller_(std::move(caller)), request_(std::move(request)) {}
   void done(member::Outcome outcome) override {
@@ -146,12 +146,12 @@ class GrantAfterRevoke final : public CallWaiter {
   }
 
  private:
-  const AuthParts& parts_;
+  const Components& parts_;
   Caller caller_;
   const etcdserverpb::AuthRoleGrantPermissionRequest request_;
 };
 
-void grant_permission(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
+void grant_permission(const Components& parts, Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AuthRoleGrantPermissionRequest request;
   if (!read_request(call, &request)) return;
   const auth::Store& store = parts.access.store();
@@ -175,7 +175,7 @@ void grant_permission(const AuthParts& parts, Caller caller, rpc::UnaryCall call
 // --- queries ---
 
 template <class Request, Op op>
-void answer_query(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
+void answer_query(const Components& parts, Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
@@ -187,8 +187,8 @@ void answer_query(const AuthParts& parts, Caller caller, rpc::UnaryCall call) {
 
 }  // namespace
 
-void add_auth_service(Service<AuthParts> service) {
-  const auto add = [&service](const std::string& name, Needs needs, Service<AuthParts>::Unary handler) {
+void add_auth_service(Service<Components> service) {
+  const auto add = [&service](const std::string& name, Needs needs, Service<Components>::Unary handler) {
     service.unary("/etcdserverpb.Auth/" + name, needs, handler);
   };
   using namespace etcdserverpb;

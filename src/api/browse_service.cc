@@ -52,7 +52,7 @@ std::string first_key_of(const std::string& prefix) { return prefix.empty() ? st
 
 class Listing {
  public:
-  Listing(const BrowseParts& parts, member::Caller& caller, const browsepb::ListRequest& request,
+  Listing(const Components& parts, member::Caller& caller, const browsepb::ListRequest& request,
           browsepb::ListResponse& response)
       : access_(parts.access),
         index_(parts.store.index()),
@@ -209,7 +209,7 @@ class Listing {
   const bool is_search_;
 };
 
-void answer_browse_list(const BrowseParts& parts, member::Caller& caller, const browsepb::ListRequest& request,
+void answer_browse_list(const Components& parts, member::Caller& caller, const browsepb::ListRequest& request,
                         rpc::UnaryCall& call) {
   browsepb::ListResponse response;
   fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
@@ -217,7 +217,7 @@ void answer_browse_list(const BrowseParts& parts, member::Caller& caller, const 
   call.finish(response.SerializeAsString());
 }
 
-void answer_history(const BrowseParts& parts, member::Caller& caller, const browsepb::HistoryRequest& request,
+void answer_history(const Components& parts, member::Caller& caller, const browsepb::HistoryRequest& request,
                     rpc::UnaryCall& call) {
   if (request.key().empty()) return call.finish(mvcc::errors::empty_key());
   Status allowed = parts.access.check_keys(caller, auth::Right::kRead, {request.key(), {}});
@@ -250,7 +250,7 @@ void answer_history(const BrowseParts& parts, member::Caller& caller, const brow
 // throttles itself to a twentieth of the time, which concurrent scans share, so that writes are barely delayed.
 class UsageScan : public std::enable_shared_from_this<UsageScan> {
  public:
-  UsageScan(const BrowseParts& parts, member::Caller caller, const browsepb::UsageRequest& request, rpc::UnaryCall call)
+  UsageScan(const Components& parts, member::Caller caller, const browsepb::UsageRequest& request, rpc::UnaryCall call)
       : parts_(parts),
         caller_(std::move(caller)),
         loop_(parts.environment.loop),
@@ -380,7 +380,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     call_.finish(response.SerializeAsString());
   }
 
-  const BrowseParts& parts_;
+  const Components& parts_;
   member::Caller caller_;
   base::Loop& loop_;
   const UsageScanSlot slot_;
@@ -395,13 +395,13 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
   bool last_covers_subfolders_ = false;  // last_ covers every key with its prefix, including deeper folders
 };
 
-void answer_usage(const BrowseParts& parts, member::Caller& caller, const browsepb::UsageRequest& request,
+void answer_usage(const Components& parts, member::Caller& caller, const browsepb::UsageRequest& request,
                   rpc::UnaryCall& call) {
   if (parts.read_slots.usage_scans >= kUsageScansMax) return call.finish(member::errors::too_many_requests());
   std::make_shared<UsageScan>(parts, caller, request, std::move(call))->step();
 }
 
-void finish_members(const BrowseParts& parts, const member::Caller& caller, bool is_root, browsepb::MembersResponse response,
+void finish_members(const Components& parts, const member::Caller& caller, bool is_root, browsepb::MembersResponse response,
                     rpc::UnaryCall& call) {
   fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
   response.set_auth_enabled(parts.access.enabled());
@@ -416,7 +416,7 @@ void finish_members(const BrowseParts& parts, const member::Caller& caller, bool
 }
 
 // Uses only local state to check permissions, so that it works without a quorum.
-void answer_members(const BrowseParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void answer_members(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   browsepb::MembersRequest request;
   if (!read_request(call, &request)) return;
   const Status root = parts.access.enabled() ? parts.access.check_admin(caller) : Status();
@@ -432,12 +432,12 @@ void answer_members(const BrowseParts& parts, member::Caller caller, rpc::UnaryC
         state.clear_full_quotas();
       }
     }
-    finish_members(parts, caller, is_root, member::make_members_response(parts.reports, std::move(states)), *shared);
+    finish_members(parts, caller, is_root, member::make_members_response(parts, std::move(states)), *shared);
   };
-  member::collect_states(parts.reports, request.compare_data(), done);
+  member::collect_states(parts, request.compare_data(), done);
 }
 
-void answer_traffic(const BrowseParts& parts, member::Caller /*caller*/, rpc::UnaryCall call) {
+void answer_traffic(const Components& parts, member::Caller /*caller*/, rpc::UnaryCall call) {
   const member::Traffic* const traffic = parts.environment.traffic;
   const std::string client(call.context().peer);
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
@@ -457,8 +457,8 @@ void answer_traffic(const BrowseParts& parts, member::Caller /*caller*/, rpc::Un
 }
 
 // Parses the request and answers it, after a read barrier unless it is serializable.
-template <class Request, void (*answer)(const BrowseParts&, member::Caller&, const Request&, rpc::UnaryCall&)>
-void serve_read(const BrowseParts& parts, member::Caller caller, rpc::UnaryCall call) {
+template <class Request, void (*answer)(const Components&, member::Caller&, const Request&, rpc::UnaryCall&)>
+void serve_read(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   if (request.serializable()) return answer(parts, caller, request, call);
@@ -472,7 +472,7 @@ void serve_read(const BrowseParts& parts, member::Caller caller, rpc::UnaryCall 
 
 }  // namespace
 
-void add_browse_service(Service<BrowseParts> service) {
+void add_browse_service(Service<Components> service) {
   using browsepb::HistoryRequest;
   using browsepb::ListRequest;
   using browsepb::UsageRequest;

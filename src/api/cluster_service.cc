@@ -14,7 +14,7 @@ using member::fill_member;
 
 // Fills in the header (without a revision, as etcd does) and the current members.
 template <class Response>
-void fill_member_list(const ClusterParts& parts, Response& response) {
+void fill_member_list(const Components& parts, Response& response) {
   fill_header(parts.consensus, 0, response.mutable_header());
   response.mutable_header()->clear_revision();
   for (const auto& [id, member] : parts.membership.members()) fill_member(member, response.add_members());
@@ -26,7 +26,7 @@ SharedCall share(rpc::UnaryCall call) { return std::make_shared<rpc::UnaryCall>(
 
 // Answers `call` with the contents of `response` plus the members after the change.
 template <class Response>
-member::Reconfiguration::Done answer_when_changed(const ClusterParts& parts, SharedCall call, Response response = {}) {
+member::Reconfiguration::Done answer_when_changed(const Components& parts, SharedCall call, Response response = {}) {
   return [&parts, call = std::move(call), response = std::move(response)](const Status& status) mutable {
     if (!status.ok()) return call->finish(status);
     fill_member_list(parts, response);
@@ -40,7 +40,7 @@ member::Reconfiguration::Gone make_cancel_check(SharedCall call) {
 
 class MemberListReader final : public member::Reader {
  public:
-  MemberListReader(const ClusterParts& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
+  MemberListReader(const Components& parts, rpc::UnaryCall call) : parts_(parts), call_(std::move(call)) {}
   void read(const base::Status& status) override {
     if (!status.ok()) return call_.finish(status);
     etcdserverpb::MemberListResponse response;
@@ -49,11 +49,11 @@ class MemberListReader final : public member::Reader {
   }
 
  private:
-  const ClusterParts& parts_;
+  const Components& parts_;
   rpc::UnaryCall call_;
 };
 
-void list_members(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
+void list_members(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberListRequest request;
   if (!read_request(call, &request)) return;
   auto reader = std::make_unique<MemberListReader>(parts, std::move(call));
@@ -61,7 +61,7 @@ void list_members(const ClusterParts& parts, member::Caller, rpc::UnaryCall call
   reader->read(base::Status());
 }
 
-void add_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
+void add_member(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberAddRequest request;
   if (!read_request(call, &request)) return;
   base::Result<net::Urls> urls = net::parse_urls({request.peerurls().begin(), request.peerurls().end()});
@@ -76,7 +76,7 @@ void add_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) 
   parts.reconfiguration.add(member, answer_when_changed(parts, shared, std::move(response)), make_cancel_check(shared));
 }
 
-void remove_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
+void remove_member(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberRemoveRequest request;
   if (!read_request(call, &request)) return;
   const SharedCall shared = share(std::move(call));
@@ -84,7 +84,7 @@ void remove_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall cal
                                make_cancel_check(shared));
 }
 
-void update_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
+void update_member(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MemberUpdateRequest request;
   if (!read_request(call, &request)) return;
   // Go etcd accepts any text here, and crashes when it dials it.
@@ -96,7 +96,7 @@ void update_member(const ClusterParts& parts, member::Caller, rpc::UnaryCall cal
                                make_cancel_check(shared));
 }
 
-void promote_member(const ClusterParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void promote_member(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::MemberPromoteRequest request;
   if (!read_request(call, &request)) return;
   const SharedCall shared = share(std::move(call));
@@ -108,7 +108,7 @@ void promote_member(const ClusterParts& parts, member::Caller caller, rpc::Unary
   parts.consensus.is_leader() ? promote(std::string()) : parts.access.token_for_members(caller, promote);
 }
 
-void report_fitness(const ClusterParts& parts, member::Caller, rpc::UnaryCall call) {
+void report_fitness(const Components& parts, member::Caller, rpc::UnaryCall call) {
   parts.fitness.survey([shared = share(std::move(call))](const base::Result<browsepb::FitnessResponse>& cluster) {
     cluster.ok() ? shared->finish(cluster->SerializeAsString()) : shared->finish(cluster.status());
   });
@@ -116,7 +116,7 @@ void report_fitness(const ClusterParts& parts, member::Caller, rpc::UnaryCall ca
 
 }  // namespace
 
-void add_cluster_service(Service<ClusterParts> service) {
+void add_cluster_service(Service<Components> service) {
   service.unary("/etcdserverpb.Cluster/MemberList", Needs::kLogin, list_members);
   service.unary("/etcdserverpb.Cluster/MemberAdd", Needs::kRoot, add_member);
   service.unary("/etcdserverpb.Cluster/MemberRemove", Needs::kRoot, remove_member);

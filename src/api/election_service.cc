@@ -69,7 +69,7 @@ asio::awaitable<Status> campaign(const ElectionParts& parts, member::Caller call
   v3electionpb::CampaignRequest request;
   Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
-  WaitQueueEntry queue_entry(parts.queue, caller, stream, request.name(), "election", co_await asio::this_coro::executor);
+  WaitQueueEntry queue_entry(parts, caller, stream, request.name(), "election", co_await asio::this_coro::executor);
   status = co_await run_campaign(parts, caller, queue_entry, request, stream);
   if (status.ok()) {
     v3electionpb::CampaignResponse response;

@@ -19,7 +19,7 @@ HealthCheckResponse::ServingStatus status_of(const member::Health& health) {
   return health.serving() ? HealthCheckResponse::SERVING : HealthCheckResponse::NOT_SERVING;
 }
 
-void answer_check(const HealthParts& parts, member::Caller, rpc::UnaryCall call) {
+void answer_check(const Components& parts, member::Caller, rpc::UnaryCall call) {
   HealthCheckRequest request;
   if (!read_request(call, &request)) return;
   if (!request.service().empty()) return call.finish(Status(Code::kNotFound, "unknown service"));
@@ -28,7 +28,7 @@ void answer_check(const HealthParts& parts, member::Caller, rpc::UnaryCall call)
   call.finish(response.SerializeAsString());
 }
 
-void answer_list(const HealthParts& parts, member::Caller, rpc::UnaryCall call) {
+void answer_list(const Components& parts, member::Caller, rpc::UnaryCall call) {
   grpc::health::v1::HealthListRequest request;
   if (!read_request(call, &request)) return;
   grpc::health::v1::HealthListResponse response;
@@ -50,7 +50,7 @@ class Subscription {
   const uint64_t id_;
 };
 
-asio::awaitable<Status> serve_health_watch(const HealthParts& parts, member::Caller,
+asio::awaitable<Status> serve_health_watch(const Components& parts, member::Caller,
                                            std::shared_ptr<rpc::ServerStream> stream) {
   HealthCheckRequest request;
   const Status read = co_await read_single_request(stream, &request);
@@ -79,7 +79,7 @@ asio::awaitable<Status> serve_health_watch(const HealthParts& parts, member::Cal
 
 }  // namespace
 
-void add_health_service(Service<HealthParts> service) {
+void add_health_service(Service<Components> service) {
   service.parts().health.start_serving();
   service.unary("/grpc.health.v1.Health/Check", Needs::kNothing, answer_check);
   service.unary("/grpc.health.v1.Health/List", Needs::kNothing, answer_list);

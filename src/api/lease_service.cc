@@ -34,17 +34,17 @@ constexpr auth::KeyRange kAllKeys{{"\0", 1}, {"\0", 1}};
 
 class LeaseWaiter final : public CallWaiter {
  public:
-  LeaseWaiter(const LeaseParts& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
+  LeaseWaiter(const Components& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     call_.finish(with_header(parts_.consensus.header(outcome.revision), outcome.fields));
   }
 
  private:
-  const LeaseParts& parts_;
+  const Components& parts_;
 };
 
-void grant(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void grant(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseGrantRequest request;
   if (!read_request(call, &request)) return;
   std::string body(call.request());
@@ -57,14 +57,14 @@ void grant(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) 
   propose_for(parts.consensus, caller, wire::Op::kLeaseGrant, body, std::make_unique<LeaseWaiter>(parts, std::move(call)));
 }
 
-void revoke(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void revoke(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseRevokeRequest request;
   if (!read_request(call, &request)) return;
   const std::string body(call.request());
   propose_for(parts.consensus, caller, wire::Op::kLeaseRevoke, body, std::make_unique<LeaseWaiter>(parts, std::move(call)));
 }
 
-Status check_keys_readable(const LeaseParts& parts, member::Caller& caller, const std::vector<std::string>& keys) {
+Status check_keys_readable(const Components& parts, member::Caller& caller, const std::vector<std::string>& keys) {
   if (parts.access.check_keys(caller, auth::Right::kRead, kAllKeys).ok()) return {};
   for (const std::string& key : keys) {
     if (Status allowed = parts.access.check_keys(caller, auth::Right::kRead, {key, {}}); !allowed.ok()) return allowed;
@@ -73,8 +73,8 @@ Status check_keys_readable(const LeaseParts& parts, member::Caller& caller, cons
 }
 
 // Long lists are built whole, so only a few are built at a time.
-void wait_for_list_slot(const LeaseParts& parts, const member::Caller& caller, rpc::UnaryCall call,
-                        void (*answer)(const LeaseParts&, member::Caller, rpc::UnaryCall, ReadPermit)) {
+void wait_for_list_slot(const Components& parts, const member::Caller& caller, rpc::UnaryCall call,
+                        void (*answer)(const Components&, member::Caller, rpc::UnaryCall, ReadPermit)) {
   const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
   const auto still_needed = [&parts, waiting] { return !parts.consensus.stopping() && !waiting->cancelled(); };
   admit_read(parts.read_slots, client_of(caller), mvcc::SortSize::kLargeInput, still_needed,
@@ -93,7 +93,7 @@ bool has_long_key_list(const lease::Lessor& lessor, LeaseId id) {
   return bytes > kUnreservedListBytesMax;
 }
 
-void answer_with_keys(const LeaseParts& parts, const std::shared_ptr<rpc::UnaryCall>& call,
+void answer_with_keys(const Components& parts, const std::shared_ptr<rpc::UnaryCall>& call,
                       const etcdserverpb::LeaseTimeToLiveResponse& head, std::vector<std::string> keys, ReadPermit permit) {
   struct Job {
     etcdserverpb::LeaseTimeToLiveResponse response;
@@ -116,7 +116,7 @@ void answer_with_keys(const LeaseParts& parts, const std::shared_ptr<rpc::UnaryC
 }
 
 // If `permit` is empty, a long list waits for one first.
-void answer_time_to_live(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
+void answer_time_to_live(const Components& parts, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
   etcdserverpb::LeaseTimeToLiveRequest request;
   if (!read_request(call, &request)) return;
   if (request.keys() && !permit && has_long_key_list(parts.leases.lessor(), LeaseId(request.id()))) {
@@ -141,7 +141,7 @@ void answer_time_to_live(const LeaseParts& parts, member::Caller caller, rpc::Un
                     });
 }
 
-void time_to_live(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void time_to_live(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   answer_time_to_live(parts, std::move(caller), std::move(call), {});
 }
 
@@ -153,7 +153,7 @@ std::string encode_list(const wire::ResponseHeader& header, const std::vector<le
 }
 
 // If `permit` is empty, a long list waits for one first.
-void answer_lease_list(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
+void answer_lease_list(const Components& parts, member::Caller caller, rpc::UnaryCall call, ReadPermit permit) {
   const lease::Lessor& lessor = parts.leases.lessor();
   const base::Instant now = parts.environment.loop.clock().now();
   if (parts.access.enabled()) {
@@ -185,7 +185,7 @@ void answer_lease_list(const LeaseParts& parts, member::Caller caller, rpc::Unar
       });
 }
 
-void list(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void list(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::LeaseLeasesRequest request;
   if (!read_request(call, &request)) return;
   answer_lease_list(parts, std::move(caller), std::move(call), {});
@@ -193,7 +193,7 @@ void list(const LeaseParts& parts, member::Caller caller, rpc::UnaryCall call) {
 
 // --- LeaseKeepAlive ---------------------------------------------------------------------------------------------------------
 
-Status report_receive_failure(const LeaseParts& parts, const Status& status) {
+Status report_receive_failure(const Components& parts, const Status& status) {
   base::log::warn("failed to receive lease keepalive request from gRPC stream", {{"error", status}});
   parts.environment.metrics.stream_failures.with({"receive", "lease-keepalive"}).add();
   return status;
@@ -230,7 +230,7 @@ class RenewalPipeline : public std::enable_shared_from_this<RenewalPipeline> {
   }
 
   // `user`: see Leases::renew().
-  void renew(const LeaseParts& parts, LeaseId id, std::optional<std::string> user) {
+  void renew(const Components& parts, LeaseId id, std::optional<std::string> user) {
     // Take the revision first: a client must not see a keepalive succeed at a revision that already revoked its lease.
     Renewal& renewal = renewals_.emplace_back(id, parts.consensus.header(parts.store.current_revision()),
                                               trace_renewal(stream_->context(), id.value()));
@@ -313,7 +313,7 @@ class RenewalGuard {
 };
 
 // Starts the stream's renewals until it has no more requests, or one is refused.
-asio::awaitable<Status> start_renewals(const LeaseParts& parts, member::Caller& caller, rpc::ServerStream& stream,
+asio::awaitable<Status> start_renewals(const Components& parts, member::Caller& caller, rpc::ServerStream& stream,
                                        RenewalPipeline& pipeline, RenewalGuard& guard) {
   for (;;) {
     if (pipeline.is_full()) co_await pipeline.wait_for_room();
@@ -343,7 +343,7 @@ asio::awaitable<Status> start_renewals(const LeaseParts& parts, member::Caller& 
   }
 }
 
-asio::awaitable<Status> keep_alive(const LeaseParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> keep_alive(const Components& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   const auto pipeline = std::make_shared<RenewalPipeline>(stream, executor);
   pipeline->start();
@@ -359,7 +359,7 @@ asio::awaitable<Status> keep_alive(const LeaseParts& parts, member::Caller calle
 
 }  // namespace
 
-void add_lease_service(Service<LeaseParts> service) {
+void add_lease_service(Service<Components> service) {
   service.unary("/etcdserverpb.Lease/LeaseGrant", Needs::kLogin, grant);
   service.unary("/etcdserverpb.Lease/LeaseRevoke", Needs::kLogin, revoke);
   service.unary("/etcdserverpb.Lease/LeaseTimeToLive", Needs::kLogin, time_to_live);

@@ -10,7 +10,7 @@ namespace {
 using base::Status;
 
 // One request, a wait for as long as others hold the lock, then one response.
-asio::awaitable<Status> lock(const QueueParts& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> lock(const Components& parts, member::Caller caller, std::shared_ptr<rpc::ServerStream> stream) {
   v3lockpb::LockRequest request;
   Status status = co_await read_single_request(stream, &request);
   if (!status.ok()) co_return status;
@@ -30,17 +30,17 @@ asio::awaitable<Status> lock(const QueueParts& parts, member::Caller caller, std
 
 class UnlockWaiter final : public CallWaiter {
  public:
-  UnlockWaiter(const QueueParts& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
+  UnlockWaiter(const Components& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     call_.finish(header_only_response(parts_.consensus, outcome.revision));
   }
 
  private:
-  const QueueParts& parts_;
+  const Components& parts_;
 };
 
-void unlock(const QueueParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void unlock(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   v3lockpb::UnlockRequest request;
   if (!read_request(call, &request)) return;
   etcdserverpb::DeleteRangeRequest deletion;
@@ -52,7 +52,7 @@ void unlock(const QueueParts& parts, member::Caller caller, rpc::UnaryCall call)
 
 }  // namespace
 
-void add_lock_service(Service<QueueParts> service) {
+void add_lock_service(Service<Components> service) {
   service.stream("/v3lockpb.Lock/Lock", Needs::kPermission, lock);
   service.unary("/v3lockpb.Lock/Unlock", Needs::kPermission, unlock);
 }

@@ -15,14 +15,14 @@ namespace {
 using base::Code;
 using base::Status;
 
-void answer_status(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
+void answer_status(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::StatusRequest request;
   if (!read_request(call, &request)) return;
-  const etcdserverpb::StatusResponse response = member::status_of(parts.reports);
+  const etcdserverpb::StatusResponse response = member::status_of(parts);
   call.finish(response.SerializeAsString());
 }
 
-void hash_revision(const MaintenanceParts& parts, int64_t revision, const std::shared_ptr<rpc::UnaryCall>& shared) {
+void hash_revision(const Components& parts, int64_t revision, const std::shared_ptr<rpc::UnaryCall>& shared) {
   parts.maintainer.hash_kv(revision, [&parts, shared](const base::Result<member::HashAnswer>& hash) {
     if (!hash.ok()) return shared->finish(hash.status());
     etcdserverpb::HashKVResponse response;
@@ -34,7 +34,7 @@ void hash_revision(const MaintenanceParts& parts, int64_t revision, const std::s
   });
 }
 
-void answer_hash_kv(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
+void answer_hash_kv(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::HashKVRequest request;
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
@@ -44,7 +44,7 @@ void answer_hash_kv(const MaintenanceParts& parts, member::Caller, rpc::UnaryCal
   parts.consensus.catch_up([&parts, revision, shared](const Status&) { hash_revision(parts, revision, shared); });
 }
 
-void answer_hash(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
+void answer_hash(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::HashRequest request;
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
@@ -57,7 +57,7 @@ void answer_hash(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall c
   });
 }
 
-void answer_defragment(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
+void answer_defragment(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::DefragmentRequest request;
   if (!read_request(call, &request)) return;
   base::log::info("starting defragment");
@@ -75,7 +75,7 @@ void answer_defragment(const MaintenanceParts& parts, member::Caller, rpc::Unary
   });
 }
 
-void answer_move_leader(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
+void answer_move_leader(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MoveLeaderRequest request;
   if (!read_request(call, &request)) return;
   auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
@@ -86,7 +86,7 @@ void answer_move_leader(const MaintenanceParts& parts, member::Caller, rpc::Unar
                                     });
 }
 
-void answer_downgrade(const MaintenanceParts& parts, member::Caller, rpc::UnaryCall call) {
+void answer_downgrade(const Components& parts, member::Caller, rpc::UnaryCall call) {
   using etcdserverpb::DowngradeRequest;
   DowngradeRequest request;
   if (!read_request(call, &request)) return;
@@ -116,7 +116,7 @@ void answer_downgrade(const MaintenanceParts& parts, member::Caller, rpc::UnaryC
 // The answer of an applied alarm request; the header's revision is the store's.
 class AlarmWaiter final : public CallWaiter {
  public:
-  AlarmWaiter(const MaintenanceParts& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
+  AlarmWaiter(const Components& parts, rpc::UnaryCall call) : CallWaiter(std::move(call)), parts_(parts) {}
   void done(member::Outcome outcome) override {
     if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
     etcdserverpb::AlarmResponse response;
@@ -126,16 +126,16 @@ class AlarmWaiter final : public CallWaiter {
   }
 
  private:
-  const MaintenanceParts& parts_;
+  const Components& parts_;
 };
 
-void propose_alarm(const MaintenanceParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void propose_alarm(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   const std::string body(call.request());
   propose_for(parts.consensus, caller, wire::Op::kAlarm, body, std::make_unique<AlarmWaiter>(parts, std::move(call)));
 }
 
 // Any authenticated user may list alarms; only root may change them.
-void answer_alarm(const MaintenanceParts& parts, member::Caller caller, rpc::UnaryCall call) {
+void answer_alarm(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   etcdserverpb::AlarmRequest request;
   if (!read_request(call, &request)) return;
   if (!etcdserverpb::AlarmRequest::AlarmAction_IsValid(request.action())) {  // Go members would crash on it.
@@ -148,7 +148,7 @@ void answer_alarm(const MaintenanceParts& parts, member::Caller caller, rpc::Una
 
 }  // namespace
 
-void add_maintenance_service(Service<MaintenanceParts> service) {
+void add_maintenance_service(Service<Components> service) {
   service.unary("/etcdserverpb.Maintenance/Status", Needs::kLogin, answer_status, OnLearner::kServed);
   service.unary("/etcdserverpb.Maintenance/HashKV", Needs::kRoot, answer_hash_kv);
   service.unary("/etcdserverpb.Maintenance/Hash", Needs::kRoot, answer_hash);

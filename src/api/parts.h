@@ -1,4 +1,4 @@
-// The components that each service uses. lifecycle/wiring.cc fills these in.
+// The components that the services use.
 #pragma once
 
 #include "cluster/config.h"
@@ -6,6 +6,7 @@
 #include "member/access/access.h"
 #include "member/admission/admission.h"
 #include "member/alarms.h"
+#include "member/components.h"
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/leases.h"
@@ -14,7 +15,6 @@
 #include "member/maintenance/release_monitor.h"
 #include "member/maintenance/version_monitor.h"
 #include "member/observe/health.h"
-#include "member/observe/report_parts.h"
 #include "member/operations/fitness_check.h"
 #include "member/quota/quota_table.h"
 #include "member/read_pool.h"
@@ -29,19 +29,7 @@
 
 namespace api {
 
-// The checks and the queue that every call passes.
-struct EntryParts {
-  const cluster::Config& config;
-  const member::Environment& environment;
-  member::Consensus& consensus;
-  const cluster::Membership& membership;
-  const member::Alarms& alarms;
-  mvcc::Store& store;
-  member::Access& access;
-  member::LeaderGuard& leader_guard;
-  member::Admission& admission;
-  member::Health& health;
-};
+using member::Components;
 
 // KV, and every response that is made in chunks.
 struct KvParts {
@@ -58,90 +46,8 @@ struct KvParts {
   member::Maintainer& maintainer;
 };
 
-struct LeaseParts {
-  const member::Environment& environment;
-  member::Consensus& consensus;
-  const mvcc::Store& store;
-  member::Access& access;
-  member::Leases& leases;
-  member::ReadSlots& read_slots;
-};
-
-// Lock, and the wait queue of an election.
-struct QueueParts {
-  const member::Environment& environment;
-  member::Consensus& consensus;
-  const mvcc::Store& store;
-  member::Access& access;
-  member::Leases& leases;
-  member::Watchers& watchers;
-};
-
-struct ElectionParts {
-  member::Consensus& consensus;
-  mvcc::Store& store;
-  member::Access& access;
-  member::Watchers& watchers;
+struct ElectionParts : Components {
   KvParts kv;
-  QueueParts queue;
-};
-
-struct AuthParts {
-  member::Consensus& consensus;
-  member::Access& access;
-  member::ReleaseMonitor& releases;
-};
-
-struct ClusterParts {
-  const member::Environment& environment;
-  member::Consensus& consensus;
-  const cluster::Membership& membership;
-  member::Access& access;
-  member::Reconfiguration& reconfiguration;
-  member::FitnessCheck& fitness;
-};
-
-struct MaintenanceParts {
-  const cluster::Config& config;
-  member::Consensus& consensus;
-  const mvcc::Store& store;
-  member::Access& access;
-  member::Reconfiguration& reconfiguration;
-  member::Maintainer& maintainer;
-  member::Defragmenter& defragmenter;
-  member::VersionMonitor& versions;
-  member::Health& health;
-  member::ReportParts reports;
-};
-
-struct SnapshotParts {
-  const member::Environment& environment;
-  member::Consensus& consensus;
-  member::Admission& admission;
-  member::Maintainer& maintainer;
-  const member::VersionMonitor& versions;
-};
-
-struct BrowseParts {
-  const cluster::Config& config;
-  const member::Environment& environment;
-  member::Consensus& consensus;
-  const mvcc::Store& store;
-  member::Access& access;
-  member::ReadSlots& read_slots;
-  const member::QuotaTable& prefix_quotas;
-  member::ReportParts reports;
-};
-
-struct QuotaParts {
-  member::Consensus& consensus;
-  const mvcc::Store& store;
-  const member::Access& access;
-  member::QuotaTable& prefix_quotas;
-};
-
-struct HealthParts {
-  member::Health& health;
 };
 
 using WatchParts = member::WatchSession::Parts;

@@ -37,10 +37,10 @@ class RoleChanges final : public member::Waiter {
     std::function<void()> on_success;
   };
 
-  RoleChanges(const QuotaParts& parts, auth::Identity who, QuotaCall call, Plan plan)
+  RoleChanges(const Components& parts, auth::Identity who, QuotaCall call, Plan plan)
       : parts_(parts), who_(std::move(who)), call_(std::move(call)), plan_(std::move(plan)) {}
 
-  static void run(const QuotaParts& parts, const auth::Identity& who, const QuotaCall& call, Plan plan) {
+  static void run(const Components& parts, const auth::Identity& who, const QuotaCall& call, Plan plan) {
     if (!plan.add && plan.remove.empty()) return plan.on_success();
     const wire::Op op = plan.add ? wire::Op::kAuthRoleAdd : wire::Op::kAuthRoleDelete;
     const std::string body = take_request(plan);
@@ -69,14 +69,14 @@ class RoleChanges final : public member::Waiter {
     return request.SerializeAsString();
   }
 
-  const QuotaParts& parts_;
+  const Components& parts_;
   const auth::Identity who_;
   const QuotaCall call_;
   Plan plan_;
 };
 
 // A concurrent call may have removed the quota again; the response then has none.
-void answer_set_quota(const QuotaParts& parts, const std::string& prefix, const QuotaCall& call) {
+void answer_set_quota(const Components& parts, const std::string& prefix, const QuotaCall& call) {
   parts.prefix_quotas.when_counted([&parts, prefix, call](const Status& counted) {
     if (!counted.ok()) return call->finish(counted);
     quotapb::SetResponse response;
@@ -86,7 +86,7 @@ void answer_set_quota(const QuotaParts& parts, const std::string& prefix, const 
   });
 }
 
-void set_quota(const QuotaParts& parts, const auth::Identity& who, const quotapb::SetRequest& request, const QuotaCall& call) {
+void set_quota(const Components& parts, const auth::Identity& who, const quotapb::SetRequest& request, const QuotaCall& call) {
   const quotapb::Definition& requested = request.definition();
   // The auth revision grows with every role change, so a version is not used again after its quota was removed.
   QuotaDefinition definition{requested.prefix(),     requested.bytes(),   requested.keys(),
@@ -109,7 +109,7 @@ void set_quota(const QuotaParts& parts, const auth::Identity& who, const quotapb
   RoleChanges::run(parts, who, call, std::move(plan));
 }
 
-void remove_quota(const QuotaParts& parts, const auth::Identity& who, const quotapb::RemoveRequest& request,
+void remove_quota(const Components& parts, const auth::Identity& who, const quotapb::RemoveRequest& request,
                   const QuotaCall& call) {
   const PrefixQuota* quota = parts.prefix_quotas.find(request.prefix());
   if (quota == nullptr) return call->finish(quota_not_found(request.prefix().substr(0, member::kQuotaPrefixBytesMax)));
@@ -119,7 +119,7 @@ void remove_quota(const QuotaParts& parts, const auth::Identity& who, const quot
   RoleChanges::run(parts, who, call, std::move(plan));
 }
 
-void list_quotas(const QuotaParts& parts, const auth::Identity& /*who*/, const quotapb::ListRequest& request,
+void list_quotas(const Components& parts, const auth::Identity& /*who*/, const quotapb::ListRequest& request,
                  const QuotaCall& call) {
   parts.prefix_quotas.when_counted([&parts, request, call](const Status& counted) {
     if (!counted.ok()) return call->finish(counted);
@@ -139,8 +139,8 @@ void list_quotas(const QuotaParts& parts, const auth::Identity& /*who*/, const q
 }
 
 // Parses the request, and handles it once this member knows every change that was acknowledged before.
-template <class Request, void (*handle)(const QuotaParts&, const auth::Identity&, const Request&, const QuotaCall&)>
-void with_current_quotas(const QuotaParts& parts, member::Caller caller, rpc::UnaryCall call) {
+template <class Request, void (*handle)(const Components&, const auth::Identity&, const Request&, const QuotaCall&)>
+void with_current_quotas(const Components& parts, member::Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
@@ -153,7 +153,7 @@ void with_current_quotas(const QuotaParts& parts, member::Caller caller, rpc::Un
 
 }  // namespace
 
-void add_quota_service(Service<QuotaParts> service) {
+void add_quota_service(Service<Components> service) {
   service.unary("/quotapb.Quota/Set", Needs::kRoot, with_current_quotas<quotapb::SetRequest, set_quota>);
   service.unary("/quotapb.Quota/List", Needs::kRoot, with_current_quotas<quotapb::ListRequest, list_quotas>);
   service.unary("/quotapb.Quota/Remove", Needs::kRoot, with_current_quotas<quotapb::RemoveRequest, remove_quota>);

@@ -43,12 +43,12 @@ struct Method {
 
 // The checks for every call: a valid client version, a member that may serve it, and a leader if the caller requires one.
 // `kind`: "unary" or "stream", for the metric.
-base::Status admit(std::string_view kind, const EntryParts& parts, const rpc::CallContext& context, OnLearner on_learner);
+base::Status admit(std::string_view kind, const Components& parts, const rpc::CallContext& context, OnLearner on_learner);
 
 class Services {
  public:
   // The handlers stay with `server` when this is gone. `audit` and `tracer` may be null.
-  Services(rpc::Server& server, const EntryParts& parts, AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
+  Services(rpc::Server& server, const Components& parts, AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
 
   // `kv_op`: the request of a KV method, so that a network thread can check it (prepared_request.h).
   void unary(std::string path, Needs needs, UnaryHandler handler, OnLearner on_learner = OnLearner::kRefused,
@@ -58,7 +58,7 @@ class Services {
 
  private:
   rpc::Server& server_;
-  const std::shared_ptr<const EntryParts> parts_;
+  const std::shared_ptr<const Components> parts_;
   AuditLog* const audit_;
   rpc::Tracer* const tracer_;
 };
@@ -101,17 +101,17 @@ member::Access::Subscription end_when_denied(member::Access& access, const std::
 // Waits until this member has applied every write that was acknowledged before the call.
 asio::awaitable<base::Status> read_barrier(member::Consensus& consensus);
 
-void add_auth_service(Service<AuthParts> service);
-void add_browse_service(Service<BrowseParts> service);
-void add_cluster_service(Service<ClusterParts> service);
+void add_auth_service(Service<Components> service);
+void add_browse_service(Service<Components> service);
+void add_cluster_service(Service<Components> service);
 void add_election_service(Service<ElectionParts> service);
-void add_health_service(Service<HealthParts> service);
+void add_health_service(Service<Components> service);
 void add_kv_service(Service<KvParts> service);
-void add_lease_service(Service<LeaseParts> service);
-void add_lock_service(Service<QueueParts> service);
-void add_maintenance_service(Service<MaintenanceParts> service);
-void add_quota_service(Service<QuotaParts> service);
-void add_snapshot_service(Service<SnapshotParts> service);
+void add_lease_service(Service<Components> service);
+void add_lock_service(Service<Components> service);
+void add_maintenance_service(Service<Components> service);
+void add_quota_service(Service<Components> service);
+void add_snapshot_service(Service<Components> service);
 void add_watch_service(Service<WatchParts> service);
 
 }  // namespace api

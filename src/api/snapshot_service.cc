@@ -91,7 +91,7 @@ std::function<void()> end_still(std::weak_ptr<rpc::ServerStream> weak) {
   };
 }
 
-asio::awaitable<Status> send_snapshot(const SnapshotParts& parts, std::shared_ptr<rpc::ServerStream> stream,
+asio::awaitable<Status> send_snapshot(const Components& parts, std::shared_ptr<rpc::ServerStream> stream,
                                       std::shared_ptr<member::StallDetector> still) {
   etcdserverpb::SnapshotRequest request;
   const Status read = co_await read_single_request(stream, &request);
@@ -161,7 +161,7 @@ asio::awaitable<Status> send_snapshot(const SnapshotParts& parts, std::shared_pt
   co_return Status();
 }
 
-asio::awaitable<Status> serve_snapshot(const SnapshotParts& parts, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
+asio::awaitable<Status> serve_snapshot(const Components& parts, member::Caller, std::shared_ptr<rpc::ServerStream> stream) {
   // A client may pause for any time, unless that keeps others from downloading.
   const std::shared_ptr<member::StallDetector> still = member::StallDetector::watch(
       parts.environment.loop, end_still(stream), [&parts] { return !parts.maintainer.has_room_for_export(); });
@@ -172,7 +172,7 @@ asio::awaitable<Status> serve_snapshot(const SnapshotParts& parts, member::Calle
 
 }  // namespace
 
-void add_snapshot_service(Service<SnapshotParts> service) {
+void add_snapshot_service(Service<Components> service) {
   service.stream("/etcdserverpb.Maintenance/Snapshot", Needs::kRoot, serve_snapshot, OnLearner::kServed);
 }
 

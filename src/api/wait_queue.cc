@@ -30,10 +30,10 @@ bool is_in_doubt(const Status& status) {
 // A request that must succeed although no client waits for it. It is retried while there is no leader.
 class RetriedProposal final : public member::Waiter {
  public:
-  RetriedProposal(const QueueParts& parts, auth::Identity who, Op op, std::string body, int attempts)
+  RetriedProposal(const Components& parts, auth::Identity who, Op op, std::string body, int attempts)
       : parts_(parts), who_(std::move(who)), op_(op), body_(std::move(body)), attempts_left_(attempts) {}
 
-  static void propose(const QueueParts& parts, auth::Identity who, Op op, std::string body, int attempts) {
+  static void propose(const Components& parts, auth::Identity who, Op op, std::string body, int attempts) {
     auto waiter = std::make_unique<RetriedProposal>(parts, who, op, body, attempts);
     parts.consensus.propose(who, op, body, std::move(waiter));
   }
@@ -48,7 +48,7 @@ class RetriedProposal final : public member::Waiter {
   }
 
  private:
-  const QueueParts& parts_;
+  const Components& parts_;
   const auth::Identity who_;
   const Op op_;
   const std::string body_;
@@ -75,7 +75,7 @@ asio::awaitable<Status> close_status(rpc::ServerStream& stream) {
 std::string queue_prefix(std::string_view name) { return std::string(name) + '/'; }
 std::string queue_range_end(std::string_view name) { return std::string(name) + static_cast<char>('/' + 1); }
 
-WaitQueueEntry::WaitQueueEntry(const QueueParts& parts, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
+WaitQueueEntry::WaitQueueEntry(const Components& parts, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
                                std::string_view name, const char* kind, asio::any_io_executor executor)
     : parts_(parts),
       caller_(caller),

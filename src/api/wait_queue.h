@@ -38,7 +38,7 @@ class WaitQueueEntry {
   static constexpr int64_t kImplicitLeaseSeconds = 60;
 
   // `kind`: "mutex" or "election", for the text of an error.
-  WaitQueueEntry(const QueueParts& parts, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
+  WaitQueueEntry(const Components& parts, const member::Caller& caller, std::shared_ptr<rpc::ServerStream> stream,
                  std::string_view name, const char* kind, asio::any_io_executor executor);
 
   // Resumes the lease's position in the queue, or appends a new key. With `lease` 0, a lease is granted.
@@ -61,7 +61,7 @@ class WaitQueueEntry {
   bool holds_key() const;
   base::Status session_expired() const;
 
-  const QueueParts& parts_;
+  const Components& parts_;
   member::Caller caller_;
   const std::shared_ptr<rpc::ServerStream> stream_;
   const std::string prefix_, end_;

@@ -343,7 +343,7 @@ void Service::add_http_handler(Frontend& frontend) {
     if (config_.enable_console) site.console = std::make_unique<web::Console>(gateway, server.local(), *history_pages_);
   }
   if (kind == web::Port::kClient && config_.enable_rest)
-    site.rest = std::make_unique<web::Rest>(home, server.local(), rest_parts(*node_));
+    site.rest = std::make_unique<web::Rest>(home, server.local(), node_->components());
   server.set_http_handler([this, kind, &site](std::shared_ptr<rpc::HttpCall> call) {
     if (kind == web::Port::kPeer && peer_port_->serve(call)) return;
     if (kind == web::Port::kPeer && serve_repair_snapshot(runtime_.home(), *node_, call)) return;

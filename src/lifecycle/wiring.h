@@ -20,8 +20,6 @@ namespace lifecycle {
 void add_services(rpc::Server& server, const member::Node& node, api::AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
 std::unique_ptr<web::Pages> make_pages(asio::io_context& home, member::Node& node);
 
-api::EntryParts entry_parts(const member::Node& node);
-web::Rest::Parts rest_parts(const member::Node& node);
 member::HistoryRecorder::Parts recorder_parts(const member::Node& node);
 backup::MemberParts backup_parts(const member::Node& node);
 DatabaseMirror::Parts database_mirror_parts(const member::Node& node);

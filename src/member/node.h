@@ -21,6 +21,7 @@
 #include "member/alarms.h"
 #include "member/applied_checksums.h"
 #include "member/applier.h"
+#include "member/components.h"
 #include "member/consensus.h"
 #include "member/engine_commits.h"
 #include "member/environment.h"
@@ -42,32 +43,12 @@
 #include "wire/canonical.h"
 #include "wire/codec.h"
 
-namespace cluster {
-class V2Store;
-}
-
 namespace member {
 
-class Access;
 struct AccessParts;
 class AutoCompactor;
-class CorruptionChecker;
-class Defragmenter;
-class DiskLiveness;
-class FitnessCheck;
 class GoComparison;
-class LeaderGuard;
-class LeaderPriority;
-class Leases;
-class LineageKeeper;
 class IndexKeeper;
-class Quota;
-class QuotaTable;
-class RaftDriver;
-class ReleaseMonitor;
-class SelfRepair;
-class VersionMonitor;
-class Watchers;
 
 // etcd's backpressure limit on entries that are committed but not applied. Revokes get twice that with PriorityRequest.
 inline constexpr uint64_t kCommitApplyGapMax = 5000;
@@ -76,47 +57,6 @@ inline constexpr size_t kProposalsMax = 200'000;
 inline constexpr size_t kReadsMax = 500'000;
 // A membership change waits as long as its client does, but no longer than this.
 inline constexpr auto kConfChangeWaitMax = std::chrono::hours(1);
-
-// The components of a Node, from which the Parts of everything outside it are filled. Nothing keeps this struct or takes it
-// instead of its own Parts.
-struct Components {
-  const cluster::Config& config;
-  const Environment& environment;
-  Consensus& consensus;
-  const cluster::Membership& membership;
-  PeerSurvey& survey;
-  const Alarms& alarms;
-  storage::Backend& backend;
-  mvcc::Store& store;
-  cluster::V2Store& v2_store;
-  Access& access;
-  Leases& leases;
-  Watchers& watchers;
-  LeaderGuard& leader_guard;
-  Admission& admission;
-  Turns& turns;
-  ReadSlots& read_slots;
-  ReadPool& read_pool;
-  Applier& applier;
-  AppliedChecksums& checksums;
-  EngineCommits& commits;
-  RaftDriver& driver;
-  Reconfiguration& reconfiguration;
-  Maintainer& maintainer;
-  Defragmenter& defragmenter;
-  Quota& quota;
-  QuotaTable& prefix_quotas;
-  DivergenceMonitor& divergence;
-  LineageKeeper& lineage;
-  CorruptionChecker& corruption_checker;
-  VersionMonitor& versions;
-  ReleaseMonitor& releases;
-  Health& health;
-  SelfRepair& repair;
-  DiskLiveness& disk_liveness;
-  FitnessCheck& fitness;
-  LeaderPriority& leader_priority;
-};
 
 class Node final : public Consensus {
  public:

@@ -365,7 +365,10 @@ void Node::list_components() {
                                  .repair = *repair_,
                                  .disk_liveness = *disk_liveness_,
                                  .fitness = *fitness_,
-                                 .leader_priority = *leader_priority_});
+                                 .leader_priority = *leader_priority_,
+                                 .db_size_bytes = [this] { return db_size_bytes(); },
+                                 .db_size_in_use_bytes = [this] { return db_size_in_use_bytes(); },
+                                 .metrics_text = [this] { return metrics_text(); }});
 }
 
 // --- components that others own ---

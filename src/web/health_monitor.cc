@@ -45,7 +45,7 @@ rpc::HttpResponse report_response(const browsepb::MembersResponse& report) {
 
 }  // namespace
 
-HealthMonitor::HealthMonitor(const member::ReportParts& parts)
+HealthMonitor::HealthMonitor(const member::Components& parts)
     : parts_(parts),
       findings_(parts.environment.metrics.registry, "etcd_server_health_finding",
                 "1 for each problem that this member sees in the cluster; etcdctl doctor explains it.",

@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/metrics.h"
-#include "member/observe/report_parts.h"
+#include "member/components.h"
 #include "rpc/server.h"
 
 namespace browsepb {
@@ -23,7 +23,7 @@ inline constexpr std::string_view kHealthReportPage = "/health/report";
 
 class HealthMonitor : public std::enable_shared_from_this<HealthMonitor> {
  public:
-  explicit HealthMonitor(const member::ReportParts& parts);
+  explicit HealthMonitor(const member::Components& parts);
 
   // Starts an assessment unless a recent one exists. A scrape never waits for other members, so it shows the assessment that
   // the previous scrape started, and the first scrape shows none.
@@ -36,7 +36,7 @@ class HealthMonitor : public std::enable_shared_from_this<HealthMonitor> {
   void assess();
   void publish(std::vector<browsepb::MemberState> states);
 
-  const member::ReportParts parts_;
+  const member::Components parts_;
   base::metrics::Family<base::metrics::Gauge> findings_, failures_tolerated_;
   std::optional<base::Instant> started_;  // the last assessment
   bool running_ = false;

@@ -38,7 +38,7 @@ constexpr std::string_view kPromotePrefix = "/members/promote/";
 constexpr base::Duration kMembersWaitMax = std::chrono::milliseconds(700);
 
 // Every response carries the cluster id, except for a rejected method or hash request.
-void send_response(const MemberPageParts& parts, rpc::HttpCall& call, int status, std::string_view type, std::string body) {
+void send_response(const member::Components& parts, rpc::HttpCall& call, int status, std::string_view type, std::string body) {
   rpc::HttpResponse response;
   response.status = status;
   response.headers.add("Content-Type", std::string(type));
@@ -48,7 +48,7 @@ void send_response(const MemberPageParts& parts, rpc::HttpCall& call, int status
   call.finish(std::move(response));
 }
 
-void send_error(const MemberPageParts& parts, rpc::HttpCall& call, int status, std::string_view text) {
+void send_error(const member::Components& parts, rpc::HttpCall& call, int status, std::string_view text) {
   send_response(parts, call, status, "text/plain; charset=utf-8", std::string(text) + "\n");
 }
 
@@ -63,7 +63,7 @@ bool require_method(rpc::HttpCall& call, std::string_view method) {
   return false;
 }
 
-std::string members_json(const MemberPageParts& parts) {
+std::string members_json(const member::Components& parts) {
   base::JsonWriter json;
   json.begin_array();
   for (const auto& [id, member] : parts.membership.members()) json.raw(member_json(member));
@@ -72,7 +72,7 @@ std::string members_json(const MemberPageParts& parts) {
 
 // Whether a member may give out its list although no leader confirms it. A voter that was added but has never started may be
 // what the cluster needs for a quorum, as when a single member grows to two, and it cannot start without the list.
-bool needs_no_confirmation(const MemberPageParts& parts) {
+bool needs_no_confirmation(const member::Components& parts) {
   const cluster::Membership& membership = parts.membership;
   const peer::Transport* peers = parts.environment.peers;
   size_t available = 0;
@@ -89,7 +89,7 @@ bool needs_no_confirmation(const MemberPageParts& parts) {
 // A joining member exits if the list does not name it, so the list is read linearizably. If that fails, the answer is an error
 // and the joiner asks the next member. The error carries the last known list in a form that etcd does not accept as one: our
 // own members use it to find out that they have run before and lost their data.
-void serve_members(const MemberPageParts& parts, const Call& call) {
+void serve_members(const member::Components& parts, const Call& call) {
   if (!require_method(*call, "GET")) return;
   const auto reply = [&parts, call, answered = std::make_shared<bool>(false)](bool confirmed) {
     if (std::exchange(*answered, true)) return;
@@ -106,7 +106,7 @@ void serve_members(const MemberPageParts& parts, const Call& call) {
 }
 
 // A former leader forwards the request to the current one, as it does for its own clients.
-void promote(const MemberPageParts& parts, const Call& call, uint64_t id, const std::string& token) {
+void promote(const member::Components& parts, const Call& call, uint64_t id, const std::string& token) {
   parts.reconfiguration.promote(base::NodeId(id), token, [&parts, call, id](const Status& result) {
     if (result.ok()) return send_response(parts, *call, 200, "application/json", members_json(parts) + "\n");
     base::log::warn("failed to promote a member", {{"member-id", base::hex(id)}, {"error", result}});
@@ -119,7 +119,7 @@ void promote(const MemberPageParts& parts, const Call& call, uint64_t id, const 
   });
 }
 
-void serve_promotion(const MemberPageParts& parts, const Call& call, std::string_view id_text) {
+void serve_promotion(const member::Components& parts, const Call& call, std::string_view id_text) {
   if (!require_method(*call, "POST")) return;
   uint64_t id = 0;
   const auto [end, error] = std::from_chars(id_text.data(), id_text.data() + id_text.size(), id);
@@ -159,7 +159,7 @@ std::optional<int64_t> parse_revision(const nlohmann::json& body) {
   return revision;
 }
 
-void serve_hash(const MemberPageParts& parts, const Call& call) {
+void serve_hash(const member::Components& parts, const Call& call) {
   if (!require_method(*call, "GET")) return;
   const rpc::HttpRequest& request = call->request();
   const std::string_view cluster = request.headers.find("x-etcd-cluster-id");
@@ -186,7 +186,7 @@ void serve_hash(const MemberPageParts& parts, const Call& call) {
   });
 }
 
-void serve_checksums(const MemberPageParts& parts, const Call& call, member::ChecksumsVersion version,
+void serve_checksums(const member::Components& parts, const Call& call, member::ChecksumsVersion version,
                      std::string_view from_text) {
   if (!require_method(*call, "GET")) return;
   const std::optional<uint64_t> from = base::parse_hex(from_text);
@@ -201,7 +201,7 @@ void serve_checksums(const MemberPageParts& parts, const Call& call, member::Che
   send_response(parts, *call, 200, "application/octet-stream", std::move(*body));
 }
 
-void serve_fitness(const MemberPageParts& parts, const Call& call, bool uses_priorities) {
+void serve_fitness(const member::Components& parts, const Call& call, bool uses_priorities) {
   if (!require_method(*call, "GET")) return;
   if (uses_priorities) parts.leader_priority.on_priorities_in_use();
   parts.fitness.check_self([&parts, call](const browsepb::MemberFitness& fitness) {
@@ -209,7 +209,7 @@ void serve_fitness(const MemberPageParts& parts, const Call& call, bool uses_pri
   });
 }
 
-void serve_downgrade(const MemberPageParts& parts, const Call& call) {
+void serve_downgrade(const member::Components& parts, const Call& call) {
   if (!require_method(*call, "GET")) return;
   parts.consensus.linearizable_barrier([&parts, call](const Status& read) {
     if (!read.ok()) return send_error(parts, *call, 500, "failed linearized read: " + std::string(read.text()));
@@ -217,7 +217,7 @@ void serve_downgrade(const MemberPageParts& parts, const Call& call) {
   });
 }
 
-void serve_backup(const MemberPageParts& parts, const Call& call) {
+void serve_backup(const member::Components& parts, const Call& call) {
   if (!require_method(*call, "POST")) return;
   member::BackupService* backup = parts.maintainer.backup();
   if (backup == nullptr) return send_error(parts, *call, 404, "this member keeps no backup");
@@ -228,7 +228,7 @@ void serve_backup(const MemberPageParts& parts, const Call& call) {
 
 }  // namespace
 
-bool serve_member_page(const MemberPageParts& parts, const Call& call, const std::string& path) {
+bool serve_member_page(const member::Components& parts, const Call& call, const std::string& path) {
   if (path == "/members") {
     serve_members(parts, call);
   } else if (path == "/members/hashkv") {
@@ -249,7 +249,7 @@ bool serve_member_page(const MemberPageParts& parts, const Call& call, const std
     serve_fitness(parts, call, path == member::kPriorityPage);
   } else if (path == member::kStatePage) {
     if (require_method(*call, "GET")) {
-      member::read_state(parts.reports, [&parts, call](const browsepb::MemberState& state) {
+      member::read_state(parts, [&parts, call](const browsepb::MemberState& state) {
         send_response(parts, *call, 200, "application/protobuf", state.SerializeAsString());
       });
     }

@@ -5,8 +5,8 @@
 #include <memory>
 #include <string>
 
+#include "member/components.h"
 #include "member/lineage_keeper.h"
-#include "member/observe/report_parts.h"
 #include "rpc/server.h"
 
 namespace member {
@@ -16,21 +16,7 @@ class Reconfiguration;
 
 namespace web {
 
-struct MemberPageParts {
-  const member::Environment& environment;
-  member::Consensus& consensus;
-  const cluster::Membership& membership;
-  member::Access& access;
-  member::Reconfiguration& reconfiguration;
-  member::Maintainer& maintainer;
-  member::DivergenceMonitor& divergence;
-  const member::LineageKeeper& lineage;
-  member::FitnessCheck& fitness;
-  member::LeaderPriority& leader_priority;
-  member::ReportParts reports;
-};
-
 // `parts` outlives the call. Returns false, without responding, if the path is not one of them.
-bool serve_member_page(const MemberPageParts& parts, const std::shared_ptr<rpc::HttpCall>& call, const std::string& path);
+bool serve_member_page(const member::Components& parts, const std::shared_ptr<rpc::HttpCall>& call, const std::string& path);
 
 }  // namespace web

@@ -54,7 +54,7 @@ Status check_serializable_read(const member::Consensus& consensus) {
 }
 
 // A check that reads counts as a Range, as etcd's do.
-void count_read(const Pages::Parts& parts, base::Instant began, bool good) {
+void count_read(const member::Components& parts, base::Instant began, bool good) {
   const base::Duration took = parts.environment.loop.clock().now() - began;
   parts.environment.metrics.record_request("Range", good, took);
   if (!good) return;
@@ -62,7 +62,7 @@ void count_read(const Pages::Parts& parts, base::Instant began, bool good) {
   parts.environment.metrics.record_range(true, took);
 }
 
-std::function<void(const Status&)> counted(const Pages::Parts& parts, base::Instant began,
+std::function<void(const Status&)> counted(const member::Components& parts, base::Instant began,
                                            std::function<void(const Status&)> done) {
   return [&parts, began, done = std::move(done)](const Status& read) {
     count_read(parts, began, read.ok());
@@ -70,7 +70,7 @@ std::function<void(const Status&)> counted(const Pages::Parts& parts, base::Inst
   };
 }
 
-std::string version_json(const Pages::Parts& parts) {
+std::string version_json(const member::Components& parts) {
   base::JsonWriter json;
   json.begin_object();
   json.field("etcdserver", cluster::kVersion);
@@ -98,7 +98,7 @@ constexpr Check kReadyzChecks[] = {{"data_corruption", Check::kDataCorruption},
                                    {"linearizable_read", Check::kLinearizableRead},
                                    {"non_learner", Check::kNonLearner}};
 
-Status run_local_check(const Pages::Parts& parts, Check::Kind kind) {
+Status run_local_check(const member::Components& parts, Check::Kind kind) {
   if (kind == Check::kDataCorruption && parts.alarms.any(member::AlarmType::kCorrupt)) {
     return Status(base::Code::kUnknown, "alarm activated: CORRUPT");
   }
@@ -172,10 +172,10 @@ bool Pages::admit_origin(HttpExchange& exchange) const {
   return false;
 }
 
-Pages::Pages(asio::io_context& home, Parts parts, std::unique_ptr<V2Keys> v2_keys)
+Pages::Pages(asio::io_context& home, member::Components parts, std::unique_ptr<V2Keys> v2_keys)
     : parts_(std::move(parts)),
       profiles_(home),
-      health_monitor_(std::make_shared<HealthMonitor>(parts_.reports)),
+      health_monitor_(std::make_shared<HealthMonitor>(parts_)),
       v2_keys_(std::move(v2_keys)) {}
 
 Pages::~Pages() = default;
@@ -231,7 +231,7 @@ void Pages::serve(Port port, const ClientSite& site, std::shared_ptr<HttpCall> c
     return exchange.finish(exchange.is_get() ? with_body("application/json", version_json(parts_)) : method_not_allowed("GET"));
   }
   if (path == "/leases" || path == "/leases/internal") return serve_leases(std::move(exchange.call), path == "/leases");
-  if (!serve_member_page(parts_.member_pages, exchange.call, path)) exchange.finish(not_found());
+  if (!serve_member_page(parts_, exchange.call, path)) exchange.finish(not_found());
 }
 
 void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {

@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "cluster/config.h"
+#include "member/components.h"
 #include "rpc/server.h"
 #include "web/console.h"
 #include "web/debug/profiles.h"
@@ -53,27 +54,8 @@ rpc::HttpResponse answer_during_outage(const cluster::Config& config, const Outa
 
 class Pages {
  public:
-  struct Parts {
-    const cluster::Config& config;
-    const member::Environment& environment;
-    member::Consensus& consensus;
-    const cluster::Membership& membership;
-    const member::Alarms& alarms;
-    mvcc::Store& store;
-    member::Access& access;
-    member::Leases& leases;
-    const member::RaftDriver& driver;
-    const member::VersionMonitor& versions;
-    const member::Health& health;
-    member::DiskLiveness& disk_liveness;
-    member::FitnessCheck& fitness;
-    member::ReportParts reports;
-    MemberPageParts member_pages;
-    std::function<std::string()> metrics_text;
-  };
-
   // `v2_keys` is null if the v2 API is not served.
-  Pages(asio::io_context& home, Parts parts, std::unique_ptr<V2Keys> v2_keys);
+  Pages(asio::io_context& home, member::Components parts, std::unique_ptr<V2Keys> v2_keys);
   ~Pages();
   // `site` belongs to the port that received the call.
   void serve(Port port, const ClientSite& site, std::shared_ptr<rpc::HttpCall> call);
@@ -107,7 +89,7 @@ class Pages {
   void serve_debug(HttpExchange exchange);
   void serve_leases(std::shared_ptr<rpc::HttpCall> call, bool renew);
 
-  const Parts parts_;
+  const member::Components parts_;
   const cluster::Config& config_ = parts_.config;
   Profiles profiles_;
   RecentRequests recent_requests_;

@@ -199,7 +199,7 @@ class V2Keys::QueuedCall final : public member::Admission::Job {
   const bool writes_;
 };
 
-V2Keys::V2Keys(asio::io_context& home, const Parts& parts)
+V2Keys::V2Keys(asio::io_context& home, const member::Components& parts)
     : parts_(parts), store_(parts.v2_store), timer_(home), stats_(parts.environment.loop.clock().unix_ns()) {
   store_.set_on_change([this] { notify_all(); });
   tick();

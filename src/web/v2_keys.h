@@ -12,6 +12,7 @@
 #include "cluster/v2_store.h"
 #include "etcdserver.pb.h"
 #include "member/admission/admission.h"
+#include "member/components.h"
 #include "net/lifetime.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
@@ -33,18 +34,7 @@ namespace web {
 
 class V2Keys {
  public:
-  struct Parts {
-    const cluster::Config& config;
-    const member::Environment& environment;
-    member::Consensus& consensus;
-    const cluster::Membership& membership;
-    cluster::V2Store& v2_store;
-    const member::Access& access;
-    member::Admission& admission;
-    member::Reconfiguration& reconfiguration;
-  };
-
-  V2Keys(asio::io_context& home, const Parts& parts);
+  V2Keys(asio::io_context& home, const member::Components& parts);
   ~V2Keys();
   V2Keys(const V2Keys&) = delete;
   V2Keys& operator=(const V2Keys&) = delete;
@@ -92,7 +82,7 @@ class V2Keys {
   void notify_all();
   void tick();
 
-  const Parts parts_;
+  const member::Components parts_;
   cluster::V2Store& store_;
   std::map<uint64_t, PendingWatch> watches_;  // in order of arrival
   uint64_t watches_begun_ = 0;

@@ -56,7 +56,7 @@ constexpr auto kHashRequestTimeout = std::chrono::seconds(60);
 constexpr size_t kStateBytesMax = 256u << 10;
 constexpr int kFullQuotasMax = 10;
 
-int64_t unix_ms_of(const ReportParts& parts) { return parts.environment.loop.clock().unix_ns() / 1'000'000; }
+int64_t unix_ms_of(const Components& parts) { return parts.environment.loop.clock().unix_ns() / 1'000'000; }
 
 // --- this member ---
 
@@ -138,7 +138,7 @@ void add_trust(net::TlsPolicy* policy, const char* ca_flag, const char* crl_flag
 
 // The settings with which a cluster behaves differently depending on the member that a client uses, or the member that leads.
 // The quota is part of the status.
-void fill_settings(const ReportParts& parts, MemberState& state) {
+void fill_settings(const Components& parts, MemberState& state) {
   const cluster::Config& config = parts.config;
   const auto text = [](base::Duration duration) { return base::log::duration_text(duration.count()); };
   const auto on_off = [](bool value) { return value ? "true" : "false"; };
@@ -175,7 +175,7 @@ void fill_full_quotas(const QuotaTable& table, MemberState& state) {
 }
 
 // Everything that the core loop knows.
-MemberState state_in_memory(const ReportParts& parts) {
+MemberState state_in_memory(const Components& parts) {
   MemberState state;
   *state.mutable_status() = status_of(parts);
   state.set_unix_ms(unix_ms_of(parts));
@@ -247,7 +247,7 @@ MemberState state_on_disk(const cluster::Config& config, const Environment& envi
 // Waits until the helper thread has read the files and a pending WAL write has finished, but no longer than kDiskWaitTimeout.
 class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
  public:
-  LocalStateReader(const ReportParts& parts, std::function<void(MemberState)> done)
+  LocalStateReader(const Components& parts, std::function<void(MemberState)> done)
       : parts_(parts),
         done_(std::move(done)),
         state_(state_in_memory(parts)),
@@ -281,7 +281,7 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
     done_(state_);
   }
 
-  const ReportParts parts_;
+  const Components parts_;
   const std::function<void(MemberState)> done_;
   MemberState state_;
   const base::Index saved_;  // at the start
@@ -291,7 +291,7 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
 
 // --- all members ---
 
-void ask_for_report(const ReportParts& parts, const cluster::Member& member, peer::Question question, base::Duration timeout,
+void ask_for_report(const Components& parts, const cluster::Member& member, peer::Question question, base::Duration timeout,
                     cluster::MemberClient::Done done) {
   if (parts.environment.members == nullptr || parts.consensus.stopping()) return done(errors::stopped());
   question.answer_bytes_max = kStateBytesMax;
@@ -306,7 +306,7 @@ MemberState failed_state(const cluster::Member& member, std::string error) {
   return state;
 }
 
-MemberState parse_state(const ReportParts& parts, const cluster::Member& member, int64_t sent_ms,
+MemberState parse_state(const Components& parts, const cluster::Member& member, int64_t sent_ms,
                         const base::Result<peer::Answer>& answer) {
   if (!answer.ok()) return failed_state(member, std::string(answer.status().text()));
   MemberState state;
@@ -330,7 +330,7 @@ MemberState go_state(const cluster::Member& member, const base::Result<datadir::
   return state;
 }
 
-void request_state(const ReportParts& parts, const cluster::Member& member, const base::Reply<MemberState>& reply) {
+void request_state(const Components& parts, const cluster::Member& member, const base::Reply<MemberState>& reply) {
   if (member.id == parts.consensus.id()) return read_state(parts, reply);
   peer::Question question;
   question.target = kStatePage;
@@ -355,7 +355,7 @@ MemberState with_hash(MemberState state, int64_t revision, const base::Result<Ha
   return state;
 }
 
-void request_hash(const ReportParts& parts, const cluster::Member& member, const MemberState& state, int64_t revision,
+void request_hash(const Components& parts, const cluster::Member& member, const MemberState& state, int64_t revision,
                   const base::Reply<MemberState>& reply) {
   if (!state.has_status() || parts.consensus.stopping()) return reply(state);
   const auto on_hash = [state, revision, reply](const base::Result<HashAnswer>& hash) {
@@ -385,7 +385,7 @@ void fill_member(const cluster::Member& member, etcdserverpb::Member* out) {
   out->set_islearner(member.is_learner);
 }
 
-etcdserverpb::StatusResponse status_of(const ReportParts& parts) {
+etcdserverpb::StatusResponse status_of(const Components& parts) {
   etcdserverpb::StatusResponse response;
   fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
   response.set_version(std::string(cluster::kVersion));
@@ -417,12 +417,12 @@ etcdserverpb::StatusResponse status_of(const ReportParts& parts) {
   return response;
 }
 
-void read_state(const ReportParts& parts, std::function<void(MemberState)> done) {
+void read_state(const Components& parts, std::function<void(MemberState)> done) {
   std::make_shared<LocalStateReader>(parts, std::move(done))->start();
 }
 
 // Two rounds of parallel requests: the states, then optionally the hashes at a revision that all members have.
-void collect_states(const ReportParts& parts, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
+void collect_states(const Components& parts, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
   const std::vector<cluster::Member> members = cluster::all_members(parts.membership);
   const auto on_states = [parts, members, compare_data, done](std::vector<MemberState> states) {
     for (size_t i = 0; i < members.size(); ++i) {
@@ -438,7 +438,7 @@ void collect_states(const ReportParts& parts, bool compare_data, std::function<v
   base::gather<MemberState>(members, std::bind_front(request_state, parts), on_states);
 }
 
-browsepb::MembersResponse make_members_response(const ReportParts& parts, std::vector<MemberState> states) {
+browsepb::MembersResponse make_members_response(const Components& parts, std::vector<MemberState> states) {
   ClusterFacts facts;
   facts.members = std::move(states);
   facts.unix_s = unix_ms_of(parts) / 1000;

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "browse.pb.h"
-#include "member/observe/report_parts.h"
+#include "member/components.h"
 #include "rpc.pb.h"
 
 namespace cluster {
@@ -21,13 +21,13 @@ inline constexpr std::string_view kStatePage = "/members/state";  // on the peer
 void fill_header(const Consensus& consensus, int64_t revision, etcdserverpb::ResponseHeader* header);
 void fill_member(const cluster::Member& member, etcdserverpb::Member* out);
 
-etcdserverpb::StatusResponse status_of(const ReportParts& parts);
+etcdserverpb::StatusResponse status_of(const Components& parts);
 // Calls `done` once, within about a second even if the disk is stalled. Files are read on the helper thread.
-void read_state(const ReportParts& parts, std::function<void(browsepb::MemberState)> done);
+void read_state(const Components& parts, std::function<void(browsepb::MemberState)> done);
 // The states of all members, sorted by id. Calls `done` once: within a few seconds, or with `compare_data` when every member
 // has hashed its keys or timed out.
-void collect_states(const ReportParts& parts, bool compare_data, std::function<void(std::vector<browsepb::MemberState>)> done);
+void collect_states(const Components& parts, bool compare_data, std::function<void(std::vector<browsepb::MemberState>)> done);
 // The header, the states and their assessment.
-browsepb::MembersResponse make_members_response(const ReportParts& parts, std::vector<browsepb::MemberState> states);
+browsepb::MembersResponse make_members_response(const Components& parts, std::vector<browsepb::MemberState> states);
 
 }  // namespace member

@@ -461,7 +461,7 @@ void dispatch_by_method(const SitePtr& site, const RestRequestPtr& request) {
 
 }  // namespace
 
-Rest::Rest(asio::io_context& home, rpc::LocalCalls& calls, const Parts& parts)
+Rest::Rest(asio::io_context& home, rpc::LocalCalls& calls, const member::Components& parts)
     : site_(std::make_shared<RestSite>(
           RestSite{home, calls, parts, BasicLogins(parts.environment.secret, parts.access.token_ttl())})) {}
 

@@ -14,6 +14,7 @@
 #include <string>
 #include <string_view>
 
+#include "member/components.h"
 #include "rpc/local_call.h"
 #include "rpc/server.h"
 #include "web/http_access.h"
@@ -59,17 +60,8 @@ struct RestSite;
 
 class Rest {
  public:
-  struct Parts {
-    const cluster::Config& config;
-    const member::Environment& environment;
-    member::Consensus& consensus;
-    const mvcc::Store& store;
-    const member::Access& access;
-    member::ReadSlots& read_slots;
-  };
-
   // `calls` reaches the gRPC services.
-  Rest(asio::io_context& home, rpc::LocalCalls& calls, const Parts& parts);
+  Rest(asio::io_context& home, rpc::LocalCalls& calls, const member::Components& parts);
   ~Rest();
 
   // Answers a request for a path below /kv/; `headers` are added to every response.

@@ -35,7 +35,7 @@ int64_t lease_id(uint64_t random, std::string_view key, int64_t ttl_s) {
   return static_cast<int64_t>(random << kDigestBits | base::load_be64(digest.data()) >> (64 - kDigestBits));
 }
 
-int64_t fresh_lease_id(const Rest::Parts& parts, std::string_view key, int64_t ttl_s) {
+int64_t fresh_lease_id(const member::Components& parts, std::string_view key, int64_t ttl_s) {
   const std::string random =
       auth::mac(parts.environment.secret, {"rest lease", std::to_string(parts.consensus.new_lease_id().value())});
   return lease_id(std::max<uint64_t>(1, base::load_be64(random.data()) >> (kDigestBits + 1)), key, ttl_s);

@@ -22,7 +22,7 @@ namespace web {
 struct RestSite {
   asio::io_context& home;
   rpc::LocalCalls& calls;
-  const Rest::Parts parts;
+  const member::Components parts;
   BasicLogins logins;
   size_t event_streams = 0;
 };

@@ -470,7 +470,7 @@ class LeaseClient final : public Client {
           machine,
           [id](member::Node& node, const Cluster::Reply& reply) {
             const Status admitted =
-                api::admit("unary", lifecycle::entry_parts(node), rpc::CallContext(), api::OnLearner::kRefused);
+                api::admit("unary", node.components(), rpc::CallContext(), api::OnLearner::kRefused);
             if (!admitted.ok()) return reply(admitted, 0, {});
             node.components().leases.renew(
                 base::LeaseId(id), [reply](const base::Result<int64_t>& ttl) { reply(ttl.status(), ttl.ok() ? *ttl : 0, {}); });
