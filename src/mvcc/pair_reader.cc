@@ -14,7 +14,6 @@ using base::Result;
 using base::Status;
 
 namespace {
-constexpr int64_t kSameTableRevisions = 64;  // rows this close are likely to be in one table of the engine
 // copy_run() doubles its batch with each request, from twice kFirstRunPairs up to kRunPairs.
 constexpr size_t kFirstRunPairs = 2;
 constexpr size_t kRunPairs = 32;

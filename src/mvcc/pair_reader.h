@@ -19,6 +19,8 @@ namespace mvcc {
 
 class PairReader {
  public:
+  static constexpr int64_t kSameTableRevisions = 64;  // rows this close are likely to be in one table of the engine
+
   // `view` must outlive the reader.
   explicit PairReader(const storage::View& view);
   ~PairReader();

@@ -346,6 +346,10 @@ bool RangeReader::reads_values() const {
 
 void RangeReader::plan_fetch(size_t bytes_max) {
   cold_ = std::make_shared<ColdRows>();
+  if (is_reading_ahead()) {
+    for (const PairReader::Slot& pair : ahead_->next_step()) cold_->rows.push_back({pair.version});
+    return;
+  }
   const bool needs_values = reads_values();
   uint64_t left = measured_                ? std::min(pairs_, section_end_) - produced_
                   : mode_ == Mode::kSorted ? UINT64_MAX
@@ -375,6 +379,9 @@ void RangeReader::plan_fetch(size_t bytes_max) {
   }
   std::sort(cold_->rows.begin(), cold_->rows.end(),
             [](const ColdRows::Row& a, const ColdRows::Row& b) { return a.version.revision() < b.version.revision(); });
+  for (size_t i = 1; i < cold_->rows.size(); ++i) {
+    scattered_fetches_ += cold_->rows[i].version.main - cold_->rows[i - 1].version.main > PairReader::kSameTableRevisions;
+  }
 }
 
 std::shared_ptr<ColdRows> RangeReader::cold_rows() {
@@ -415,18 +422,21 @@ Result<bool> RangeReader::run_step(size_t bytes_max, const Step& step) {
 // --- reading ahead (read_ahead.h) ---
 
 // Before each step. True: reading ahead has taken the place of the step.
-bool RangeReader::read_ahead() {
-  if (cold_ != nullptr) return false;
+Result<bool> RangeReader::read_ahead() {
+  if (view_ == nullptr || (cold_ != nullptr && !is_reading_ahead())) return false;
   const uint64_t position = measured_ ? produced_ : sort_inputs_;
   if (ahead_ != nullptr && ahead_->is_ready() && position >= ahead_end_) {
     ahead_.reset();
     ahead_pairs_max_ = std::min(2 * ahead_pairs_max_, ReadAhead::kPairsMax);
   }
-  if (ahead_ == nullptr && stored_ != nullptr && stored_->point_reads() >= kScatteredRows) begin_read_ahead(position);
-  if (ahead_ == nullptr || ahead_->is_ready()) return false;
-  ahead_->is_planned() ? ahead_->read_step() : plan_read_ahead();
+  const size_t scattered = scattered_fetches_ + (stored_ != nullptr ? stored_->point_reads() : 0);
+  if (ahead_ == nullptr && scattered >= kScatteredRows) begin_read_ahead(position);
+  if (!is_reading_ahead()) return false;
   units_ += kStepUnits;
-  return true;
+  return run_step(0, [this]() -> Result<bool> {
+    if (is_reading_ahead()) ahead_->is_planned() ? ahead_->read_step(cold_.get()) : plan_read_ahead();
+    return true;
+  });
 }
 
 void RangeReader::begin_read_ahead(uint64_t position) {
@@ -434,6 +444,7 @@ void RangeReader::begin_read_ahead(uint64_t position) {
   const size_t bytes = (store_.options().sorted_value_bytes_max - store_.read_ahead_bytes_) / 2;
   if (pairs < kAheadPairsMin || bytes < kAheadBytesMin || !reads_values()) return;
   stored_.reset();
+  scattered_fetches_ = 0;
   ahead_ = std::make_unique<ReadAhead>(*view_, bytes, &store_.read_ahead_bytes_);
   ahead_place_ = place_;
   ahead_end_ = position;
@@ -443,7 +454,7 @@ void RangeReader::begin_read_ahead(uint64_t position) {
 void RangeReader::plan_read_ahead() {
   bool wants_more = true;
   const auto add = [&](const KeyRecord* record, const Version& version) {
-    const bool is_left_out = version.size > kShortPairBytesMax || (record != nullptr && store_.has_hot(*record, version));
+    const bool is_left_out = version.size > ReadAhead::kPairBytesMax || (record != nullptr && store_.has_hot(*record, version));
     wants_more = (is_left_out || ahead_->add(version)) && ++ahead_end_ < ahead_end_max_;
     return wants_more;
   };
@@ -565,7 +576,7 @@ Result<bool> RangeReader::measure() {
     finish_measure();
     return true;
   }
-  if (read_ahead()) return false;
+  if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead.ok() ? Result<bool>(false) : ahead;
   const bool count_on = !counted_ && count_what_ == Count::kRange;
   // The walk holds a cursor, so it must not pause. The sorter does, afterwards.
   const Result<bool> through = run_step(kStepUnits * kBytesPerUnit, [&] { return measure_step(count_on); });
@@ -785,7 +796,7 @@ const KeyRecord* RangeReader::record_of(const SplitPair& pair) const {
 
 Status RangeReader::load(SplitPair& pair) const {
   const KeyRecord* record = record_of(pair);
-  if (view_ == nullptr || (record != nullptr && store_.has_hot(*record, pair.version))) {
+  if (view_ == nullptr || !read_earlier(pair.version).empty() || (record != nullptr && store_.has_hot(*record, pair.version))) {
     const Result<PairBytes> bytes = fetch(record, pair.version);
     if (bytes.ok()) pair.bytes = *bytes;
     return bytes.status();
@@ -856,7 +867,9 @@ Status RangeReader::read_stored(std::string* out) {
 Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
-  if (size_ > kKeptAnswerBytesMax && read_ahead()) return true;
+  if (size_ > kKeptAnswerBytesMax) {
+    if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead;
+  }
   const size_t begin = out->size();
   const Result<bool> through = run_step(bytes_max, [&] {
     Result<bool> result = request_.keys_only ? read_keys(out, bytes_max) : read_rows(out, bytes_max);

@@ -197,7 +197,8 @@ class RangeReader final : public ResponseReader {
   base::Result<bool> run_step(size_t bytes_max, const Step& step);
   PairBytes fetched(const Version& version, bool needs_value) const;
   bool reads_values() const;
-  bool read_ahead();
+  base::Result<bool> read_ahead();
+  bool is_reading_ahead() const { return ahead_ != nullptr && !ahead_->is_ready(); }
   void begin_read_ahead(uint64_t position);
   void plan_read_ahead();
   std::string_view read_earlier(const Version& version) const;
@@ -262,6 +263,7 @@ class RangeReader final : public ResponseReader {
   std::vector<PairReader::Slot> wanted_;        // of one call of read(); records are null if the index no longer has them
 
   std::unique_ptr<ReadAhead> ahead_;
+  size_t scattered_fetches_ = 0;                   // fetched rows that lay far from the one before
   Place ahead_place_;                              // of its last pair
   uint64_t ahead_end_ = 0;                         // of produced_, or of sort_inputs_ while the answer is measured
   uint64_t ahead_end_max_ = 0;                     // where its plan ends at the latest

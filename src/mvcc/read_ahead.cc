@@ -10,38 +10,56 @@
 namespace mvcc {
 
 ReadAhead::ReadAhead(const storage::View& view, size_t bytes_max, size_t* reserved_bytes)
-    : bytes_max_(bytes_max), reserved_bytes_(reserved_bytes), reader_(std::make_unique<PairReader>(view)) {
+    : view_(view), bytes_max_(bytes_max), reserved_bytes_(reserved_bytes), reader_(std::make_unique<PairReader>(view)) {
   *reserved_bytes_ += bytes_max_;
 }
 
 bool ReadAhead::add(const Version& version) {
-  if (bytes() + sizeof(PairReader::Target) + version.size > bytes_max_) return false;
-  pairs_.push_back({version.revision(), version.size, nullptr});
+  if (bytes() + sizeof(PairReader::Slot) + version.size > bytes_max_) return false;
+  pairs_.push_back({nullptr, version, 0});
   pair_bytes_ += version.size;
   return true;
 }
 
 void ReadAhead::finish_plan() {
-  std::sort(pairs_.begin(), pairs_.end(), [](const auto& a, const auto& b) { return a.revision < b.revision; });
+  std::sort(pairs_.begin(), pairs_.end(),
+            [](const auto& a, const auto& b) { return a.version.revision() < b.version.revision(); });
   buffer_ = std::make_unique_for_overwrite<char[]>(pair_bytes_);
-  char* next = buffer_.get();
-  for (PairReader::Target& pair : pairs_) pair.to = std::exchange(next, next + pair.bytes);
+  size_t next = 0;
+  for (PairReader::Slot& pair : pairs_) pair.at = std::exchange(next, next + pair.version.size);
 }
 
-void ReadAhead::read_step() {
-  const size_t count = std::min(pairs_.size() - pairs_read_, kStepUnits / kRowUnits);
-  const base::NoWait no_wait;
-  const base::Result<size_t> copied = reader_->copy(std::span(pairs_).subspan(pairs_read_, count));
-  const bool is_whole = !base::NoWait::refused() && copied.ok() && *copied == count;
-  if (is_whole) pairs_read_ += count;
-  if (!is_whole || pairs_read_ == pairs_.size()) reader_.reset();
+std::span<const PairReader::Slot> ReadAhead::next_step() const {
+  size_t end = pairs_read_;
+  for (size_t units = 0; end < pairs_.size() && units < kStepUnits; ++end) units += read_units(pairs_[end].version.size);
+  return std::span(pairs_).subspan(pairs_read_, end - pairs_read_);
+}
+
+void ReadAhead::read_step(const ColdRows* fetched) {
+  const std::span<const PairReader::Slot> step = next_step();
+  size_t copied = 0;
+  if (fetched != nullptr) {
+    for (; copied < step.size(); ++copied) {
+      const auto pair = fetched->find(step[copied].version, /*needs_value=*/true);
+      if (pair == nullptr) break;
+      pair->copy(buffer_.get() + step[copied].at, pair->size());
+    }
+  } else if (const base::Result<size_t> read = reader_->copy(step, buffer_.get()); base::NoWait::refused()) {
+    reader_ = std::make_unique<PairReader>(view_);  // An iterator keeps the error of a refused read.
+    return;
+  } else if (read.ok()) {
+    copied = *read;
+  }
+  pairs_read_ += copied;
+  if (copied < step.size() || pairs_read_ == pairs_.size()) reader_.reset();
 }
 
 std::string_view ReadAhead::find(const Version& version) const {
   const Revision revision = version.revision();
   const std::span read = std::span(pairs_).first(pairs_read_);
-  const auto found = std::ranges::partition_point(read, [&](const auto& pair) { return pair.revision < revision; });
-  return found != read.end() && found->revision == revision ? std::string_view(found->to, found->bytes) : std::string_view();
+  const auto found = std::ranges::partition_point(read, [&](const auto& pair) { return pair.version.revision() < revision; });
+  if (found == read.end() || found->version.revision() != revision) return {};
+  return {buffer_.get() + found->at, found->version.size};
 }
 
 }  // namespace mvcc

@@ -1,15 +1,17 @@
 // The next pairs of a long list, read ahead in the order of their revisions. Rows are stored in that order, so keys that were
 // written out of key order cost one block read each, unless so many are read together that they share blocks.
 //
-// It is only a cache: it stops at the first row that is damaged or needs the disk, and the list reads that row itself.
+// It is only a cache: it stops at the first row that is damaged, and the list reads that row itself.
 // Owner: core loop.
 #pragma once
 
 #include <cstddef>
 #include <memory>
+#include <span>
 #include <string_view>
 #include <vector>
 
+#include "mvcc/cold_rows.h"
 #include "mvcc/index/key_record.h"
 #include "mvcc/pair_reader.h"
 
@@ -19,6 +21,8 @@ class ReadAhead {
  public:
   // Sorting this many takes about 3 ms.
   static constexpr size_t kPairsMax = 32768;
+  // Copying a longer pair once more costs as much as its lookup.
+  static constexpr size_t kPairBytesMax = 16u << 10;
 
   // Adds `bytes_max` to `*reserved_bytes` for its lifetime. That and `view` must outlive it.
   ReadAhead(const storage::View& view, size_t bytes_max, size_t* reserved_bytes);
@@ -30,19 +34,22 @@ class ReadAhead {
   bool add(const Version& version);
   void finish_plan();
   bool is_planned() const { return buffer_ != nullptr; }
-  // Reads a bounded number of pairs. REQUIRES: is_planned() && !is_ready().
-  void read_step();
+  // The pairs that the next read_step() reads, by revision. REQUIRES of both: is_planned() && !is_ready().
+  std::span<const PairReader::Slot> next_step() const;
+  // Takes them from `fetched`, or else from the view. A refused read (base/no_wait.h) leaves the step to be repeated.
+  void read_step(const ColdRows* fetched);
   bool is_ready() const { return reader_ == nullptr; }
 
   // Empty: the pair was not read.
   std::string_view find(const Version& version) const;
-  size_t bytes() const { return pair_bytes_ + pairs_.size() * sizeof(PairReader::Target); }
+  size_t bytes() const { return pair_bytes_ + pairs_.size() * sizeof(PairReader::Slot); }
 
  private:
+  const storage::View& view_;
   const size_t bytes_max_;
   size_t* const reserved_bytes_;
   std::unique_ptr<PairReader> reader_;
-  std::vector<PairReader::Target> pairs_;  // by revision, once planned
+  std::vector<PairReader::Slot> pairs_;  // by revision, once planned
   size_t pairs_read_ = 0;
   size_t pair_bytes_ = 0;
   std::unique_ptr<char[]> buffer_;

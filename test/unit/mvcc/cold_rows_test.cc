@@ -1,6 +1,7 @@
 // Requests on a store whose reads miss the page cache: same results as from memory, and the core loop never waits.
 #include "mvcc/cold_rows.h"
 
+#include <atomic>
 #include <deque>
 
 #include "base/fiber.h"
@@ -23,6 +24,7 @@ using wire::Op;
 thread_local bool t_is_core_loop = false;
 size_t g_blocking_reads = 0;  // on the core loop
 size_t g_core_reads = 0;      // blocking or not
+std::atomic<size_t> g_all_reads = 0;
 
 class WatchedDisk final : public io::ForwardingDisk {
  public:
@@ -34,6 +36,7 @@ class WatchedDisk final : public io::ForwardingDisk {
     Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
       if (t_is_core_loop && !base::NoWait::active()) ++g_blocking_reads;
       if (t_is_core_loop) ++g_core_reads;
+      ++g_all_reads;
       return ForwardingFile::read_at(offset, into, n);
     }
   };
@@ -184,8 +187,43 @@ TEST_CASE("read-ahead: a list of scattered rows reads each block about once") {
     CHECK(g_core_reads < kKeys / 4);
     cold.files.set_cold_reads([reads = 0]() mutable { return ++reads % 60 == 0; });
     check_equal(cold.range(request), expected);
+    cold.files.set_cold_reads([] { return true; });
+    g_all_reads = 0;
+    check_equal(cold.range(request), expected);
+    CHECK(g_all_reads < kKeys / 4);
     CHECK(g_blocking_reads == 0);
   }
+}
+
+TEST_CASE("read-ahead: lists share one memory limit, and a trimmed list gives its share back") {
+  constexpr size_t kKeys = 2500, kLists = 10, kChunkBytes = 64 << 10;
+  ColdStore cold(UINT64_MAX);
+  cold.f.store->set_fetcher(nullptr);
+  for (size_t i = 0; i < kKeys; ++i) {
+    cold.f.put("k" + std::to_string(kKeys + i * 1543 % kKeys), std::to_string(i) + std::string(i % 2 == 0 ? 100 : 5000, 'v'));
+  }
+  cold.flush();
+  const std::string request = range_of("k", "l").SerializeAsString();
+  std::vector<mvcc::RangeAnswer> lists;
+  std::vector<std::string> texts;
+  const auto begin_list = [&] {
+    auto& reader = *lists.emplace_back(std::move(mvcc::open_range(*cold.f.store, request).value())).reader;
+    REQUIRE(reader.measure_all().ok());
+    for (std::string& text = texts.emplace_back(); text.size() < 8 * kChunkBytes;)
+      REQUIRE(reader.read(&text, kChunkBytes).value());
+    return reader.held_bytes();
+  };
+  const size_t limit = cold.f.store->options().sorted_value_bytes_max, alone = begin_list();
+  REQUIRE(kLists * alone > limit);
+  size_t held = alone;
+  while (lists.size() < kLists) held += begin_list();
+  CHECK(held <= limit);
+
+  lists[0].reader->trim(mvcc::ResponseReader::Trim::kBuffers);
+  CHECK(lists[0].reader->held_bytes() == 0);
+  CHECK(begin_list() == alone);
+  const Result<mvcc::Reply> expected = mvcc::execute_read(*cold.f.store, Op::kRange, request);
+  for (const size_t i : {0, 3, 9}) check_equal(texts[i] + cold.drain(*lists[i].reader, kChunkBytes).value(), expected);
 }
 
 TEST_CASE("cold rows: a list of many steps keeps its revision while it is overwritten, compacted and collected") {
