@@ -23,6 +23,13 @@ constexpr std::array<int8_t, 256> make_base64_values() {
 }
 constexpr auto kBase64Values = make_base64_values();
 
+// The two digits of each twelve bits.
+constexpr auto kBase64Pairs = [] {
+  std::array<std::array<char, 2>, 4096> pairs{};
+  for (size_t i = 0; i < pairs.size(); ++i) pairs[i] = {kBase64Digits[i >> 6], kBase64Digits[i & 63]};
+  return pairs;
+}();
+
 }  // namespace
 
 std::string hex(uint64_t value) {
@@ -83,10 +90,9 @@ void append_base64(std::string& out, std::string_view bytes) {
   size_t left = bytes.size();
   for (; left >= 3; left -= 3, from += 3) {
     const uint32_t bits = uint32_t{from[0]} << 16 | uint32_t{from[1]} << 8 | from[2];
-    *to++ = kBase64Digits[bits >> 18];
-    *to++ = kBase64Digits[bits >> 12 & 63];
-    *to++ = kBase64Digits[bits >> 6 & 63];
-    *to++ = kBase64Digits[bits & 63];
+    std::memcpy(to, &kBase64Pairs[bits >> 12], 2);
+    std::memcpy(to + 2, &kBase64Pairs[bits & 4095], 2);
+    to += 4;
   }
   if (left > 0) {
     const uint32_t bits = uint32_t{from[0]} << 16 | (left == 2 ? uint32_t{from[1]} << 8 : 0);

@@ -100,6 +100,13 @@ JsonWriter& JsonWriter::value(std::string_view text) {
   return *this;
 }
 
+JsonWriter& JsonWriter::base64(std::string_view bytes) {
+  raw("\"");
+  append_base64(out_, bytes);
+  out_ += '"';
+  return *this;
+}
+
 JsonWriter& JsonWriter::raw(std::string_view json) {
   begin_value();
   out_ += json;
@@ -107,7 +114,7 @@ JsonWriter& JsonWriter::raw(std::string_view json) {
 }
 
 JsonWriter& JsonWriter::bytes_field(std::string_view name, std::string_view bytes) {
-  return valid_utf8(bytes) ? field(name, bytes) : field(std::string(name) + "_base64", base64_encode(bytes));
+  return valid_utf8(bytes) ? field(name, bytes) : key(std::string(name) + "_base64").base64(bytes);
 }
 
 JsonWriter& JsonWriter::new_line() {

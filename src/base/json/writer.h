@@ -71,6 +71,7 @@ class JsonWriter {
       return raw(std::to_string(number));
     }
   }
+  JsonWriter& base64(std::string_view bytes);
   JsonWriter& null() { return raw("null"); }
   // A value that is JSON already, such as a formatted fraction.
   JsonWriter& raw(std::string_view json);

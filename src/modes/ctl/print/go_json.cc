@@ -3,7 +3,6 @@
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
-#include "base/bytes.h"
 #include "base/verify.h"
 
 namespace ctl {
@@ -32,7 +31,7 @@ base::JsonWriter& write_json_value(const Message& message, const FieldDescriptor
       return json.value(repeated ? read.GetRepeatedEnumValue(message, field, index) : read.GetEnumValue(message, field));
     case FieldDescriptor::CPPTYPE_STRING: {
       const std::string text = repeated ? read.GetRepeatedString(message, field, index) : read.GetString(message, field);
-      return field->type() == FieldDescriptor::TYPE_BYTES ? json.value(base::base64_encode(text)) : json.value(text);
+      return field->type() == FieldDescriptor::TYPE_BYTES ? json.base64(text) : json.value(text);
     }
     case FieldDescriptor::CPPTYPE_MESSAGE:
       json.begin_object();

@@ -10,6 +10,8 @@ namespace {
 
 using base::JsonWriter;
 
+constexpr size_t kJsonPartBytes = 32u << 10;
+
 // A writer inside a new object.
 JsonWriter begin_go_object() {
   JsonWriter json(base::kGoJson);
@@ -85,7 +87,21 @@ class JsonPrinter final : public Printer {
  public:
   JsonPrinter(bool hex, Terminal& terminal) : Printer(Format::kJson, "json", hex, terminal) {}
 
-  Exit range(const etcdserverpb::RangeResponse& response) override { return print(json_object(response)); }
+  // A list is printed in parts, because it may be as large as the store.
+  Exit range(const etcdserverpb::RangeResponse& response) override {
+    if (response.kvs().empty()) return print(json_object(response));
+    JsonWriter json = begin_go_object();
+    if (response.has_header()) json.key("header").raw(json_object(response.header()));
+    json.key("kvs").begin_array();
+    for (const mvccpb::KeyValue& pair : response.kvs()) {
+      write_json_fields(pair, json.begin_object());
+      if (json.end_object().size() >= kJsonPartBytes) out() << json.take();
+    }
+    json.end_array();
+    if (response.more()) json.field("more", true);
+    if (response.count() != 0) json.field("count", response.count());
+    return print(json.end_object().take());
+  }
   Exit put(const etcdserverpb::PutResponse& response) override { return print(json_object(response)); }
   Exit delete_range(const etcdserverpb::DeleteRangeResponse& response) override { return print(json_object(response)); }
   Exit txn(const etcdserverpb::TxnResponse& response) override { return print(txn_object(response)); }
@@ -120,7 +136,7 @@ class JsonPrinter final : public Printer {
   Exit lease_time_to_live(const etcdserverpb::LeaseTimeToLiveResponse& response, bool) override {
     JsonWriter json = begin_lease_object(response.header());
     json.field("id", response.id()).field("ttl", response.ttl()).field("granted-ttl", response.grantedttl());
-    write_go_slice(response.keys(), json.key("keys"), [&](const std::string& key) { json.value(base::base64_encode(key)); });
+    write_go_slice(response.keys(), json.key("keys"), [&](const std::string& key) { json.base64(key); });
     return print(json.end_object().take());
   }
 
