@@ -33,8 +33,8 @@ constexpr uint32_t kOne = 1u << 31, kX = 1u << 30;
 constexpr uint32_t multiply(uint32_t a, uint32_t b) {
   uint32_t product = 0;
   for (; a != 0; a <<= 1) {
-    if ((a & kOne) != 0) product ^= b;
-    b = b >> 1 ^ ((b & 1) != 0 ? kPolynomial : 0);
+    product ^= b * (a >> 31);  // without a branch, which cannot be predicted
+    b = b >> 1 ^ kPolynomial * (b & 1);
   }
   return product;
 }

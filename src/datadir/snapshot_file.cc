@@ -6,10 +6,10 @@
 
 #include "base/bytes.h"
 #include "datadir/sha256.h"
-#include "kv.pb.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/reader.h"
 #include "storage/keyspace.h"
+#include "wire/codec.h"
 
 namespace datadir {
 namespace {
@@ -76,11 +76,11 @@ Result<SnapshotFileStatus> snapshot_file_status(io::Disk& disk, const std::strin
       return Status(Code::kDataLoss, "cannot parse revision key of " + std::to_string(rows.key().size()) + " bytes");
     }
     out.revision = static_cast<int64_t>(base::load_be64(rows.key().data()));
-    mvccpb::KeyValue pair;
-    if (!pair.ParseFromArray(rows.value().data(), static_cast<int>(rows.value().size()))) {
+    wire::KeyValue pair;
+    if (!wire::parse(rows.value(), pair)) {
       return Status(Code::kDataLoss, "cannot unmarshal value at revision " + std::to_string(out.revision));
     }
-    const std::pair<uint64_t, uint64_t> name(absl::HashOf(1, pair.key()), absl::HashOf(2, pair.key()));
+    const std::pair<uint64_t, uint64_t> name(absl::HashOf(1, pair.key), absl::HashOf(2, pair.key));
     if (rows.key().size() == kRevisionKeyBytes)
       live.insert(name);
     else
