@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -14,7 +13,7 @@
 #include <cstdint>
 #include <cstring>
 
-#include "net/readiness_probe.h"
+#include "net/socket_events.h"
 #include "net/sys.h"
 #include "net/turn_meter.h"
 
@@ -69,9 +68,8 @@ namespace {
 class SocketStream final : public Stream {
  public:
   SocketStream(asio::io_context& loop, int fd, std::string peer)
-      : probe_(asio::use_service<ReadinessProbe>(loop)), descriptor_(loop, fd), fd_(fd), peer_(std::move(peer)) {
-    probe_.add(fd_);
-  }
+      : events_(asio::use_service<SocketEvents>(loop)), socket_(loop, fd), fd_(fd), peer_(std::move(peer)) {}
+  ~SocketStream() override { SocketStream::close(); }
 
   IoResult try_read(char* to, size_t size_max) override {
     if (closed_) return {IoState::kFailed, 0};
@@ -80,11 +78,12 @@ class SocketStream final : public Stream {
     for (;;) {
       const ssize_t n = ::recv(fd_, to, size_max, MSG_DONTWAIT);
       if (n > 0) {
-        drained_ = static_cast<size_t>(n) < size_max;
+        drained_ = socket_.is_drained = static_cast<size_t>(n) < size_max;
         return {IoState::kDone, static_cast<size_t>(n)};
       }
+      socket_.is_drained = n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK);
       if (n == 0) return {IoState::kEnd, 0};
-      if (errno == EAGAIN || errno == EWOULDBLOCK) return {IoState::kBlocked, 0};
+      if (socket_.is_drained) return {IoState::kBlocked, 0};
       if (errno != EINTR) return failed();
     }
   }
@@ -108,23 +107,20 @@ class SocketStream final : public Stream {
 
   asio::awaitable<Status> readable() override {
     drained_ = false;
-    return wait(Descriptor::wait_read);
+    return wait(socket_.readable);
   }
-  asio::awaitable<Status> writable() override { return wait(Descriptor::wait_write); }
+  asio::awaitable<Status> writable() override { return wait(socket_.writable); }
 
   void shutdown_write() override {
     if (!closed_) (void)::shutdown(fd_, SHUT_WR);
   }
   void close() override {
     if (std::exchange(closed_, true)) return;
-    asio::error_code ignored;
-    descriptor_.close(ignored);
+    events_.remove(socket_);
+    ::close(fd_);
   }
   bool closed() const override { return closed_; }
-  bool has_peer_closed() const override {
-    pollfd state{fd_, POLLRDHUP, 0};
-    return closed_ || ::poll(&state, 1, 0) > 0;
-  }
+  bool has_peer_closed() const override { return closed_ || events_.has_peer_closed(socket_); }
   size_t undelivered_bytes() const override {
     int bytes = 0;
     return closed_ || ::ioctl(fd_, TIOCOUTQ, &bytes) != 0 ? 0 : static_cast<size_t>(bytes);
@@ -133,10 +129,7 @@ class SocketStream final : public Stream {
     if (error_ == 0) return Status(Code::kUnavailable, "use of closed network connection");
     return Status(Code::kUnavailable, errno_text(error_));
   }
-  void set_patient(bool patient) override {
-    if (closed_ || patient == std::exchange(patient_, patient)) return;
-    patient ? probe_.remove(fd_) : probe_.add(fd_);
-  }
+  void set_patient(bool patient) override { socket_.is_patient = patient; }
   const std::string& peer() const override { return peer_; }
   std::string local() const override {
     sockaddr_storage address{};
@@ -146,7 +139,6 @@ class SocketStream final : public Stream {
   }
 
  private:
-  using Descriptor = asio::posix::basic_stream_descriptor<asio::io_context::executor_type>;
   static constexpr size_t kPartsMax = 128;  // taken at a time
 
   template <class Send>
@@ -164,21 +156,21 @@ class SocketStream final : public Stream {
     return {IoState::kFailed, 0};
   }
 
-  asio::awaitable<Status> wait(Descriptor::wait_type direction) {
+  asio::awaitable<Status> wait(Wake& wake) {
     if (closed_) co_return Status(Code::kCancelled, "use of closed network connection");
-    const auto [error] = co_await descriptor_.async_wait(direction, kAwait);
+    if (Status prepared = events_.prepare_wait(socket_, wake); !prepared.ok()) co_return prepared;
+    co_await wake.wait();
     note_work();
-    if (closed_ || error) co_return Status(Code::kCancelled, "use of closed network connection");
+    if (closed_) co_return Status(Code::kCancelled, "use of closed network connection");
     co_return Status();
   }
 
-  ReadinessProbe& probe_;
-  Descriptor descriptor_;
+  SocketEvents& events_;
+  SocketEvents::Socket socket_;
   const int fd_;
   const std::string peer_;
   int error_ = 0;
   bool drained_ = false;  // the next try_read() need not ask
-  bool patient_ = false;
   bool closed_ = false;
 };
 

@@ -51,7 +51,7 @@ class Stream {
   // Idempotent. Ends both waits.
   virtual void close() = 0;
   virtual bool closed() const = 0;
-  // The peer has closed or reset the connection, even if some of its bytes are still unread. A system call.
+  // The peer has closed or reset the connection, even if some of its bytes are still unread.
   virtual bool has_peer_closed() const = 0;
   // What was written and is still in our kernel's buffer; 0 if that is unknown. A system call.
   virtual size_t undelivered_bytes() const { return 0; }
@@ -68,7 +68,7 @@ class Stream {
   virtual TlsPeer tls_peer() const { return {}; }
   virtual bool is_tls() const { return false; }
 
-  // What comes on it can wait: it is not what a busy loop ends its turn for (readiness_probe.h). At first it is.
+  // What comes on it can wait: it is not what a busy loop ends its turn for (socket_events.h). At first it is.
   virtual void set_patient(bool) {}
 
   // For code that is not the hot path. kOutOfRange "EOF" at the end of the stream.

@@ -3,6 +3,7 @@
 
 #include <asio.hpp>
 #include <memory>
+#include <utility>
 
 namespace net {
 
@@ -19,6 +20,10 @@ class Wake {
   asio::awaitable<void> wait();
   // The waiter continues by a post to the loop, never inside this call.
   void notify();
+  // The waiter continues inside this call, and may destroy this object. REQUIRES: waiting().
+  void resume_now() { std::exchange(waiter_, nullptr)->resume(); }
+  // Destroys the waiting coroutine, when its loop is destroyed.
+  void abandon() { waiter_.reset(); }
   bool waiting() const { return waiter_ != nullptr; }
 
  private:

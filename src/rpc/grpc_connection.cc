@@ -130,7 +130,6 @@ bool GrpcConnection::awaits_client() const {
 
 bool GrpcConnection::feed_session(std::string_view bytes) {
   in_turn_ = true;
-  has_client_left_.reset();
   const Status fed = session_.feed(bytes, last_read_);
   in_turn_ = false;
   if (last_method_ != nullptr && last_method_->pace == Pace::kPrompt) stream_->set_patient(false);

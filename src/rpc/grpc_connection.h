@@ -56,11 +56,8 @@ class GrpcConnection final : public Connection, private http2::Events {
   }
   const ServerOptions& options() const { return *options_; }
   bool is_tls() const { return stream_->is_tls(); }
-  // Whether the client has closed the connection behind the bytes that are being read. Asks the socket once for each read.
-  bool has_client_left() {
-    if (!has_client_left_) has_client_left_ = stream_->has_peer_closed();
-    return *has_client_left_;
-  }
+  // Whether the client has closed the connection behind the bytes that are being read.
+  bool has_client_left() const { return stream_->has_peer_closed(); }
   void mark_dirty();
   const MemoryAccount& account() const { return *peer_->account; }
   // The client has taken bytes of a long message.
@@ -115,7 +112,6 @@ class GrpcConnection final : public Connection, private http2::Events {
   std::list<CallOutput*> chunk_turns_;
   size_t ahead_bytes_ = 0;
 
-  std::optional<bool> has_client_left_;
   bool reading_ = false;  // go_on() has not seen the end
   bool in_turn_ = false;  // feed or drain is running: no second one inside
   bool blocked_ = false;  // rest_ waits for the socket

@@ -14,7 +14,7 @@ NetLoop::NetLoop(asio::io_context& io, asio::io_context& home, const base::Clock
       clock_(clock),
       core_(std::move(core)),
       timers_(io, clock),
-      others_(asio::use_service<net::ReadinessProbe>(io)),
+      others_(asio::use_service<net::SocketEvents>(io)),
       read_buffer_(new char[kReadBufferBytes]) {}
 
 NetLoop::~NetLoop() = default;

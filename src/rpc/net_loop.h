@@ -15,7 +15,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
-#include "net/readiness_probe.h"
+#include "net/socket_events.h"
 #include "net/timer_queue.h"
 #include "rpc/flow/inflow.h"
 
@@ -30,7 +30,7 @@ inline constexpr size_t kReadBufferBytes = 64 * 1024;
 inline constexpr size_t kCallsPooledMax = 1024;  // idle call objects kept for reuse, a loop
 // Patient connections have so much time between two looks at all sockets: more while nobody else wants something.
 inline constexpr std::chrono::microseconds kPatientSliceMin(100), kPatientSliceMax(1000);
-inline constexpr std::chrono::microseconds kProbeEvery(50);  // once a slice has lasted for its least time
+inline constexpr std::chrono::microseconds kProbeEvery(300);  // once a slice has lasted for its least time
 
 // What the two halves of a call tell each other (see call.h).
 struct CallMessage {
@@ -146,7 +146,7 @@ class NetLoop : public std::enable_shared_from_this<NetLoop> {
   const std::shared_ptr<ServerCore> core_;
   alignas(kCacheLineBytes) net::TimerQueue timers_;
   std::optional<InflowScheduler> inflows_;
-  net::ReadinessProbe& others_;
+  net::SocketEvents& others_;
   std::unique_ptr<char[]> read_buffer_;
   std::string out_buffer_;
   std::unordered_set<Connection*> connections_;

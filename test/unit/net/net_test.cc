@@ -10,7 +10,6 @@
 #include "base/rng.h"
 #include "net/dns.h"
 #include "net/listener.h"
-#include "net/readiness_probe.h"
 #include "net/resolve.h"
 #include "net/run_until.h"
 #include "net/sockets_first.h"
@@ -425,30 +424,6 @@ TEST_CASE("net: who comes while work is posted is served before it") {
   });
   io.run();
   CHECK(order == std::vector<std::string>{"socket", "work", "more work"});
-}
-
-TEST_CASE("net: a glance sees what came since the last one, but not on sockets that can wait") {
-  asio::io_context io;
-  int ends[2];
-  REQUIRE(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0);
-  const StreamPtr ours = net::make_socket_stream(io, ends[0], "ours"), theirs = net::make_socket_stream(io, ends[1], "theirs");
-  auto& others = asio::use_service<net::ReadinessProbe>(io);
-  CHECK_FALSE(others.any_readable());
-  CHECK(theirs->try_write("x").bytes == 1);
-  CHECK(others.any_readable());
-  CHECK_FALSE(others.any_readable());  // It was told, though nobody has read yet.
-  CHECK(theirs->try_write("y").bytes == 1);
-  char buffer[8];
-  CHECK(ours->try_read(buffer, sizeof buffer).bytes == 2);
-  CHECK_FALSE(others.any_readable());
-  ours->set_patient(true);
-  CHECK(theirs->try_write("z").bytes == 1);
-  CHECK_FALSE(others.any_readable());
-  ours->set_patient(false);
-  CHECK(others.any_readable());
-  ours->close();
-  theirs->close();
-  CHECK_FALSE(others.any_readable());
 }
 
 TEST_CASE("net: closing a stream ends its waits") {
