@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs the command blocks of man/*.md as written, with loopback ports and temporary directories for the example addresses and
-paths. The line before a block is `<!-- test: NAME -->` or `<!-- not run: REASON -->`."""
+paths. The line before a block is `<!-- test: NAME -->` or `<!-- not run: REASON -->`. A `text` block right after it
+shows its output."""
 
 import datetime
 import json
@@ -21,6 +22,8 @@ PROGRAMS = {"etcd": harness.SERVER, "etcdctl": harness.CTL, "etcdutl": str(harne
 # (page, the line before the block, its text)
 BLOCKS = [(page.name, marker, text) for page in sorted((harness.TOP / "man").glob("*.md"))
           for marker, text in re.findall(r"^(.*)\n *```(?:sh|ini)\n((?s:.*?))```", page.read_text(), re.MULTILINE)]
+OUTPUTS = {name: text for page in (harness.TOP / "man").glob("*.md")
+           for name, text in re.findall(r"<!-- test: (\S+) -->\n```sh\n[^`]*```\n\n```text\n([^`]*)```", page.read_text())}
 
 
 def block(name):
@@ -95,6 +98,23 @@ class Manual(unittest.TestCase):
     def run_all(self, commands, number=1):
         return [self.shell(command, number) for command in commands]
 
+    def check_output(self, name, *printed):
+        """Compares with the output that the manual shows. Numbers, IDs and spacing may differ, and `...` is any text."""
+        def normalized(text):
+            return " ".join(re.sub(r"[0-9a-f]*\d[0-9a-f]*", "0", text).split())
+        parts = [re.escape(normalized(part)) for part in self.localize(OUTPUTS[name]).split("...")]
+        self.assertRegex(normalized("".join(printed)), f"^{'.*'.join(parts)}$", "".join(printed))
+
+    def run_shown(self, name):
+        printed = self.run_all(block(name))
+        self.check_output(name, *printed)
+        return printed
+
+    def run_logged(self, name, number=1):
+        """For a command of which the manual shows a log line."""
+        (command,) = block(name)
+        self.check_output(name, self.shell(f"{command} 2>&1", number))
+
     def once_accepted(self, command):
         """For a command that the cluster refuses until its members are connected or have caught up."""
         return wait_until(command, lambda: (done := self.attempt(command)).returncode == 0 and done.stdout)
@@ -126,6 +146,13 @@ class Manual(unittest.TestCase):
     def get(self, key, number=1):
         return self.shell(f"etcdctl --endpoints http://10.0.0.1:2379 get {key} --print-value-only", number).strip()
 
+    def set_example_time(self):
+        self.values[EXAMPLE_TIME] = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+
+    def wait_for_backup(self):
+        revision = json.loads(self.shell("etcdctl get any -w json"))["header"]["revision"]
+        self.once_accepted(f"etcdctl restore --revision {revision} --prefix / --dry-run")
+
     def check_status(self, commands, members=3):
         (table,) = self.run_all(commands)
         self.assertEqual(table.count(" http://127.0.0.1:"), members, table)
@@ -136,17 +163,21 @@ class Manual(unittest.TestCase):
             host.kill()
         self.add_hosts(1, 2, 3)
         for number in (1, 2, 3):
-            self.run_all(block("restore"), number)
+            self.run_logged("restore", number)
         self.start_cluster()
 
     # --- tests ---
 
     def test_every_block_is_run_or_has_a_reason(self):
-        used = set(re.findall(r'block\("([a-z-]+)"\)', Path(__file__).read_text()))
+        used = set(re.findall(r'(?:block|run_shown|run_logged)\("([a-z-]+)"', Path(__file__).read_text()))
         for page, marker, text in BLOCKS:
             with self.subTest(page=page, text=text):
                 self.assertRegex(marker, r"^<!-- (test|not run): .+ -->$")
         self.assertEqual({marker.split()[2] for _, marker, _ in BLOCKS if marker.startswith("<!-- test:")}, used)
+
+    def test_every_output_is_compared(self):
+        compared = re.findall(r'(?:check_output|run_shown|run_logged)\("([a-z-]+)"', Path(__file__).read_text())
+        self.assertEqual(set(OUTPUTS), set(compared))
 
     def test_replace_a_member_then_restore_and_salvage(self):
         self.start_cluster()
@@ -170,7 +201,7 @@ class Manual(unittest.TestCase):
         self.put("third")
 
         self.hosts[1].kill()
-        self.assertIn("nothing is lost", self.run_all(block("salvage"))[0])
+        self.assertIn("nothing is lost", self.run_shown("salvage")[0])
 
     def start_with_different_data(self, *settings):
         """A cluster in which m3 has another value for the key `first`."""
@@ -210,7 +241,7 @@ class Manual(unittest.TestCase):
         self.wait_for_advice("alarm CORRUPT", "m3: holds different data", "replace the member", "#a-member-has-different-data")
         remove, add = block("replace")
         self.once_accepted(remove)
-        self.run_all(block("disarm"))
+        self.run_shown("disarm")
         self.once_accepted(add)
         self.start([4], *block("join"), settings)
         self.check_recovered((1, 2, 4))
@@ -220,10 +251,11 @@ class Manual(unittest.TestCase):
         self.put("first")
         wait_until("a full store", lambda: "space exceeded" in self.attempt("etcdctl put big", stdin="x" * 300_000).stderr)
         self.wait_for_advice("alarm NOSPACE", "#free-space")
-        self.run_all(block("compact"))
+        self.run_shown("compact")
         self.check_recovered((1, 2, 3))
         self.assertEqual(len(self.get("big", 2)), 300_000)
-        self.run_all(block("defragment-and-disarm"))
+        self.check_output("doctor", self.attempt(*block("doctor")).stdout)
+        self.run_shown("defragment-and-disarm")
 
     def test_grow_with_a_learner(self):
         self.start_alone()
@@ -270,16 +302,17 @@ class Manual(unittest.TestCase):
         for value in ("first", "good"):
             revision = json.loads(self.once_accepted(f"etcdctl put /app/a {value} -w json"))["header"]["revision"]
             wait_until("the backup has the put", backed_up)
-        self.values[EXAMPLE_TIME] = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        self.set_example_time()
         revision = json.loads(self.shell("etcdctl put /app/a bad -w json"))["header"]["revision"]
         wait_until("the backup has the put", backed_up)
         self.run_all(block("backup-check"))
 
-        self.run_all(block("restore-moment"))
+        self.run_logged("restore-moment")
         preview, restore = block("restore-keys")
-        self.assertIn("/app/a", self.shell(preview))
+        previewed = self.shell(preview)
+        self.assertIn("/app/a", previewed)
         self.assertEqual(self.get("/app/a"), "bad")
-        self.shell(restore)
+        self.check_output("restore-keys", previewed, self.shell(restore))
         self.assertEqual(self.get("/app/a"), "good")
         self.put("/app/a", "later")
         self.restore_cluster()
@@ -295,7 +328,7 @@ class Manual(unittest.TestCase):
         self.start((1, 2, 3), start, block("backup-settings"))
         self.put("key", "good")
         self.once_accepted("etcdctl restore --revision 2 --prefix key --dry-run")
-        self.values[EXAMPLE_TIME] = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        self.set_example_time()
         self.put("key", "bad")
         self.once_accepted("etcdctl restore --revision 3 --prefix key --dry-run")
         service = self.scratch / "default"
@@ -305,18 +338,84 @@ class Manual(unittest.TestCase):
 
         for number in (1, 2, 3):
             self.hosts[number].stop()
-        self.run_all(block("restore-cluster"))
+        self.run_shown("restore-cluster")
         for number in (2, 3):
             self.run_all(block("move-away"), number)
         for number in (1, 2, 3):
             self.launch(number, start, block("backup-settings"))
         wait_until("all members have the old value", lambda: all(map(has_value, (1, 2, 3))), 90)
 
+    def test_undo_the_deletion_of_a_kubernetes_object(self):
+        def exported():
+            return self.shell("etcdctl export /registry/")
+
+        key = "/registry/configmaps/default/web"
+        # A ConfigMap as the API server encodes it, whose binaryData is not valid UTF-8.
+        (self.scratch / "object").write_bytes(b"k8s\0\n\x0f\n\x02v1\x12\tConfigMap\x12\x18\n\x0e\n\x03web\x1a\x07default"
+                                              b"\x1a\x06\n\x01a\x12\x01\xff")
+        self.start_alone(block("backup-settings"))
+        self.put(f"{key}-2", "old")
+        self.shell(f"etcdctl put {key} < object")
+        self.wait_for_backup()
+        self.set_example_time()
+        preview = "\n".join(block("undelete-preview"))
+
+        self.put("/registry/configmaps/default/other", "new")
+        expected = exported()
+        self.shell(f"etcdctl del {key}")
+        self.wait_for_backup()
+        self.check_output("undelete-preview", self.shell(preview))
+        self.assertEqual(self.get(key), "")
+        self.shell(preview.removesuffix("--dry-run"))
+        self.assertEqual(exported(), expected)
+
+        # Objects with longer names keep their later changes.
+        self.put(f"{key}-2", "new")
+        self.put(f"{key}-3", "new")
+        expected = exported()
+        self.shell(f"etcdctl del {key}")
+        self.assertIn(f"- {key}-3\n", self.shell(preview))
+        self.check_output("undelete-one", self.shell("\n".join([block("undelete-preview")[0], *block("undelete-one")])))
+        self.assertEqual(exported(), expected)
+
+    def test_keep_a_standby_and_fail_over(self):
+        def mirror_until(key):
+            program, *words = shlex.split(self.localize(*block("standby")))
+            mirror = subprocess.Popen([PROGRAMS[program], *words], cwd=self.scratch, env=harness.clean_environment(),
+                                      stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            self.addCleanup(mirror.wait)
+            self.addCleanup(mirror.kill)
+            wait_until(f"the standby has {key}", lambda: self.get(key, 4))
+            return mirror
+
+        def stop(mirror):
+            mirror.terminate()
+            self.assertEqual(mirror.wait(harness.STOP_SECONDS_MAX), 0)
+
+        self.start_cluster()
+        self.start([4], re.sub(r"m1=\S+", "m4=http://10.0.0.4:2380", *block("start")))
+        self.put("deleted")
+        self.put("before")
+        mirror = mirror_until("before")
+        self.shell("etcdctl put leased value --lease=$(etcdctl lease grant 600 | cut -d' ' -f2)")
+        wait_until("the standby has the change", lambda: self.get("leased", 4))
+        stop(mirror)
+
+        self.shell("etcdctl del deleted")
+        self.put("meanwhile")
+        mirror = mirror_until("meanwhile")
+        for number in (1, 2, 3):
+            self.hosts[number].kill()
+        stop(mirror)
+        self.shell("etcdctl put after value", 4)
+        records = [json.loads(line) for line in self.shell("etcdctl export", 4).splitlines()]
+        self.assertEqual(records, [{"key": key, "value": "value"} for key in ("after", "before", "leased", "meanwhile")])
+
     def test_recover_from_one_member(self):
         self.start_alone()
         self.put("first")
         self.hosts[1].stop()
-        self.run_all(block("save-stopped"))
+        self.run_shown("save-stopped")
         (self.scratch / "survivor.db").rename(self.scratch / "saved.db")
         self.restore_cluster()
         self.assertEqual(self.get("first", 2), "value")
@@ -395,15 +494,20 @@ class Manual(unittest.TestCase):
 
     def test_getting_started(self):
         self.start_alone()
-        self.assertEqual(self.run_all(block("first-put")), ["OK\n", "/app/color\nblue\n"])
+        self.assertEqual(self.run_shown("first-put"), ["OK\n", "/app/color\nblue\n"])
         program, *words = shlex.split(*block("first-watch"))
         with subprocess.Popen([PROGRAMS[program], *words], stdout=subprocess.PIPE,
                               env=harness.clean_environment({"ETCDCTL_ENDPOINTS": self.hosts[1].local})) as watch:
             try:
                 events = harness.Output(watch.stdout)
-                self.assertIn("keepalived with TTL(60)", self.shell("\n".join(block("first-lease"))))
-                self.assertEqual(self.run_all(block("first-lock")), ["only one at a time\n"])
-                self.assertEqual([self.shell(*block("first-txn")).split()[0] for _ in range(2)], ["SUCCESS", "FAILURE"])
+                events.wait_for("blue", harness.COMMAND_SECONDS_MAX)
+                self.check_output("first-watch", events.text())
+                renewal = self.shell("\n".join(block("first-lease")))
+                self.assertIn("keepalived with TTL(60)", renewal)
+                self.check_output("first-lease", renewal)
+                self.assertEqual(self.run_shown("first-lock"), ["only one at a time\n"])
+                self.run_shown("first-txn")
+                self.assertEqual(self.shell(*block("first-txn")).split()[0], "FAILURE")
                 wait_until("the events", lambda: re.search("(?s)blue.*workers/a.*green", events.text()))
             finally:
                 watch.kill()
