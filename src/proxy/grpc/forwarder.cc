@@ -76,6 +76,7 @@ void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request)
 
 void Forwarder::finish(rpc::UnaryCall& call, std::string_view method, Result<std::string> answer) {
   if (!answer.ok()) return call.finish(answer.status());
+  if (method == kPut || method == kDeleteRange || method == kTxn) members_.last_write().note(*answer, members_.now());
   if (!keys_.to_client(method, *answer)) return call.finish(unreadable());
   call.finish(std::move(*answer));
 }

@@ -8,6 +8,7 @@
 
 #include "google/protobuf/message.h"
 #include "proxy/grpc/config.h"
+#include "proxy/grpc/last_write.h"
 #include "rpc/server.h"
 
 namespace proxy::grpc {
@@ -21,6 +22,8 @@ class Members {
   Members(asio::io_context& loop, const base::Clock& clock, const Config& config);
 
   rpc::Channel& channel() { return channel_; }
+  LastWrite& last_write() { return last_write_; }
+  base::Instant now() const { return clock_.now(); }
   // Copies the deadline and metadata of a client's call, so that the member checks the client's own token. As in Go's
   // proxy, a client's demand for a leader is left out: its calls outlast an election, and the probes avoid a member that is
   // cut off.
@@ -63,6 +66,7 @@ class Members {
   const base::Clock& clock_;
   const Config& config_;
   rpc::Channel channel_;
+  LastWrite last_write_;
   std::vector<asio::steady_timer*> pauses_;
   std::vector<std::shared_ptr<Probed>> probed_;  // the configured endpoints, or those of the member list
   std::vector<std::string> in_use_;              // the channel's endpoints

@@ -221,7 +221,11 @@ void WatchFeed::on_created(const pb::ResponseHeader& header) {
     origin_ = request_.start_revision() > 0 ? request_.start_revision() : now + 1;
     last_event_ = origin_ - 1;
     seen_ = std::min(last_event_, now);  // the watch may start at a future revision
-    for (const Listener& first : listeners_) first.writer->open(first.watch_id, origin_, first_wants_progress_, header);
+    for (const Listener& first : listeners_) {
+      pb::ResponseHeader shown = header;
+      shown.set_revision(first.last_write.revision_for(header, members_.now()));
+      first.writer->open(first.watch_id, origin_ + shown.revision() - now, first_wants_progress_, shown);
+    }
     decide(State::kOpen);
   }
   resumed_at_ = resume_revision();

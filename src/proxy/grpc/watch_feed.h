@@ -32,6 +32,7 @@ struct Listener {
   std::shared_ptr<WatchWriter> writer;
   int64_t watch_id = 0;
   std::function<void()> cancelled;  // removes the listener after its client got the cancellation
+  LastWrite last_write{};           // when a watch from now was requested
 };
 
 class WatchFeed : public std::enable_shared_from_this<WatchFeed> {

@@ -207,6 +207,7 @@ asio::awaitable<Result<pb::ResponseHeader>> WatchHub::ask_permission(const Sessi
 
 // Also returns ok if the client's stream has ended meanwhile; the next read reports why.
 asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateRequest request) {
+  session.last_write = request.start_revision() == 0 ? members_.last_write() : LastWrite();
   // A watch that starts in the past brings events at once, and they would pile up here while the client is behind.
   while (request.start_revision() > 0 && session.writer->is_behind()) {
     const bool running = co_await members_.pause(kCatchUpPollInterval);
@@ -238,7 +239,8 @@ asio::awaitable<Status> WatchHub::create(Session& session, pb::WatchCreateReques
     if (!expired.ok()) co_return expired;
     if (!allowed.ok()) co_return co_await refuse(session, *feed, client::rpc_error_text(allowed.status()));
     if (feed->state() == WatchFeed::State::kOver) continue;
-    const int64_t now = std::max(allowed->revision(), feed->is_current() ? feed->seen() : 0);
+    const int64_t now =
+        std::max(session.last_write.revision_for(*allowed, members_.now()), feed->is_current() ? feed->seen() : 0);
     const int64_t next = request.start_revision() > 0 ? request.start_revision() : now + 1;
     if (!feed->may_join(next)) {
       if (next != now + 1) co_return co_await found(session, id, std::move(request), std::string());
@@ -263,7 +265,7 @@ asio::awaitable<Status> WatchHub::found(Session& session, int64_t id, pb::WatchC
   const auto feed = std::make_shared<WatchFeed>(loop_, members_, keys_, request, session.client->context(), shared_answers_);
   if (!subject.empty()) feeds_[subject] = feed;
   const std::function<void()> cancelled = forget_when_cancelled(session, id);
-  Listener founder{session.writer, id, cancelled};
+  Listener founder{session.writer, id, cancelled, session.last_write};
   session.watches[id] = Session::Watch{feed, feed->add(std::move(founder)), subject};
   ++watches_;
   session.end->opening = feed;

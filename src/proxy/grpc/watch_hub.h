@@ -41,6 +41,7 @@ class WatchHub {
     std::shared_ptr<End> end;
     std::map<int64_t, Watch> watches;  // each from before its client hears of it
     int64_t next_id = 0;
+    LastWrite last_write;       // for the watch that is being created
     size_t progress_asked = 0;  // unanswered progress requests
   };
 

@@ -3,6 +3,7 @@
 
 import time
 import unittest
+from types import SimpleNamespace
 
 import harness
 from harness.faulty_relay import CANCEL, INTERNAL_ERROR, FaultyRelay
@@ -10,6 +11,7 @@ from harness.grpc_proxy import Proxy
 from harness.health_reports import partitionable_cluster
 from harness.raw_grpc import DATA, WINDOW_UPDATE, Connection, call_at_once, field, frame
 from harness.watch_client import PUT, WINDOW, Watch, create, put_op
+from harness.zones import ZoneCluster
 
 RANGE = "/etcdserverpb.KV/Range"
 REQUIRE_LEADER = [(b"hasleader", b"true")]
@@ -70,6 +72,19 @@ class Connections(unittest.TestCase):
             self.assertEqual((read_cached(), read(proxy, "leased")), ("old", "old"))
             relay.heal()
             harness.wait_until("the cache is dropped", lambda: read_cached() == "new", 60)
+
+    @harness.only_ours("grpc-proxy watches")
+    def test_a_watch_from_now_starts_after_a_put_that_its_member_has_not_applied(self):
+        with ZoneCluster(40) as cluster:
+            endpoints = SimpleNamespace(client_url=",".join(member.client_url for member in cluster.members))
+            with Proxy(endpoints) as proxy, Connection(proxy.url) as writer:
+                for key in b"a b c d e f g h i".split():
+                    for _ in range(1 + key[0] % 2):  # so that the members take turns
+                        self.assertTrue(writer.call("/etcdserverpb.KV/Put", field(1, key) + field(2, b"before")))
+                    with Watch(proxy.url, create(key)) as watch:
+                        self.assertTrue(watch.next().created)
+                        self.assertTrue(writer.call("/etcdserverpb.KV/Put", field(1, key) + field(2, b"after")))
+                        self.assertEqual(watch.next().events[0][1][1], b"after")
 
 
 class NoLeader(unittest.TestCase):
