@@ -56,6 +56,8 @@ Status enforce_limits(Config& config) {
                                                     duration_text(kCompactionPeriodMin.count()) + " (set to " +
                                                     config.auto_compaction_retention_text + ")");
   }
+  if (config.db_file_interval.count() < 0) return {base::Code::kInvalidArgument, "--db-file-interval must not be negative"};
+  config.db_file_interval = std::min(config.db_file_interval, base::kDurationMax);
   clamp_durations(config);
   clamp_intervals(config);
   const Config defaults;

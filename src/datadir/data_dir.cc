@@ -216,6 +216,9 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
   } else {
     text += "set --wal-dir if the log is in a separate directory, mount its disk, or restore it; keep " + store.path +
             " in any case, it may be the only copy";
+    if (store.kind == FoundStore::Kind::kDatabase) {
+      text += "; if the log is lost, use 'etcdutl snapshot restore --skip-hash-check " + store.path + "' with a new --data-dir";
+    }
   }
   return Status(Code::kDataLoss, std::move(text));
 }

@@ -193,10 +193,13 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
     is_ours = !newer.ok() || *newer || (head.ok() && Markers(disk, member).is_database_copy(head->index));
   }
   if (!is_ours) {
-    return Status(Code::kUnimplemented,
-                  member +
-                      "/snap/db is the database of an etcd written in Go, which has no checksums, so corruption "
-                      "cannot be located; 'etcdutl snapshot save' copies a readable one");
+    return Status(
+        Code::kUnimplemented,
+        member +
+            "/snap/db is the database of an etcd written in Go, which has no checksums, so corruption "
+            "cannot be located; 'etcdutl snapshot save' copies a readable one together with its log; without the log, use "
+            "'etcdutl snapshot restore --skip-hash-check " +
+            member + "/snap/db' with a new --data-dir");
   }
   Result<std::unique_ptr<storage::SalvageEngine>> remains = storage::SalvageEngine::open(disk, salvage->store_dir_);
   if (!remains.ok()) return remains.status();

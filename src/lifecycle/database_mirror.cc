@@ -115,6 +115,7 @@ void DatabaseMirror::step(const std::shared_ptr<Job>& job) {
 
 void DatabaseMirror::finish(const base::Status& status) {
   if (!status.ok()) base::log::error("cannot update the database file", {{"path", path_}, {"error", status}});
+  parts_.health.set_db_file_status(status);
   schedule(parts_.config.db_file_interval);
   if (on_present_ != nullptr) std::exchange(on_present_, nullptr)();
 }

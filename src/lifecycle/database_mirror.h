@@ -19,7 +19,7 @@ class DatabaseMirror {
     const cluster::Config& config;
     const member::Environment& environment;
     const member::Consensus& consensus;
-    const member::Health& health;
+    member::Health& health;
     member::Maintainer& maintainer;
     std::function<base::Index()> saved_index;  // of the local log
     std::function<bool()> is_new;              // the member has never been ready

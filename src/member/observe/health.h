@@ -31,6 +31,10 @@ class Health {
   const base::Status& failure() const { return failure_; }
   void end_on_failure(const std::shared_ptr<rpc::ServerStream>& stream);
 
+  // The result of the last copy of --db-file-interval. The member serves in either case.
+  const base::Status& db_file_status() const { return db_file_status_; }
+  void set_db_file_status(base::Status status) { db_file_status_ = std::move(status); }
+
   // `changed` runs on each change until unsubscribe(). It must not subscribe or unsubscribe.
   uint64_t subscribe(std::function<void()> changed);
   void unsubscribe(uint64_t id) { listeners_.erase(id); }
@@ -39,7 +43,7 @@ class Health {
   void set(bool serving);
 
   bool serving_ = true;
-  base::Status failure_;
+  base::Status failure_, db_file_status_;
   uint64_t last_id_ = 0;
   std::map<uint64_t, std::function<void()>> listeners_;
   std::vector<std::weak_ptr<rpc::ServerStream>> streams_;

@@ -552,6 +552,10 @@ class Assessment {
 
   void check_backup() {
     for (const MemberState& state : members_) {
+      if (!state.db_file_error().empty()) {
+        add("backup_failing", name_of(state), "member/snap/db is out of date: " + state.db_file_error(),
+            "check that the data directory is writable and has room for another copy of the store");
+      }
       const browsepb::BackupState& backup = state.backup();
       const std::string advice =
           "check that the --backup-url storage is reachable, writable and not full; read the member's log and run "

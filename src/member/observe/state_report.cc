@@ -31,6 +31,7 @@
 #include "member/maintenance/release_monitor.h"
 #include "member/maintenance/version_monitor.h"
 #include "member/metrics.h"
+#include "member/observe/health.h"
 #include "member/observe/health_model.h"
 #include "member/operations/fitness_check.h"
 #include "member/peer_survey.h"
@@ -207,6 +208,7 @@ MemberState state_in_memory(const Components& parts) {
   state.mutable_condition()->set_store_damage(state.repair().store_damage());
   fill_tls("clients", parts.environment.client_tls, state);
   fill_tls("members", parts.environment.peer_tls, state);
+  state.set_db_file_error(std::string(parts.health.db_file_status().text()));
   fill_reload_failure("jwt", parts.access.tokens().reload_error(), state);
   fill_settings(parts, state);
   fill_full_quotas(parts.prefix_quotas, state);

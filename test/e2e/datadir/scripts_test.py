@@ -9,6 +9,7 @@ import unittest
 import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import utl
+from harness.health_reports import doctor, findings
 from harness.lineages import restore, wipe
 from harness.store_damage import contents, put
 
@@ -93,6 +94,36 @@ class DatabaseFile(unittest.TestCase):
             member.kill()
             (member.data_dir / "member/store/CURRENT").unlink()
             self.assertIn("Saved 1 key", utl("salvage", "--data-dir", member.data_dir, member.root / "saved.db").stdout)
+
+    def test_doctor_reports_a_copy_that_cannot_be_written(self):
+        with Member("--db-file-interval=100ms") as member:
+            failing, database = ("backup_failing", member.name), member.data_dir / "member/snap/db"
+            member.pause()
+            database.unlink()
+            database.mkdir()
+            member.resume()
+            self.assertTrue(put(member, b"key", b"value"))
+            wait_until("the finding", lambda: failing in findings(doctor(member)))
+            database.rmdir()
+            wait_until("its end", lambda: failing not in findings(doctor(member)))
+            self.assertEqual(copied_revision(member), 2)
+
+    def test_the_remedy_for_a_directory_with_only_the_copy(self):
+        with Member("--db-file-interval=1h") as member:
+            self.assertTrue(put(member, b"key", b"value"))
+            member.stop()
+            for name in "store", "wal":
+                shutil.rmtree(member.data_dir / "member" / name)
+            remedy = f"etcdutl snapshot restore --skip-hash-check {member.data_dir}/member/snap/db"
+            self.assertIn(remedy, utl("salvage", "--data-dir", member.data_dir, member.root / "saved.db", code=1).stderr)
+            self.assertTrue(member.launch().log.wait_for(remedy, 30))
+            member.kill()
+            member.data_dir = member.root / "restored"
+            utl(*remedy.split()[1:], "--data-dir", member.data_dir)
+            self.assertEqual(contents(member.start()), {b"key": b"value"})
+
+    def test_a_negative_interval_is_refused(self):
+        self.assertIn("--db-file-interval must not be negative", harness.run_server("--db-file-interval=-1s").stderr)
 
     def test_it_follows_the_writes_and_is_never_taken_over(self):
         with Member("--db-file-interval=100ms") as member:
