@@ -54,9 +54,7 @@ class Turns;
 class VersionMonitor;
 class Watchers;
 
-struct or takes it
-    // instead of its own Parts.
-    struct Components {
+struct Components {
   const cluster::Config& config;
   const Environment& environment;
   Consensus& consensus;
