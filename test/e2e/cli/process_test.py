@@ -149,6 +149,7 @@ class Life(unittest.TestCase):
                 while (message := notified.recv(64)) != b"READY=1":
                     self.assertRegex(message, b"^EXTEND_TIMEOUT_USEC=")
 
+    @harness.only_ours("Probes during a start")
     def test_a_long_opening_extends_the_start_timeout(self):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notified, harness.Member() as member:
             member.kill()

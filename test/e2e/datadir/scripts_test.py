@@ -61,7 +61,7 @@ class Scripts(unittest.TestCase):
             cluster.ctl("member", "add", member.name, f"--peer-urls={member.peer_url}")
             member.flags.append("--initial-cluster-state=existing")
             self.assertEqual(contents(member.start()), {b"key": b"value"})
-            self.assertEqual(len(list(member.data_dir.glob("member/store.*set-aside-*"))), harness.is_ours())
+            self.assertEqual(len(list(member.data_dir.glob("member/store.*set-aside-*"))), harness.differs("Store"))
 
 
 @harness.only_ours("A copy at member/snap/db")
@@ -115,7 +115,7 @@ class DatabaseFile(unittest.TestCase):
             for name in "store", "wal":
                 shutil.rmtree(member.data_dir / "member" / name)
             remedy = f"etcdutl snapshot restore --skip-hash-check {member.data_dir}/member/snap/db"
-            self.assertIn(remedy, utl("salvage", "--data-dir", member.data_dir, member.root / "saved.db", code=1).stderr)
+            self.assertIn(remedy, utl("salvage", "--data-dir", member.data_dir, member.root / "saved.db").stderr)
             self.assertTrue(member.launch().log.wait_for(remedy, 30))
             member.kill()
             member.data_dir = member.root / "restored"

@@ -12,6 +12,7 @@ from harness import Cluster, wait_until
 from harness.lineages import restore, wait_for_one_lineage
 
 CASES = int(os.environ.get("CASES", "3"))
+HAS_LINEAGES = harness.differs("Members with the same IDs")
 SETTLED = ("waiting to start", "starting etcd server")
 
 
@@ -26,7 +27,7 @@ def is_modelled(kinds, mode):
     # A wiped or cloned voter breaks Raft's assumptions, and Go etcd mixes histories that have the same IDs.
     histories = {kind if "restore" in kind else "first" for kind in kinds if kind != "damaged"}
     return (kinds.count("stale") < 2 and not {"cloned", "staging", "empty"} & set(kinds) and
-            (len(histories) == 1 or (harness.is_ours() and not {"older_restore", "newer_restore"} <= histories)))
+            (len(histories) == 1 or (HAS_LINEAGES and not {"older_restore", "newer_restore"} <= histories)))
 
 
 def serves(member):
@@ -40,7 +41,7 @@ class SmallCases(unittest.TestCase):
             cluster.start()
             cluster.put("key", volume)
             cluster.wait_for_equal_hashes()
-            if harness.is_ours():
+            if HAS_LINEAGES:
                 wait_for_one_lineage(cluster.members)
             first.ctl("snapshot", "save", str(first.root / snapshot))
             for member in [*cluster.followers(), cluster.leader()]:

@@ -80,6 +80,7 @@ class Man(unittest.TestCase):
                 self.assertIn(name.split()[0], overview)
                 self.check_described(listed(run(harness.CTL, *name.split(), "--help")) - {"--help"}, described)
 
+    @harness.only_ours("Program files")
     def test_benchmark(self):
         program = harness.CTL.removesuffix("etcdctl") + "benchmark"
         page = plain("benchmark.1")

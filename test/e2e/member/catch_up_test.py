@@ -73,7 +73,8 @@ class CatchUp(unittest.TestCase):
             cluster.wait_for_equal_hashes(120)
             self.assertEqual(lagging.log.text().count('"applied snapshot"'), 1)
             self.assertIn("sending entries from the WAL", leader.log.text())
-            wait_until("purged segments", lambda: len(list(Path(leader.data_dir, "member", "wal").glob("*.wal"))) <= 3)
+            if harness.sized(False, True):  # The small size fills only one segment.
+                wait_until("purged segments", lambda: len(list(Path(leader.data_dir, "member", "wal").glob("*.wal"))) <= 3)
 
     def test_a_leader_with_a_corrupt_value_transfers_the_leadership(self):
         with Cluster(*FLAGS, "--self-repair=false") as cluster:

@@ -215,7 +215,6 @@ class Hostile(unittest.TestCase):
                                   timeout=REQUEST_SECONDS_MAX)
             self.assertIn("Cipher is TLS_AES_128_GCM_SHA256", done.stdout)
 
-    @harness.only_ours("A certificate with the same subject")
     def test_who_bears_the_name_of_an_authority(self):
         """A leaf called like who signed it looks self-signed to OpenSSL. It is looked at as closely as any other."""
         folder = Path(self.folder.name) / "twins"
@@ -257,7 +256,8 @@ class Hostile(unittest.TestCase):
                         version_page(member.client_url, self.careless_context(pair))
                     line = member.log.wait_for("rejected connection", REQUEST_SECONDS_MAX, seen)
                     self.assertIsNotNone(line)
-                    self.assertIn(why, line)
+                    if harness.differs("Metrics and logs"):
+                        self.assertIn(why, line)
 
     def careless_context(self, pair):
         """Shows even a weak certificate."""

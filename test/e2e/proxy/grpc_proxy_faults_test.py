@@ -54,7 +54,8 @@ class Connections(unittest.TestCase):
             member.ctl("put", "k", "new")
             self.assertEqual(watch.next().events[0][1][1], b"new")
             self.assertEqual(read(proxy, "k"), "new")
-            self.assertTrue(not harness.is_ours() or proxy.log.wait_for("after an HTTP/2 error", 30))
+            if harness.differs("Metrics and logs"):
+                self.assertTrue(proxy.log.wait_for("after an HTTP/2 error", 30))
 
     @harness.only_ours("grpc-proxy cache")
     def test_cached_and_leased_reads_outlast_an_outage(self):
@@ -73,7 +74,7 @@ class Connections(unittest.TestCase):
             relay.heal()
             harness.wait_until("the cache is dropped", lambda: read_cached() == "new", 60)
 
-    @harness.only_ours("grpc-proxy watches")
+    @harness.only_ours("A watch through grpc-proxy")
     def test_a_watch_from_now_starts_after_a_put_that_its_member_has_not_applied(self):
         with ZoneCluster(40) as cluster:
             endpoints = SimpleNamespace(client_url=",".join(member.client_url for member in cluster.members))
