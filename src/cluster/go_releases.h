@@ -1,5 +1,5 @@
 // Which releases of Go etcd may share a log with this program. An older release applies some entries differently, so its data
-// and ours would diverge. man/migration.md lists the differences, including those that need no refusal. Pure; any thread.
+// and ours would diverge. go-releases.md lists the differences, including those that need no refusal. Pure; any thread.
 #pragma once
 
 #include <optional>
