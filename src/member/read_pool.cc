@@ -7,6 +7,17 @@
 #include "member/metrics.h"
 
 namespace member {
+namespace {
+
+// Whether the rows are short and lie close together. One sequential read gets those, and more threads would only repeat it.
+bool share_blocks(std::span<const mvcc::ColdRows::Row> rows) {
+  constexpr int64_t kRevisionsPerRowMax = 16;
+  constexpr size_t kShortRowBytesMax = 1000;
+  return !rows.empty() && rows.back().version.main - rows.front().version.main <= kRevisionsPerRowMax * std::ssize(rows) &&
+         std::ranges::all_of(rows, [](const auto& row) { return row.version.size <= kShortRowBytesMax; });
+}
+
+}  // namespace
 
 void ReadPool::submit(ClientKey client, std::function<void()> work, std::function<void()> done, std::function<bool()> wanted) {
   auto job = std::make_unique<Job>();
@@ -23,7 +34,7 @@ void ReadPool::fetch(ClientKey client, const std::shared_ptr<mvcc::ColdRows>& co
   environment_.metrics.cold_reads.add(rows.size());
   // Only the jobs hold the view: they are destroyed before the engine, and the stack of a paused fiber is not.
   const std::shared_ptr<const storage::View> view = std::exchange(cold->view, nullptr);
-  const size_t parts = std::clamp<size_t>(rows.size(), 1, kThreadsPerFetchMax);
+  const size_t parts = share_blocks(rows) ? 1 : std::clamp<size_t>(rows.size(), 1, kThreadsPerFetchMax);
   const auto parts_left = std::make_shared<size_t>(parts);
   const auto finish_part = [cold, parts_left, done] {
     if (--*parts_left > 0) return;
