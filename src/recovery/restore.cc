@@ -132,6 +132,7 @@ class RestoredRows final : public storage::bolt::Rows {
           status_ = Status(Code::kDataLoss, "cannot parse revision key of " + std::to_string(rows_.key().size()) + " bytes");
           return false;
         }
+        totals_ = {totals_.rows + 1, totals_.value_bytes + rows_.value().size()};
         latest_revision_ = static_cast<int64_t>(base::load_be64(rows_.key().data()));
       }
       if (rows_.bucket() == bucket_name(Bucket::kMeta) && rows_.key() == "term" && rows_.value().size() == sizeof(uint64_t)) {
@@ -149,6 +150,7 @@ class RestoredRows final : public storage::bolt::Rows {
   std::string_view value() const override { return rows_.value(); }
   const Status& status() const override { return status_; }
   int64_t latest_revision() const { return latest_revision_; }
+  const storage::bolt::KeyTotals& totals() const { return totals_; }
   Term term() const { return term_; }  // the cluster's, when the snapshot was taken; known when all rows are read
 
  private:
@@ -157,6 +159,7 @@ class RestoredRows final : public storage::bolt::Rows {
   const datadir::Progress& progress_;
   uint64_t bytes_ = 0;
   int64_t latest_revision_ = 0;
+  storage::bolt::KeyTotals totals_{.rows = 1};  // with the row that raises the revision
   Term term_;
   Status status_;
 };
@@ -217,6 +220,7 @@ Result<NewCluster> plan_cluster(const RestoreOptions& options) {
 struct OldCluster {
   int64_t latest_revision = 0;
   Term term;
+  std::optional<storage::bolt::KeyTotals> totals{};
 };
 
 // All rows of a snapshot file but those of its members, into an empty store.
@@ -234,7 +238,7 @@ Result<OldCluster> import_snapshot(const RestoreOptions& options, io::Disk& disk
   if (imported->skipped > 0) {
     base::log::warn("skipped the rows of unknown buckets", {{"rows", imported->skipped}});
   }
-  return OldCluster{rows.latest_revision(), rows.term()};
+  return OldCluster{rows.latest_revision(), rows.term(), rows.totals()};
 }
 
 // For a store that was moved into place: erases its membership rows.
@@ -252,12 +256,12 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
 }
 
 // Only Go etcd needs the database, so it must not take the room that the restore or the first start needs.
-Status write_database_if_room(io::Disk& disk, const std::string& member_dir, const datadir::Progress& progress) {
+Status write_database_if_room(io::Disk& disk, const std::string& member_dir, const OldCluster& old, const datadir::Progress& progress) {
   const Result<std::unique_ptr<storage::LevelDbEngine>> opened = storage::LevelDbEngine::open(disk, member_dir + "/store");
   if (!opened.ok()) return opened.status();
   storage::Engine& engine = **opened;
   const storage::View view({}, engine, engine.snapshot());
-  storage::bolt::Writer writer(view);
+  storage::bolt::Writer writer(view, old.totals);
   const std::string path = io::join(member_dir + "/snap", datadir::kDatabaseName);
   const Status written = datadir::write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), progress);
   if (!written.ok() && written.code() != Code::kResourceExhausted) return written;
@@ -450,7 +454,7 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const dat
   if (status.ok()) status = write_store(disk, store, options, importing, *cluster, &old, &v2_json);
   // Above the snapshot's term, so that a member of Go etcd that has kept its old data is less likely to win an election.
   if (status.ok()) status = write_log(disk, *wal_dir, *member_dir + "/snap", *cluster, old.term + 1, std::move(v2_json));
-  if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir, exporting);
+  if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir, old, exporting);
   if (status.ok()) status = unfinished.finish();
   if (status.ok() && progress) progress(100, 100);
   if (status.ok()) tell("restored snapshot");
