@@ -1,5 +1,6 @@
 """What the benchmarks share: a server under measurement, h2load as the load, and markdown tables."""
 
+import ctypes
 import os
 import re
 import subprocess
@@ -14,9 +15,12 @@ SERVER_CPU, LOAD_CPU = CPUS[0], CPUS[-1]
 
 
 def cpu_ns(members):
-    """The time that all their threads have run, in user and kernel mode."""
-    return sum(int((task / "schedstat").read_text().split()[0])
-               for member in members for task in Path(f"/proc/{member.process.pid}/task").iterdir())
+    """The CPU time of their processes, including threads that have ended."""
+    def of_process(pid):
+        clock = ctypes.c_int()
+        assert ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) == 0
+        return time.clock_gettime_ns(clock.value)
+    return sum(of_process(member.process.pid) for member in members)
 
 
 def rss_kb(member, name="VmRSS"):
