@@ -5,7 +5,6 @@
 
 #include "base/log.h"
 #include "base/no_wait.h"
-#include "base/spare_buffer.h"
 #include "base/verify.h"
 #include "member/admission/admission.h"
 
@@ -81,7 +80,7 @@ void ResponseProducer::next(size_t max, rpc::Source::Done done) {
 void ResponseProducer::produce(size_t max, const rpc::Source::Done& done) {
   constexpr size_t kHeadroomBytes = mvcc::RangeReader::kShortPairBytesMax + 96;  // by which a reader may overshoot
   if (has_more_ && buffer_.size() < max) {
-    std::string chunk = max > 2 * rpc::kChunkBytesMin ? base::SpareBuffer::take() : std::string();
+    std::string chunk;
     chunk.reserve(std::min<uint64_t>(max, undelivered_bytes_));
     chunk.append(buffer_);
     // Leaving headroom spares most chunks a remainder. Nothing can overshoot in the last chunk.

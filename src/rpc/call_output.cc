@@ -4,7 +4,6 @@
 #include <array>
 #include <utility>
 
-#include "base/spare_buffer.h"
 #include "base/verify.h"
 #include "rpc/call.h"
 #include "rpc/grpc_connection.h"
@@ -63,7 +62,7 @@ void CallOutput::count_unsent() {
 
 void CallOutput::queue(Piece piece) {
   if (piece.shared == nullptr && piece.own.size() >= kLentBytesMin) {
-    piece.shared = base::SpareBuffer::share(std::exchange(piece.own, {}));
+    piece.shared = make_chunk(std::exchange(piece.own, {}));
   }
   queued_ += piece.size();
   pieces_.push_back(std::move(piece));

@@ -10,7 +10,6 @@
 #include <string_view>
 #include <utility>
 
-#include "base/spare_buffer.h"
 #include "base/status.h"
 
 namespace rpc {
@@ -18,7 +17,7 @@ namespace rpc {
 // Not empty. Many streams may share it, and it is sent from where it is.
 using Chunk = std::shared_ptr<const std::string>;
 
-inline Chunk make_chunk(std::string bytes) { return base::SpareBuffer::share(std::move(bytes)); }
+inline Chunk make_chunk(std::string bytes) { return std::make_shared<const std::string>(std::move(bytes)); }
 
 class Source {
  public:

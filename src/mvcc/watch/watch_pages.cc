@@ -461,7 +461,6 @@ Status WatchPages::fill_gaps(Window& window) const {
       const Gap& gap = take_gap(window);
       gaps[count] = &gap;
       targets[count] = {{gap.main, gap.sub}, gap.bytes, window.bodies[gap.page]->data() + gap.at};
-      __builtin_prefetch(targets[count].to, 1);  // the gaps are scattered over the window
     }
     const Result<size_t> copied = revision.prevs_->copy({targets.data(), count});
     if (!copied.ok()) return copied.status();

@@ -5,7 +5,6 @@
 #include <optional>
 #include <string>
 
-#include "base/spare_buffer.h"
 
 TEST_CASE("varint: decoding returns the encoded value and consumes nothing after it") {
   for (int bits = 0; bits <= 64; ++bits) {
@@ -43,26 +42,4 @@ TEST_CASE("varint: truncated or overlong numbers are rejected, padded ones are a
     CHECK(value == row.value.value_or(7));
     CHECK(at == row.bytes.data() + (row.value ? row.bytes.size() : 0));
   }
-}
-
-TEST_CASE("spare buffer: the larger one is kept, cleared, and handed out once") {
-  (void)base::SpareBuffer::take();
-  base::SpareBuffer::keep(std::string(5000, 'a'));
-  base::SpareBuffer::keep(std::string(100, 'b'));
-  base::SpareBuffer::keep(std::string(base::SpareBuffer::kBytesMax + 1, 'c'));
-  const std::string kept = base::SpareBuffer::take();
-  CHECK(kept.empty());
-  CHECK(kept.capacity() >= 5000);
-  CHECK(kept.capacity() < base::SpareBuffer::kBytesMax);
-  CHECK(base::SpareBuffer::take().capacity() < 100);
-}
-
-TEST_CASE("spare buffer: a lent one is reclaimed when its last reader releases it") {
-  (void)base::SpareBuffer::take();
-  std::shared_ptr<const std::string> shared = base::SpareBuffer::share(std::string(5000, 'a')), other = shared;
-  shared.reset();
-  CHECK(*other == std::string(5000, 'a'));
-  CHECK(base::SpareBuffer::take().capacity() < 100);
-  other.reset();
-  CHECK(base::SpareBuffer::take().capacity() >= 5000);
 }
