@@ -98,14 +98,13 @@ void NetLoop::post_patient() {
 void NetLoop::serve_patient() {
   patient_posted_ = false;
   const base::Instant begin = clock_.now();
-  base::Duration probe_at = kPatientSliceMin, taken(0);
+  base::Duration taken(0);
+  size_t served = 0;
   do {
     serve_one_patient();
     if (dirty_patient_.empty() && standing_back_.empty()) return;
     taken = clock_.now() - begin;
-    if (taken < probe_at) continue;
-    if (others_.any_readable()) break;
-    probe_at = taken + kProbeEvery;
+    if (++served % kConnectionsPerProbe == 0 && taken >= kPatientSliceMin && others_.any_readable()) break;
   } while (taken < kPatientSliceMax);
   post_patient();
 }

@@ -30,7 +30,7 @@ inline constexpr size_t kReadBufferBytes = 64 * 1024;
 inline constexpr size_t kCallsPooledMax = 1024;  // idle call objects kept for reuse, a loop
 // Patient connections have so much time between two looks at all sockets: more while nobody else wants something.
 inline constexpr std::chrono::microseconds kPatientSliceMin(100), kPatientSliceMax(1000);
-inline constexpr std::chrono::microseconds kProbeEvery(300);  // once a slice has lasted for its least time
+inline constexpr size_t kConnectionsPerProbe = 4;  // once a slice has lasted for its least time
 
 // What the two halves of a call tell each other (see call.h).
 struct CallMessage {
