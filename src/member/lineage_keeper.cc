@@ -72,8 +72,11 @@ void LineageKeeper::on_publication(std::string_view entry) {
   last_publication_ = datadir::digest_of_entry(entry);
   if (!lineage_.is_pending) return;
   // This member may replay a log that is older than its lineage.
-  const Lineage& of_leader = announced_[parts_.consensus.leader()];
-  of_leader.has_begun() && of_leader.origin == lineage_.origin ? set(of_leader) : create();
+  const auto leader = announced_.find(parts_.consensus.leader());
+  if (leader == announced_.end() || leader->second.origin != lineage_.origin || leader->second.is_pending) return create();
+  if (leader->second.has_begun()) return set(leader->second);
+  lineage_ = {};  // The leader has none, but another member may.
+  schedule_round();
 }
 
 void LineageKeeper::on_store_replaced() {

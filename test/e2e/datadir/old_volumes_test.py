@@ -9,7 +9,7 @@ import unittest
 
 import harness
 from harness import Cluster, Member, wait_until
-from harness.lineages import TWO_HISTORIES, findings_at, restore, start_together, wait_for_one_lineage, wipe
+from harness.lineages import TWO_HISTORIES, findings_at, lineage_of, restore, start_together, wait_for_one_lineage, wipe
 from harness.store_damage import contents, stop, wait_for_line
 
 AUTO = "--initial-cluster-state=auto"
@@ -210,6 +210,25 @@ class PlainFlags(unittest.TestCase):
             cluster.put("key", "later", at=others[0])
             restored.flags.append("--force-new-cluster")
             wait_for_data(SAVED, restored.restart())
+
+    def test_a_wiped_member_draws_no_lineage_from_the_log_of_a_leader_that_has_none_yet(self):
+        with Cluster() as cluster:
+            first, leader, wiped = cluster.members
+            save_and_write_on(cluster)
+            forget_lineages(cluster)
+            cluster.start()
+            wait_for_one_lineage(cluster.members)
+            drawn = lineage_of(first)
+            for member in cluster.members:
+                stop(member)
+            (leader.data_dir / "member/LINEAGE").unlink()
+            wipe(wiped)
+            wait_for_line(wiped.launch(), "starting etcd server")
+            leader.start()
+            wait_for_data(LATER, wiped)
+            first.start()
+            wait_for_one_lineage(cluster.members)
+            self.assertEqual(lineage_of(wiped), drawn)
 
     def test_doctor_tells_clusters_with_the_same_ids_apart(self):
         flags = ["--initial-advertise-peer-urls=http://localhost:2380", "--initial-cluster=default=http://localhost:2380"]
