@@ -96,6 +96,17 @@ class Mirrors(unittest.TestCase):
         self.wait_until_following("a/later", "b/later")
         self.assertGreater(self.stop(mirror), int(revision))
 
+    def test_a_kill_right_after_the_first_copy_loses_no_deletion(self):
+        flag = f"--resume-file={self.source.root / 'resume'}"
+        self.source.ctl("put", "gone", "x")
+        process, _ = self.mirror(flag)
+        self.wait_for({"gone": "x"})
+        self.wait_until_following()
+        process.kill()
+        self.source.ctl("del", "gone")
+        self.mirror(flag)
+        self.wait_for({"later": "x"})
+
     def test_to_the_root_and_from_a_revision(self):
         self.source.ctl("put", "a/old", "o")
         revision = int(self.source.status()["header"]["revision"]) + 1

@@ -184,6 +184,7 @@ Status Mirror::run() {
   }
   while (status.ok() && !interrupts_.interrupted()) {
     if (copied_revision_ == 0 || compacted_) status = copy_all();
+    if (status.ok()) write_resume_file();
     if (status.ok()) status = follow();
   }
   write_resume_file();
