@@ -265,11 +265,10 @@ class Assessment {
   }
 
   void check_rivals() {
-    std::map<std::string, browsepb::OtherIncarnation> rivals;  // by name
     for (const MemberState& state : members_) {
-      for (const browsepb::OtherIncarnation& other : state.other_incarnations()) rivals.emplace(other.name(), other);
+      for (const browsepb::OtherIncarnation& other : state.other_incarnations()) rivals_.emplace(other.name(), other);
     }
-    for (const auto& [name, other] : rivals) {
+    for (const auto& [name, other] : rivals_) {
       const std::string what = other.runs() ? "it runs with another history" : "it waits with another history";
       add(other.runs() ? "other_history" : "superseded", name,
           what + ", which may have writes that this cluster lacks; " + other.description(), kHistoriesAdvice);
@@ -605,10 +604,13 @@ class Assessment {
         return add("member_not_started", name, "was added and has never started",
                    listed.islearner() ? "start it, or remove it" : "start it, or remove it: it counts toward the quorum");
       }
-      return add("member_down", name,
-                 "does not answer" + (state.endpoint().empty() ? "" : " at " + state.endpoint()) + ": " + state.error(),
-                 "check that it runs and is reachable, and read its log; if its data is lost, start it with an empty data "
-                 "directory, and unless it has --initial-cluster-state auto, remove it and add it again first");
+      return add(
+          "member_down", name,
+          "does not answer" + (state.endpoint().empty() ? "" : " at " + state.endpoint()) + ": " + state.error(),
+          rivals_.contains(name)
+              ? kHistoriesAdvice
+              : "check that it runs and is reachable, and read its log; if its data is lost, start it with an empty data "
+                "directory, and unless it has --initial-cluster-state auto, remove it and add it again first");
     }
     if (listed.islearner()) {
       add("learner", name, "is a learner and does not vote",
@@ -751,6 +753,7 @@ class Assessment {
                       no_response = "does not answer at " + problem.url + ": " + problem.error;
     switch (problem.kind) {
       case AddressProblem::Kind::kAdvertised:
+        if (is_split()) return;  // The members of a minority serve no clients.
         return add(
             "advertised_url", name, "runs, but from here it " + no_response,
             "expected behind NAT or a mapped port; clients that use the member list need a reachable --advertise-client-urls");
@@ -758,7 +761,7 @@ class Assessment {
         return add("wrong_address", name, "another member answers at " + problem.url,
                    "give it an --advertise-client-urls of its own");
       case AddressProblem::Kind::kEndpoint:
-        if (is_split()) return;  // The members of a minority serve no clients.
+        if (is_split()) return;
         return add("wrong_address", name, no_response,
                    "correct --endpoints, or check the member's client port and certificate");
       case AddressProblem::Kind::kOtherCluster:
@@ -776,7 +779,8 @@ class Assessment {
   const ClusterFacts& facts_;
   const std::vector<MemberState>& members_;
   uint64_t leader_ = 0, leader_term_ = 0;
-  std::set<std::pair<uint64_t, std::string>> alarms_;  // member and type
+  std::set<std::pair<uint64_t, std::string>> alarms_;         // member and type
+  std::map<std::string, browsepb::OtherIncarnation> rivals_;  // by name
   std::set<const MemberState*> mismatched_;
   std::vector<browsepb::Finding> warnings_;  // follow the critical findings
   browsepb::HealthReport report_;
