@@ -21,6 +21,7 @@
 #include "modes/ctl/ctl_main.h"
 #include "modes/gateway/gateway_main.h"
 #include "modes/grpc_proxy/grpc_proxy_main.h"
+#include "modes/server/flag_table.h"
 #include "modes/server/server_main.h"
 #include "modes/snapshot/snapshot_main.h"
 #include "modes/utl/commands.h"
@@ -117,12 +118,26 @@ int start_main(int argc, char** argv) {
   return 1;
 }
 
+int complete_server_flag(int argc, char** argv) {
+  cli::Command root("etcd", "");
+  std::string value;
+  for (const cli::FlagSection& section : cli::flag_sections()) {
+    for (const cli::ServerFlag& flag : section.flags) {
+      if (!flag.help.empty()) root.flags().add(std::string(flag.name), &value, "");
+    }
+  }
+  cli::add_complete_commands(root);
+  char* words[] = {argv[0], argv[1], argv[argc - 1]};
+  return cli::run_program(root, std::size(words), words);
+}
+
 // `etcd __complete WORD...`, of which the last is being typed.
 int complete_main(int argc, char** argv) {
   const Mode* const mode = argc > 3 ? find_mode(argv[2]) : nullptr;
   if (mode != nullptr && mode->link != nullptr) return run_without(mode->run, {mode->link, argv[1]}, argc, argv, 2);
-  if (mode != nullptr && mode->run == cli::snapshot_main && argc > 4) return mode->run(argc, argv);
-  return describe_modes(argc, argv);
+  if (mode != nullptr && mode->run != start_main && argc > 4) return mode->run(argc, argv);
+  const bool is_server_flag = argv[argc - 1][0] == '-' && (mode == nullptr || mode->run == start_main);
+  return is_server_flag ? complete_server_flag(argc, argv) : describe_modes(argc, argv);
 }
 
 // What may have been meant by a first word that names no mode. Empty: nothing.
@@ -166,6 +181,10 @@ int main(int argc, char** argv) {
   }
   if (first == "completion") return describe_modes(argc, argv);
   if (first.starts_with("__complete")) return complete_main(argc, argv);
+  if (const Mode* mode = first == "help" && argc == 3 ? find_mode(argv[2]) : nullptr) {
+    const Words words = mode->link != nullptr ? Words{mode->link, "--help"} : Words{"etcd", mode->word, "--help"};
+    return run_without(mode->run, words, argc, argv, 2);
+  }
   if (first == "help") {
     std::printf("usage: etcd [flags]    run a member; etcd --help lists the flags\n\n%s", modes_help().c_str());
     return 0;

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "cli/command.h"
+#include "cli/completion.h"
 #include "net/sys.h"
 
 namespace cli {
@@ -40,6 +41,7 @@ int gateway_main(int argc, char** argv) {
   const std::vector<std::string> command_line(argv, argv + argc);
   gateway::Options options;
   const std::unique_ptr<Command> root = make_commands(options, command_line);
+  add_complete_commands(*root);
   Terminal terminal{std::cin, std::cout, std::cerr};
   std::vector<std::string> words(command_line.begin() + 1, command_line.end());
   // Before there were other commands to come, the flags followed at once.

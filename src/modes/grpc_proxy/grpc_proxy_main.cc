@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/text/quote.h"
 #include "cli/command.h"
+#include "cli/completion.h"
 #include "net/tls/go_compat.h"
 
 namespace cli {
@@ -112,6 +113,7 @@ int grpc_proxy_main(int argc, char** argv) {
   const std::vector<std::string> command_line(argv, argv + argc);
   Options options;
   const std::unique_ptr<Command> root = make_proxy_commands(options, command_line);
+  add_complete_commands(*root);
   Terminal terminal{std::cin, std::cout, std::cerr};
   const Executed executed = execute(*root, {command_line.begin() + 1, command_line.end()}, terminal);
   std::cout.flush();
