@@ -12,8 +12,6 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kAskedOnceMax = 256;
-
 // Whether `key` sorts after all keys of a range.
 bool is_behind(std::string_view key, std::string_view begin, std::string_view range_end) {
   if (range_end.empty()) return key > begin;
@@ -44,19 +42,12 @@ const std::string* RangeCache::find(std::string_view request) {
 
 void RangeCache::add(const std::string& request, const std::string& answer) {
   if (answer.size() > kAnswerBytesMax || by_request_.contains(request)) return;
-  const size_t hash = std::hash<std::string>()(request);
-  if (std::ranges::find(asked_once_, hash) == asked_once_.end()) {
-    asked_once_.push_back(hash);
-    if (asked_once_.size() > kAskedOnceMax) asked_once_.pop_front();
-    return;
-  }
   pb::RangeRequest range;
   pb::RangeResponse response;
   if (!range.ParseFromString(request) || range.revision() != 0 || !response.ParseFromString(answer)) return;
   while (!answers_.empty() && (answers_.size() >= kAnswersMax || bytes_ + answer.size() > kBytesMax)) {
     drop(std::prev(answers_.end()));
   }
-  std::erase(asked_once_, hash);
   answers_.push_front({request, answer, range.key(), range.range_end(), ++last_watch_, false});
   const Place place = answers_.begin();
   by_request_.emplace(request, place);
@@ -129,7 +120,6 @@ void RangeCache::forget_all() {
   by_key_.clear();
   ranges_.clear();
   answers_.clear();
-  asked_once_.clear();
   unsent_.clear();
   bytes_ = 0;
   kept_.set(0);

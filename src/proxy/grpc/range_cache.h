@@ -1,6 +1,6 @@
 // Caches responses to serializable reads until something in their range changes. Owner: one loop.
 //
-//   requested twice -> cached, and its range watched from the next revision -> any event, or the watch ends: evicted
+//   requested -> cached, and its range watched from the next revision -> any event, or the watch ends: evicted
 //
 // If the watches end and no member can be reached, the responses are served until one can.
 //
@@ -36,7 +36,7 @@ class RangeCache {
 
   // The cached response to a serialized request, or null.
   const std::string* find(std::string_view request);
-  // Offers a member's response to the cache. The first time, only the request is remembered.
+  // Offers a member's response to the cache.
   void add(const std::string& request, const std::string& answer);
   // Evicts a range that a client has or may have changed through this proxy, so that it reads its own write.
   void forget(std::string_view key, std::string_view range_end);
@@ -74,7 +74,6 @@ class RangeCache {
   std::unordered_multimap<std::string, Place> by_key_;  // single-key responses
   std::unordered_map<int64_t, Place> ranges_;           // range responses, by watch ID
   size_t bytes_ = 0;
-  std::deque<size_t> asked_once_;  // hashes of recent requests
   int64_t last_watch_ = 0;
 
   std::deque<std::string> unsent_;

@@ -62,15 +62,17 @@ class Connections(unittest.TestCase):
         with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay, Leasing.FLAG) as proxy:
             def read_cached():
                 return read(proxy, "cached", "--consistency=s")
-            for key in "cached", "leased":
+            for key in "cached", "once", "leased":
                 member.ctl("put", key, "old")
             harness.wait_until("a hit", lambda: read_cached() and proxy.figure("etcd_grpc_proxy_cache_hits_total"))
+            read(proxy, "once", "--consistency=s")
             harness.wait_until("the proxy owns the key",
                                lambda: read(proxy, "leased") and member.ctl("get", "own/leased").stdout)
             relay.cut()
             member.ctl("put", "cached", "new")
             time.sleep(3)  # A poll goes unanswered.
             self.assertEqual((read_cached(), read(proxy, "leased")), ("old", "old"))
+            self.assertEqual(read(proxy, "once", "--consistency=s"), "old")
             relay.heal()
             harness.wait_until("the cache is dropped", lambda: read_cached() == "new", 60)
 
