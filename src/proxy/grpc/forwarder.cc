@@ -60,6 +60,7 @@ void Forwarder::unary(rpc::UnaryCall call) {
 void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request) {
   const std::string_view method = call->context().path;
   rpc::CallOptions options = members_.waiting_options_for(call);
+  options.is_abandoned = [call] { return *call && call->cancelled(); };
   const auto done = [this, call, method](Result<std::string> answer) {
     forget_written(method, call->request());
     finish(*call, method, std::move(answer));

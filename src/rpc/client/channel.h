@@ -73,6 +73,8 @@ struct CallOptions {
   bool is_idempotent = false;      // sent once more if its connection breaks before the response begins
   // May be null. Polled while the call waits for a connection; false ends it with kUnavailable, and it is never sent.
   std::function<bool()> is_wanted = nullptr;
+  // May be null. Polled until the call ends; true cancels it, also at the server.
+  std::function<bool()> is_abandoned = nullptr;
   // Of a unary call; may be null. Gets a long response instead of `done`, as soon as it begins. The server can then send only
   // as fast as the source is read. An error of the call comes from the source, and destroying the source cancels the call.
   std::function<void(std::unique_ptr<Source>)> on_long_response = nullptr;

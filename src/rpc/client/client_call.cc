@@ -23,7 +23,7 @@ ClientCall::ClientCall(std::shared_ptr<net::TimerQueue> timers, std::string_view
       options_(std::move(options)),
       message_bytes_max_(message_bytes_max),
       response_(message_bytes_max),
-      deadline_(&ClientCall::deadline_passed, this) {}
+      deadline_(&ClientCall::on_timer, this) {}
 
 ClientCall::~ClientCall() { timers_->disarm(deadline_); }
 
@@ -41,9 +41,19 @@ void ClientCall::abort(Status status) {
 }
 
 void ClientCall::arm_deadline() {
-  if (!options_.deadline || finished_) return;
-  if (*options_.deadline <= timers_->clock().now()) return deadline_passed(this);
-  timers_->arm(deadline_, *options_.deadline);
+  constexpr base::Duration kAbandonedPollInterval = std::chrono::milliseconds(100);
+  if ((!options_.deadline && options_.is_abandoned == nullptr) || finished_) return;
+  const base::Instant now = timers_->clock().now(), deadline = options_.deadline.value_or(base::Instant::max());
+  if (deadline <= now) return deadline_passed(this);
+  timers_->arm(deadline_, options_.is_abandoned == nullptr ? deadline : std::min(deadline, now + kAbandonedPollInterval));
+}
+
+void ClientCall::on_timer(void* self) {
+  ClientCall& call = *static_cast<ClientCall*>(self);
+  const CallOptions& options = call.options_;
+  const bool is_late = options.deadline && *options.deadline <= call.timers_->clock().now();
+  if (is_late || options.is_abandoned == nullptr) return deadline_passed(self);
+  options.is_abandoned() ? call.abort(Status(Code::kCancelled, "context canceled")) : call.arm_deadline();
 }
 
 void ClientCall::deadline_passed(void* self) {

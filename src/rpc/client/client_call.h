@@ -96,6 +96,7 @@ class ClientCall : public http2::Body, public std::enable_shared_from_this<Clien
   }
 
  private:
+  static void on_timer(void* self);
   static void deadline_passed(void* self);
 
   const std::shared_ptr<net::TimerQueue> timers_;

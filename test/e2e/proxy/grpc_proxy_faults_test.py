@@ -9,7 +9,7 @@ import harness
 from harness.faulty_relay import CANCEL, INTERNAL_ERROR, FaultyRelay
 from harness.grpc_proxy import Proxy
 from harness.health_reports import partitionable_cluster
-from harness.raw_grpc import DATA, WINDOW_UPDATE, Connection, call_at_once, field, frame
+from harness.raw_grpc import DATA, RST_STREAM, WINDOW_UPDATE, Connection, call_at_once, field, frame
 from harness.watch_client import PUT, WINDOW, Watch, create, put_op
 from harness.zones import ZoneCluster
 
@@ -75,6 +75,25 @@ class Connections(unittest.TestCase):
             self.assertEqual(read(proxy, "once", "--consistency=s"), "old")
             relay.heal()
             harness.wait_until("the cache is dropped", lambda: read_cached() == "new", 60)
+
+    @harness.only_ours("A write whose client has gone")
+    def test_a_write_is_cancelled_at_the_member_when_its_client_leaves(self):
+        with harness.Member() as member, FaultyRelay(member) as relay, Proxy(relay) as proxy:
+            held = []
+
+            def hold(link, stream, payload):
+                if b"abandoned" in payload:
+                    link.requests.hold()
+                    held.append((link.requests, frame(RST_STREAM, 0, stream, CANCEL.to_bytes(4, "big"))))
+            relay.on_request_data = hold
+            with Connection(proxy.url) as client:
+                client.start("/etcdserverpb.KV/Put", field(1, b"abandoned") + field(2, b"v"))
+                harness.wait_until("the forwarded put", lambda: held)
+            requests, reset = held[0]
+            harness.wait_until("its cancellation", lambda: reset in requests.held)
+            requests.release()
+            proxy.ctl("put", "later", "v")
+            self.assertEqual(member.ctl("get", "abandoned").stdout, "")
 
     @harness.only_ours("A watch through grpc-proxy")
     def test_a_watch_from_now_starts_after_a_put_that_its_member_has_not_applied(self):
