@@ -102,7 +102,7 @@ bool must_stop(const Report& own, bool is_served, const Contact& contact) {
 std::string describe_histories(const Report& own, const Contact& rival) {
   return "different histories: " + own.name + " has " + describe_history(own) + ", and " + rival.label() +
          " has another history, " + describe_history(*rival.answer) +
-(has_never_known(*rival.answer, own) ? ", which has gone back to before " + own.name + " joined" : "");
+         (has_never_known(*rival.answer, own) ? ", which has gone back to before " + own.name + " joined" : "");
 }
 
 }  // namespace recovery

@@ -256,7 +256,8 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
 }
 
 // Only Go etcd needs the database, so it must not take the room that the restore or the first start needs.
-Status write_database_if_room(io::Disk& disk, const std::string& member_dir, const OldCluster& old, const datadir::Progress& progress) {
+Status write_database_if_room(io::Disk& disk, const std::string& member_dir, const OldCluster& old,
+                              const datadir::Progress& progress) {
   const Result<std::unique_ptr<storage::LevelDbEngine>> opened = storage::LevelDbEngine::open(disk, member_dir + "/store");
   if (!opened.ok()) return opened.status();
   storage::Engine& engine = **opened;

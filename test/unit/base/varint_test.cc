@@ -5,7 +5,6 @@
 #include <optional>
 #include <string>
 
-
 TEST_CASE("varint: decoding returns the encoded value and consumes nothing after it") {
   for (int bits = 0; bits <= 64; ++bits) {
     const uint64_t value = bits == 64 ? UINT64_MAX : (uint64_t{1} << bits) - 1;

@@ -7,11 +7,11 @@
 namespace cli {
 
 TEST_CASE("leftover settings: each is named for the releases that ignore it") {
-  struct Row {
+  struct Setting {
     std::string setting;     // a variable, or the text of a file
     std::string ignored_by;  // minor versions
   };
-  const std::vector<Row> rows = {
+  const std::vector<Setting> rows = {
       {"ETCD_CA_FILE=/ca", "4567"},
       {"ETCD_PEER_CA_FILE=/ca", "4567"},
       {"ETCD_TRUSTED_CA_FILE=/ca", ""},
@@ -32,7 +32,7 @@ TEST_CASE("leftover settings: each is named for the releases that ignore it") {
       {"peer-transport-security: {skip-client-san-verification: true}", "345"},
       {"peer-transport-security: {auto-tls: true}\nexperimental-peer-skip-client-san-verification: true", "3457"},
   };
-  for (const Row& row : rows) {
+  for (const Setting& row : rows) {
     CAPTURE(row.setting);
     const std::vector<std::string> environment = {"ETCD_AUTO_TLS=true", "ETCD_PEER_AUTO_TLS=true",
                                                   row.setting.starts_with("ETCD_") ? row.setting : "ETCD_CONFIG_FILE=file"};
