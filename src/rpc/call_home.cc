@@ -313,6 +313,10 @@ void StreamHandle::hand_over(Kind kind, std::string bytes, std::shared_ptr<const
   out.call = call_;
   out.kind = kind;
   out.number = number;
+  if (bytes.size() >= kCallBytes && !loop_->is_home()) {
+    out.in_transit = std::make_unique<Reservation>(context_.connection->shared_from_this(), Use::kUnsent);
+    out.in_transit->resize(bytes.size());
+  }
   out.bytes = std::move(bytes);
   out.shared = std::move(shared);
   loop_->to_owner(std::move(out));

@@ -60,6 +60,7 @@ struct CallMessage {
   std::string bytes;
   std::shared_ptr<const std::string> shared;
   base::Status status;
+  std::unique_ptr<Reservation> in_transit;  // counts a long kSend until the owner has it
 };
 
 class NetLoop : public std::enable_shared_from_this<NetLoop> {

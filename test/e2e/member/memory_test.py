@@ -283,6 +283,12 @@ class MemoryBudget(BudgetCase):
         self.check_pages((("REST folder", keys[:6], "/kv/l/"), ("v2 get", value, "/v2/keys/d/big"),
                           ("v2 directory", value, "/v2/keys/d"), ("v2 wait", value, "/v2/keys/d/big?wait=true&waitIndex=1")))
 
+    def test_messages_count_on_their_way_to_a_network_thread(self):
+        self.start("--net-threads=2", values=1)
+        self.post("/v3/kv/put", {"key": text(b"e/1"), "value": text(self.values[0])})
+        self.check_row("observers that start in one turn", self.values, lambda: grpc_readers(
+            self.url, ELECTION + "Observe", field(1, b"e"), connections=2, streams=100))
+
     def test_rest_values_of_one_connection_wait_until_it_reads(self):
         self.start(values=24)
         with self.bounded("REST gets over HTTP/2", BUDGET // 4) as check, contextlib.closing(
