@@ -100,9 +100,10 @@ void Http2Request::count_streamed_body() {
 }
 
 void Http2Request::start_exchange() {
+  const bool is_gone = !request_.streamed && request_.method != "GET" && connection_->has_client_left();
   std::shared_ptr<HttpCarrier> self = shared_from_this();
   exchange_ = std::make_shared<HttpExchange>(loop_, std::move(self), std::move(request_));
-  hand_over(*loop_, core_, exchange_);
+  hand_over(*loop_, core_, exchange_, is_gone);
 }
 
 void Http2Request::stream_closed() {

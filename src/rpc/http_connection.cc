@@ -234,8 +234,7 @@ asio::awaitable<bool> HttpConnection::exchange(HttpRequest request) {
   const bool gone = peer_ended_ || (!request.streamed && request.method != "GET" && stream_->has_peer_closed());
   std::shared_ptr<HttpCarrier> self = std::static_pointer_cast<HttpConnection>(shared_from_this());
   current_ = std::make_shared<HttpExchange>(loop_, std::move(self), std::move(request));
-  hand_over(*loop_, core_, current_);
-  if (gone) loop_->on_home([exchange = current_] { exchange->peer_gone(); });
+  hand_over(*loop_, core_, current_, gone);
   bool alive = true;
   while (alive && !(answer_done_ && output_.empty())) {
     if (upgraded_) pass_upgraded_bytes();

@@ -46,8 +46,9 @@ class HttpCarrier {
   ~HttpCarrier() = default;
 };
 
-// Hands a request to the handler of `core`; an answer of 500 if that forgets it.
-void hand_over(NetLoop& loop, std::shared_ptr<ServerCore> core, const std::shared_ptr<HttpExchange>& exchange);
+// Hands a request to the handler of `core`; an answer of 500 if that forgets it. If the client `is_gone`, the handler
+// learns that in the same turn, before a write is proposed.
+void hand_over(NetLoop& loop, std::shared_ptr<ServerCore> core, const std::shared_ptr<HttpExchange>& exchange, bool is_gone);
 // Whether an answer of this status has a body.
 bool may_have_body(int status);
 

@@ -5,6 +5,7 @@ import json
 import signal
 import socket
 import struct
+import time
 import unittest
 
 import harness
@@ -24,6 +25,7 @@ from harness.raw_grpc import (
     field,
     frame,
     grpc,
+    http_headers,
 )
 from harness.watch_client import DELETE, PUT, TXN, put_op, txn_of
 
@@ -96,6 +98,7 @@ class ClientIsGone(unittest.TestCase):
         self.follower.pause()
         try:
             send()
+            time.sleep(0.002)  # The member looks for closed connections at most once a millisecond.
         finally:
             self.follower.resume()
         self.user.get("kept")
@@ -128,6 +131,22 @@ class ClientIsGone(unittest.TestCase):
             with socket.create_connection((host, int(port))) as client:
                 client.sendall(f"POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         self.assert_unchanged_by(send)
+
+    def test_a_network_thread_hands_over_a_gateway_write_together_with_the_end_of_its_connection(self):
+        body = json.dumps({"key": text("late")}).encode()
+        http1 = b"POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+        http2 = frame(HEADERS, END_HEADERS, 3, http_headers(b"POST", "/v3/kv/put")) + frame(DATA, END_STREAM, 3, body)
+        with Member("--net-threads=2") as self.follower:
+            self.user = User(self.follower)
+            host, port = self.follower.client_url.split("//")[1].split(":")
+            with self.subTest("HTTP/1.1"):
+                for _ in range(40):  # It is a race between two threads.
+                    with socket.create_connection((host, int(port))) as client:
+                        self.assert_unchanged_by(lambda: (client.sendall(http1), client.close()))
+            with self.subTest("HTTP/2"):
+                for _ in range(40):
+                    with opened(self.follower) as connection:
+                        self.assert_unchanged_by(lambda: (connection.send(http2), connection.close()))
 
     def test_a_write_that_waits_for_a_leader_is_dropped_when_its_client_goes(self):
         with Cluster(size=2) as cluster:
