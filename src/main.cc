@@ -121,6 +121,7 @@ int start_main(int argc, char** argv) {
 int complete_server_flag(int argc, char** argv) {
   cli::Command root("etcd", "");
   std::string value;
+  root.flags().add("config-file", &value, "");  // It is no setting, so the table lacks it.
   for (const cli::FlagSection& section : cli::flag_sections()) {
     for (const cli::ServerFlag& flag : section.flags) {
       if (!flag.help.empty()) root.flags().add(std::string(flag.name), &value, "");
@@ -136,8 +137,9 @@ int complete_main(int argc, char** argv) {
   const Mode* const mode = argc > 3 ? find_mode(argv[2]) : nullptr;
   if (mode != nullptr && mode->link != nullptr) return run_without(mode->run, {mode->link, argv[1]}, argc, argv, 2);
   if (mode != nullptr && mode->run != start_main && argc > 4) return mode->run(argc, argv);
-  const bool is_server_flag = argv[argc - 1][0] == '-' && (mode == nullptr || mode->run == start_main);
-  return is_server_flag ? complete_server_flag(argc, argv) : describe_modes(argc, argv);
+  if (argv[argc - 1][0] == '-' && (mode == nullptr || mode->run == start_main)) return complete_server_flag(argc, argv);
+  if (argc > 3 && argv[2][0] == '-') return run_without(describe_modes, {"etcd", argv[1], "server", "start"}, argc, argv, 1);
+  return describe_modes(argc, argv);
 }
 
 // What may have been meant by a first word that names no mode. Empty: nothing.
@@ -175,16 +177,17 @@ int main(int argc, char** argv) {
   base::honor_stop_signals_as_init();
   if (const Mode* mode = mode_of_program(argc > 0 ? base_name(argv[0]) : "")) return mode->run(argc, argv);
   base::print_stacks_on_quit();
+  // `etcd help ctl put` is `etcd ctl put --help`.
+  char help_flag[] = "--help";
+  if (argc > 2 && argv[1] == std::string_view("help") && (find_mode(argv[2]) || argv[2] == std::string_view("completion"))) {
+    *std::shift_left(argv + 1, argv + argc, 1) = help_flag;
+  }
   const std::string first = argc > 1 ? argv[1] : "";
   if (const Mode* mode = find_mode(first)) {
     return mode->link != nullptr ? run_without(mode->run, {mode->link}, argc, argv, 1) : mode->run(argc, argv);
   }
   if (first == "completion") return describe_modes(argc, argv);
   if (first.starts_with("__complete")) return complete_main(argc, argv);
-  if (const Mode* mode = first == "help" && argc == 3 ? find_mode(argv[2]) : nullptr) {
-    const Words words = mode->link != nullptr ? Words{mode->link, "--help"} : Words{"etcd", mode->word, "--help"};
-    return run_without(mode->run, words, argc, argv, 2);
-  }
   if (first == "help") {
     std::printf("usage: etcd [flags]    run a member; etcd --help lists the flags\n\n%s", modes_help().c_str());
     return 0;

@@ -25,10 +25,13 @@ class Mistakes(unittest.TestCase):
     def test_help_and_completion_name_the_modes(self) -> None:
         self.assertIn("etcd server start", harness.run_server("--help").stderr)
         self.assertIn("etcd snapshot restore", harness.run_server("snapshot", "--help").stdout)
-        for mode in "server", "ctl", "snapshot", "gateway":
-            self.assertEqual(harness.run_server("help", mode).stdout, harness.run_server(mode, "--help").stdout)
+        for mode in "server", "ctl", "snapshot", "gateway", "completion", "ctl put":
+            words = mode.split()
+            self.assertEqual(harness.run_server("help", *words).stdout, harness.run_server(*words, "--help").stdout)
+        self.assertEqual(harness.run_server("__complete", "--data-dir", "").stdout, ":0\n")  # The shell offers files.
         self.assertIn("complete -F __etcd_candidates etcd\n", harness.run_server("completion", "bash").stdout)
         for line, expected in (("g", "gateway grpc-proxy"), ("server ", "start"), ("ctl member l", "list"),
+                               ("--conf", "--config-file"),
                                ("snapshot s", "save status"), ("snapshot restore --data", "--data-dir"),
                                ("--name a --data", "--data-dir"), ("server start --data", "--data-dir"),
                                ("gateway start --li", "--listen-addr"), ("grpc-proxy start --names", "--namespace")):
