@@ -318,4 +318,15 @@ TEST_CASE("health model: a slow response is not taken for clock skew") {
   CHECK(member::clock_ahead_ms(-3000, 0, 9000) == -3000);
 }
 
+TEST_CASE("health model: nobody is told to empty a member that waits with another history") {
+  ClusterFacts facts = healthy(3);
+  stop(facts.members[2]);
+  const auto advises_emptying = [&] {
+    return member::assess_health(facts).SerializeAsString().find("with an empty data directory") != std::string::npos;
+  };
+  CHECK(advises_emptying());
+  facts.members[0].add_other_incarnations()->set_name("m2");
+  CHECK(!advises_emptying());
+}
+
 }  // namespace health_model_test
