@@ -64,7 +64,8 @@ class Static(unittest.TestCase):
         document = json.loads(subprocess.check_output([harness.TOP / "packaging/sbom", STATIC.parents[1] / "inputs", "1-2"]))
         versions = {component["name"]: component["version"] for component in document["components"]}
         direct = subprocess.check_output([harness.TOP / "packaging/deps", "packages", "link|header"], text=True).split()
-        self.assertEqual({*direct, "libc6-dev", "libbsd-dev"} - set(versions), set())
+        left_out = set() if b"mimalloc: " in STATIC.read_bytes() else {"libmimalloc-dev"}
+        self.assertEqual({*direct, "libc6-dev", "libbsd-dev"} - set(versions), left_out)
         self.assertTrue(versions["libssl-dev"].split("-")[0].encode() + b"\0" in STATIC.read_bytes())
 
     def test_stacks_have_function_names(self):
