@@ -180,7 +180,8 @@ int main(int argc, char** argv) {
   // `etcd help ctl put` is `etcd ctl put --help`.
   char help_flag[] = "--help";
   if (argc > 2 && argv[1] == std::string_view("help") && (find_mode(argv[2]) || argv[2] == std::string_view("completion"))) {
-    *std::shift_left(argv + 1, argv + argc, 1) = help_flag;
+    char** const flags = std::find_if(argv + 2, argv + argc, [](const char* word) { return word[0] == '-'; });
+    *std::shift_left(argv + 1, flags, 1) = help_flag;
   }
   const std::string first = argc > 1 ? argv[1] : "";
   if (const Mode* mode = find_mode(first)) {

@@ -28,6 +28,7 @@ class Mistakes(unittest.TestCase):
         for mode in "server", "ctl", "snapshot", "gateway", "completion", "ctl put":
             words = mode.split()
             self.assertEqual(harness.run_server("help", *words).stdout, harness.run_server(*words, "--help").stdout)
+        self.assertIn("--prev-kv", harness.run_server("help", "ctl", "del", "--endpoints=unix://none", "--", "k").stdout)
         self.assertEqual(harness.run_server("__complete", "--data-dir", "").stdout, ":0\n")  # The shell offers files.
         self.assertIn("complete -F __etcd_candidates etcd\n", harness.run_server("completion", "bash").stdout)
         for line, expected in (("g", "gateway grpc-proxy"), ("server ", "start"), ("ctl member l", "list"),
