@@ -318,7 +318,7 @@ TEST_CASE("health model: a slow response is not taken for clock skew") {
   CHECK(member::clock_ahead_ms(-3000, 0, 9000) == -3000);
 }
 
-TEST_CASE("health model: nobody is told to empty a member that waits with another history") {
+TEST_CASE("health model: the advice for a member with another history keeps its data directory") {
   ClusterFacts facts = healthy(3);
   stop(facts.members[2]);
   const auto advises_emptying = [&] {
