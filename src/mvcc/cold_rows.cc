@@ -16,8 +16,10 @@ void ColdRows::read(const storage::View& from, std::span<Row> some) {
       if (outlines == nullptr) outlines = from.iterate_outlines();
       if (!outlines->find(RowKey(row.version.revision(), false).view()) || outlines->value_bytes() != row.version.size) return;
       *pair = outlines->value();
-    } else if (!pairs.read(row.version.revision(), pair.get()).ok() || pair->size() != row.version.size) {
-      return;
+    } else {
+      pair->resize(row.version.size);
+      const PairReader::Target target{row.version.revision(), pair->size(), pair->data()};
+      if (const base::Result<size_t> copied = pairs.copy({&target, 1}); !copied.ok() || *copied == 0) return;
     }
     row.pair = std::move(pair);
   }

@@ -22,14 +22,17 @@ constexpr size_t kRunPairs = 32;
 PairReader::PairReader(const storage::View& view) : view_(view) {}
 PairReader::~PairReader() = default;
 
+// True: the pair is far from the previous one.
+bool PairReader::move_to(Revision revision) {
+  const bool is_far = std::abs(revision.main - std::exchange(last_, revision).main) > kSameTableRevisions;
+  scattered_pairs_ += is_far;
+  return is_far;
+}
+
 Result<bool> PairReader::find(Revision revision) {
   const RowKey key(revision, false);
-  const int64_t last = std::exchange(last_, revision).main;
-  is_point_read_ = std::abs(revision.main - last) > kSameTableRevisions;
-  if (is_point_read_) {
-    ++point_reads_;
-    return view_.get(key.view(), &point_read_);
-  }
+  is_point_read_ = move_to(revision);
+  if (is_point_read_) return view_.get(key.view(), &point_read_);
   if (rows_ == nullptr) rows_ = view_.iterate_outlines();  // Skipped rows need no value.
   if (rows_->find(key.view())) return true;
   return rows_->status().ok() ? Result<bool>(false) : rows_->status();
@@ -80,9 +83,8 @@ size_t PairReader::copy_run(size_t from, size_t count, const TargetOf& target_of
 template <class TargetOf>
 Result<size_t> PairReader::copy_all(size_t count, const TargetOf& target_of) {
   for (size_t copied = 0;;) {
-    if (rows_ != nullptr && !is_point_read_) {
-      const size_t before = std::exchange(copied, copy_run(copied, count, target_of));
-      if (copied > before) last_ = target_of(copied - 1).revision;
+    if (rows_ != nullptr) {
+      for (const size_t end = copy_run(copied, count, target_of); copied < end; ++copied) move_to(target_of(copied).revision);
     }
     if (copied == count) return copied;
     const Target pair = target_of(copied);

@@ -38,7 +38,7 @@ class PairReader {
 
   // Finds the pair and appends it to `out`.
   base::Result<bool> read(Revision revision, std::string* out);
-  // Copies pairs, in the given order, to their slots in `to`, which are sized according to their versions. Stops early at a
+  // Copies pairs, which must ascend, to their slots in `to`, which are sized according to their versions. Stops early at a
   // pair that is missing or has a different size. Returns the number of pairs copied.
   struct Slot {
     const KeyRecord* record;  // for the caller's use
@@ -54,10 +54,11 @@ class PairReader {
   };
   base::Result<size_t> copy(std::span<const Target> pairs);
 
-  // The number of pairs so far that were far from the previous one, each of which cost a lookup of its own.
-  size_t point_reads() const { return point_reads_; }
+  // The number of pairs so far that were far from the previous one, each of which cost a block read of its own.
+  size_t scattered_pairs() const { return scattered_pairs_; }
 
  private:
+  bool move_to(Revision revision);
   template <class TargetOf>
   base::Result<size_t> copy_all(size_t count, const TargetOf& target_of);
   template <class TargetOf>
@@ -68,7 +69,7 @@ class PairReader {
   Revision last_;
   bool is_point_read_ = false;  // the current pair is in point_read_
   std::string point_read_;
-  size_t point_reads_ = 0;
+  size_t scattered_pairs_ = 0;
 };
 
 }  // namespace mvcc

@@ -41,7 +41,7 @@ constexpr size_t kKeptAnswerBytesMax = 1u << 20;
 constexpr int64_t kNearRevisions = 8;
 constexpr size_t kViewedPairsMin = 16;  // for fewer, a view costs more than it saves
 constexpr size_t kIteratorBytes = 64u << 10;  // about what a PairReader holds
-constexpr size_t kScatteredRows = 32;         // after so many point reads, a list reads ahead
+constexpr size_t kScatteredRows = 32;         // after so many lone rows, a list reads ahead
 constexpr size_t kAheadPairsMin = 1024, kAheadBytesMin = 256u << 10;  // fewer rarely share a block
 
 size_t tail_size(bool more, int64_t count) {
@@ -429,7 +429,7 @@ Result<bool> RangeReader::read_ahead() {
     ahead_.reset();
     ahead_pairs_max_ = std::min(2 * ahead_pairs_max_, ReadAhead::kPairsMax);
   }
-  const size_t scattered = scattered_fetches_ + (stored_ != nullptr ? stored_->point_reads() : 0);
+  const size_t scattered = scattered_fetches_ + (stored_ != nullptr ? stored_->scattered_pairs() : 0);
   if (ahead_ == nullptr && scattered >= kScatteredRows) begin_read_ahead(position);
   if (!is_reading_ahead()) return false;
   units_ += kStepUnits;

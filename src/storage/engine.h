@@ -64,7 +64,7 @@ class EngineIterator {
   // whichever copy of them is at hand. Costs little for a key close behind the last one. Then only what tells of the value may
   // be asked, and find() and seek().
   virtual bool find(std::string_view key);
-  // Copies the values of as many of `rows` as lie close behind the last one found, and returns how many; the next is for
+  // Copies the values of as many of `rows` as need no further seek, and returns how many; the next is for
   // find(). REQUIRES: they ascend; of find().
   virtual size_t copy_next(std::span<const KnownRow> /*rows*/) { return 0; }
   virtual std::string_view key() const = 0;

@@ -308,9 +308,9 @@ class Iterator final : public EngineIterator {
 
   // State of find().
   const std::atomic<uint64_t>& rewritten_to_;
-  std::unique_ptr<LevelDbRows> table_;   // null: rows are looked up through LevelDB
-  uint64_t hits_ = 0;                    // rows found since table_ last changed
-  uint64_t table_threshold_ = kRunRows;  // rows to find through LevelDB before opening a table
+  std::unique_ptr<LevelDbRows> table_;  // null: rows are looked up through LevelDB
+  uint64_t hits_ = 0;                   // rows found since table_ last changed
+  uint64_t table_threshold_ = 2;        // rows to find through LevelDB before opening a table
 };
 
 }  // namespace

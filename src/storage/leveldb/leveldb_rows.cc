@@ -23,7 +23,7 @@ constexpr uint64_t kMagic = 0xdb4775248b80fb57;
 constexpr size_t kIndexBytesMax = 4u << 20, kBlockBytesMax = 1u << 30;
 constexpr size_t kWindowBytes = 64 << 10;
 constexpr size_t kPageBytes = 4096;
-constexpr uint64_t kGapBytesMax = 16 << 10;  // smaller gaps are read through, not skipped
+constexpr uint64_t kGapBytesMax = 8 << 10;  // smaller gaps are read through, not skipped
 
 // Like base::take_varint, for numbers up to UINT32_MAX.
 inline bool take_varint32(const char** at, const char* end, uint32_t* number) {
@@ -101,11 +101,11 @@ bool LevelDbRows::read_index() {
 
 // The raw block; empty if it cannot be read.
 std::string_view LevelDbRows::read(const Block& block) {
+  if (block.offset < read_to_ || block.offset - read_to_ > kGapBytesMax) run_from_ = block.offset;
   const bool is_buffered = block.offset >= window_at_ && block.offset + block.bytes <= window_at_ + window_bytes_;
   if (!is_buffered) {
-    // Read ahead for sequential access.
-    const bool is_sequential = block.offset >= read_to_ && block.offset - read_to_ <= kGapBytesMax;
-    const size_t bytes = std::max<size_t>(is_sequential ? kWindowBytes : 0, block.bytes);
+    // The read-ahead grows with the run, so that two blocks which are adjacent by chance cost little.
+    const size_t bytes = std::max<size_t>(std::min<uint64_t>(block.offset - run_from_, kWindowBytes), block.bytes);
     if (window_capacity_ < bytes) {
       window_capacity_ = std::max(bytes, kWindowBytes);
       window_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, (window_capacity_ / kPageBytes + 2) * kPageBytes)));
@@ -154,6 +154,7 @@ bool LevelDbRows::next() {
 }
 
 bool LevelDbRows::find(std::string_view key) {
+  if (key_bytes_ > 0 && compare_keys(current(), key) == 0) return is_value();  // copy() has stopped here
   // Usually the wanted row is the next one.
   if (key_bytes_ > 0 && next_ < end_ && next()) {
     const int found = compare_keys(current(), key);
@@ -180,20 +181,8 @@ bool LevelDbRows::find(std::string_view key) {
 
 size_t LevelDbRows::copy(std::span<const KnownRow> rows) {
   size_t copied = 0;
-  while (copied < rows.size()) {
-    const KnownRow& row = rows[copied];
-    if (next_ == end_) {
-      const bool is_near = key_bytes_ > 0 && block_ + 1 < blocks_.size() && row.key <= blocks_[block_ + 1].last;
-      if (!is_near || !go_to_block(block_ + 1)) break;
-    }
-    const char* const before = next_;
-    if (!next()) break;
-    const int order = compare_keys(current(), row.key);
-    if (order < 0) continue;
-    if (order > 0 || !is_value() || value_.size() != row.bytes || looks_like_reference(value_)) {
-      next_ = before;  // for find()
-      break;
-    }
+  for (const KnownRow& row : rows) {
+    if (!find(row.key) || value_.size() != row.bytes || looks_like_reference(value_)) break;
     std::memcpy(row.to, value_.data(), row.bytes);
     ++copied;
   }

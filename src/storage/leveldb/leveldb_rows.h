@@ -47,8 +47,8 @@ class LevelDbRows {
   bool find(std::string_view key);
   // Valid until the next call of find() or copy().
   std::string_view value() const { return value_; }
-  // Copies the values of ascending `rows` while they closely follow the last one, have the expected size and are not
-  // references (long_value.h). Returns the number copied.
+  // Copies the values of `rows` while they are in this table, have the expected size and are not references
+  // (long_value.h). Returns the number copied.
   size_t copy(std::span<const KnownRow> rows);
 
  private:
@@ -86,7 +86,8 @@ class LevelDbRows {
   char* window_data_ = nullptr;  // where the file's bytes begin in it
   uint64_t window_at_ = 0;
   size_t window_bytes_ = 0;
-  uint64_t read_to_ = 0;  // the end of the last block read
+  uint64_t read_to_ = 0;   // the end of the last block read
+  uint64_t run_from_ = 0;  // where the run of nearly adjacent blocks began
 };
 
 }  // namespace storage
