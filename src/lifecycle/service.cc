@@ -10,7 +10,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/os/cgroup.h"
-#include "base/os/huge_pages.h"
+#include "base/os/free_memory.h"
 #include "base/os/scheduling.h"
 #include "cluster/memory_plan.h"
 #include "datadir/force_new_cluster.h"

@@ -4,7 +4,6 @@
 #include <thread>
 #include <utility>
 
-#include "base/os/huge_pages.h"
 #include "base/varint.h"
 #include "base/verify.h"
 #include "storage/backend.h"
@@ -106,8 +105,6 @@ class IndexLoader {
       if (!opened.ok()) return drop_from(i, opened.status());
       readers.push_back(std::move(*opened));
     }
-    std::optional<base::HugePages> huge;
-    if (files.front().versions >= options_.huge_pages_versions_min) huge.emplace();
     auto image = std::make_unique<mvcc::StoreImage>();
     image->scheduled_compact = compactions_.scheduled_compact;
     image->finished_compact = compactions_.finished_compact;

@@ -64,8 +64,7 @@ base::Status with_index_file_path(const std::string& dir, const IndexFile& file,
 
 struct IndexLoadOptions {
   size_t block_bytes = mvcc::kIndexBlockBytes;
-  size_t parallel_blocks_min = 4;              // a file with this many blocks is read by two threads
-  uint64_t huge_pages_versions_min = 200'000;  // an index with this many versions fills huge pages
+  size_t parallel_blocks_min = 4;  // a file with this many blocks is read by two threads
 };
 
 struct SavedIndex {

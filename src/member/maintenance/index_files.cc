@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/log.h"
-#include "base/os/huge_pages.h"
+#include "base/os/free_memory.h"
 #include "base/verify.h"
 #include "storage/damage.h"
 #include "storage/leveldb/seal.h"
@@ -208,8 +208,8 @@ void IndexFiles::rewrite(const std::shared_ptr<const storage::View>& view) {
 std::unique_ptr<mvcc::StoreImage> IndexFiles::load_rewritten() {
   const storage::View view({}, backend_.engine(), backend_.engine().snapshot());
   base::release_free_memory();
-  // Another thread, or huge pages, would take new memory instead of what this thread has just freed.
-  const datadir::IndexLoadOptions options{options_.load.block_bytes, SIZE_MAX, UINT64_MAX};
+  // Another thread would take new memory instead of what this thread has just freed.
+  const datadir::IndexLoadOptions options{options_.load.block_bytes, SIZE_MAX};
   datadir::SavedIndex saved = datadir::load_saved_index(view, disk_, dir_, files_, options);
   // Loading drops the rows that a finished compaction has left behind. Only a scan has them erased.
   if (saved.image == nullptr || saved.files.size() != files_.size() || saved.image->index.versions() != rewritten_versions_) {
