@@ -41,13 +41,6 @@ uint64_t checksum_term(LeaseId id) {
   return (product ^ product >> 32) * kGoldenRatio;
 }
 
-// Each lease is somewhere else in memory: who looks at all has them come while it is at others.
-template <class Lease>
-void fetch_ahead(const std::vector<Lease*>& leases, size_t at) {
-  constexpr size_t kAhead = 16;
-  if (at + kAhead < leases.size()) __builtin_prefetch(leases[at + kAhead], /*for writing*/ 1);
-}
-
 }  // namespace
 
 Lessor::Lessor(storage::Backend& backend, Options options) : backend_(backend), options_(options) {}
@@ -177,7 +170,6 @@ void Lessor::promote(Instant now, Duration extend) {
     pace.step();
   }
   for (size_t i = 0; i < leases.size(); ++i) {
-    fetch_ahead(leases, i);
     deadlines[i].at = leases[i]->expiry = end_of(*leases[i], now, extend);
     schedule_checkpoint(deadlines[i].id, *leases[i], now);
     pace.step();
@@ -218,7 +210,6 @@ void Lessor::spread_pile_ups(const std::vector<Lease*>& leases, std::vector<Mark
     pace.step();
   }
   for (size_t i = 0; i < leases.size(); ++i) {
-    fetch_ahead(leases, i);
     pace.step();
     Mark& mark = deadlines[i];
     const Pile& pile = piles.at(mark.at);

@@ -67,13 +67,6 @@ class Call final : public detail::UnaryState {
 
   // --- home half ------------------------------------------------------------------------------------------------------
   void receive_at_home(CallMessage message);
-  // Starts to load what the home half reads first. The owner wrote it, so it is in another CPU's cache.
-  void prefetch() const {
-    for (const void* field :
-         std::initializer_list<const void*>{this, &method_, &context_, &context_.prepared, &input_, &began_}) {
-      __builtin_prefetch(field);
-    }
-  }
   void send_to_owner(CallMessage::Kind kind, uint64_t number = 0) {
     CallMessage message;
     message.call = this;

@@ -31,11 +31,9 @@ void NetLoop::to_home(CallMessage message) {
     self->home_posted_ = false;
     asio::post(self->home_, [batch = std::make_shared<std::vector<CallMessage>>(std::exchange(self->home_batch_, {})), self] {
       net::note_work();
-      for (size_t i = 0; i < batch->size(); ++i) {
-        // Only a call that begins is certain to exist until its message is delivered.
-        if (i + 1 < batch->size() && (*batch)[i + 1].kind == CallMessage::Kind::kUnary) (*batch)[i + 1].call->prefetch();
-        Call* call = (*batch)[i].call;
-        call->receive_at_home(std::move((*batch)[i]));
+      for (CallMessage& next : *batch) {
+        Call* call = next.call;
+        call->receive_at_home(std::move(next));
       }
     });
   });
