@@ -60,15 +60,6 @@ class SimpleTokens {
   };
   // About 0.1 us for a token in use, and 1 us for an unknown one, valid or not.
   Lookup find(std::string_view token, base::Index applied, const Time& time);
-  // Fast path for the most recently found token, since a connection's requests arrive together. Returns its user; null: call
-  // find().
-  const std::string* find_most_recent(std::string_view token, base::Instant now) {
-    if (lru_.empty()) return nullptr;
-    Use& last = lru_.back();
-    if (last.token != token || last.checked_version != store_.credentials_version() || last.expires_at <= now) return nullptr;
-    last.expires_at = now + ttl_;
-    return &last.user;
-  }
 
   size_t size() const { return tokens_.size(); }
 

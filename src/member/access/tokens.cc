@@ -195,11 +195,6 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
     jwt_cache_.erase(cached);
     return auth::errors::bad_token();
   }
-  if (const std::string* user = simple_.find_most_recent(token, time_.now)) {
-    who->user = *user;
-    who->revision = store_.revision();
-    return Status();
-  }
   const auth::SimpleTokens::Lookup found = simple_.find(token, parts_.consensus.applied_index(), time_);
   if (found.state == auth::SimpleTokens::State::kNotApplied) return std::nullopt;
   if (found.state == auth::SimpleTokens::State::kInvalid) return auth::errors::bad_token();

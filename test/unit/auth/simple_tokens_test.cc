@@ -26,9 +26,7 @@ struct Members : auth_test::Fixture {
   std::string login(std::string_view user, int64_t seconds, uint64_t index) {
     return issuer.issue(user, issuer.make_prefix(user, at(seconds).unix_s), Index(index), at(seconds));
   }
-  // Looks the token up as a request would.
   State look_up(SimpleTokens& tokens, const std::string& token, int64_t seconds, uint64_t applied = 1000) {
-    if (tokens.find_most_recent(token, at(seconds).now) != nullptr) return State::kValid;
     return tokens.find(token, Index(applied), at(seconds)).state;
   }
   SimpleTokens issuer{store, 7, kTtl}, peer{store, 7, kTtl};
