@@ -30,7 +30,7 @@ using wire::SortTarget;
 
 constexpr std::string_view kOpenEnd("\0", 1);
 constexpr int64_t kAllRows = kSubMax + 1;  // of a transaction
-constexpr size_t kReadBytes = 256u << 10;  // in one step of read_all()
+constexpr size_t kReadBytes = 256u << 10;  // in one step of read_while()
 constexpr size_t kRecordsPerUnit = 4;
 constexpr uint32_t kPrevKvsField = 3;  // of DeleteRangeResponse
 constexpr uint64_t kSmallValueSortPairsMax = 256, kSmallValueSortBytesMax = 512u << 10;
@@ -152,6 +152,18 @@ void RangeReader::read_before(Revision next) {
   before_ = next;
 }
 
+void RangeReader::follow(RangeReader& previous, uint64_t pairs_max) {
+  if (keys_only_ || previous.replaced_ != nullptr) return;
+  stream_bytes_before_ = previous.stream_bytes_before_ + previous.size_;
+  stream_pairs_max_ = pairs_max;
+  ahead_pairs_max_ = previous.ahead_pairs_max_;
+  if (previous.is_reading_ahead() || previous.ahead_end_ <= previous.produced_) return;
+  ahead_ = std::move(previous.ahead_);
+  ahead_end_ = previous.ahead_end_ - previous.produced_;
+}
+
+bool RangeReader::is_long() const { return stream_bytes_before_ + size_ > kKeptAnswerBytesMax; }
+
 void RangeReader::retain() {
   VERIFY(replaced_ == nullptr);
   if (!registered_) registered_ = store_.readers_.insert(store_.readers_.end(), this);
@@ -250,9 +262,10 @@ bool RangeReader::walk_ascending(Place* place, size_t records_max, const Visit& 
   const bool present = at_present();
   if (present && cursor.valid() && !cursor.record().live()) cursor.next_live();
   const LastKey last(place, range_);
+  const bool knows_count = measured_ && place != &ahead_place_;
   for (size_t seen = 0; seen < records_max; ++seen) {
     // Who knows how many pairs there are ends with the last one.
-    const bool have_record = cursor.valid() && (measured_ || range_.contains(cursor.record().key()));
+    const bool have_record = cursor.valid() && (knows_count || range_.contains(cursor.record().key()));
     const bool have_saved = saved != dropped.end() && range_.contains(saved->first);
     if (!have_record && !have_saved) return true;
     const int order = !have_saved ? -1 : !have_record ? 1 : cursor.record().key().compare(saved->first);
@@ -424,7 +437,7 @@ Result<bool> RangeReader::run_step(size_t bytes_max, const Step& step) {
 // Before each step. True: reading ahead has taken the place of the step.
 Result<bool> RangeReader::read_ahead() {
   if (view_ == nullptr || (cold_ != nullptr && !is_reading_ahead())) return false;
-  const uint64_t position = measured_ ? produced_ : sort_inputs_;
+  const uint64_t position = measured_ ? produced_ : mode_ == Mode::kSorted ? sort_inputs_ : keys_only_ ? pairs_ : 0;
   if (ahead_ != nullptr && ahead_->is_ready() && position >= ahead_end_) {
     ahead_.reset();
     ahead_pairs_max_ = std::min(2 * ahead_pairs_max_, ReadAhead::kPairsMax);
@@ -440,9 +453,10 @@ Result<bool> RangeReader::read_ahead() {
 }
 
 void RangeReader::begin_read_ahead(uint64_t position) {
-  const uint64_t pairs = std::min<uint64_t>(ahead_pairs_max_, measured_ ? pairs_ - position : UINT64_MAX);
+  const uint64_t end = measured_ ? std::max(pairs_, stream_pairs_max_) : mode_ == Mode::kSorted ? UINT64_MAX : limit_;
+  const uint64_t pairs = std::min<uint64_t>(ahead_pairs_max_, end - position);
   const size_t bytes = (store_.options().sorted_value_bytes_max - store_.read_ahead_bytes_) / 2;
-  if (pairs < kAheadPairsMin || bytes < kAheadBytesMin || !reads_values()) return;
+  if (pairs < kAheadPairsMin || bytes < kAheadBytesMin) return;
   stored_.reset();
   scattered_fetches_ = 0;
   ahead_ = std::make_unique<ReadAhead>(*view_, bytes, &store_.read_ahead_bytes_);
@@ -452,14 +466,17 @@ void RangeReader::begin_read_ahead(uint64_t position) {
 }
 
 void RangeReader::plan_read_ahead() {
+  const bool is_sorted = measured_ && mode_ == Mode::kSorted;
   bool wants_more = true;
   const auto add = [&](const KeyRecord* record, const Version& version) {
-    const bool is_left_out = version.size > ReadAhead::kPairBytesMax || (record != nullptr && store_.has_hot(*record, version));
+    const bool is_read_whole = reads_values() ? version.size <= ReadAhead::kPairBytesMax
+                                              : version.size < OutlineReader::kPairBytesMin && (version.has_lease || is_sorted);
+    const bool is_left_out = !is_read_whole || (record != nullptr && store_.has_hot(*record, version));
     wants_more = (is_left_out || ahead_->add(version)) && ++ahead_end_ < ahead_end_max_;
     return wants_more;
   };
   const auto visit = [&](const Pair& pair) { return !passes_filters(pair) || add(pair.record, pair.at.version); };
-  if (measured_ && mode_ == Mode::kSorted) {
+  if (is_sorted) {
     while (wants_more) add(nullptr, sorted_[ahead_end_].version);
   } else if (walk(&ahead_place_, kMeasureStep, visit)) {
     wants_more = false;
@@ -518,6 +535,7 @@ bool RangeReader::measure_by_counts() {
 
 void RangeReader::finish_measure() {
   rest();
+  if (keys_only_) ahead_.reset();
   measured_ = true;
   size_ = field_bytes_ + (layout_ == Layout::kRange ? tail_size(more_, count_) : 0);
   place_ = {};
@@ -777,7 +795,7 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
       store_.hot(*pair.record).copy(to, pair.version.size);
     } else if (PairBytes ready = fetched(pair.version, /*needs_value=*/true)) {
       ready->copy(to, pair.version.size);
-      if (pair.record != nullptr && size_ <= kKeptAnswerBytesMax) store_.keep_hot(*pair.record, pair.version, std::move(ready));
+      if (pair.record != nullptr && !is_long()) store_.keep_hot(*pair.record, pair.version, std::move(ready));
     } else if (const std::string_view earlier = read_earlier(pair.version); !earlier.empty()) {
       earlier.copy(to, earlier.size());
     } else {
@@ -809,7 +827,7 @@ Status RangeReader::load(SplitPair& pair) const {
     if (!*found || bytes->size() != pair.version.size) return report_damaged_row(store_, pair.version.main);
     pair.bytes = std::move(bytes);
   }
-  if (record != nullptr && (pairs_ == 1 || size_ <= kKeptAnswerBytesMax)) store_.keep_hot(*record, pair.version, pair.bytes);
+  if (record != nullptr && (pairs_ == 1 || !is_long())) store_.keep_hot(*record, pair.version, pair.bytes);
   return {};
 }
 
@@ -854,7 +872,7 @@ Status RangeReader::read_stored(std::string* out) {
   const Result<size_t> copied = pairs.copy(wanted_, out->data());
   if (!copied.ok()) return copied.status();
   if (*copied < wanted_.size()) return report_damaged_row(store_, wanted_[*copied].version.main);
-  if (size_ > kKeptAnswerBytesMax) return {};
+  if (is_long()) return {};
   int64_t last = 0;
   for (const PairReader::Slot& pair : wanted_) {
     const bool is_near = pair.version.main - std::exchange(last, pair.version.main) <= kNearRevisions;
@@ -867,7 +885,7 @@ Status RangeReader::read_stored(std::string* out) {
 Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
-  if (size_ > kKeptAnswerBytesMax) {
+  if (is_long()) {
     if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead;
   }
   const size_t begin = out->size();
@@ -878,7 +896,7 @@ Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   });
   if (!through.ok() || !*through) return through.ok() ? Result<bool>(true) : through;
   rest();
-  if (produced_ == pairs_) ahead_.reset();
+  if (produced_ == pairs_ && produced_ >= ahead_end_) ahead_.reset();
   if (layout_ == Layout::kRange) wire::append_range_tail(more_, count_, *out);
   done_ = produced_ == pairs_ && !will_rewind_;
   return false;
@@ -930,6 +948,7 @@ size_t RangeReader::held_bytes() const {
 
 void RangeReader::trim(Trim level) {
   rest();
+  scattered_fetches_ = 0;
   cold_.reset();
   if (std::exchange(ahead_, nullptr) != nullptr) ahead_pairs_max_ /= 2;
   if (split_ != nullptr) split_->bytes.reset();
@@ -942,6 +961,7 @@ void RangeReader::trim(Trim level) {
 }
 
 void RangeReader::rest() {
+  if (stored_ != nullptr) scattered_fetches_ += stored_->scattered_pairs();
   stored_.reset();
   outlines_.reset();
   wanted_ = std::vector<PairReader::Slot>();
@@ -950,6 +970,7 @@ void RangeReader::rest() {
 Result<bool> RangeReader::read_pairs(std::vector<PairBytes>* pairs, size_t bytes_max) {
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
+  if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead;
   const size_t begin = pairs->size();
   const Result<bool> through = run_step(bytes_max, [&] {
     size_t bytes = 0;
@@ -980,13 +1001,13 @@ Status RangeReader::measure_all() {
   }
 }
 
-Status RangeReader::read_all(std::vector<PairBytes>* pairs) {
-  for (;;) {
+Status RangeReader::read_while(const std::function<bool(const PairBytes&)>& visit) {
+  for (std::vector<PairBytes> pairs;; pairs.clear()) {
     const size_t before = units_;
-    const Result<bool> more = read_pairs(pairs, kReadBytes);
+    const Result<bool> more = read_pairs(&pairs, kReadBytes);
     if (!more.ok()) return more.status();
     Fiber::worked(units_ - before + (*more ? kReadStep / kRecordsPerUnit : 0));
-    if (!*more) return {};
+    if (!std::ranges::all_of(pairs, std::cref(visit)) || !*more) return {};
     if (Fiber::cancelled()) return nobody_waits();
   }
 }

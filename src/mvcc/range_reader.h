@@ -11,6 +11,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
@@ -83,6 +84,9 @@ class RangeReader final : public ResponseReader {
   // The same for a reader that will wait before it reads. It gets a view, which holds memory, only when it is used or a
   // compaction comes.
   void retain();
+  // For a chunk of a stream in key order: takes over what the previous chunk has read ahead, and may itself read up to
+  // `pairs_max` pairs ahead, beyond its limit. REQUIRES: just after pin().
+  void follow(RangeReader& previous, uint64_t pairs_max);
 
   // A step that needs the disk then fails with base::NoWait::error(), after which the reader is unusable. Otherwise such a
   // step pauses a fiber; outside of one, a pinned reader does as ResponseReader::read() says, and any other blocks.
@@ -128,7 +132,7 @@ class RangeReader final : public ResponseReader {
 
   // measure() and read_pairs() to the end. On a fiber they pause, and end with kCancelled when it is cancelled.
   base::Status measure_all() override;
-  base::Status read_all(std::vector<PairBytes>* pairs);
+  base::Status read_while(const std::function<bool(const PairBytes&)>& visit);
 
  private:
   friend class Store;
@@ -196,6 +200,7 @@ class RangeReader final : public ResponseReader {
   template <class Step>
   base::Result<bool> run_step(size_t bytes_max, const Step& step);
   PairBytes fetched(const Version& version, bool needs_value) const;
+  bool is_long() const;
   bool reads_values() const;
   base::Result<bool> read_ahead();
   bool is_reading_ahead() const { return ahead_ != nullptr && !ahead_->is_ready(); }
@@ -263,11 +268,13 @@ class RangeReader final : public ResponseReader {
   std::vector<PairReader::Slot> wanted_;        // of one call of read(); records are null if the index no longer has them
 
   std::unique_ptr<ReadAhead> ahead_;
-  size_t scattered_fetches_ = 0;                   // fetched rows that lay far from the one before
+  size_t scattered_fetches_ = 0;                   // rows that lay far from the one before, other than stored_'s
   Place ahead_place_;                              // of its last pair
-  uint64_t ahead_end_ = 0;                         // of produced_, or of sort_inputs_ while the answer is measured
+  uint64_t ahead_end_ = 0;                         // of produced_, or of the pairs seen while the answer is measured
   uint64_t ahead_end_max_ = 0;                     // where its plan ends at the latest
   size_t ahead_pairs_max_ = ReadAhead::kPairsMax;  // shrinks while the client is too slow to use them
+  uint64_t stream_bytes_before_ = 0;               // of earlier chunks
+  uint64_t stream_pairs_max_ = 0;
 
   Place place_;
   uint64_t produced_ = 0;

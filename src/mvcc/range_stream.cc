@@ -73,9 +73,10 @@ Status RangeStream::open_reader() {
   const bool is_whole = is_sorted() || request_.count_only;
   if (!is_whole) request.limit = chunk_pairs_;
   const RangeReader::Count count = is_whole ? RangeReader::Count::kRange : RangeReader::Count::kPairs;
-  reader_ = std::make_unique<RangeReader>(store_, request, *at, count);
+  const auto previous = std::exchange(reader_, std::make_unique<RangeReader>(store_, request, *at, count));
   reader_->set_layout(RangeReader::Layout::kRangePairs);
   reader_->pin();
+  if (previous != nullptr) reader_->follow(*previous, static_cast<uint64_t>(limit_ - sent_));
   return {};
 }
 

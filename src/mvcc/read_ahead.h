@@ -24,7 +24,7 @@ class ReadAhead {
   // Copying a longer pair once more costs as much as its lookup.
   static constexpr size_t kPairBytesMax = 16u << 10;
 
-  // Adds `bytes_max` to `*reserved_bytes` for its lifetime. That and `view` must outlive it.
+  // Adds `bytes_max` to `*reserved_bytes` for its lifetime. That must outlive it; `view` must last until it is_ready().
   ReadAhead(const storage::View& view, size_t bytes_max, size_t* reserved_bytes);
   ~ReadAhead() { *reserved_bytes_ -= bytes_max_; }
   ReadAhead(const ReadAhead&) = delete;

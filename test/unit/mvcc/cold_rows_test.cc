@@ -9,6 +9,7 @@
 #include "io/disk_wrappers.h"
 #include "io/mem_disk.h"
 #include "mvcc/deferred_reply.h"
+#include "mvcc/range_stream.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "unit/mvcc/random_requests.h"
 #include "unit/mvcc/watch_fixture.h"
@@ -194,6 +195,68 @@ TEST_CASE("read-ahead: a list of scattered rows reads each block about once") {
     CHECK(g_all_reads < kKeys / 4);
     CHECK(g_blocking_reads == 0);
   }
+}
+
+// Leased keys that were written out of key order. Each value is its key.
+struct ScatteredStore {
+  static constexpr size_t kKeys = 12'000, kKeyBytes = 200;
+  ScatteredStore() {
+    for (size_t i = 0; i < kKeys; ++i) cold.f.put(key(i * 1543 % kKeys), key(i * 1543 % kKeys), kLease);
+    cold.f.put("z", "behind the range");
+    cold.flush();
+    g_all_reads = 0;
+  }
+  static std::string key(size_t number) { return "k" + std::to_string(kKeys + number) + std::string(kKeyBytes, '.'); }
+  ColdStore cold{/*cold_one_in=*/200};
+};
+
+TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it continues across the chunks of a stream, while the keys change") {
+  wire::RangeRequest request;
+  request.key = "k";
+  request.range_end = "l";
+  mvcc::RangeStream stream(*cold.f.store, request, /*chunk_bytes=*/200'000);
+  size_t keys = 0;
+  for (bool more = true; more;) {
+    cold.run_on_fiber([&] { more = stream.begin_chunk({}).value(); });
+    etcdserverpb::RangeStreamResponse chunk;
+    REQUIRE(chunk.ParseFromString(cold.drain(stream, 64 << 10).value()));
+    for (const auto& pair : chunk.range_response().kvs()) REQUIRE(pair.value() == key(keys++));
+    cold.f.put(key(keys), "changed");
+  }
+  CHECK(keys == kKeys);
+  CHECK(g_all_reads < kKeys / 3);
+  CHECK(g_blocking_reads == 0);
+}
+
+TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it serves the leases of a list of keys") {
+  RangeRequest request = range_of("k", "l");
+  request.set_keys_only(true);
+  for (const auto target : {RangeRequest::KEY, RangeRequest::VERSION}) {
+    request.set_sort_target(target);
+    const Result<mvcc::Reply> expected = mvcc::execute_read(*cold.f.store, Op::kRange, request.SerializeAsString());
+    g_all_reads = 0;
+    check_equal(cold.range(request), expected);
+    CHECK(g_all_reads < kKeys / 3);
+  }
+  CHECK(g_blocking_reads == 0);
+}
+
+TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it serves a compare of many values, up to the last one") {
+  etcdserverpb::TxnRequest txn;
+  etcdserverpb::Compare& compare = *txn.add_compare();
+  compare.set_key("k");
+  compare.set_range_end("l");
+  compare.set_target(etcdserverpb::Compare::VALUE);
+  compare.set_result(etcdserverpb::Compare::LESS);
+  for (const size_t bound : {kKeys - 1, kKeys}) {
+    compare.set_value(key(bound));
+    g_all_reads = 0;
+    etcdserverpb::TxnResponse response;
+    REQUIRE(response.ParseFromString(cold.apply(Op::kTxn, txn.SerializeAsString(), Answer::kWanted).value()));
+    CHECK(response.succeeded() == (bound == kKeys));
+    CHECK(g_all_reads < kKeys / 3);
+  }
+  CHECK(g_blocking_reads == 0);
 }
 
 TEST_CASE("cold rows: rows that lie several blocks apart cost about one block each") {
