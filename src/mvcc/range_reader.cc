@@ -30,7 +30,7 @@ using wire::SortTarget;
 
 constexpr std::string_view kOpenEnd("\0", 1);
 constexpr int64_t kAllRows = kSubMax + 1;  // of a transaction
-constexpr size_t kReadBytes = 256u << 10;  // in one step of read_while()
+constexpr size_t kReadBytes = 256u << 10;  // in one step of read_all()
 constexpr size_t kRecordsPerUnit = 4;
 constexpr uint32_t kPrevKvsField = 3;  // of DeleteRangeResponse
 constexpr uint64_t kSmallValueSortPairsMax = 256, kSmallValueSortBytesMax = 512u << 10;
@@ -970,7 +970,6 @@ void RangeReader::rest() {
 Result<bool> RangeReader::read_pairs(std::vector<PairBytes>* pairs, size_t bytes_max) {
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
-  if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead;
   const size_t begin = pairs->size();
   const Result<bool> through = run_step(bytes_max, [&] {
     size_t bytes = 0;
@@ -1001,13 +1000,13 @@ Status RangeReader::measure_all() {
   }
 }
 
-Status RangeReader::read_while(const std::function<bool(const PairBytes&)>& visit) {
-  for (std::vector<PairBytes> pairs;; pairs.clear()) {
+Status RangeReader::read_all(std::vector<PairBytes>* pairs) {
+  for (;;) {
     const size_t before = units_;
-    const Result<bool> more = read_pairs(&pairs, kReadBytes);
+    const Result<bool> more = read_pairs(pairs, kReadBytes);
     if (!more.ok()) return more.status();
     Fiber::worked(units_ - before + (*more ? kReadStep / kRecordsPerUnit : 0));
-    if (!std::ranges::all_of(pairs, std::cref(visit)) || !*more) return {};
+    if (!*more) return {};
     if (Fiber::cancelled()) return nobody_waits();
   }
 }

@@ -11,7 +11,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
@@ -132,7 +131,7 @@ class RangeReader final : public ResponseReader {
 
   // measure() and read_pairs() to the end. On a fiber they pause, and end with kCancelled when it is cancelled.
   base::Status measure_all() override;
-  base::Status read_while(const std::function<bool(const PairBytes&)>& visit);
+  base::Status read_all(std::vector<PairBytes>* pairs);
 
  private:
   friend class Store;

@@ -47,64 +47,63 @@ bool accepts(CompareResult wanted, int order) {
   return true;  // A number etcd does not know says yes.
 }
 
-// A key that does not exist is an empty pair.
-bool compare_pair(const Compare& compare, const wire::KeyValue& pair) {
+// Reads what compares need beyond the index. It holds files of the engine, so it must not live across a pause, other
+// than its own pauses for the disk.
+class ComparedRows {
+ public:
+  explicit ComparedRows(const Store& store) : store_(store), outlines_(store) {}
+  int64_t lease(const KeyRecord& record, const Version& version) {
+    const LeaseId id = outlines_.lease(record, version);
+    units_ += outlines_.take_units();
+    return id.value();
+  }
+  // Valid until the next call.
+  std::string_view value(const KeyRecord& record, const Version& version) {
+    units_ += read_units(version.size);
+    pair_ = store_.load_or_pause(record, version);
+    return parse_stored_pair_or_stop(store_, version.main, *pair_).value;
+  }
+  size_t units() const { return units_; }
+
+ private:
+  const Store& store_;
+  OutlineReader outlines_;
+  PairBytes pair_;
+  size_t units_ = 0;
+};
+
+// `at` empty: a key that does not exist, all its numbers are 0.
+bool compare_record(ComparedRows& rows, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
   int order = 0;
   switch (compare.target) {
     case CompareTarget::kVersion:
-      order = sign(pair.version, compare.number_for(Given::kVersion));
+      order = sign(at ? at->key_version : 0, compare.number_for(Given::kVersion));
       break;
     case CompareTarget::kCreate:
-      order = sign(pair.create_revision, compare.number_for(Given::kCreateRevision));
+      order = sign(at ? at->create_revision : 0, compare.number_for(Given::kCreateRevision));
       break;
     case CompareTarget::kMod:
-      order = sign(pair.mod_revision, compare.number_for(Given::kModRevision));
+      order = sign(at ? at->version.main : 0, compare.number_for(Given::kModRevision));
       break;
     case CompareTarget::kLease:
-      order = sign(pair.lease, compare.number_for(Given::kLease));
+      order = sign(at ? rows.lease(*record, at->version) : 0, compare.number_for(Given::kLease));
       break;
-    case CompareTarget::kValue:
-      order = pair.value.compare(compare.given == Given::kValue ? compare.value : std::string_view());
+    case CompareTarget::kValue: {
+      const std::string_view value = at ? rows.value(*record, at->version) : std::string_view();
+      order = value.compare(compare.given == Given::kValue ? compare.value : std::string_view());
       break;
+    }
   }
   return accepts(compare.result, order);
 }
 
-// It may pause if it compares the value or the lease.
-bool compare_record(const Store& store, const Compare& compare, const KeyRecord& record, const Located& at) {
-  wire::KeyValue pair{{}, at.create_revision, at.version.main, at.key_version, {}, 0};
-  PairBytes row;
-  size_t units = 0;
-  if (compare.target == CompareTarget::kValue) {
-    row = store.load_or_pause(record, at.version);
-    pair.value = parse_stored_pair_or_stop(store, at.version.main, *row).value;
-    units = read_units(at.version.size);
-  } else if (compare.target == CompareTarget::kLease) {
-    OutlineReader outlines(store);
-    pair.lease = outlines.lease(record, at.version).value();
-    units = outlines.take_units();
-  }
-  if (units > 0) Fiber::worked(units);
-  return compare_pair(compare, pair);
-}
-
-// Compares the values or the leases of a range; nullopt: it has no key. It may pause.
-std::optional<bool> compare_rows(const Store& store, const Compare& compare, int64_t revision) {
-  wire::RangeRequest request;
-  request.key = compare.key;
-  request.range_end = compare.range_end;
-  request.keys_only = compare.target == CompareTarget::kLease;
-  RangeReader reader(store, request, revision);
-  // Only a pinned reader reads ahead, and outside a fiber it could not wait for the disk.
-  const uint64_t keys = totals_of(store.index(), KeyRange::of(compare.key, compare.range_end)).live;
-  if (keys > kCompareStep && Fiber::inside()) reader.pin();
-  std::optional<bool> holds;
-  const auto visit = [&](const PairBytes& row) {
-    return holds.emplace(compare_pair(compare, parse_stored_pair_or_stop(store, revision, *row)));
-  };
-  Status status = reader.measure_all();
-  if (status.ok()) status = reader.read_while(visit);
-  if (!status.ok() && !Fiber::cancelled()) base::fatal("cannot read the store: " + status.to_string());
+// The same for a single key. It may pause.
+bool compare_record(const Store& store, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
+  std::optional<ComparedRows> rows(std::in_place, store);
+  const bool holds = compare_record(*rows, compare, record, at);
+  const size_t units = rows->units();
+  rows.reset();
+  Fiber::worked(units);
   return holds;
 }
 
@@ -143,9 +142,7 @@ bool Txn::holds(const Compare& compare) const {
   if (range.single) {
     const KeyRecord* record = index.find(compare.key);
     const std::optional<Located> found = record == nullptr ? std::nullopt : record->find(revision_);
-    if (found) return compare_record(store_, compare, *record, *found);
-  } else if (compare.target == CompareTarget::kValue || compare.target == CompareTarget::kLease) {
-    if (const std::optional<bool> all_hold = compare_rows(store_, compare, revision_)) return *all_hold;
+    if (found) return compare_record(store_, compare, record, found);
   } else {
     // In steps, since what pauses between them may change the index: each begins anew behind the last key.
     std::string key;
@@ -154,24 +151,29 @@ bool Txn::holds(const Compare& compare) const {
       if (!key.empty() && at.valid() && at.record().key() == key) at.next();
       const bool present = store_.is_present(revision_);
       if (present && at.valid() && !at.record().live()) at.next_live();
+      std::optional<ComparedRows> rows(std::in_place, store_);
       size_t records = 0;
       bool holds_so_far = true;
       for (more = false; at.valid() && range.contains(at.record().key()); present ? at.next_live() : at.next()) {
-        if ((more = records >= kCompareStep)) break;
+        if ((more = records + rows->units() >= kCompareStep)) break;
         const KeyRecord& record = at.record();
         key.assign(record.key());
         const std::optional<Located> found = record.find(revision_);
         ++records;
         if (!found) continue;
         any = true;
-        if (!(holds_so_far = compare_record(store_, compare, record, *found))) break;
+        const uint64_t waits = store_.statistics().waits;
+        if (!(holds_so_far = compare_record(*rows, compare, &record, found))) break;
+        if ((more = store_.statistics().waits != waits)) break;  // It paused, so the cursor is invalid.
       }
-      Fiber::worked(records);
+      const size_t units = records + rows->units();
+      rows.reset();
+      Fiber::worked(units);
       if (!holds_so_far) return false;
     }
   }
   if (any) return true;
-  return compare.target != CompareTarget::kValue && compare_pair(compare, {});
+  return compare.target != CompareTarget::kValue && compare_record(store_, compare, nullptr, std::nullopt);
 }
 
 void Txn::decide(const TxnRequest& request) {
@@ -278,11 +280,7 @@ Result<ResponseReads::Read> ResponseReads::read(const wire::RangeRequest& reques
   const size_t first = pairs_.size();
   Status status = is_inline.status();
   if (status.ok() && *is_inline) status = reader.measure_all();
-  const auto keep = [this](const PairBytes& pair) {
-    pairs_.push_back(pair);
-    return true;
-  };
-  if (status.ok() && *is_inline) status = reader.read_while(keep);
+  if (status.ok() && *is_inline) status = reader.read_all(&pairs_);
   if (status.ok() ? !*is_inline : status == base::NoWait::error()) {
     read.deferred = std::make_unique<RangeReader>(store_, request, revision);
     if (write != nullptr && write->next_row().main == revision) read.deferred->read_before(write->next_row());

@@ -241,24 +241,6 @@ TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it serves the leases of a list of
   CHECK(g_blocking_reads == 0);
 }
 
-TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it serves a compare of many values, up to the last one") {
-  etcdserverpb::TxnRequest txn;
-  etcdserverpb::Compare& compare = *txn.add_compare();
-  compare.set_key("k");
-  compare.set_range_end("l");
-  compare.set_target(etcdserverpb::Compare::VALUE);
-  compare.set_result(etcdserverpb::Compare::LESS);
-  for (const size_t bound : {kKeys - 1, kKeys}) {
-    compare.set_value(key(bound));
-    g_all_reads = 0;
-    etcdserverpb::TxnResponse response;
-    REQUIRE(response.ParseFromString(cold.apply(Op::kTxn, txn.SerializeAsString(), Answer::kWanted).value()));
-    CHECK(response.succeeded() == (bound == kKeys));
-    CHECK(g_all_reads < kKeys / 3);
-  }
-  CHECK(g_blocking_reads == 0);
-}
-
 TEST_CASE("cold rows: rows that lie several blocks apart cost about one block each") {
   constexpr int64_t kKeys = 12'000;
   constexpr size_t kBlockBytes = 4500;
