@@ -252,8 +252,8 @@ class Resources(unittest.TestCase):
     def test_unfinished_documents_count_against_the_memory_budget(self):
         for kind in (Http1Stream, Http2Stream):
             with harness.Member("--memory-budget-bytes=67108864") as member:
-                # Requests may have 32 MiB, and each network thread lets one more of them go on.
-                for _ in range(5 + max(int(harness.net_threads()), 2)):
+                # Five of them can fit into the 32 MiB for requests, and each network thread lets one more go on.
+                for _ in range(6 + max(int(harness.net_threads()), 2)):
                     stream = kind(member, WATCH, {})
                     self.addCleanup(stream.close)
                     try:
