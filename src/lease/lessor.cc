@@ -165,13 +165,10 @@ void Lessor::promote(Instant now, Duration extend) {
   deadlines.reserve(leases_.size());
   leases.reserve(leases_.size());
   for (const auto& [id, lease] : leases_) {
-    deadlines.push_back({now, id});
+    lease->expiry = end_of(*lease, now, extend);
+    deadlines.push_back({lease->expiry, id});
     leases.push_back(lease.get());
-    pace.step();
-  }
-  for (size_t i = 0; i < leases.size(); ++i) {
-    deadlines[i].at = leases[i]->expiry = end_of(*leases[i], now, extend);
-    schedule_checkpoint(deadlines[i].id, *leases[i], now);
+    schedule_checkpoint(id, *lease, now);
     pace.step();
   }
   if (leases.size() >= kRevokesPerSecond) spread_pile_ups(leases, deadlines, pace);
