@@ -40,9 +40,9 @@ base::Status LineageKeeper::recover(const datadir::DataDir& data, const storage:
     lineage_ = saved;
     if (parts_.config.force_new_cluster) lineage_.extend_chain(rng_.next() | 1);
   }
-  if (data.forced_after != base::Index(0)) {
-    lineage_.forced_after = data.forced_after;
-    last_forced_entry_ = data.log.state.commit;
+  if (data.forced_after != base::Index(0)) lineage_.forced_after = data.forced_after;
+  for (const storage::WalEntry& entry : data.log.entries) {
+    if (entry.type == storage::kEntryConfChange && entry.index <= data.log.state.commit) last_committed_change_ = entry.index;
   }
   if (saved.has_begun() && saved != lineage_) save();
   return {};
@@ -128,8 +128,9 @@ bool LineageKeeper::may_bring_back_old_log(const raft::Message& message) const {
 }
 
 bool LineageKeeper::accepts(const raft::Message& message) {
-  // Until a forced start has applied its removals, the old leader is still a member, and its log conflicts with them.
-  if (parts_.consensus.applied_index() < last_forced_entry_) return false;
+  // The log may have the removals of a forced start. Until they are applied, the old leader is still a member, and its entries
+  // conflict with them.
+  if (parts_.consensus.applied_index() < last_committed_change_) return false;
   if (!lineage_.is_pending || !guard_) return !may_bring_back_old_log(message);
   const auto other = announced_.find(message.from);
   if (other == announced_.end() || (other->second.is_known() && !datadir::are_in_conflict(lineage_, other->second)))

@@ -111,9 +111,9 @@ class LineageKeeper {
   uint64_t last_publication_ = 0;      // its digest
   std::optional<RestoreGuard> guard_;  // of a restored member
   bool began_empty_ = false;           // all that the store holds came from the current cluster
-  base::Index last_forced_entry_;
-  std::function<void()> replace_;  // null: not asked for
-  bool is_round_due_ = false;      // scheduled or running
+  base::Index last_committed_change_;  // of the membership, in the log at the start
+  std::function<void()> replace_;      // null: not asked for
+  bool is_round_due_ = false;          // scheduled or running
   bool keeps_store_ = false;
   std::map<base::NodeId, datadir::Lineage> announced_;  // by each member, when it last connected
   OtherHistories other_histories_;

@@ -247,6 +247,7 @@ void Host::serve() {
     recovery::check_forced_out(lifecycle::removal_parts(*node()),
                                [this](bool is_forced_out) { close(event::Removed{is_forced_out}); });
   });
+  if (before_replay) before_replay();
   node()->start([&process] { process.is_ready = !process.is_closing; });
 }
 

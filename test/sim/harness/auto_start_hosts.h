@@ -73,6 +73,8 @@ class Host {
   bool is_held = false;           // the supervisor does not start it
   base::Duration clock_error{0};  // of its wall clock, from its next start
   bool has_go_etcdutl = false;    // restores leave what Go's tool leaves
+  // Runs at each start, when the node is open but has applied nothing.
+  std::function<void()> before_replay;
 
  private:
   friend class Site;

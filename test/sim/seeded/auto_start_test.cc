@@ -7,6 +7,7 @@
 
 #include "datadir/repair/damage_mark.h"
 #include "member/repair/self_repair.h"
+#include "member/replication/raft_driver.h"
 #include "sim/harness/auto_start_hosts.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/seeds.h"
@@ -533,6 +534,37 @@ TEST_CASE("cluster: every automatic start ends in one cluster with all writes, o
     for (const auto& host : site.hosts()) host->has_go_etcdutl = scenario.run != restore_on_some_hosts && rng.one_in(2);
     scenario.run(site);
     CHECK_MESSAGE(site.failure().empty(), "seed ", seed, ", ", std::string(scenario.name), ": ", site.failure());
+  }
+}
+
+TEST_CASE("forced start: the old leader is ignored before the removals are applied, also after a restart without the flag") {
+  for (const bool is_restarted : {false, true}) {
+    CAPTURE(is_restarted);
+    Site site(/*seed=*/1, /*founders=*/3, /*has_backup=*/false);
+    const std::vector<Host*> hosts = settled_hosts(site);
+    REQUIRE(hosts.size() == 3);
+    for (Host* host : hosts) hold_down(*host);
+    Host& forced = *hosts[0];
+    forced.config().force_new_cluster = true;
+    if (is_restarted) {  // The first process ends when it has written the removals.
+      REQUIRE(datadir::open_data_dir(forced.config(), *forced.volume().disk, datadir::PeerGetter()).ok());
+      forced.config().force_new_cluster = false;
+    }
+    bool is_ignored = false;
+    forced.before_replay = [&] {
+      member::RaftDriver& driver = forced.node()->components().driver;
+      raft::Message heartbeat;
+      heartbeat.type = raft::MessageType::kHeartbeat;
+      heartbeat.from = hosts[1]->volume().id;
+      heartbeat.to = forced.volume().id;
+      heartbeat.term = driver.term() + 1;
+      driver.on_messages({heartbeat});
+      is_ignored = driver.term() < heartbeat.term;
+    };
+    forced.start();
+    CHECK(write_more(site));
+    CHECK(is_ignored);
+    CHECK(site.failure() == "");
   }
 }
 
