@@ -357,7 +357,7 @@ bool RangeReader::reads_values() const {
   return measured_ ? !request_.keys_only : mode_ == Mode::kSorted && request_.sort_target == SortTarget::kValue;
 }
 
-void RangeReader::plan_fetch(size_t bytes_max) {
+void RangeReader::plan_fetch(size_t bytes_max, Overflow overflow) {
   cold_ = std::make_shared<ColdRows>();
   if (is_reading_ahead()) {
     for (const PairReader::Slot& pair : ahead_->next_step()) cold_->rows.push_back({pair.version});
@@ -371,7 +371,7 @@ void RangeReader::plan_fetch(size_t bytes_max) {
   // False: the step ends here.
   const auto add = [&](const KeyRecord* record, const Version& version, bool needs_row) {
     const size_t size = needs_values ? version.size : 0;
-    if (bytes > 0 && size > kShortPairBytesMax && bytes + size > bytes_max) return false;
+    if (overflow == Overflow::kDeferred && bytes > 0 && size > kShortPairBytesMax && bytes + size > bytes_max) return false;
     bytes += size;
     const bool is_hot = record != nullptr && store_.has_hot(*record, version);
     if (needs_row && !is_hot) cold_->rows.push_back({version, !needs_values && version.size >= OutlineReader::kPairBytesMin});
@@ -409,7 +409,7 @@ PairBytes RangeReader::fetched(const Version& version, bool needs_value) const {
 
 // `step` does not pause. If one of its reads is refused, it discards its output, and runs a second time.
 template <class Step>
-Result<bool> RangeReader::run_step(size_t bytes_max, const Step& step) {
+Result<bool> RangeReader::run_step(size_t bytes_max, Overflow overflow, const Step& step) {
   if (!store_.has_fetcher() || (!fails_if_cold_ && !Fiber::inside() && view_ == nullptr)) return step();
   if (cold_ == nullptr) {
     Progress before = progress();
@@ -420,7 +420,7 @@ Result<bool> RangeReader::run_step(size_t bytes_max, const Step& step) {
     }
     if (fails_if_cold_) return base::NoWait::error();
     roll_back(std::move(before));
-    plan_fetch(bytes_max);
+    plan_fetch(bytes_max, overflow);
   }
   if (!cold_->is_fetched) {
     if (!Fiber::inside()) return base::NoWait::error();
@@ -446,7 +446,7 @@ Result<bool> RangeReader::read_ahead() {
   if (ahead_ == nullptr && scattered >= kScatteredRows) begin_read_ahead(position);
   if (!is_reading_ahead()) return false;
   units_ += kStepUnits;
-  return run_step(0, [this]() -> Result<bool> {
+  return run_step(0, Overflow::kRead, [this]() -> Result<bool> {
     if (is_reading_ahead()) ahead_->is_planned() ? ahead_->read_step(cold_.get()) : plan_read_ahead();
     return true;
   });
@@ -597,7 +597,7 @@ Result<bool> RangeReader::measure() {
   if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead.ok() ? Result<bool>(false) : ahead;
   const bool count_on = !counted_ && count_what_ == Count::kRange;
   // The walk holds a cursor, so it must not pause. The sorter does, afterwards.
-  const Result<bool> through = run_step(kStepUnits * kBytesPerUnit, [&] { return measure_step(count_on); });
+  const Result<bool> through = run_step(kStepUnits * kBytesPerUnit, Overflow::kRead, [&] { return measure_step(count_on); });
   if (!through.ok()) return through;
   if (Status status = sorter_ != nullptr ? sorter_->process_added() : Status(); !status.ok()) return status;
   const bool enough = !count_on && (more_ || sorter_has_all());
@@ -889,7 +889,7 @@ Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
     if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead;
   }
   const size_t begin = out->size();
-  const Result<bool> through = run_step(bytes_max, [&] {
+  const Result<bool> through = run_step(bytes_max, Overflow::kDeferred, [&] {
     Result<bool> result = request_.keys_only ? read_keys(out, bytes_max) : read_rows(out, bytes_max);
     if (base::NoWait::refused()) out->resize(begin);
     return result;
@@ -971,7 +971,7 @@ Result<bool> RangeReader::read_pairs(std::vector<PairBytes>* pairs, size_t bytes
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
   const size_t begin = pairs->size();
-  const Result<bool> through = run_step(bytes_max, [&] {
+  const Result<bool> through = run_step(bytes_max, Overflow::kRead, [&] {
     size_t bytes = 0;
     Result<bool> result = produce(
         kReadStep, [this](const auto& from) { return encode(from); },

@@ -90,8 +90,9 @@ class RangeReader final : public ResponseReader {
   // A step that needs the disk then fails with base::NoWait::error(), after which the reader is unusable. Otherwise such a
   // step pauses a fiber; outside of one, a pinned reader does as ResponseReader::read() says, and any other blocks.
   void fail_if_cold(bool fails) { fails_if_cold_ = fails; }
+  enum class Overflow : uint8_t { kDeferred, kRead };  // what a step does with a long pair that exceeds its bytes
   // Makes cold_rows() return the rows of the next step, which reads up to `bytes_max`.
-  void plan_fetch(size_t bytes_max);
+  void plan_fetch(size_t bytes_max, Overflow overflow = Overflow::kDeferred);
   std::shared_ptr<ColdRows> cold_rows() override;
 
   SortSize sort_size() const override;
@@ -197,7 +198,7 @@ class RangeReader final : public ResponseReader {
   Progress progress() const;
   void roll_back(Progress to);
   template <class Step>
-  base::Result<bool> run_step(size_t bytes_max, const Step& step);
+  base::Result<bool> run_step(size_t bytes_max, Overflow overflow, const Step& step);
   PairBytes fetched(const Version& version, bool needs_value) const;
   bool is_long() const;
   bool reads_values() const;

@@ -215,8 +215,17 @@ TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it continues across the chunks of
   request.key = "k";
   request.range_end = "l";
   mvcc::RangeStream stream(*cold.f.store, request, /*chunk_bytes=*/200'000);
-  size_t keys = 0;
+  size_t keys = 0, replaced_at = SIZE_MAX;
+  SUBCASE("in one store") {}
+  SUBCASE("with a snapshot that replaces the store") { replaced_at = kKeys * 3 / 4; }
   for (bool more = true; more;) {
+    if (keys >= replaced_at) {
+      cold.flush();
+      cold.leases.keys[kLease].clear();
+      (void)cold.f.store->restart(std::move(*mvcc::StoreImage::read(*cold.f.backend->view())));
+      replaced_at = SIZE_MAX;
+      g_all_reads = 0;
+    }
     cold.run_on_fiber([&] { more = stream.begin_chunk({}).value(); });
     etcdserverpb::RangeStreamResponse chunk;
     REQUIRE(chunk.ParseFromString(cold.drain(stream, 64 << 10).value()));
@@ -317,6 +326,23 @@ TEST_CASE("cold rows: a list of many steps keeps its revision while it is overwr
       CHECK(g_blocking_reads == 0);
     }
   }
+}
+
+TEST_CASE("cold rows: whole pairs are fetched up to the long one that ends a step") {
+  ColdStore cold(1);
+  for (const char* name : {"m1", "m2", "m3"}) cold.f.put(name, std::string(200'000, 'v'));
+  cold.flush();
+  wire::RangeRequest request;
+  request.key = "m";
+  request.range_end = "n";
+  mvcc::RangeReader reader(*cold.f.store, request, cold.f.store->current_revision());
+  std::vector<mvcc::PairBytes> pairs;
+  cold.run_on_fiber([&] { CHECK((reader.measure_all().ok() && reader.read_all(&pairs).ok())); });
+  CHECK(pairs.size() == 3);
+  RangeRequest sorted = range_of("m", "n");
+  sorted.set_sort_target(RangeRequest::VALUE);
+  check_equal(cold.range(sorted), mvcc::execute_read(*cold.f.store, Op::kRange, sorted.SerializeAsString()));
+  CHECK(g_blocking_reads == 0);
 }
 
 TEST_CASE("cold rows: a put with prev_kv is applied without waiting for the previous value") {
