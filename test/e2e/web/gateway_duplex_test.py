@@ -61,13 +61,16 @@ class Http2Stream:
         extra = [(name.lower().encode(), value.encode()) for name, value in headers.items()]
         self.connection.send(frame(HEADERS, END_HEADERS, 1, raw_grpc.http_headers(b"POST", path, extra)))
         self.received, self.ended, self.windows = b"", False, {0: 65535, 1: 65535}
+        self.initial_window = 65535
 
     def read_frame(self):
         kind, flags, stream, payload = self.connection.read_frame()
         if kind == WINDOW_UPDATE:
             self.windows[stream] += struct.unpack(">I", payload)[0]
         elif kind == raw_grpc.SETTINGS and not flags & raw_grpc.ACK:
-            self.windows[1] += dict(struct.iter_unpack(">HI", payload)).get(raw_grpc.INITIAL_WINDOW_SIZE, 65535) - 65535
+            size = dict(struct.iter_unpack(">HI", payload)).get(raw_grpc.INITIAL_WINDOW_SIZE, self.initial_window)
+            self.windows[1] += size - self.initial_window
+            self.initial_window = size
             self.connection.send(frame(raw_grpc.SETTINGS, raw_grpc.ACK, 0))
         elif stream == 1:
             self.received += payload if kind == DATA else b""
@@ -258,7 +261,7 @@ class Resources(unittest.TestCase):
                     self.addCleanup(stream.close)
                     try:
                         stream.send(b'{"create_request":{"key":"' + b"A" * 6000000)
-                    except OSError:
+                    except ConnectionError:
                         pass  # refused
                 harness.wait_until("a refusal", lambda: REFUSALS + " 0" not in member.get("/metrics")[2].decode())
                 self.assertIn(REFUSALS, member.get("/metrics")[2].decode())
