@@ -59,8 +59,8 @@ class Post:
 
 
 class Uploader(Connection):
-    def __init__(self, url):
-        super().__init__(url, window=1 << 30, seconds=120)
+    def __init__(self, url, seconds=120, wrap=None):
+        super().__init__(url, 1 << 30, seconds, wrap)
         self.first_window, self.windows = 65535, {0: 65535}
         self.unsent, self.unended, self.responses, self.open_streams = {}, set(), {}, set()
         self.outbox = bytearray()

@@ -6,13 +6,13 @@ import http.client
 import json
 import socket
 import ssl
-import struct
 import tempfile
 import unittest
 
 import harness
 from harness import certificates, raw_grpc
-from harness.raw_grpc import DATA, END_HEADERS, END_STREAM, HEADERS, RST_STREAM, WINDOW_UPDATE, frame
+from harness.raw_grpc import DATA, END_STREAM, frame
+from harness.uploader import Uploader
 
 WAIT_SECONDS = 15 * harness.PATIENCE
 REFUSALS = "\netcd_server_memory_budget_refused_total"
@@ -57,42 +57,26 @@ class Http2Stream:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
             context.set_alpn_protocols(["h2"])
             return context.wrap_socket(plain)
-        self.connection = raw_grpc.Connection(member.client_url, 1 << 30, WAIT_SECONDS, wrap if member.credentials else None)
+        self.connection = Uploader(member.client_url, WAIT_SECONDS, wrap if member.credentials else None)
         extra = [(name.lower().encode(), value.encode()) for name, value in headers.items()]
-        self.connection.send(frame(HEADERS, END_HEADERS, 1, raw_grpc.http_headers(b"POST", path, extra)))
-        self.received, self.ended, self.windows = b"", False, {0: 65535, 1: 65535}
-        self.initial_window = 65535
+        self.stream = self.connection.begin(raw_grpc.http_headers(b"POST", path, extra), b"", ends=False)
 
-    def read_frame(self):
-        kind, flags, stream, payload = self.connection.read_frame()
-        if kind == WINDOW_UPDATE:
-            self.windows[stream] += struct.unpack(">I", payload)[0]
-        elif kind == raw_grpc.SETTINGS and not flags & raw_grpc.ACK:
-            size = dict(struct.iter_unpack(">HI", payload)).get(raw_grpc.INITIAL_WINDOW_SIZE, self.initial_window)
-            self.windows[1] += size - self.initial_window
-            self.initial_window = size
-            self.connection.send(frame(raw_grpc.SETTINGS, raw_grpc.ACK, 0))
-        elif stream == 1:
-            self.received += payload if kind == DATA else b""
-            self.ended = self.ended or kind == RST_STREAM or bool(flags & END_STREAM)
+    def is_open(self):
+        return self.stream in self.connection.open_streams
 
     def send(self, data):
-        for at in range(0, len(data), 16384):
-            piece = data[at:at + 16384]
-            while min(self.windows.values()) < len(piece) and not self.ended:
-                self.read_frame()
-            if self.ended:
-                return
-            self.windows = {stream: window - len(piece) for stream, window in self.windows.items()}
-            self.connection.send(frame(DATA, 0, 1, piece))
+        if self.is_open():
+            self.connection.unsent[self.stream] = memoryview(data)
+            self.connection.send_all()
 
     def end(self):
-        self.connection.send(frame(DATA, END_STREAM, 1))
+        self.connection.send(frame(DATA, END_STREAM, self.stream))
 
     def line(self):
-        while b"\n" not in self.received and not self.ended:
-            self.read_frame()
-        line, _, self.received = self.received.partition(b"\n")
+        received = self.connection.responses
+        while b"\n" not in received[self.stream] and self.is_open():
+            self.connection.receive()
+        line, _, received[self.stream] = received[self.stream].partition(b"\n")
         return line
 
     def close(self):
