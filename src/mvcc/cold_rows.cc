@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "mvcc/outline_reader.h"
 #include "mvcc/pair_reader.h"
 #include "storage/backend.h"
 
@@ -17,8 +16,6 @@ void ColdRows::read(const storage::View& from, std::span<Row> some) {
       if (outlines == nullptr) outlines = from.iterate_outlines();
       if (!outlines->find(RowKey(row.version.revision(), false).view()) || outlines->value_bytes() != row.version.size) return;
       *pair = outlines->value();
-    } else if (row.version.size >= OutlineReader::kPairBytesMin) {  // copy() would first search the table for the value
-      if (!pairs.read(row.version.revision(), pair.get()).ok() || pair->size() != row.version.size) return;
     } else {
       pair->resize(row.version.size);
       const PairReader::Target target{row.version.revision(), pair->size(), pair->data()};
