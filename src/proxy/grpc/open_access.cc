@@ -47,13 +47,15 @@ asio::awaitable<bool> OpenAccess::confirm_enabled() {
 }
 
 asio::awaitable<void> OpenAccess::follow() {
-  do {
+  for (bool running = true; running;) {
     // Members count and audit refused reads, so those are repeated only for clients that would be refused too.
-    if (!std::exchange(has_anonymous_client_, false) && state_ == AuthState::kEnabled) continue;
-    const AuthState current = co_await ask_members();
-    if (state_ == AuthState::kDisabled && current == AuthState::kEnabled) close();
-    if (current != AuthState::kUnknown) state_ = current;
-  } while (co_await members_.pause(kAskInterval));
+    if (std::exchange(has_anonymous_client_, false) || state_ != AuthState::kEnabled) {
+      const AuthState current = co_await ask_members();
+      if (state_ == AuthState::kDisabled && current == AuthState::kEnabled) close();
+      if (current != AuthState::kUnknown) state_ = current;
+    }
+    running = co_await members_.pause(kAskInterval);
+  }
 }
 
 }  // namespace proxy::grpc

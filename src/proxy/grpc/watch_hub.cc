@@ -192,13 +192,14 @@ asio::awaitable<Result<pb::ResponseHeader>> WatchHub::ask_permission(const Sessi
   range.set_limit(1);
   const std::string question = range.SerializeAsString();
   Result<std::string> answer = std::string();
-  do {
+  for (bool running = true; running;) {
     std::string bytes = question;
     rpc::CallOptions options = Members::options_for(session.client->context());
     answer = co_await members_.channel().unary(kRangeMethod, std::move(bytes), std::move(options));
     const bool is_transient = answer.status().code() == Code::kUnavailable || rpc::is_stream_reset(answer.status());
     if (!is_transient || session.client->closed()) break;
-  } while (co_await members_.pause(kPermissionRetryPause));
+    running = co_await members_.pause(kPermissionRetryPause);
+  }
   if (!answer.ok()) co_return answer.status();
   pb::RangeResponse response;
   if (!response.ParseFromString(*answer)) co_return Status(Code::kInternal, "cannot parse the member's response");

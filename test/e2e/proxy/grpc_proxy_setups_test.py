@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """etcd grpc-proxy with authentication, raised size limits, and a learner among its endpoints."""
 
+import re
+import time
 import unittest
 
 import harness
@@ -19,6 +21,16 @@ class Setups(unittest.TestCase):
             self.assertIn(both[0], first.ctl("member", "list").stdout)
             listed = first.ctl("--user=root:root", "member", "list").stdout
             self.assertTrue(all(address in listed for address in both), listed)
+
+    def test_it_serves_without_anonymous_polls_while_all_clients_log_in(self):
+        with harness.Member() as member:
+            enable(member)
+            with Proxy(member) as proxy:
+                proxy.ctl("--user=root:root", "put", "k", "v")
+                time.sleep(2.5)  # Two more polls would be due.
+                self.assertEqual(proxy.ctl("--user=root:root", "get", "k").stdout, "k\nv\n")
+                polls = re.search(rb'^grpc_server_started_total{grpc_method="Txn".* (\d+)$', member.get("/metrics")[2], re.M)
+                self.assertLessEqual(int(polls[1]), 1)
 
     @harness.only_ours("grpc-proxy request size")
     def test_a_put_larger_than_4_mib(self):
