@@ -139,23 +139,23 @@ class ProgramRun {
   bool recover() {
     deployment_.end_faults();
     workload_.is_calm = true;
-    const base::Instant calm_since = deployment_.world().now();
-    const auto all_write = [this, calm_since] {
+    calm_since_ = deployment_.world().now();
+    const auto all_write = [this] {
       std::set<int> has_written;
       for (const Operation& operation : last_era().history.operations) {
-        if (operation.call < calm_since || operation.op == wire::Op::kRange || operation.outcome != Operation::kOk) continue;
+        if (operation.call < calm_since_ || operation.op == wire::Op::kRange || operation.outcome != Operation::kOk) continue;
         has_written.insert(operation.client);
       }
       return std::ssize(has_written) == plan_.key_clients;
     };
     if (!expect("each client writes again", all_write)) return false;
-    const auto is_locked = [this, calm_since] {
-      return std::ranges::any_of(last_era().lock_holds, [calm_since](const LockHold& hold) { return hold.from > calm_since; });
+    const auto is_locked = [this] {
+      return std::ranges::any_of(last_era().lock_holds, [this](const LockHold& hold) { return hold.from > calm_since_; });
     };
     if (plan_.lock_holders > 0 && !expect("the lock is taken again", is_locked)) return false;
     workload_.stops_writing = true;
     if (!expect("the writers have exited", [this] { return workload_.writers == 0; })) return false;
-    deployment_.run_for(calm_since + kLinkDelayMax - deployment_.world().now());
+    deployment_.run_for(calm_since_ + kLinkDelayMax - deployment_.world().now());
     workload_.final_revision = last_era().cluster.oracle().revision();
     // A member may ignore progress requests while a watch on the stream starts after the current revision.
     if (!expect("there is a leader", [this] { return last_era().cluster.leader() != nullptr; })) return false;
@@ -168,10 +168,16 @@ class ProgramRun {
     return deployment_.failure().empty();
   }
 
-  // A proxy serves its cache until it reaches the restored cluster.
+  // A proxy serves its cache and the keys that it owns until it reaches the restored cluster. An owned key must have its last
+  // value in the old cluster, and only while faults can keep the proxy away.
   void drop_reads_cached_before_restore() {
-    std::erase_if(last_era().history.operations, [this](const Operation& operation) {
-      return !operation.linearizable && check_operations(deployment_.eras().front().cluster.oracle(), {operation}).empty();
+    const Oracle& old = deployment_.eras().front().cluster.oracle();
+    std::erase_if(last_era().history.operations, [&](Operation operation) {
+      if (workload_.has_leasing && operation.op == wire::Op::kRange && operation.linearizable && operation.call < calm_since_) {
+        operation.linearizable = false;
+        operation.revision = old.revision();
+      }
+      return !operation.linearizable && check_operations(old, {operation}).empty();
     });
   }
 
@@ -197,6 +203,7 @@ class ProgramRun {
   const ProgramPlan plan_;
   Workload workload_;
   Deployment deployment_;
+  base::Instant calm_since_{};
 };
 
 // Returns how often each fault of the connections has happened.
@@ -340,7 +347,7 @@ TEST_CASE("programs: late writes of the mirror") {
 }
 
 TEST_CASE("programs: a restore of the source, with or without a higher revision") {
-  run_seeds(4, [](uint64_t seed) {
+  run_seeds(5, [](uint64_t seed) {
     ProgramPlan plan = plan_with_all_faults(seed);
     plan.workload.resyncs_mirror = false;
     plan.workload.has_leasing = seed % 5 == 0;
