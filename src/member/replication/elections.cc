@@ -19,13 +19,20 @@ Elections::Elections(Parts parts)
 void Elections::start(bool founding) {
   if (!parts_.config.initial_election_tick_advance) return;
   const base::Instant deadline = parts_.environment.loop.clock().now() + kFastStartWait;
-  fast_start(deadline);
-  if (founding) start_first_election(deadline, std::nullopt);
+  const Term term = parts_.raw_node.raft().term();
+  fast_start(deadline, term);
+  if (founding) start_first_election(deadline, term);
+}
+
+// No leader is known during an election or a leadership transfer either, and a campaign at that moment would depose the winner.
+bool Elections::awaits_election_after(Term term) const {
+  const raft::Raft& raft = parts_.raw_node.raft();
+  return raft.leader() == base::kNoNode && raft.term() == term;
 }
 
 // etcd's tick advance: a member that is connected to a peer need not wait a whole election timeout for a leader.
-void Elections::fast_start(base::Instant deadline) {
-  if (parts_.leader != base::kNoNode) return;
+void Elections::fast_start(base::Instant deadline, Term term) {
+  if (!awaits_election_after(term)) return;
   const size_t active = parts_.environment.peers->active_peers();
   if (active > 0) {
     const uint32_t ticks = parts_.config.election_ticks();
@@ -38,29 +45,23 @@ void Elections::fast_start(base::Instant deadline) {
   }
   if (parts_.environment.loop.clock().now() >= deadline) return;
   parts_.environment.loop.after(std::chrono::milliseconds(parts_.config.heartbeat_ms),
-                                [this, deadline] { fast_start(deadline); });
+                                [this, deadline, term] { fast_start(deadline, term); });
 }
 
-// A new cluster has no leader to wait for. A member campaigns as soon as it is connected to a quorum. Lower ids go first, so
-// that the votes are not split.
-void Elections::start_first_election(base::Instant deadline, std::optional<base::Instant> quorum_since) {
-  const base::Instant now = parts_.environment.loop.clock().now();
+// A new cluster has no leader to wait for. Once a quorum is connected, its member with the lowest id campaigns. The others wait
+// for their election timeout, so the votes are not split however long they take.
+void Elections::start_first_election(base::Instant deadline, Term term) {
+  if (!awaits_election_after(term) || parts_.environment.loop.clock().now() >= deadline || parts_.consensus.stopping()) return;
+  const peer::Transport& peers = *parts_.environment.peers;
   const std::vector<NodeId>& voters = parts_.conf_state.voters;
-  const bool alone = voters.size() == 1 && voters[0] == self_;  // The driver campaigns at once in that case.
-  if (parts_.leader != base::kNoNode || alone || now >= deadline || parts_.consensus.stopping()) return;
-  const auto lower_ids = std::count_if(voters.begin(), voters.end(), [this](NodeId voter) { return voter < self_; });
-  base::Duration wait = kFirstElectionPoll;
-  if (voters.empty() || parts_.environment.peers->active_peers() + 1 <= voters.size() / 2) {
-    quorum_since.reset();
-  } else if (!quorum_since) {
-    quorum_since = now + lower_ids * kFirstElectionStagger;
-  }
-  if (quorum_since && now >= *quorum_since) {
+  const bool has_quorum = voters.size() > 1 && peers.active_peers() >= voters.size() / 2;  // The driver starts a sole voter.
+  const bool campaigns = has_quorum && std::ranges::none_of(voters, [&](NodeId id) { return id < self_ && peers.reaches(id); });
+  if (campaigns) {
     parts_.raw_node.campaign();
     parts_.wake();
-    wait = kFirstElectionRetry + lower_ids * kFirstElectionStagger;
   }
-  parts_.environment.loop.after(wait, [this, deadline, quorum_since] { start_first_election(deadline, quorum_since); });
+  parts_.environment.loop.after(campaigns ? kFirstElectionRetry : kFirstElectionPoll,
+                                [this, deadline, term] { start_first_election(deadline, term); });
 }
 
 // The leader lease protects a slow leader from elections; a dead one needs no protection. A mistake is harmless, because
@@ -88,8 +89,7 @@ bool Elections::is_leaderless() const {
 }
 
 void Elections::campaign_after_leader_exit(NodeId dead_leader, Term term) {
-  const raft::Raft& raft = parts_.raw_node.raft();
-  if (raft.leader() != base::kNoNode || raft.role() != raft::Role::kFollower || raft.term() != term) return;
+  if (!awaits_election_after(term) || parts_.raw_node.raft().role() != raft::Role::kFollower) return;
   base::log::info("the leader's process has exited; starting a pre-vote immediately",
                   {{"local-member-id", base::hex(self_.value())}, {"leader", base::hex(dead_leader.value())}});
   parts_.raw_node.campaign();

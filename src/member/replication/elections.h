@@ -4,7 +4,6 @@
 
 #include <chrono>
 #include <functional>
-#include <optional>
 
 #include "base/clock.h"
 #include "base/ids.h"
@@ -25,9 +24,8 @@ inline constexpr auto kDeadLeaderWaitMin = std::chrono::milliseconds(5), kDeadLe
 // A starting member waits this long for a peer connection. It then advances its election timer until this many ticks are left.
 inline constexpr auto kFastStartWait = std::chrono::seconds(5);
 inline constexpr uint32_t kFastStartTicksLeft = 2;
-// The first election of a new cluster: how often a member polls for a quorum, the stagger between members, the retry interval.
-inline constexpr auto kFirstElectionPoll = std::chrono::milliseconds(5), kFirstElectionStagger = std::chrono::milliseconds(100);
-inline constexpr auto kFirstElectionRetry = std::chrono::milliseconds(400);
+// The first election of a new cluster: how often a member polls for a quorum, and how often it repeats its pre-vote.
+inline constexpr auto kFirstElectionPoll = std::chrono::milliseconds(5), kFirstElectionRetry = std::chrono::milliseconds(400);
 
 class Elections {
  public:
@@ -55,8 +53,9 @@ class Elections {
 
  private:
   base::Duration election_timeout() const { return std::chrono::milliseconds(parts_.config.election_ms); }
-  void fast_start(base::Instant deadline);
-  void start_first_election(base::Instant deadline, std::optional<base::Instant> quorum_since);
+  bool awaits_election_after(base::Term term) const;
+  void fast_start(base::Instant deadline, base::Term term);
+  void start_first_election(base::Instant deadline, base::Term term);
   void campaign_after_leader_exit(base::NodeId dead_leader, base::Term term);
 
   const Parts parts_;
