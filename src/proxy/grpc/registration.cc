@@ -62,6 +62,7 @@ asio::awaitable<void> Registration::run() {
       }
     } else {
       base::log::warn("failed to create a session", {{"error", status}});
+      if (lease != 0) (void)co_await revoke(lease);
     }
     (void)co_await members_.pause(kRetryPause);
   }
@@ -94,11 +95,15 @@ asio::awaitable<Status> Registration::keep_alive(int64_t lease) {
     rpc::CallOptions anonymous;
     co_await refresh(std::move(anonymous));
   }
-  pb::LeaseRevokeRequest revoke;
-  revoke.set_id(lease);
+  co_return co_await revoke(lease);
+}
+
+asio::awaitable<Status> Registration::revoke(int64_t lease) {
+  pb::LeaseRevokeRequest request;
+  request.set_id(lease);
   pb::LeaseRevokeResponse revoked;
   constexpr base::Duration kRevokeTimeout = std::chrono::seconds(1);
-  co_return co_await members_.ask("/etcdserverpb.Lease/LeaseRevoke", revoke, revoked, kRevokeTimeout);
+  co_return co_await members_.ask("/etcdserverpb.Lease/LeaseRevoke", request, revoked, kRevokeTimeout);
 }
 
 // A failed read leaves the list as it is. With authentication on, only a client's token can read the registrations.

@@ -23,6 +23,7 @@ class Registration {
  private:
   asio::awaitable<base::Status> register_once(int64_t* lease);
   asio::awaitable<base::Status> keep_alive(int64_t lease);
+  asio::awaitable<base::Status> revoke(int64_t lease);
   asio::awaitable<void> refresh(rpc::CallOptions options);
 
   Members& members_;

@@ -22,6 +22,12 @@ class Setups(unittest.TestCase):
             listed = first.ctl("--user=root:root", "member", "list").stdout
             self.assertTrue(all(address in listed for address in both), listed)
 
+    def test_a_refused_registration_leaves_no_lease(self):
+        flags = ("--resolver-prefix=" + "p" * 2000, "--resolver-ttl=600")
+        with harness.Member("--max-request-bytes=1000") as member, Proxy(member, *flags) as proxy:
+            harness.wait_until("three attempts", lambda: proxy.log.text().count("failed to create a session") >= 3)
+            self.assertRegex(member.ctl("lease", "list").stdout, "^found [01] leases")  # The next attempt may have begun.
+
     def test_it_serves_without_anonymous_polls_while_all_clients_log_in(self):
         with harness.Member() as member:
             enable(member)
