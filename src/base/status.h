@@ -58,6 +58,7 @@ enum class Cause : uint8_t {
   kUnknownAuthority,     // of the other side's certificate
   kCertificateRequired,  // by the other side
   kCertificateRejected,  // by the other side
+  kCertificateExpired,   // ours, according to the other side
   // A discovery service
   kDiscoveryFailed,
   kClusterFull,

@@ -23,6 +23,8 @@ std::string advice_for(base::Cause cause, bool has_certificate) {
       return "a client certificate (--cert, --key) is required by";
     case base::Cause::kCertificateRejected:
       return "the client certificate (--cert, --key) was rejected by";
+    case base::Cause::kCertificateExpired:
+      return "the client certificate has expired; renew it (--cert, --key), or check the clock of";
     case base::Cause::kNoResponse:
       return "the server accepts connections but does not respond; it may lack a quorum, or be stuck:";
     case base::Cause::kClosedWithoutResponse:

@@ -146,6 +146,7 @@ Status tls_error(std::string text, Cause cause = Cause::kOther) { return Status(
 
 Cause alert_cause(int alert) {
   if (alert == SSL_AD_CERTIFICATE_REQUIRED) return Cause::kCertificateRequired;
+  if (alert == SSL_AD_CERTIFICATE_EXPIRED) return Cause::kCertificateExpired;
   return alert == SSL_AD_BAD_CERTIFICATE || alert == SSL_AD_UNKNOWN_CA ? Cause::kCertificateRejected : Cause::kOther;
 }
 

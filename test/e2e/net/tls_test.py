@@ -61,6 +61,14 @@ class Tls(unittest.TestCase):
             done = member.ctl("get", "a", "--command-timeout=1s", f"--cacert={self.stranger.file}", check=False)
             self.assertEqual(done.returncode, 1)
 
+    @harness.only_ours("A mistyped flag")
+    def test_etcdctl_says_that_its_certificate_has_expired(self):
+        cert, key = self.ca.sign("outdated", "late", days=-1)
+        with TlsMember(*self.demanding()) as member:
+            done = member.ctl("get", "a", "--command-timeout=3s", f"--cacert={self.ca.file}", f"--cert={cert}", f"--key={key}",
+                              check=False)
+            self.assertIn("the client certificate has expired", done.stderr)
+
     def test_who_gets_in(self):
         expired = self.ca.sign("expired", "late", days=-1)
         foreign = self.stranger.sign("foreign", "alice")
