@@ -1,10 +1,12 @@
 // One executable, many names: that in the base name of argv[0], or the first word after `etcd`, picks the program.
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
+#include <map>
 #include <memory>
 #include <ranges>
 #include <string>
@@ -14,6 +16,7 @@
 #include "base/debug/stacks_on_quit.h"
 #include "base/os/clone3.h"
 #include "base/os/signals.h"
+#include "base/text/split.h"
 #include "cli/completion.h"
 #include "cli/suggest.h"
 #include "modes/benchmark/benchmark_main.h"
@@ -87,9 +90,7 @@ int describe_modes(int argc, char** argv) {
   cli::Command root("etcd", "");
   for (const Mode& mode : kModes) {
     cli::Command& command = root.add(std::make_unique<cli::Command>(mode.word, mode.what));
-    for (const auto name : std::views::split(std::string_view(mode.commands), '|')) {
-      command.valid_arguments.emplace_back(name.begin(), name.end());
-    }
+    if (mode.link == nullptr) command.valid_arguments = base::split(mode.commands, '|');
   }
   root.add(cli::make_completion_command("etcd"));
   cli::add_complete_commands(root);
@@ -142,17 +143,32 @@ int complete_main(int argc, char** argv) {
   return describe_modes(argc, argv);
 }
 
-// What may have been meant by a first word that names no mode. Empty: nothing.
-std::string intended_command(const std::string& word) {
+Words command_names(const cli::Command& tool) {
+  Words names;
+  for (const auto& command : tool.children()) names.push_back(command->name());
+  return names;
+}
+
+// A line with the commands that may have been meant by a first word that names no mode. Empty: there are none.
+std::string command_hint(const std::string& word) {
   if (word.empty() || word.starts_with('-') || word == "version") return {};
-  const auto has_command = [&](const cli::Command& tool) {
-    return std::ranges::any_of(tool.children(), [&](const auto& command) { return command->name() == word; });
+  std::map<std::string, Words> meanings;
+  const auto add_commands = [&meanings](const std::string& mode, const Words& commands) {
+    for (const std::string& command : commands) meanings[command].push_back(fmt::format("{} {}", mode, command));
   };
-  if (has_command(*ctl::make_ctl_commands())) return "ctl " + word;
-  if (has_command(*cli::utl::make_utl_commands())) return "utl " + word;
-  Words words{"help"};
-  for (const Mode& mode : kModes) words.emplace_back(mode.word);
-  return cli::closest_match(word, words);
+  add_commands("ctl", command_names(*ctl::make_ctl_commands()));
+  add_commands("utl", command_names(*cli::utl::make_utl_commands()));
+  for (const Mode& mode : kModes) {
+    meanings[mode.word] = {mode.word};
+    if (mode.link != nullptr) meanings[mode.link] = {mode.word};
+    if (mode.link == nullptr) add_commands(mode.word, base::split(mode.commands, '|'));
+  }
+  for (const char* own : {"help", "completion"}) meanings[own] = {own};
+  meanings["version"] = {"--version"};
+  meanings["proxy"] = {"grpc-proxy"};
+  const auto words = std::views::keys(meanings);
+  const std::string meant = cli::closest_match(word, Words(words.begin(), words.end()));
+  return meant.empty() ? meant : fmt::format("Did you mean \"etcd {}\"?\n", fmt::join(meanings[meant], "\" or \"etcd "));
 }
 
 // Whoever starts us may have closed input, output or errors. The next file opened would get that number, and what is printed or
@@ -193,5 +209,5 @@ int main(int argc, char** argv) {
     std::printf("usage: etcd [flags]    run a member; etcd --help lists the flags\n\n%s", modes_help().c_str());
     return 0;
   }
-  return cli::server_main(argc, argv, modes_help(), intended_command(first));  // says that the word is no flag
+  return cli::server_main(argc, argv, modes_help(), command_hint(first));  // says that the word is no flag
 }

@@ -143,7 +143,7 @@ std::vector<std::string> shown_arguments(int argc, char** argv) {
 
 }  // namespace
 
-int server_main(int argc, char** argv, const std::string& modes_help, const std::string& intended_command) {
+int server_main(int argc, char** argv, const std::string& modes_help, const std::string& command_hint) {
 #ifdef ETCD_FAILPOINTS
   base::failpoint::serve_if_asked();
 #endif
@@ -155,7 +155,7 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   for (char** entry = environ; *entry != nullptr; ++entry) environment.emplace_back(*entry);
 
   CommandLine line = read_command_line(arguments, environment);
-  if (!intended_command.empty()) line.hint = "Did you mean \"etcd " + intended_command + "\"?\n";
+  if (!command_hint.empty()) line.hint = command_hint;
   write_notes(line.notes);
   leave_unless_run(line, usage_text() + modes_help);
   cluster::Config& config = line.config;

@@ -6,7 +6,7 @@
 namespace cli {
 
 // argv[0] is the program's name. Returns the exit code: 2 for flags that cannot be read, 1 for a start that fails.
-// `modes_help` follows the usage text. `intended_command`, unless empty, is suggested if the arguments are refused.
-int server_main(int argc, char** argv, const std::string& modes_help, const std::string& intended_command = {});
+// `modes_help` follows the usage text. `command_hint`, unless empty, is printed if the arguments are refused.
+int server_main(int argc, char** argv, const std::string& modes_help, const std::string& command_hint = {});
 
 }  // namespace cli

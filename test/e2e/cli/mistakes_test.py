@@ -15,7 +15,11 @@ class Mistakes(unittest.TestCase):
     def test_server(self) -> None:
         """An unknown flag exits with 2 and an unknown argument with 1, as in etcd."""
         for word, code, hint in (("--data-dri", 2, "Did you mean --data-dir?"), ("crtl", 1, 'Did you mean "etcd ctl"?'),
-                                 ("put", 1, 'Did you mean "etcd ctl put"?'), ("init", 1, 'Did you mean "etcd utl init"?')):
+                                 ("put", 1, 'Did you mean "etcd ctl put"?'), ("init", 1, 'Did you mean "etcd utl init"?'),
+                                 ("check", 1, 'Did you mean "etcd ctl check" or "etcd utl check"?'),
+                                 ("save", 1, 'Did you mean "etcd snapshot save"?'),
+                                 ("docter", 1, 'Did you mean "etcd ctl doctor"?'), ("etcdctl", 1, 'Did you mean "etcd ctl"?'),
+                                 ("proxy", 1, 'Did you mean "etcd grpc-proxy"?'), ("name", 1, "Did you mean --name?")):
             with self.subTest(word):
                 done = harness.run_server(word, *(["x"] if code == 2 else []))
                 self.assertEqual(done.returncode, code, done)
