@@ -375,7 +375,13 @@ class Manual(unittest.TestCase):
         expected = exported()
         self.shell(f"etcdctl del {key}")
         self.assertIn(f"- {key}-3\n", self.shell(preview))
-        self.check_output("undelete-one", self.shell("\n".join([block("undelete-preview")[0], *block("undelete-one")])))
+        undelete_one = "\n".join([block("undelete-preview")[0], *block("undelete-one")])
+        self.check_output("undelete-one", self.shell(undelete_one))
+        self.assertEqual(exported(), expected)
+
+        # An object that is only marked for deletion still has its key.
+        self.shell(f"""etcdctl put {key} '{{"deletionTimestamp":1,"after":2}},'""")
+        self.check_output("undelete-one", self.shell(undelete_one))
         self.assertEqual(exported(), expected)
 
     def test_keep_a_standby_and_fail_over(self):
