@@ -57,7 +57,7 @@ install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs
 	strip --strip-debug $(BINDIR)/etcd
 	for name in $(NAMES); do ln -sfn etcd $(BINDIR)/$$name; done
 	install -m 644 man/*.1 $(MANDIR)/man1/
-	install -m 644 $(MANUAL) $(DOCDIR)/
+	install -m 644 $(MANUAL) LICENSE packaging/NOTICE $(DOCDIR)/
 	for c in $(COMPLETIONS); do IFS=: read -r program shell file <<< "$$c"; install -d "$$(dirname "$(SHARE)/$$file")"; \
 	  $(OUT)/bin/$$program completion $$shell > "$(SHARE)/$$file"; done
 	install -m 644 packaging/etcd.default packaging/etcd.conf.yml packaging/monitoring/* $(SHARE)/etcd/
@@ -87,7 +87,8 @@ $(LIBRARY): $(LIBS_modes)
 	$(Q)objcopy --strip-debug $(WEAKEN_NEW) $@.tmp $@ && rm $@.tmp
 .PHONY: install-library
 install-library: $(LIBRARY)  ## install the header, static library and pkg-config file for embedding below PREFIX and DESTDIR
-	install -d $(INCLUDEDIR) $(LIBDIR)/pkgconfig
+	install -d $(INCLUDEDIR) $(LIBDIR)/pkgconfig $(DOCDIR)
+	install -m 644 LICENSE packaging/NOTICE $(DOCDIR)/
 	install -m 644 src/lifecycle/server.h $(INCLUDEDIR)/
 	install -m 644 $(LIBRARY) $(LIBDIR)/
 	sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@VERSION@|$(VERSION)|' \

@@ -79,6 +79,7 @@ class Release(unittest.TestCase):
         root = self.folder / "bundle/rootfs"
         self.assertEqual((process["user"]["uid"], (root / "tmp").stat().st_uid), (container_image.USER,) * 2)
         self.assertIn("BEGIN CERTIFICATE", (root / "etc/ssl/certs/ca-certificates.crt").read_text())
+        self.assertIn("The etcd Authors", (root / "usr/share/doc/etcd-cpp/NOTICE").read_text())
         url = f"http://127.0.0.1:{harness.free_port()}"
         environment = dict(setting.split("=", 1) for setting in process["env"]) | {
             "ETCD_LISTEN_CLIENT_URLS": url, "ETCD_ADVERTISE_CLIENT_URLS": url, "ETCDCTL_ENDPOINTS": url,
