@@ -145,7 +145,9 @@ void Members::on_probed(Probed& member, const Status& answer) {
   } else if (wire::etcd_errors::kNoLeader.matches(answer)) {
     if (std::ranges::any_of(probed_, has_leader)) member.cut_off_probes = std::min(cut_off_before + 1, kCutOffProbesMin);
     member.role = member.cut_off_probes < kCutOffProbesMin ? Role::kVoter : Role::kUnknown;
-    if (member.role == Role::kUnknown) channel_.disconnect(member.endpoint, answer);  // Its watches resume elsewhere.
+    // Its watches resume elsewhere. Its writes may still be applied, so they must not get `no leader`, which is a refusal.
+    const Status cut_off(Code::kUnavailable, "the proxy closed its connection to a member that is cut off from the leader");
+    if (member.role == Role::kUnknown) channel_.disconnect(member.endpoint, cut_off);
   } else if (answer.code() == Code::kUnavailable) {
     member.role = Role::kUnknown;
   } else if (answer.code() != Code::kDeadlineExceeded) {
