@@ -219,7 +219,7 @@ damage-files: all  ## damage files of real members: SECONDS=60 alone, then as on
 	  $(E2E_ENV) test/damage/files --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) $$how; done
 
 # Fault injection in real processes. SECONDS and KILLS bound it, SEED=n repeats the order of the faults.
-.PHONY: torture torture-repair rewriting failpoints
+.PHONY: torture torture-repair torture-mixed rewriting failpoints
 SECONDS ?= 60
 torture: all  ## inject faults into three real members under load: SECONDS=60 KILLS=n SEED=n ARGS=--namespaces
 	@test/torture/torture.py --server $(abspath $(OUT)/bin/etcd) --seconds $(SECONDS) $(if $(KILLS),--kills $(KILLS)) \
@@ -227,6 +227,10 @@ torture: all  ## inject faults into three real members under load: SECONDS=60 KI
 ROUNDS ?= 200
 torture-repair: all  ## damage files and wipe volumes of three members that must repair themselves: ROUNDS=200 SEED=n
 	@test/torture/self_repair.py --server $(abspath $(OUT)/bin/etcd) --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED)) $(ARGS)
+MIXED_WITH = $(abspath $(or $(OTHERS),$(addprefix $(REFERENCE)/bin/,etcd-3.5.37 etcd-last-release etcd)))
+MIXED_RUN = test/torture/mixed.py --server $(abspath $(OUT)/bin/etcd) $(if $(SEED),--seed $(SEED)) $(ARGS)
+torture-mixed: all $(if $(OTHERS),,reference)  ## as root: faults in clusters mixed with Go etcd: OTHERS=programs SEED=n
+	@test/run -j 2 $(foreach other,$(MIXED_WITH),$(foreach on,true false,"$(MIXED_RUN) --other $(other) --pre-vote $(on)"))
 rewriting: all  ## overwrite values of 10 KB while the member is killed: SECONDS=3600 KILLS=20 ARGS="--gb 30"
 	@test/torture/rewriting.py --server $(abspath $(OUT)/bin/etcd) --seconds $(SECONDS) $(if $(KILLS),--kills $(KILLS)) \
 	  $(if $(SEED),--seed $(SEED)) $(ARGS)
@@ -235,7 +239,7 @@ failpoints:  ## a build with etcd's failpoints in build/failpoints, and their te
 	@$(E2E_ENV) ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/storage/failpoints.py
 
 # --- comparison with real etcd ---
-.PHONY: reference test-acceptance interop interop-quick twins raft-scripts
+.PHONY: reference test-acceptance interop interop-quick twins
 .PHONY: bench bench-all bench-cluster bench-zones bench-instructions
 reference:  ## build real etcd 3.7.5, 3.6 and 3.5 with Go into build/reference, for interop and bench
 	@test/e2e/interop/build_reference $(REFERENCE)
@@ -252,8 +256,6 @@ interop-quick:  ## the part of interop that fits in ten minutes and installs not
 twins:  ## the part of interop that runs the end-to-end tests against Go etcd; for one: TWINS=test/e2e/api/kv_test.py
 	@$(MAKE) --no-print-directory all $(CLIENTS) reference
 	@$(E2E_ENV) test/e2e/interop/run twins
-raft-scripts: $(OUT)/test/script_raft  ## the Raft test scripts of etcd-io/raft 3.7.0, fetched by Go, against src/raft
-	@test/e2e/interop/raft_scripts $<
 bench: deps-bench  ## the table of test/bench/README.md: ours compared with real etcd, if REFERENCE has it
 	@$(MAKE) --no-print-directory all $(BENCHES)
 	@$(E2E_ENV) test/bench/bench $(ARGS)

@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "datadir/received_database.h"
-#include "member/replication/peer_messages.h"
+#include "raft/message_check.h"
 
 namespace lifecycle {
 namespace {
@@ -79,7 +79,7 @@ void LeaderSnapshot::request_transfer(const raft::Message& heartbeat) {
 }
 
 bool LeaderSnapshot::on_snapshot(const raft::Message& message) {
-  if (received_ || !member::is_valid_from_peer(message)) return false;
+  if (received_ || !raft::is_well_formed(message)) return false;
   received_ = Received{datadir::received_database_path(dir_, message.snapshot->index), message.from, message.term};
   return true;
 }

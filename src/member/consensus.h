@@ -72,7 +72,7 @@ class Consensus {
   virtual base::Term term() const = 0;
   virtual base::Index committed_index() const = 0;
   virtual base::Index applied_index() const = 0;
-  // A follower may have acknowledged a write or a lease grant that is not applied here (raft/promises.cc).
+  // A follower may have acknowledged a write or a lease grant that is not applied here (wire-and-disk 4.12).
   virtual bool has_open_promise() const = 0;
   // An entry that takes several turns is partly applied, so the store is not a consistent snapshot.
   virtual bool is_mid_entry() const = 0;

@@ -19,7 +19,7 @@ bool can_apply(const raft::Entry& entry);
 // their clients. False: it has no such encoding, and must not enter the log. REQUIRES: can_apply(entry).
 bool canonicalize(raft::Entry& entry, wire::UnknownFields unknown);
 
-// Whether a follower may acknowledge this entry before the leader has applied it (raft/promises.cc). That holds for writes of
+// Whether a follower may acknowledge this entry before the leader has applied it (wire-and-disk 4.12). That holds for writes of
 // keys and for lease grants. The leader answers from its own state about revoked leases, permissions and alarms.
 bool may_precede_leader(const raft::Entry& entry);
 

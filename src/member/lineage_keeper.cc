@@ -41,9 +41,6 @@ base::Status LineageKeeper::recover(const datadir::DataDir& data, const storage:
     if (parts_.config.force_new_cluster) lineage_.extend_chain(rng_.next() | 1);
   }
   if (data.forced_after != base::Index(0)) lineage_.forced_after = data.forced_after;
-  for (const storage::WalEntry& entry : data.log.entries) {
-    if (entry.type == storage::kEntryConfChange && entry.index <= data.log.state.commit) last_committed_change_ = entry.index;
-  }
   if (saved.has_begun() && saved != lineage_) save();
   return {};
 }
@@ -128,9 +125,6 @@ bool LineageKeeper::may_bring_back_old_log(const raft::Message& message) const {
 }
 
 bool LineageKeeper::accepts(const raft::Message& message) {
-  // The log may have the removals of a forced start. Until they are applied, the old leader is still a member, and its entries
-  // conflict with them.
-  if (parts_.consensus.applied_index() < last_committed_change_) return false;
   if (!lineage_.is_pending || !guard_) return !may_bring_back_old_log(message);
   const auto other = announced_.find(message.from);
   if (other == announced_.end() || (other->second.is_known() && !datadir::are_in_conflict(lineage_, other->second)))
@@ -141,11 +135,10 @@ bool LineageKeeper::accepts(const raft::Message& message) {
 }
 
 uint64_t LineageKeeper::entry_digest(base::Index index) const {
-  const raft::MemoryLog& log = parts_.log();
-  std::vector<raft::Entry> entries;
+  const raft::Log& log = parts_.log();
   const bool is_at_hand = index >= log.first_index() && index <= std::min(log.last_index(), parts_.consensus.committed_index());
-  if (!is_at_hand || !log.entries(index, index + 1, UINT64_MAX, entries)) return 0;
-  const raft::Entry& entry = entries.front();
+  if (!is_at_hand) return 0;
+  const raft::Entry& entry = log.at(index);
   return entry.type == raft::EntryType::kNormal && !entry.payload().empty() ? datadir::digest_of_entry(entry.payload()) : 0;
 }
 

@@ -23,7 +23,7 @@
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/restore_guard.h"
-#include "raft/memory_log.h"
+#include "raft/log.h"
 
 namespace member {
 
@@ -43,7 +43,7 @@ class LineageKeeper {
     std::function<int64_t()> revision;
     // This member's data has been compared since the start, and equals that member's.
     std::function<bool(base::NodeId)> has_same_data;
-    std::function<const raft::MemoryLog&()> log;
+    std::function<const raft::Log&()> log;
     // This member leads, and that one has acknowledged nothing to it.
     std::function<bool(base::NodeId)> leads_without;
     // A majority of the voters belongs to another history, so this member must stop serving. May be called repeatedly.
@@ -111,7 +111,6 @@ class LineageKeeper {
   uint64_t last_publication_ = 0;      // its digest
   std::optional<RestoreGuard> guard_;  // of a restored member
   bool began_empty_ = false;           // all that the store holds came from the current cluster
-  base::Index last_committed_change_;  // of the membership, in the log at the start
   std::function<void()> replace_;      // null: not asked for
   bool is_round_due_ = false;          // scheduled or running
   bool keeps_store_ = false;

@@ -238,11 +238,11 @@ void Node::create_maintenance() {
       .consensus = *this,
       .revision = [this] { return store_->current_revision(); },
       .has_same_data = [this](base::NodeId id) { return divergence_->has_same_data(id); },
-      .log = [this]() -> const raft::MemoryLog& { return driver_->log(); },
+      .log = [this]() -> const raft::Log& { return driver_->log(); },
       .leads_without =
           [this](base::NodeId id) {
-            const auto is_new = [id](const auto& entry) { return entry.first == id && entry.second.match == base::Index(0); };
-            return driver_->leads() && std::ranges::any_of(driver_->status().progress, is_new);
+            const std::optional<raft::PeerStatus> peer = driver_->raft().peer(id);
+            return driver_->leads() && peer && peer->match == base::Index(0);
           },
       .on_outvoted = [this] { on_outvoted(); },
   });
@@ -298,6 +298,8 @@ void Node::create_replication() {
       .apply_conf_change =
           [this](const raft::Entry& entry) { return applier_->apply_conf_change(entry.index, entry.term, entry.data); },
       .save_conf_state = std::bind_front(&Applier::save_conf_state, applier_.get()),
+      .allows_change =
+          [this](const raft::ConfChange& change) { return !config_.strict_reconfig_check || may_make(membership_, change); },
       .store_is_full = [this] { return backend_.must_wait(); },
       .must_pause_entry = must_pause_entry,
       .store_bytes = [this] { return store_->row_bytes(); },

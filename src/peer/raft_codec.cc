@@ -221,9 +221,6 @@ bool read_message(Reader& in, raft::Message& m) {
       case bytes_tag(12):
         m.context = in.take_bytes();
         break;
-      case varint_tag(13):
-        m.vote = NodeId(in.take_varint());
-        break;
       default:
         in.skip(tag);
     }
@@ -250,7 +247,7 @@ size_t serialized_size(const raft::Message& m) {
   size_t size = varint_field_size(static_cast<uint32_t>(m.type)) + varint_field_size(m.to.value()) +
                 varint_field_size(m.from.value()) + varint_field_size(m.term.value()) + varint_field_size(m.log_term.value()) +
                 varint_field_size(m.index.value()) + varint_field_size(m.commit.value()) + (m.reject ? 2 : 0) +
-                varint_field_size(m.reject_hint.value()) + bytes_size(m.context) + varint_field_size(m.vote.value());
+                varint_field_size(m.reject_hint.value()) + bytes_size(m.context);
   for (const raft::Entry& entry : m.entries) size += framed_size(serialized_size(entry));
   if (m.snapshot != nullptr) size += framed_size(serialized_size(*m.snapshot));
   return size;
@@ -276,7 +273,6 @@ void append_message(const raft::Message& m, std::string& out) {
   put_number(out, 10, m.reject ? 1 : 0);
   put_number(out, 11, m.reject_hint.value());
   put_bytes(out, 12, m.context);
-  put_number(out, 13, m.vote.value());
 }
 
 std::optional<raft::Entry> decode_raft_entry(std::string_view bytes) {

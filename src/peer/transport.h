@@ -81,7 +81,7 @@ class Transport {
   virtual bool is_linked(base::NodeId id) const { return reaches(id); }
   // Whether it has a stream open to this member, so it can dial our peer URL.
   virtual bool is_dialed_by(base::NodeId id) const { return reaches(id); }
-  // Whether it has announced that it understands commit promises (raft/promises.cc).
+  // Whether it has announced that it understands commit promises (wire-and-disk 4.12).
   virtual bool understands_promises(base::NodeId /*id*/) const { return false; }
   // As last measured; 0: unknown.
   virtual base::Duration round_trip(base::NodeId /*id*/) const { return base::Duration(0); }

@@ -1,243 +1,243 @@
-// The Raft state machine: messages, ticks and proposals in; messages, entries to save and log positions out. No clock, no disk,
-// no network, no thread: RawNode (raw_node.h) is the door for users. Owner: one thread.
-// Source of behaviour: etcd-io/raft v3.7.0, which tests compare with, line by line of its log.
-//
-//   raft.cc      life cycle, terms, ticks, elections, membership
-//   leader.cc    replication, commit, reads, leader transfer
-//   follower.cc  followers and candidates, snapshots
-//   promises.cc  how a follower commits before the leader knows of it
+// One member of a Raft group (Ongaro's thesis, wire-and-disk 4): a state machine on one thread, without clock, disk or network.
+// Inputs change its state. Once per turn, take_output() and take_save() derive from that state what each peer and the disk
+// need. README.md lists the owner's duties.
 #pragma once
 
-#include <algorithm>
-#include <deque>
-#include <functional>
-#include <memory>
+#include <cstdint>
+#include <optional>
 #include <string>
+#include <string_view>
+#include <variant>
 #include <vector>
 
 #include "base/rng.h"
-#include "base/status.h"
-#include "raft/group.h"
+#include "raft/events.h"
+#include "raft/interface.h"
 #include "raft/log.h"
-#include "raft/logger.h"
-#include "raft/read_only.h"
+#include "raft/roles.h"
 #include "raft/types.h"
 
 namespace raft {
 
-struct Config {
-  NodeId id;
-  // Ticks without a word from a leader before an election; each wait is drawn from [election_ticks, 2 * election_ticks).
-  int election_ticks = 10;
-  int heartbeat_ticks = 1;
-  LogStorage* storage = nullptr;  // outlives the node
-  LogArchive* archive = nullptr;  // outlives the node; null: there is none
-  Logger* logger = nullptr;       // outlives the node
-  uint64_t seed = 0;              // of the random waits
-  // Entries up to here are applied already (restart).
-  Index applied;
-  // Entries are written and applied in answer to messages (kStorageAppend, kStorageApply) whose responses come back through
-  // step(), instead of between take_ready() and advance(). Each of the two kinds must be worked off in order.
-  bool async_storage_writes = false;
-  // With async_storage_writes: what is committed is handed out although our own write of it may still be under way, because a
-  // quorum has it. What the owner makes of such an entry must not outlive the process before that write is done.
-  bool apply_unsaved = false;
-  // Consecutive appends to one follower in one Ready become one message. Otherwise each proposal is a message of its own, and a
-  // burst fills the window of messages in flight.
-  bool merge_appends = false;
-  // Commit promises (promises.cc): which members understand them, and which entries they may cover. Null: none are given.
-  std::function<bool(NodeId)> takes_promises;
-  std::function<bool(const Entry&)> may_promise;
-
-  uint64_t message_bytes_max = 1 << 20;  // encoded entries in one append; the first entry always goes
-  uint64_t committed_bytes_max = 0;      // handed out and not yet applied; 0: message_bytes_max
-  uint64_t uncommitted_bytes_max = 0;    // payload in a leader's uncommitted tail, else proposals are dropped; 0: no limit
-  size_t inflight_messages_max = 512;    // appends on their way to one follower
-  uint64_t inflight_bytes_max = 0;       // 0: no limit
-
-  bool check_quorum = false;  // a leader that hears no quorum for an election timeout steps down; followers have leases
-  bool pre_vote = false;      // ask before raising the term (thesis 9.6)
-  ReadOnlyOption read_only = ReadOnlyOption::kSafe;
-  bool disable_proposal_forwarding = false;
-  bool disable_conf_change_validation = false;
-  bool step_down_on_removal = false;
-
-  base::Status validate() const;
-};
-
-// Texts of errors that callers tell apart.
-inline constexpr std::string_view kProposalDropped = "raft proposal dropped";
-inline constexpr std::string_view kStepLocalMessage = "raft: cannot step raft local message";
-inline constexpr std::string_view kStepPeerNotFound = "raft: cannot step as peer not found";
-
 class Raft {
  public:
-  // REQUIRES: config.validate().ok().
-  explicit Raft(const Config& config);
+  // The member starts as a follower. After a torn write, term() and committed() may be higher than in `stored.state`.
+  Raft(Options options, Stored stored);
   Raft(const Raft&) = delete;
   Raft& operator=(const Raft&) = delete;
 
-  // --- inputs ---------------------------------------------------------------------------------------------------------------
-  // Errors: kUnavailable kProposalDropped; kInvalidArgument for a message that makes no sense.
-  base::Status step(Message&& message);
-  // Entries need type and data only. Error: kUnavailable kProposalDropped, for all of them.
-  base::Status propose(std::vector<Entry> entries);
+  // Starts a new cluster in term 1 with one entry per founder, committed but not yet saved or applied. REQUIRES: an empty log.
+  void found(const std::vector<ConfChange>& founders);
+
+  // --- inputs ---
+
+  // One heartbeat interval has passed. Ticks may come in bursts.
   void tick();
-  void campaign() { hup(pre_vote_ ? Campaign::kPreElection : Campaign::kElection); }
-  void check_quorum();
-  void transfer_leader(NodeId to);
-  // Leader: becomes a follower, and leaves the next election to the others.
+  // Takes anything from the network. It drops messages that are malformed or addressed to another member.
+  void receive(Message message);
+  // Takes entries with type and data: a leader appends them, and a follower forwards them in one message. They may still be
+  // lost. It refuses all of them if there is no leader, if this leader is removed or is transferring its leadership, or if
+  // `entries` is empty or holds an undecodable change or a kConfChangeV2.
+  bool propose(std::vector<Entry> entries);
+  // Starts a linearizable read, which is answered in Output::reads or never. The context must identify the read, also across
+  // restarts. At most 65,536 reads wait; more are dropped.
+  void read(std::string context);
+  // Campaigns now, if wire-and-disk 4.4 allows it. A candidate or pre-candidate starts over, and a leader does nothing.
+  void campaign();
+  // Tells a follower that its leader's process died. It has no leader until it hears one, so it votes at once.
+  void forget_leader();
+  // Makes a leader a follower, whose timer starts no campaign for six election timeouts or until it hears a leader.
   void step_down();
-  void report_unreachable(NodeId id);
-  void report_snapshot(NodeId id, bool failed);
-  void set_pending_snapshot(NodeId id, Index index);
-  void resume_appends(NodeId id);
-  ConfState apply_conf_change(const ConfChangeV2& change);
-  // The entries up to `index` with `bytes` encoded and `payload` bytes of data are applied.
-  void applied_to(Index index, uint64_t bytes, uint64_t payload);
-  void applied_snapshot(Index index);
-  void stable_to(EntryId id) { log_.stable_to(id); }
-  // A fresh group: one entry at term 1 for each member, committed. REQUIRES: the log is empty.
-  void bootstrap(const std::vector<ConfChange>& members);
+  // Starts a leadership transfer (wire-and-disk 4.11). A follower asks its leader.
+  void transfer_leader(NodeId to);
+  // Messages to that member were probably lost. The owner may call this for each of them.
+  void on_unreachable(NodeId member);
+  // A kSnap in Output has no snapshot: the owner attaches its state as of its applied index, and reports the end here, exactly
+  // once if the term is still the same. `delivered` is that snapshot's index, or 0 after a failure. The follower's
+  // acknowledgement may come before or long after this call.
+  void on_snapshot_sent(NodeId member, Index delivered);
 
-  // --- state ----------------------------------------------------------------------------------------------------------------
-  NodeId id() const { return id_; }
-  Term term() const { return term_; }
-  NodeId vote() const { return vote_; }
-  NodeId leader() const { return leader_; }
-  Role role() const { return role_; }
-  bool is_learner() const { return is_learner_; }
-  NodeId lead_transferee() const { return lead_transferee_; }
-  SoftState soft_state() const { return {leader_, role_}; }
-  HardState hard_state() const { return {term_, vote_, log_.committed()}; }
+  // --- network and disk ---
+
+  // Returns everything that can leave now. With nothing to do, it is cheap and does not allocate.
+  Output take_output();
+  // Returns the next write, which has all unsaved entries; or nothing, if a save is under way or none is due. A pending
+  // snapshot is due once all entries are saved and applied() == committed(). A commit index alone causes no save: the owner may
+  // write hard_state() itself when this returned nothing and its disk is idle.
+  std::optional<Save> take_save();
+  // That save is durable, and the state machine has loaded its snapshot, if any. REQUIRES: a save is under way.
+  void on_saved();
+  // Returns whether a save is under way, or a term, vote, entry or snapshot waits for one.
+  bool has_unsaved() const;
+
+  // --- state machine ---
+  // The owner applies log().at(i) for applied() < i <= committed(), also entries that are not saved locally yet.
+
+  // The owner calls this for a kConfChange entry, before on_applied(). REQUIRES: changed() succeeds.
+  void apply_change(const ConfChange& change);
+  // The owner may call this after every entry, or skip ahead. REQUIRES: applied() <= index <= committed().
+  void on_applied(Index index);
+  // Frees the entries up to `last`, unless they are gone already. REQUIRES: last <= applied() and last <= saved().
+  void compact(Index last);
+
+  // --- state ---
+
+  NodeId id() const { return options_.id; }
+  Role role() const;
+  Term term() const { return ballot_.term; }
+  NodeId leader() const;
+  HardState hard_state() const { return {ballot_.term, ballot_.vote, committed_}; }
+  // These two references stay valid for Raft's life, also across snapshots. The members are sorted.
   const Log& log() const { return log_; }
-  Log& log() { return log_; }
-  const Group& group() const { return group_; }
-  Logger& logger() const { return logger_; }
-  uint64_t uncommitted_bytes() const { return uncommitted_bytes_; }
-  // Leader: a conf change would be refused now, since one that is not applied yet is in the log, or may be.
-  bool awaits_conf_change() const { return pending_conf_index_ > log_.applied(); }
-  bool promotable() const;
-  Index promised() const { return promised_; }
+  const ConfState& members() const { return members_; }
+  // Through a promise, a follower's commit index may be ahead of its leader's.
+  Index committed() const { return committed_; }
+  Index applied() const { return applied_; }
+  // The disk equals log() up to here. The index falls at a truncation.
+  Index saved() const { return saved_; }
+  // Returns the highest promise that this leader has given or this follower has received in this term, or 0.
+  Index promised() const;
+  // Returns the snapshot that is received and not yet installed, or null. Log and commit index stand still while there is one.
+  const Snapshot* pending_snapshot() const { return pending_snapshot_.get(); }
+  // Returns the first invariant that does not hold, or nothing. The cost does not depend on the length of the log.
+  std::string_view broken_invariant() const;
 
-  // --- outputs, taken by RawNode --------------------------------------------------------------------------------------------
-  std::vector<Message> messages;             // to others, at once
-  std::vector<Message> messages_after_save;  // to others and to us, when all that is unstable now is saved
-  std::vector<ReadState> read_states;
+  // --- a leader's state; zero or empty in other roles ---
 
-  void set_randomized_election_timeout_for_test(int ticks) { randomized_timeout_ = ticks; }
+  NodeId transferee() const;
+  // Returns whether a membership change would now be replaced by an empty entry.
+  bool awaits_change() const;
+  // Returns the payload appended in this term and not yet applied, in constant time.
+  uint64_t unapplied_bytes() const;
+  // Returns the other members, by id.
+  std::vector<PeerStatus> peers() const;
+  std::optional<PeerStatus> peer(NodeId member) const;
 
  private:
-  enum class Campaign { kPreElection, kElection, kTransfer };
+  using Follower = roles::Follower;
+  using Candidate = roles::Candidate;
+  using Leader = roles::Leader;
+  using Peer = roles::Peer;
+
+  static constexpr Term kFoundingTerm{1};
+
+  struct Ballot {
+    Term term;
+    NodeId vote;
+    friend bool operator==(const Ballot&, const Ballot&) = default;
+  };
+  // What the disk will hold when the current save ends.
+  struct Write {
+    Ballot ballot;
+    Index last;
+    bool has_snapshot;
+  };
 
   // raft.cc
-  void reset(Term term);
-  void become_follower(Term term, NodeId leader);
-  void become_candidate();
-  void become_pre_candidate();
-  void become_leader();
-  void hup(Campaign kind);
-  void start_campaign(Campaign kind);
-  Tally poll(NodeId id, MessageType type, bool granted);
-  bool has_unapplied_conf_changes() const;
-  base::Status dispatch(Message&& m);
-  bool pass_term_rules(const Message& m);  // false: done with this message
-  void step_older_term(const Message& m);
-  void step_vote_request(const Message& m);
-  void send(Message&& m);
-  ConfState switch_to(Members members);
-  void load(const HardState& state);
-  template <class... Parts>
-  void log_line(LogLevel level, const Parts&... parts) const {
-    raft::log(logger_, level, parts...);
-  }
+  bool admit_term(const Message& message);
+  void dispatch(Message message);
+  void follow(Term new_term);
+  void report_role() const;
+  void commit(Index index);
+  void set_members(ConfState members);
+  bool is_quorum_with(NodeId other) const;
+  void send(Message message);
+  bool forward(Message request);
 
-  // leader.cc
-  base::Status step_leader(Message&& m);
-  base::Status lead_proposal(std::vector<Entry>&& entries);
-  bool append_entries(std::vector<Entry>&& entries);
-  std::string why_not_now(const ConfChangeV2& change) const;  // empty: it may be proposed
-  void handle_append_response(const Message& m, Progress& progress);
-  void handle_append_rejection(const Message& m, Progress& progress);
-  void handle_heartbeat_response(const Message& m, Progress& progress);
-  void handle_transfer_leader(NodeId to, Progress& progress);
-  void lead_read_index(Message&& m);
-  bool is_quorum_with(NodeId asker) const;
-  void start_read(ReadRequest request);
-  void answer_read(ReadRequest request);
-  void release_pending_reads();
-  void send_append(NodeId to) { maybe_send_append(to, true); }
-  bool maybe_send_append(NodeId to, bool even_empty);
-  bool merge_append(Message& m, Progress& progress);
-  bool maybe_send_snapshot(NodeId to, Progress& progress);
-  void send_timeout_now(NodeId to);
-  void broadcast_append();
-  void beat();
-  void broadcast_heartbeat();
-  bool maybe_commit() { return log_.maybe_commit({term_, group_.committed()}); }
-  bool committed_in_current_term() const { return log_.term_or_zero(log_.committed()) == term_; }
-  bool grow_uncommitted(uint64_t payload);
+  // persistence.cc
+  void recover_torn_state();
+  bool is_ballot_saved() const;
+  void truncate_after(Index last);
+  void install_snapshot();
+
+  // election.cc
+  void restart_election_timer();
+  void tick_election_timer();
+  bool may_campaign() const;
+  void start_campaign(roles::Round round);
+  void start_round(roles::Round round);
+  void send_vote_requests(Candidate& candidate);
+  void on_vote_response(const Message& response);
+  void count_votes(const Candidate& candidate);
+  bool is_shielded_from(const Message& request) const;
+  bool would_vote_for(const Message& request) const;
+  void on_pre_vote_request(const Message& request);
+  void on_vote_request(const Message& request);
+  void send_vote(Follower& follower);
 
   // follower.cc
-  base::Status step_follower(Message&& m);
-  base::Status step_candidate(Message&& m);
-  base::Status forward_proposal(Message&& m);
-  void handle_append(Message&& m);
-  void check_against_committed(const Message& m) const;
-  void handle_heartbeat(Message&& m);
-  void handle_snapshot(const Message& m);
-  bool restore(const SnapshotPtr& snapshot);
+  void on_leader_message(Message message);
+  void on_heartbeat(const Follower& follower, Message heartbeat);
+  void on_append(Follower& follower, Message append);
+  std::optional<EntryId> find_history_conflict(const Message& append) const;
+  void reject_append(const Message& append);
+  void on_snapshot(Follower& follower, SnapshotPtr snapshot);
+  void owe_acknowledgement(Follower& follower, Index matched);
+  void send_acknowledgement(Follower& follower);
+
+  // leader.cc
+  void lead();
+  void update_peers(Leader& leader);
+  void on_members_changed(Leader& leader, const ConfState& before);
+  void tick_leader(Leader& leader);
+  void check_quorum(Leader& leader);
+  bool on_proposal(NodeId proposer, std::vector<Entry> entries);
+  void append_own(Leader& leader, Entry entry);
+  void commit_by_quorum(Leader& leader);
+  void send_timeout_now(Leader& leader);
+
+  // replication.cc
+  void on_follower_response(const Message& response);
+  void on_append_response(Leader& leader, Peer& peer, const Message& response);
+  void send_heartbeats(Leader& leader);
+  void replicate(Peer& peer);
+  bool needs_snapshot(const Peer& peer) const;
+  void send_append(Peer& peer, const Log& source);
+
+  // reads.cc
+  void on_read_request(NodeId asker, std::string context);
+  void serve_reads(Leader& leader);
+  bool is_confirmed(Leader& leader, const roles::Read& request) const;
+  void on_read_confirmed(Leader& leader, roles::Read request);
+  void on_read_response(const Message& response);
+  void release_committed_reads(std::vector<roles::Read>& reads);
+  void answer_read(roles::Read request, Index promise);
 
   // promises.cc
-  Index highest_acknowledgeable() const { return std::max(log_.committed(), promised_); }  // at any member, to a client
-  bool may_promise_to(NodeId id) const;
-  void extend_promise(Index synced);
-  void send_promises();
-  void take_promise(Index index);
-  void commit_promised();
-  void await_commit(ReadRequest request);
-  void release_committed_reads();
+  bool may_promise_to(NodeId member) const;
+  bool can_all_voters_commit(const Leader& leader, Index index) const;
+  Index vet_entries(roles::LeaderPromises& promises, Index last) const;
+  void send_promises(Leader& leader);
+  void on_promise(Follower& follower, Index promise);
+  void commit_by_promise(const Follower& follower);
 
-  const NodeId id_;
-  Logger& logger_;
-  Log log_;
-  LogArchive* const archive_;
-  Group group_;
-  ReadOnly read_only_;
+  // invariants.cc
+  std::string_view broken_invariant(const Follower& follower) const;
+  std::string_view broken_invariant(const Candidate& candidate) const;
+  std::string_view broken_invariant(const Leader& leader) const;
+
+  Options options_;
   base::Rng rng_;
 
-  Term term_;
-  NodeId vote_;
-  Role role_ = Role::kFollower;
-  NodeId leader_;
-  bool is_learner_ = false;
-  Index agreed_;  // follower: so far an append of this term, taken since the start, has shown our log to be the leader's
-  bool told_of_other_log_ = false;  // in this term
-  NodeId lead_transferee_;          // leader: being made leader
-  // Leader: no conf change may be proposed before everything up to here is applied.
-  Index pending_conf_index_;
-  uint64_t uncommitted_bytes_ = 0;          // leader: payload proposed and not yet applied
-  std::vector<ReadRequest> pending_reads_;  // leader: until an entry of its term is committed
+  Ballot ballot_;
+  Log log_;
+  Index committed_;
+  Index applied_;
+  ConfState members_;
+  SnapshotPtr pending_snapshot_;
+  std::variant<Follower, Candidate, Leader> role_;
 
-  Index promised_;                               // the highest commit promise of this term: given by a leader, or received
-  std::deque<ReadRequest> reads_before_commit_;  // confirmed, with an index that is only promised
+  Ballot saved_ballot_;
+  Index saved_;
+  std::optional<Write> write_;
 
-  int election_elapsed_ = 0;   // ticks; since the leader was heard, on a leader since the last quorum check
-  int heartbeat_elapsed_ = 0;  // ticks; leader only
-  int randomized_timeout_ = 0;
-  int abstain_ticks_ = 0;  // after step_down(): until this member campaigns again
-  const int election_timeout_;
-  const int heartbeat_timeout_;
-  const bool check_quorum_;
-  const bool pre_vote_;
-  const bool disable_proposal_forwarding_;
-  const bool disable_conf_change_validation_;
-  const bool step_down_on_removal_;
-  const bool merge_appends_;
-  const uint64_t message_bytes_max_;
-  const uint64_t uncommitted_bytes_max_;
-  const std::function<bool(NodeId)> takes_promises_;
-  const std::function<bool(const Entry&)> may_promise_;
+  // The election timer runs on across terms, so that a candidate that cannot win does not delay those that can.
+  uint64_t idle_ticks_ = 0;
+  uint64_t timeout_ticks_ = 0;
+  uint64_t holdoff_ticks_ = 0;  // what remains of the pause after step_down()
+
+  // Between turns, this holds only forwarded requests and direct replies that need no disk.
+  Output output_;
 };
 
 }  // namespace raft

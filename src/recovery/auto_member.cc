@@ -77,14 +77,14 @@ Report AutoMember::report() const {
   out.leader = parts_.consensus.leader();
   for (const auto& [id, member] : parts_.membership.members()) out.members.push_back(member);
   out.removed = parts_.membership.removed();
-  const raft::NodeStatus status = parts_.driver.status();
-  out.term = status.hard_state.term;
-  const raft::MemoryLog& log = parts_.driver.log();
-  out.last_index = log.last_index();
-  out.last_term = log.term(out.last_index).value_or(base::Term(0));
+  const raft::Raft& raft = parts_.driver.raft();
+  out.term = raft.term();
+  out.last_index = raft.log().last_index();
+  out.last_term = raft.log().last().term;
   out.lineage = parts_.lineage.lineage();
   out.revision = parts_.store.current_revision();
-  for (const auto& [id, progress] : status.progress) out.acknowledged[id] = progress.match;
+  for (const raft::PeerStatus& peer : raft.peers()) out.acknowledged[peer.id] = peer.match;
+  if (raft.role() == raft::Role::kLeader) out.acknowledged[raft.id()] = raft.saved();
   return out;
 }
 

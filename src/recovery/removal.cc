@@ -19,11 +19,9 @@ namespace {
 // A forced start writes its removals into no other member's log.
 bool log_removes_self(const RemovalParts& parts) {
   if (parts.membership.is_removed(parts.consensus.id())) return true;
-  const raft::MemoryLog& log = parts.driver.log();
-  const base::Index first = std::max(log.first_index(), parts.consensus.applied_index() + 1);
-  std::vector<raft::Entry> entries;
-  if (first > log.last_index() || !log.entries(first, log.last_index() + 1, UINT64_MAX, entries)) return false;
-  return std::ranges::any_of(entries, [&parts](const raft::Entry& entry) {
+  const raft::Log& log = parts.driver.log();
+  const std::vector<raft::Entry> unapplied = log.slice(parts.consensus.applied_index() + 1, log.last_index() + 1);
+  return std::ranges::any_of(unapplied, [&parts](const raft::Entry& entry) {
     if (entry.type != raft::EntryType::kConfChange) return false;
     const base::Result<raft::ConfChange> change = raft::decode_conf_change(entry.payload());
     return change.ok() && change->type == raft::ConfChangeType::kRemoveNode && change->node_id == parts.consensus.id();

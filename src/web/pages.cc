@@ -21,6 +21,7 @@
 #include "member/operations/fitness_check.h"
 #include "member/repair/disk_liveness.h"
 #include "member/replication/raft_driver.h"
+#include "member/replication/raft_texts.h"
 #include "mvcc/store.h"
 #include "rpc/gzip_response.h"
 #include "web/can_stop_page.h"
@@ -376,7 +377,8 @@ void Pages::serve_debug(HttpExchange exchange) {
   const std::string& path = exchange.target.path;
   if (path == "/debug/vars") {
     if (!exchange.is_get()) return exchange.finish(method_not_allowed("GET"));
-    return exchange.finish(with_body("application/json; charset=utf-8", variables_json(parts_.driver.status_json())));
+    return exchange.finish(
+        with_body("application/json; charset=utf-8", variables_json(member::raft_status_json(parts_.driver.raft()))));
   }
   if (path == "/debug/requests" && config_.log.level == "debug") {
     if (!admit_origin(exchange)) return;  // The page shows keys, and any site could make a local browser request it.

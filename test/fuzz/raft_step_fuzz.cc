@@ -1,355 +1,353 @@
-// A member under any messages: the input is a program of messages from three others, ticks, proposals, saves, restarts and
-// compactions. Messages take the way they take in a member, from bytes. Whatever comes: no term goes back, no vote is taken
-// back, what is committed stays as it is, what is handed out to apply comes once and in order. Others that lie about what is
-// committed may stop the process with the words that name it (raft/README.md), and nothing else may.
+// Any messages, and any legal calls of the owner, on one Raft core: its invariants hold, its output is well formed, and no vote
+// or acknowledgement leaves before its save. The first byte chooses members and options. Each step is a byte for the action,
+// whose top bit postpones the end of the turn, and then the action's arguments. Most numbers are near the core's own.
+#include <algorithm>
+#include <cstddef>
 #include <cstdint>
-#include <cstdlib>
-#include <map>
+#include <iterator>
 #include <memory>
+#include <optional>
+#include <set>
+#include <span>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
-#include "base/debug/stop_hook.h"
-#include "member/replication/peer_messages.h"
-#include "peer/raft_codec.h"
-#include "raft/memory_log.h"
-#include "raft/raw_node.h"
+#include "base/verify.h"
+#include "raft/membership.h"
+#include "raft/message_check.h"
+#include "raft/raft.h"
 
+namespace raft {
 namespace {
 
-constexpr int kStepsMax = 400;
-constexpr size_t kEntriesMax = 4;  // of a message
-constexpr size_t kMessagesMax = 2000;      // in one Ready, besides those that ticks cause
-constexpr size_t kMessagesPerTickMax = 8;  // a heartbeat or a vote request to each peer
-constexpr size_t kLogEntriesMax = 2000;
-const raft::NodeId kSelf{1};
+using enum MessageType;
 
-void require(bool condition) {
-  if (!condition) std::abort();
-}
+constexpr NodeId kSelf{1};
+constexpr uint64_t kNumberMax = uint64_t{1} << 62;
+constexpr size_t kStepsMax = 1000;
 
-struct Stopped {};
-
-// The deliberate stops: two leaders contradict each other, or a leader counts entries that we never had.
-[[noreturn]] void stop(const std::string& text) {
-  const bool lied_to = text.starts_with("tocommit(") || text.find("conflict with committed entry") != std::string::npos;
-  if (!lied_to) {
-    fprintf(stderr, "stopped: %s\n", text.c_str());
-    std::abort();
-  }
-  throw Stopped();
-}
-
-class Silent final : public raft::Logger {
- public:
-  bool enabled(raft::LogLevel) const override { return true; }  // the texts are made
-  void write(raft::LogLevel, std::string_view) override {}
+enum class Action {
+  kReceive,
+  kRespond,
+  kTick,
+  kBeginSave,
+  kEndSave,
+  kApply,
+  kPropose,
+  kRead,
+  kCampaign,
+  kForgetLeader,
+  kStepDown,
+  kTransfer,
+  kUnreachable,
+  kSnapshotSent,
+  kCompact,
+  kSaveCommit,
+  kRestart,
+  kTogglePromises,
+  kCount
 };
 
-class Input {
+// The disk keeps the entries that the core has compacted, and so serves as the archive.
+class Owner : public LogArchive {
  public:
-  Input(const uint8_t* data, size_t size) : at_(data), end_(data + size) {}
-  bool empty() const { return at_ == end_; }
-  uint8_t byte() { return empty() ? 0 : *at_++; }
-  // Mostly near `about`, sometimes at the ends.
-  uint64_t number(uint64_t about) {
-    const uint8_t b = byte();
-    if (b < 200) return about + b % 8 - 3;
-    if (b < 240) return b % 8;
-    if (b < 250) return UINT64_MAX - b % 4;
-    return uint64_t{1} << (byte() % 64);
-  }
-  std::string text(size_t size_max) {
-    const size_t wanted = byte() % (size_max + 1);
-    const size_t size = std::min(wanted, static_cast<size_t>(end_ - at_));
-    std::string bytes(reinterpret_cast<const char*>(at_), size);
-    at_ += size;
-    return bytes;
-  }
-
- private:
-  const uint8_t* at_;
-  const uint8_t* const end_;
-};
-
-class Member {
- public:
-  explicit Member(Input& in) : in_(in) {
-    const uint8_t how = in.byte();
-    auto snapshot = std::make_shared<raft::Snapshot>();
-    snapshot->index = raft::Index(3);
-    snapshot->term = raft::Term(1);
-    snapshot->conf_state.voters = {kSelf, raft::NodeId(2), raft::NodeId(3)};
-    if (how & 1) snapshot->conf_state.learners = {raft::NodeId(4)};
-    if (how & 2) snapshot->conf_state.voters = {kSelf};
-    require(log_.apply_snapshot(snapshot).ok());
-    applied_ = snapshot->index;
-    config_.id = kSelf;
-    config_.storage = &log_;
-    config_.logger = &silent_;
-    config_.seed = how;
-    config_.check_quorum = how & 4;
-    config_.pre_vote = how & 8;
-    config_.async_storage_writes = true;
-    config_.inflight_messages_max = 3;
-    config_.message_bytes_max = 100;
-    config_.inflight_bytes_max = 300;
-    config_.uncommitted_bytes_max = how & 16 ? 200 : 0;
-    start();
+  explicit Owner(std::span<const uint8_t> input) : input_(input) {
+    const uint8_t bits = byte();
+    options_.id = kSelf;
+    options_.election_ticks = 3;
+    options_.pre_vote = (bits & 8) != 0;
+    if ((bits & 16) != 0) options_.in_flight_bytes_max = 8;
+    if ((bits & 32) != 0) options_.archive = this;
+    options_.takes_promises = [this](NodeId) { return takes_promises_; };
+    options_.may_promise = [](const Entry& entry) { return entry.payload().size() != 7; };
+    options_.on_event = [](const Event&) {};
+    raft_.emplace(options_, disk_);
+    std::vector<ConfChange> founders;
+    for (uint64_t id = 1; id <= (bits & 7U) % 6; ++id) founders.push_back({.node_id = NodeId(id)});
+    if (!founders.empty()) raft_->found(founders);
   }
 
   void run() {
-    for (int i = 0; i < kStepsMax && !in_.empty(); ++i) {
-      one_step();
-      look();
+    bool turn_begins = true;
+    for (size_t steps = 0; steps < kStepsMax && !input_.empty(); ++steps) {
+      const uint8_t bits = byte();
+      const auto action = static_cast<Action>((bits & 127) % static_cast<int>(Action::kCount));
+      const HardState before = raft_->hard_state();
+      act(action);
+      check_invariants();
+      is_out_of_numbers_ |= raft_->term().value() >= kNumberMax || raft_->log().last_index().value() > kNumberMax;
+      if (action != Action::kRestart) check_progress(before, raft_->hard_state());
+      if (bits < 128) end_turn(turn_begins);
+      turn_begins = bits < 128;
     }
+  }
+
+  bool covers(NodeId, Term, Index prev) const override { return disk_.log.term(prev).has_value() && prev < raft_->saved(); }
+  const Log* load(NodeId follower, Term term, Index prev) override {
+    VERIFY(covers(follower, term, prev) && !raft_->log().term(prev));
+    loaded_ = Log({*disk_.log.term(prev), prev});
+    loaded_.append(disk_.log.at(prev + 1));
+    return ++loads_ % 3 == 0 ? nullptr : &loaded_;
   }
 
  private:
-  void start() {
-    config_.applied = applied_;
-    node_ = std::make_unique<raft::RawNode>(config_);
-    appends_.clear();
-    applies_.clear();
+  // --- input ---
+
+  uint8_t byte() {
+    if (input_.empty()) return 0;
+    return std::exchange(input_, input_.subspan(1)).front();
+  }
+  NodeId any_id() { return NodeId(byte() % 7); }
+
+  template <class Number>
+  Number near(Number usual) {
+    constexpr uint64_t kWild[] = {0, 1, 1000, uint64_t{1} << 32, kNumberMax - 1, kNumberMax, kNumberMax + 1, kNoLimit};
+    const uint64_t bits = byte();
+    if (bits < 128) return usual;
+    if (bits < 184) return usual + bits % 4;
+    if (bits < 248) return usual - std::min(usual.value(), bits % 8);
+    return Number(kWild[bits % 8]);
   }
 
-  void one_step() {
-    const uint8_t what = in_.byte();
-    switch (what % 20) {
-      case 0:
-        for (int ticks = 1 + what / 20; ticks > 0; --ticks, ++ticks_since_ready_) node_->tick();
-        break;
-      case 1:
-        node_->campaign();
-        break;
-      case 2:
-        (void)node_->propose(std::make_shared<const std::string>(in_.text(40)));
-        break;
-      case 3: {
-        raft::ConfChange change;
-        change.type = static_cast<raft::ConfChangeType>(in_.byte() % 4);
-        change.node_id = raft::NodeId(in_.byte() % 6);
-        (void)node_->propose_conf_change(change);
-        break;
+  Entry any_entry() {
+    const uint8_t bits = byte();
+    if (bits >= 192) return make_entry(ConfChange{.type = static_cast<ConfChangeType>(bits % 5), .node_id = any_id()});
+    Entry entry = make_entry(std::string(bits % 8, 'x'));
+    if (bits >= 176) entry.type = static_cast<EntryType>(bits / 4 % 4);
+    return entry;
+  }
+
+  SnapshotPtr any_snapshot(Index index, Term term) {
+    Snapshot snapshot{.index = index, .term = term};
+    for (auto* ids : {&snapshot.conf_state.voters, &snapshot.conf_state.learners}) {
+      const uint8_t bits = byte();
+      for (int id = 6; id >= 0; --id) {
+        if ((bits >> id & 1) != 0) ids->emplace_back(id);
       }
-      case 4:
-        node_->transfer_leader(raft::NodeId(in_.byte() % 6));
-        break;
-      case 5:
-        node_->report_unreachable(raft::NodeId(in_.byte() % 6));
-        break;
-      case 6:
-        node_->report_snapshot(raft::NodeId(in_.byte() % 6), what & 128);
-        break;
-      case 7:
-        node_->read_index(in_.text(12));
-        break;
-      case 8:
-        if (what & 128)
-          (void)node_->forget_leader();
-        else
-          restart();
-        break;
-      case 9:
-        compact();
-        break;
-      case 10:
-        take();
-        break;
-      case 11:
-        save_one();
-        break;
-      case 12:
-        apply_one();
-        break;
-      case 13:
-        work();
-        break;
+    }
+    return std::make_shared<const Snapshot>(std::move(snapshot));
+  }
+
+  Message any_message() {
+    const int type = byte() % 20;
+    const uint8_t bits = byte();
+    Message m{.type = type == 19 ? kCommitPromise : static_cast<MessageType>(type), .reject = (bits & 4) != 0};
+    m.to = bits == 255 ? any_id() : kSelf;
+    m.from = any_id();
+    m.term = near(m.type == kProp || m.type == kReadIndex ? Term{} : raft_->term());
+    m.index = near(raft_->log().last_index());
+    m.log_term = near(raft_->log().term(m.index).value_or(m.term));
+    m.commit = near(raft_->committed());
+    if (m.reject) m.reject_hint = near(m.index);
+    if ((bits & 8) != 0) m.context = "CampaignTransfer";
+    if ((bits & 16) != 0) std::generate_n(std::back_inserter(m.context), 8, [&] { return static_cast<char>(byte()); });
+    for (uint64_t i = 1; i <= (bits & 3U); ++i) {
+      Entry& entry = m.entries.emplace_back(any_entry());
+      entry.term = near(m.term);
+      entry.index = (bits & 32) != 0 ? near(m.index + i) : m.index + i;
+    }
+    if (m.type == kSnap) m.snapshot = any_snapshot(m.index, m.log_term);
+    return m;
+  }
+
+  // --- the owner's calls ---
+
+  void act(Action action) {
+    switch (action) {
+      case Action::kReceive:
+        return raft_->receive(any_message());
+      case Action::kRespond:
+        return respond();
+      case Action::kTick:
+        return raft_->tick();
+      case Action::kBeginSave:
+        return begin_save();
+      case Action::kEndSave:
+        return end_save();
+      case Action::kApply:
+        return apply(near(raft_->committed()));
+      case Action::kPropose:
+        return static_cast<void>(raft_->propose({any_entry()}));
+      case Action::kRead:
+        return raft_->read("r");
+      case Action::kCampaign:
+        return raft_->campaign();
+      case Action::kForgetLeader:
+        return raft_->forget_leader();
+      case Action::kStepDown:
+        return raft_->step_down();
+      case Action::kTransfer:
+        return raft_->transfer_leader(any_id());
+      case Action::kUnreachable:
+        return raft_->on_unreachable(any_id());
+      case Action::kSnapshotSent:
+        return report_snapshot();
+      case Action::kCompact:
+        return raft_->compact(std::min({near(raft_->applied()), raft_->applied(), raft_->saved()}));
+      case Action::kSaveCommit:
+        return save_commit();
+      case Action::kRestart:
+        return restart();
       default:
-        receive();
+        takes_promises_ = !takes_promises_;
     }
   }
 
-  void receive() {
-    const raft::Raft& raft = node_->raft();
-    raft::Message message;
-    message.type = static_cast<raft::MessageType>(in_.byte() % 26);
-    const uint8_t flags = in_.byte();
-    message.to = kSelf;
-    message.from = raft::NodeId(flags % 8 == 7 ? in_.number(0) : 2 + flags % 4);
-    message.reject = flags & 8;
-    message.term = raft::Term(flags & 16 ? raft.term().value() : in_.number(raft.term().value()));
-    message.log_term =
-        raft::Term(flags & 32 ? raft.log().term_or_zero(raft.log().last_index()).value() : in_.number(raft.term().value()));
-    message.index = raft::Index(flags & 32 ? raft.log().last_index().value() : in_.number(raft.log().last_index().value()));
-    message.commit = raft::Index(in_.number(raft.log().committed().value()));
-    if (flags & 64) message.reject_hint = raft::Index(in_.number(message.index.value()));
-    if (flags & 128) {
-      uint64_t next = message.index.value() + 1;
-      for (size_t count = in_.byte() % (kEntriesMax + 1); count > 0; --count) {
-        raft::Entry entry;
-        const uint8_t kind = in_.byte();
-        entry.type = static_cast<raft::EntryType>(kind % 4);
-        entry.term = raft::Term(kind & 16 ? in_.number(message.term.value()) : message.term.value());
-        entry.index = raft::Index(kind & 32 ? in_.number(next) : next);
-        next = entry.index.value() + 1;
-        if (kind & 64) entry.data = std::make_shared<const std::string>(in_.text(30));
-        message.entries.push_back(std::move(entry));
+  // Answers a recent request, so that short inputs win elections, commit entries and confirm reads.
+  void respond() {
+    const uint8_t bits = byte();
+    if (requests_.empty()) return;
+    const Message& request = requests_[requests_.size() - 1 - (bits & 15U) % requests_.size()];
+    const auto type = static_cast<MessageType>(static_cast<int>(request.type) + 1);
+    Message m{
+        .type = type, .reject = bits >= 192, .to = kSelf, .from = request.to, .term = request.term, .context = request.context};
+    m.index = request.index + (m.reject ? 0 : request.entries.size());
+    if (m.reject) {
+      m.reject_hint = near(request.index);
+      m.log_term = near(request.log_term);
+    }
+    raft_->receive(std::move(m));
+  }
+
+  void begin_save() {
+    std::optional<Save> save = raft_->take_save();
+    if (!save) return;
+    VERIFY(!saving_ && raft_->has_unsaved());
+    if (save->snapshot) {
+      VERIFY(save->entries.empty() && save->state.commit == save->snapshot->index && raft_->applied() == raft_->committed());
+    }
+    saving_ = std::move(save);
+  }
+
+  void write_entries(const std::vector<Entry>& entries) {
+    if (!entries.empty() && entries[0].index <= disk_.log.last_index()) {
+      VERIFY(entries[0].index > disk_.state.commit);
+      const Index start = disk_.log.first_index() - 1;
+      Log kept({*disk_.log.term(start), start});
+      for (const Entry& entry : disk_.log.slice(start + 1, entries[0].index)) kept.append(entry);
+      disk_.log = std::move(kept);
+    }
+    for (const Entry& entry : entries) disk_.log.append(entry);
+    saved_max_ = std::max(saved_max_, disk_.log.last_index());
+  }
+
+  void write_state(const HardState& state) {
+    check_progress(disk_.state, state);
+    VERIFY(state.commit <= disk_.log.last_index());
+    disk_.state = state;
+    saved_votes_.emplace(state.term, state.vote);
+  }
+
+  void end_save() {
+    begin_save();
+    if (!saving_) return;
+    if (const SnapshotPtr& snapshot = saving_->snapshot) {
+      disk_.log = Log({snapshot->term, snapshot->index});
+      disk_.applied = snapshot->index;
+      disk_.members = snapshot->conf_state;
+    }
+    write_entries(saving_->entries);
+    write_state(saving_->state);
+    saving_.reset();
+    raft_->on_saved();
+  }
+
+  // The lazy write of the commit index, and of the state machine.
+  void save_commit() {
+    begin_save();
+    if (saving_) return;
+    write_state(raft_->hard_state());
+    disk_.applied = raft_->applied();
+    disk_.members = raft_->members();
+  }
+
+  void apply(Index last) {
+    while (raft_->applied() < std::min(last, raft_->committed())) {
+      const Entry entry = raft_->log().at(raft_->applied() + 1);
+      if (entry.type == EntryType::kConfChange) {
+        const base::Result<ConfChange> wanted = decode_conf_change(entry.payload());
+        const ConfChange change = wanted.ok() && changed(raft_->members(), *wanted).ok() ? *wanted : ConfChange{};
+        if (changed(raft_->members(), change).ok()) raft_->apply_change(change);
+        check_invariants();
       }
-    }
-    if (message.type == raft::MessageType::kSnap) {
-      auto snapshot = std::make_shared<raft::Snapshot>();
-      snapshot->index = raft::Index(in_.number(raft.log().committed().value() + 2));
-      snapshot->term = raft::Term(in_.number(raft.term().value()));
-      const uint8_t members = in_.byte();
-      for (uint64_t id = 1; id <= 4; ++id)
-        (members >> (id - 1) & 1 ? snapshot->conf_state.voters : snapshot->conf_state.learners).emplace_back(id);
-      if (members & 128) snapshot->conf_state.voters_outgoing = {raft::NodeId(in_.byte() % 6)};
-      if (members & 64) snapshot->conf_state.learners_next = {raft::NodeId(in_.byte() % 6)};
-      snapshot->conf_state.auto_leave = members & 32;
-      message.snapshot = std::move(snapshot);
-    }
-    if (message.type == raft::MessageType::kHeartbeatResp || message.type == raft::MessageType::kReadIndex ||
-        message.type == raft::MessageType::kReadIndexResp || message.type == raft::MessageType::kHeartbeat) {
-      message.context = in_.text(12);
-    }
-    std::string bytes;
-    peer::append_message(message, bytes);
-    std::optional<raft::Message> read = peer::decode_raft_message(bytes);
-    require(read.has_value());
-    if (member::is_valid_from_peer(*read)) (void)node_->step(std::move(*read));
-  }
-
-  // What is ready goes where it belongs; messages to others are gone.
-  void take() {
-    if (!node_->has_ready()) return;
-    raft::Ready ready = node_->take_ready();
-    require(ready.messages.size() <= kMessagesMax + std::exchange(ticks_since_ready_, 0) * kMessagesPerTickMax);
-    for (raft::Message& message : ready.messages) {
-      require(message.to != kSelf);
-      if (message.to == raft::kLocalAppendThread)
-        appends_.push_back(std::move(message));
-      else if (message.to == raft::kLocalApplyThread)
-        applies_.push_back(std::move(message));
+      raft_->on_applied(entry.index);
+      check_invariants();
     }
   }
 
-  void save_one() {
-    if (appends_.empty()) return;
-    raft::Message message = std::move(appends_.front());
-    appends_.erase(appends_.begin());
-    if (message.term != raft::Term{}) log_.set_hard_state({message.term, message.vote, message.commit});
-    if (message.snapshot != nullptr) {
-      require(log_.apply_snapshot(message.snapshot).ok());
-      applied_ = message.snapshot->index;  // the state machine is the snapshot's
-      committed_terms_.clear();
-      applies_.clear();
-    }
-    log_.append(message.entries);
-    answer(std::move(message.responses));
+  void report_snapshot() {
+    const bool delivered = byte() % 2 == 0;
+    std::erase_if(snapshots_, [&](const Message& m) { return m.term != raft_->term(); });
+    if (snapshots_.empty()) return;
+    raft_->on_snapshot_sent(snapshots_[0].to, delivered ? snapshots_[0].index : Index{});
+    snapshots_.erase(snapshots_.begin());
   }
 
-  void apply_one() {
-    if (applies_.empty()) return;
-    raft::Message message = std::move(applies_.front());
-    applies_.erase(applies_.begin());
-    for (const raft::Entry& entry : message.entries) {
-      require(entry.index == applied_ + 1);
-      applied_ = entry.index;
-      const auto [known, first] = committed_terms_.emplace(entry.index, entry.term);
-      require(first || known->second == entry.term);
-      if (entry.type == raft::EntryType::kNormal) continue;
-      const base::Result<raft::ConfChangeV2> change = raft::decode_conf_change(entry);
-      if (!change.ok()) throw Stopped();  // a leader sent it as committed; ours would have refused it
-      // As the owner does: what does not fit changes nothing. (Simple changes do not fit a joint group, of which a snapshot
-      // told.)
-      raft::ConfChangeV2 none;
-      none.changes = {{raft::ConfChangeType::kAddNode, base::kNoNode}};
-      const auto fits = [this](const raft::ConfChangeV2& one) {
-        return node_->raft().group().changed(one, node_->raft().log().last_index()).ok();
-      };
-      if (!fits(none) && !fits(*change)) throw Stopped();
-      conf_state_ = node_->apply_conf_change(fits(*change) ? *change : none);
-      has_conf_state_ = true;
-    }
-    answer(std::move(message.responses));
-  }
-
-  void answer(std::vector<raft::Message> responses) {
-    for (raft::Message& response : responses) {
-      if (response.to == kSelf) (void)node_->step(std::move(response));
-    }
-  }
-
-  void work() {
-    for (int i = 0; i < 100 && (node_->has_ready() || !appends_.empty() || !applies_.empty()); ++i) {
-      take();
-      save_one();
-      apply_one();
-    }
-  }
-
-  // What was not saved is gone; the state machine is as it was.
   void restart() {
-    raft::HardState state = log_.hard_state();
-    state.commit = std::max(state.commit, applied_);
-    if (applied_ > log_.last_index() || state.commit > log_.last_index()) return;  // an owner does not get there
-    if (has_conf_state_ && applied_ > log_.snapshot()->index) {
-      if (!log_.create_snapshot(applied_, &conf_state_, "").ok()) return;
+    const uint8_t bits = byte();
+    if (saving_ && (bits & 1) != 0) write_entries(saving_->entries);  // A torn write loses the state after the entries.
+    if ((bits & 2) != 0) disk_.log.compact(disk_.applied);
+    saving_.reset();
+    snapshots_.clear();
+    raft_.emplace(options_, disk_);
+  }
+
+  // --- checks ---
+
+  void check_invariants() const {
+    if (const std::string_view broken = raft_->broken_invariant(); !broken.empty()) base::fatal(broken);
+    VERIFY(disk_.log.term(raft_->saved()) == raft_->log().term(raft_->saved()));
+  }
+
+  static void check_progress(const HardState& before, const HardState& after) {
+    VERIFY(after.term >= before.term && after.commit >= before.commit);
+    VERIFY(after.term > before.term || before.vote == kNoNode || after.vote == before.vote);
+  }
+
+  // In a turn of several steps, a later one may truncate entries that an earlier one rightly acknowledged.
+  void end_turn(bool had_one_step) {
+    Output output = raft_->take_output();
+    check_invariants();
+    for (Message& m : output.messages) {
+      VERIFY(m.to != kNoNode && m.to != kSelf);
+      if (m.type == kSnap) {
+        VERIFY(m.from == kSelf && m.snapshot == nullptr && raft_->applied() != Index{});
+        m.index = raft_->applied();
+        snapshots_.push_back(m);
+        continue;
+      }
+      VERIFY(is_well_formed(m) || is_out_of_numbers_);
+      if (m.type == kVote) VERIFY(saved_votes_.contains({m.term, kSelf}));
+      if (m.type == kVoteResp && !m.reject) VERIFY(saved_votes_.contains({m.term, m.to}));
+      if ((m.type == kAppResp && !m.reject && m.index != Index{}) || m.type == kCommitPromise) {
+        VERIFY(m.term <= disk_.state.term);
+        VERIFY((m.type == kAppResp ? m.index : m.commit) <= (had_one_step ? raft_->saved() : saved_max_));
+      }
+      if (m.type == kPreVote || m.type == kVote || m.type == kApp || m.type == kHeartbeat) requests_.push_back(std::move(m));
     }
-    log_.set_hard_state(state);
-    term_ = state.term;
-    vote_ = state.vote;
-    committed_ = raft::Index{};
-    start();
+    saved_max_ = raft_->saved();
   }
 
-  void compact() {
-    if (applied_ <= log_.snapshot()->index || applied_ > log_.last_index()) return;
-    if (!log_.create_snapshot(applied_, has_conf_state_ ? &conf_state_ : nullptr, "state").ok()) return;
-    (void)log_.compact(applied_);
-  }
-
-  void look() {
-    const raft::Raft& raft = node_->raft();
-    require(raft.term() >= term_);
-    if (raft.term() == term_) require(vote_ == base::kNoNode || raft.vote() == vote_);
-    require(raft.log().committed() >= committed_);
-    require(raft.log().committed() <= raft.log().last_index());
-    require(raft.log().last_index().value() - raft.log().first_index().value() + 1 <= kLogEntriesMax);
-    if (raft.role() == raft::Role::kLeader) require(raft.leader() == kSelf);
-    term_ = raft.term();
-    vote_ = raft.vote();
-    committed_ = raft.log().committed();
-    (void)raft::to_json(node_->status());
-  }
-
-  Input& in_;
-  Silent silent_;
-  raft::MemoryLog log_;
-  raft::Config config_;
-  std::unique_ptr<raft::RawNode> node_;
-  std::vector<raft::Message> appends_, applies_;
-  size_t ticks_since_ready_ = 0;
-  raft::ConfState conf_state_;
-  bool has_conf_state_ = false;
-  raft::Index applied_, committed_;
-  raft::Term term_;
-  raft::NodeId vote_;
-  std::map<raft::Index, raft::Term> committed_terms_;
+  std::span<const uint8_t> input_;
+  Options options_;
+  bool takes_promises_ = true;
+  bool is_out_of_numbers_ = false;  // A core that was led to 2^62 counts on, and its peers drop those messages.
+  Stored disk_;
+  std::optional<Save> saving_;
+  std::set<std::pair<Term, NodeId>> saved_votes_;
+  Index saved_max_;  // the highest saved index during this turn
+  Log loaded_;
+  uint64_t loads_ = 0;
+  std::vector<Message> requests_;
+  std::vector<Message> snapshots_;  // under way; `index` is the snapshot's
+  std::optional<Raft> raft_;
 };
 
 }  // namespace
+}  // namespace raft
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  base::set_stop_hook_for_test(stop);
-  Input in(data, size);
-  try {
-    Member(in).run();
-  } catch (const Stopped&) {
-    return 0;
-  }
+  raft::Owner({data, size}).run();
   return 0;
 }

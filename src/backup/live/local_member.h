@@ -12,7 +12,7 @@
 #include "base/loop.h"
 #include "base/status.h"
 #include "peer/transport.h"
-#include "raft/memory_log.h"
+#include "raft/log.h"
 
 namespace member {
 class BackupService;
@@ -45,7 +45,7 @@ class LocalMember {
   // Routes status requests and the messages of other members to `service`; null ends that.
   virtual void attach(member::BackupService* service) = 0;
 
-  virtual const raft::MemoryLog& log() const = 0;
+  virtual const raft::Log& log() const = 0;
   // Keeps the entries after `index` in the WAL, up to storage::wal_segments_held_max().
   virtual void keep_wal_after(base::Index index) = 0;
   // Calls `done` once this member has applied everything that the cluster committed before the call. Fails without a quorum.

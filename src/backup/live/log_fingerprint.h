@@ -4,11 +4,10 @@
 
 #include <algorithm>
 #include <string>
-#include <vector>
 
 #include "backup/records.h"
 #include "datadir/sha256.h"
-#include "raft/memory_log.h"
+#include "raft/log.h"
 
 namespace backup {
 
@@ -28,14 +27,12 @@ class Fingerprint {
 };
 
 // The fingerprint of the `count` entries that end at `last`; zeros if the log does not have them all.
-inline std::string fingerprint_of(const raft::MemoryLog& log, base::Index last, uint64_t count = kFingerprintEntries) {
+inline std::string fingerprint_of(const raft::Log& log, base::Index last, uint64_t count = kFingerprintEntries) {
   count = std::min(count, last.value());
   const base::Index first(last.value() - count + 1);
-  std::vector<raft::Entry> entries;
   if (count == 0 || first < log.first_index() || last > log.last_index()) return std::string(kDigestBytes, '\0');
-  VERIFY(log.entries(first, last + 1, raft::kNoLimit, entries));
   Fingerprint fingerprint;
-  for (const raft::Entry& entry : entries) fingerprint.add(entry);
+  for (const raft::Entry& entry : log.slice(first, last + 1)) fingerprint.add(entry);
   return fingerprint.finish();
 }
 

@@ -10,7 +10,6 @@
 #include "member/replication/raft_driver.h"
 #include "member/replication/snapshot_sender.h"
 #include "mvcc/store.h"
-#include "raft/raft.h"
 
 namespace backup {
 namespace {
@@ -65,7 +64,7 @@ class RunningMember final : public LocalMember {
     return state;
   }
 
-  const raft::MemoryLog& log() const override { return parts_.driver.log(); }
+  const raft::Log& log() const override { return parts_.driver.log(); }
   void keep_wal_after(base::Index index) override { parts_.driver.retain_wal_after(index); }
   void catch_up(std::function<void(const Status&)> done) override { parts_.consensus.linearizable_barrier(std::move(done)); }
   Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot(base::Worker& worker) override {

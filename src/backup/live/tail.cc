@@ -92,7 +92,7 @@ void find_in_wal(const WalLocation& wal, Tail& tail) {
   tail.is_in_wal = range.ok() || WalRange::find(wal, last.last, std::span(&end, 1), 0).ok();
 }
 
-HistoryMatch compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied) {
+HistoryMatch compare_with_log(const Tail& tail, const raft::Log& log, base::Index applied) {
   VERIFY(tail.unreadable.ok());
   const Header& last = tail.position.last;
   if (last.last > applied) return HistoryMatch::kForeign;

@@ -6,7 +6,7 @@
 
 #include "backup/coverage.h"
 #include "backup/live/log_chunk.h"
-#include "raft/memory_log.h"
+#include "raft/log.h"
 
 namespace backup {
 
@@ -51,6 +51,6 @@ enum class HistoryMatch {
 };
 // REQUIRES: the tail is readable. A tail beyond `applied` counts as foreign, so the member must have caught up after reading
 // it.
-HistoryMatch compare_with_log(const Tail& tail, const raft::MemoryLog& log, base::Index applied);
+HistoryMatch compare_with_log(const Tail& tail, const raft::Log& log, base::Index applied);
 
 }  // namespace backup

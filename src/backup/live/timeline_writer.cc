@@ -287,12 +287,12 @@ void TimelineWriter::begin_chunk() {
 
 // Takes the entries from memory in bounded turns of the loop. They stay there for as long as the store takes.
 void TimelineWriter::collect_entries(const std::shared_ptr<LogChunk>& chunk, uint64_t room_bytes) {
-  const raft::MemoryLog& log = member_.log();
+  const raft::Log& log = member_.log();
   const Index next = chunk->header.first + chunk->entries.size();
   if (next < log.first_index()) return begin_chunk_from_wal();
   const Index last = std::min(chunk->header.last, next + (kEntriesPerTurn - 1));
   const size_t before = chunk->entries.size();
-  VERIFY(log.entries(next, last + 1, room_bytes, chunk->entries));
+  std::ranges::move(log.slice(next, last + 1, room_bytes), std::back_inserter(chunk->entries));
   if (chunk->entries.back().index < last) return begin_chunk_from_wal();
   if (last == chunk->header.last) return submit(chunk);
   for (const raft::Entry& entry : std::span(chunk->entries).subspan(before)) {

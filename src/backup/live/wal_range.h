@@ -13,7 +13,7 @@
 
 #include "base/status.h"
 #include "io/disk.h"
-#include "raft/log.h"
+#include "raft/types.h"
 #include "storage/wal/wal.h"
 
 namespace backup {

@@ -18,7 +18,7 @@
 #include "mvcc/range_reader.h"
 #include "net/asio_loop.h"
 #include "net/run_until.h"
-#include "raft/group.h"
+#include "raft/membership.h"
 #include "storage/bolt/buckets.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
@@ -123,7 +123,7 @@ void ReplayMember::apply(const raft::Entry& entry) {
   member::Node& node = *runtime.node;
   if (entry.type == raft::EntryType::kConfChange) {
     const raft::ConfChange change = node.components().applier.apply_conf_change(entry.index, entry.term, entry.data);
-    Result<raft::ConfState> changed = raft::changed(runtime.conf_state, raft::as_v2(change));
+    Result<raft::ConfState> changed = raft::changed(runtime.conf_state, change);
     if (!changed.ok()) base::fatal("cannot apply a membership change: " + changed.status().to_string());
     runtime.conf_state = std::move(*changed);
     node.components().applier.save_conf_state(runtime.conf_state);

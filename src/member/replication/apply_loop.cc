@@ -1,7 +1,6 @@
 #include "member/replication/apply_loop.h"
 
 #include <chrono>
-#include <utility>
 
 #include "base/fatal_handler.h"
 #include "base/verify.h"
@@ -16,13 +15,9 @@ constexpr size_t kLongEntryBytes = 32u << 10;  // the clock is read after each s
 }  // namespace
 
 void ApplyLoop::reset(base::Index index, base::Term term) {
-  VERIFY(empty());
+  VERIFY(!mid_entry_);
   index_ = index;
   term_ = term;
-}
-
-void ApplyLoop::enqueue(std::vector<raft::Entry> entries, std::vector<raft::Message> responses) {
-  queue_.push_back({std::move(entries), 0, std::move(responses)});
 }
 
 bool ApplyLoop::run_turn(base::Index last) {
@@ -38,17 +33,6 @@ bool ApplyLoop::run_turn(base::Index last) {
   return !mid_entry_ && batch_done_;
 }
 
-void ApplyLoop::drain() {
-  waits_for_disk_ = false;
-  if (std::exchange(mid_entry_, false)) (void)fiber_.resume_unbounded();
-  VERIFY(!in_entry_);
-  while (!empty()) {
-    Request& request = queue_.front();
-    for (; request.next < request.entries.size(); ++request.next) apply(request.entries[request.next]);
-    finish_request();
-  }
-}
-
 void ApplyLoop::run_fiber() {
   try {
     for (;;) {
@@ -56,12 +40,8 @@ void ApplyLoop::run_fiber() {
       base::Fiber::pause();
     }
   } catch (const base::TaskAborted&) {
-    in_entry_ = true;
-  }
-  // The entry met damage and never completes, so none of it is committed or served while the member closes for the repair.
-  for (;;) {
-    queue_.clear();
-    base::Fiber::pause();
+    // The entry met damage and never completes, so none of it is committed or served while the member closes for the repair.
+    in_entry_ = aborted_ = true;
   }
 }
 
@@ -69,19 +49,13 @@ void ApplyLoop::run_fiber() {
 bool ApplyLoop::apply_batch() {
   const base::Clock& clock = parts_.loop.clock();
   const base::Instant end = clock.now() + kApplyTurn;
-  size_t budget = kApplyEntriesPerTurn;
-  while (!empty() && budget > 0 && !parts_.store_is_full()) {
-    Request& request = queue_.front();
-    for (; request.next < request.entries.size() && budget > 0; ++request.next, --budget) {
-      const raft::Entry& entry = request.entries[request.next];
-      if (!pass_failpoint(entry)) return false;
-      const bool is_long = entry.payload().size() >= kLongEntryBytes;
-      apply(entry);
-      if (index_ == last_of_turn_) budget = 1;
-      if ((is_long || budget % kEntriesPerClockRead == 0) && clock.now() >= end) budget = 1;
-    }
-    if (request.next < request.entries.size()) break;
-    finish_request();
+  for (size_t count = 1; count <= kApplyEntriesPerTurn; ++count) {
+    const raft::Entry* entry = parts_.committed_entry(index_ + 1);
+    if (entry == nullptr || parts_.store_is_full()) break;
+    if (!pass_failpoint(*entry)) return false;
+    const bool reads_clock = entry->payload().size() >= kLongEntryBytes || count % kEntriesPerClockRead == 0;
+    apply(*entry);
+    if (index_ == last_of_turn_ || (reads_clock && clock.now() >= end)) break;
   }
   return true;
 }
@@ -98,14 +72,10 @@ void ApplyLoop::apply(const raft::Entry& entry) {
   index_ = entry.index;
   term_ = entry.term;
   in_entry_ = entry.type == raft::EntryType::kNormal;
-  parts_.apply(entry);
+  entry_ = entry;
+  parts_.apply(entry_);
+  entry_ = {};
   in_entry_ = false;
-}
-
-void ApplyLoop::finish_request() {
-  std::vector<raft::Message> responses = std::move(queue_.front().responses);
-  queue_.pop_front();
-  for (raft::Message& response : responses) parts_.deliver(std::move(response));
 }
 
 }  // namespace member

@@ -3,11 +3,11 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <set>
 
 #include "base/ids.h"
+#include "raft/membership.h"
 #include "raft/raft.h"
 
 namespace member {
@@ -20,9 +20,8 @@ class CommitStall {
   explicit CommitStall(uint64_t election_ticks) : election_ticks_(election_ticks) {}
 
   void tick(const raft::Raft& raft) {
-    const raft::Progress* self = raft.role() == raft::Role::kLeader ? raft.group().find(raft.id()) : nullptr;
-    const base::Index committed = raft.log().committed();
-    const bool waits = self != nullptr && self->match > committed && committed == committed_;
+    const base::Index committed = raft.committed();
+    const bool waits = raft.role() == raft::Role::kLeader && raft.saved() > committed && committed == committed_;
     committed_ = committed;
     ticks_ = waits ? ticks_ + 1 : 0;
     if (!waits) lost_messages_.clear();
@@ -33,10 +32,12 @@ class CommitStall {
   bool is_stalled() const { return ticks_ >= kElectionsUntilUnready * election_ticks_; }
   // A quorum of other voters is running but loses this leader's messages. Slow disks and slow links lose none, and another
   // leader would not help with those.
-  bool should_step_down(const raft::Raft& raft, const std::function<bool(base::NodeId)>& responds) const {
+  bool should_step_down(const raft::Raft& raft) const {
     if (ticks_ < kElectionsUntilStepDown * election_ticks_) return false;
-    const auto is_cut_off = [&](base::NodeId id) { return std::optional<bool>(lost_messages_.contains(id) && responds(id)); };
-    return raft.group().config().voters.result(is_cut_off) == raft::VoteResult::kWon;
+    return raft::is_quorum(raft.members(), [&](base::NodeId id) {
+      const std::optional<raft::PeerStatus> peer = raft.peer(id);
+      return peer && peer->silent_ticks <= election_ticks_ && lost_messages_.contains(id);
+    });
   }
 
  private:

@@ -7,15 +7,11 @@
 
 #include "base/clock.h"
 #include "base/ids.h"
-#include "base/raft_state.h"
 #include "base/rng.h"
 #include "cluster/config.h"
 #include "member/consensus.h"
 #include "member/environment.h"
-
-namespace raft {
-class RawNode;
-}
+#include "raft/raft.h"
 
 namespace member {
 
@@ -33,9 +29,8 @@ class Elections {
     const cluster::Config& config;
     const Environment& environment;
     const Consensus& consensus;
-    raft::RawNode& raw_node;
+    raft::Raft& raft;
     const base::NodeId& leader;  // as of the last turn
-    const base::ConfState& conf_state;
     // Raft may have output.
     std::function<void()> wake;
   };

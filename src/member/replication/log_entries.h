@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "raft/types.h"
+#include "raft/log.h"
 #include "storage/raft_state.h"
 
 namespace member {
@@ -13,11 +13,13 @@ inline raft::Entry to_raft(storage::WalEntry entry) {
   return {static_cast<raft::EntryType>(entry.type), entry.term, entry.index, std::move(entry.data)};
 }
 
-inline std::vector<raft::Entry> to_raft(std::vector<storage::WalEntry> entries) {
-  std::vector<raft::Entry> out;
-  out.reserve(entries.size());
-  for (storage::WalEntry& entry : entries) out.push_back(to_raft(std::move(entry)));
-  return out;
+// The log that consists of those `entries` that follow `start`.
+inline raft::Log log_after(raft::EntryId start, std::vector<storage::WalEntry> entries) {
+  raft::Log log(start);
+  for (storage::WalEntry& entry : entries) {
+    if (entry.index > start.index) log.append(to_raft(std::move(entry)));
+  }
+  return log;
 }
 
 }  // namespace member

@@ -22,6 +22,6 @@ LogLimits log_limits(const cluster::MemoryPlan& memory) {
 
 void set_log_limits_for_test(const std::optional<LogLimits>& limits) { g_log_limits = limits; }
 
-uint64_t memory_bytes_of(const raft::MemoryLog& log) { return log.size_bytes() + log.entry_count() * kEntryOverheadBytes; }
+uint64_t memory_bytes_of(const raft::Log& log) { return log.size_bytes() + log.entry_count() * kEntryOverheadBytes; }
 
 }  // namespace member

@@ -6,7 +6,7 @@
 #include <optional>
 
 #include "cluster/memory_plan.h"
-#include "raft/memory_log.h"
+#include "raft/log.h"
 
 namespace member {
 
@@ -29,6 +29,6 @@ LogLimits log_limits(const cluster::MemoryPlan& memory);
 void set_log_limits_for_test(const std::optional<LogLimits>& limits);
 
 // What the entries take in memory, which is what the limits count.
-uint64_t memory_bytes_of(const raft::MemoryLog& log);
+uint64_t memory_bytes_of(const raft::Log& log);
 
 }  // namespace member

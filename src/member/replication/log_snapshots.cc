@@ -10,7 +10,6 @@
 #include "datadir/takeover/downgrade_guard.h"
 #include "member/replication/timed_snap_save.h"
 #include "peer/transport.h"
-#include "raft/raft.h"
 
 namespace member {
 namespace {
@@ -24,10 +23,10 @@ constexpr auto kSnapshotPurgeDelay = std::chrono::seconds(30);
 
 // Lowers `last` to the last entry that no connected follower needs. A follower that lags a little would otherwise get a whole
 // snapshot, and its clients would never learn the results of the requests in it.
-Index last_unneeded(const raft::Raft& raft, const peer::Transport& peers, const raft::MemoryLog& log, Index last) {
-  for (const auto& [id, progress] : raft.group().progress()) {
-    const bool gets_entries = progress.state != raft::ProgressState::kSnapshot && progress.match + 1 >= log.first_index();
-    if (id != raft.id() && gets_entries && peers.reaches(id)) last = std::min(last, progress.match);
+Index last_unneeded(const raft::Raft& raft, const peer::Transport& peers, Index last) {
+  for (const raft::PeerStatus& peer : raft.peers()) {
+    const bool gets_entries = peer.flow != raft::Flow::kSnapshot && peer.match + 1 >= raft.log().first_index();
+    if (gets_entries && peers.reaches(peer.id)) last = std::min(last, peer.match);
   }
   return last;
 }
@@ -43,7 +42,7 @@ bool LogSnapshots::is_due(Index index) const {
 }
 
 void LogSnapshots::take_if_due() {
-  if (is_saving_ || parts_.installing()) return;
+  if (is_saving_ || parts_.raft.pending_snapshot() != nullptr) return;
   const bool due_by_size = durable_ > index_ && bytes_applied_ > limits_.snapshot_after_bytes;
   if (!is_due(durable_) && !due_by_size) return;
   bytes_applied_ = 0;
@@ -51,7 +50,7 @@ void LogSnapshots::take_if_due() {
 }
 
 std::shared_ptr<storage::SnapFile> LogSnapshots::make_snap_file() const {
-  base::log::info("triggering snapshot", {{"local-member-id", base::hex(parts_.raft_state.id().value())},
+  base::log::info("triggering snapshot", {{"local-member-id", base::hex(parts_.raft.id().value())},
                                           {"local-member-applied-index", durable_.value()},
                                           {"local-member-snapshot-index", index_.value()},
                                           {"local-member-snapshot-count", parts_.config.snapshot_count},
@@ -59,7 +58,7 @@ std::shared_ptr<storage::SnapFile> LogSnapshots::make_snap_file() const {
   auto snap = std::make_shared<storage::SnapFile>();
   snap->index = durable_;
   snap->term = durable_term_;
-  snap->conf_state = parts_.conf_state;
+  snap->conf_state = parts_.raft.members();
   snap->data = cluster::v2_store_json(parts_.membership);
   return snap;
 }
@@ -78,12 +77,8 @@ void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
         purge_later();
         // A newer snapshot has been received, and perhaps not saved yet. The entries after it do not
         // continue from this one.
-        const bool overtaken = parts_.raft_state.log().pending_snapshot() != nullptr;
-        if (snap->index < index_ || parts_.installing() || overtaken) return;
+        if (snap->index < index_ || parts_.raft.pending_snapshot() != nullptr) return;
         index_ = snap->index;
-        if (parts_.log.first_index() <= snap->index + 1 && snap->index <= parts_.log.last_index()) {
-          (void)parts_.log.create_snapshot(snap->index, &snap->conf_state, "");
-        }
         base::log::info("saved snapshot to disk", {{"snapshot-index", snap->index.value()}});
         compact_log(snap->index);
         parts_.on_snapshot_taken({snap->index, snap->term, snap->conf_state});
@@ -101,35 +96,29 @@ void LogSnapshots::purge_later() {
   });
 }
 
-// Before Raft campaigns it searches the entries after its own applied index for membership changes. That index moves
-// one batch at a time, so it may lag behind what the engine holds durably:
-//
-//   first_index ..... Raft's applied ..... durable_ ..... the driver's applied ..... committed
-//   |  may be dropped  |                   must stay                                 |
 void LogSnapshots::compact_log(Index snapshot_index) {
-  snapshot_index = std::min(snapshot_index, parts_.raft_state.log().applied());
+  snapshot_index = std::min(snapshot_index, parts_.raft.applied());  // The replay of a backup applies entries without Raft.
   const bool alone = parts_.membership.members().size() <= 1;
   const uint64_t keep = alone ? std::min(kSingleMemberEntriesKept, parts_.config.snapshot_catchup_entries)
                               : parts_.config.snapshot_catchup_entries;
   Index to = snapshot_index.value() > keep ? Index(snapshot_index.value() - keep) : Index(0);
   if (parts_.environment.peers != nullptr && !alone) {
-    const bool leads = parts_.raft_state.role() == raft::Role::kLeader;
-    if (leads) to = last_unneeded(parts_.raft_state, *parts_.environment.peers, parts_.log, to);
-    if (!leads && memory_bytes_of(parts_.log) <= limits_.follower_kept_bytes) to = Index(0);
+    const bool leads = parts_.raft.role() == raft::Role::kLeader;
+    if (leads) to = last_unneeded(parts_.raft, *parts_.environment.peers, to);
+    if (!leads && memory_bytes_of(log_) <= limits_.follower_kept_bytes) to = Index(0);
   }
   drop_entries(to, snapshot_index);
 }
 
 // Drops a limited number per turn, because freeing ten thousand entries takes many milliseconds.
 void LogSnapshots::drop_entries(Index to, Index snapshot_index) {
-  if (to < parts_.log.first_index() && memory_bytes_of(parts_.log) > limits_.kept_bytes_max &&
-      parts_.log.first_index() <= snapshot_index) {
-    to = parts_.log.first_index() + (snapshot_index - parts_.log.first_index() + 1) / 2;
+  if (to < log_.first_index() && memory_bytes_of(log_) > limits_.kept_bytes_max && log_.first_index() <= snapshot_index) {
+    to = log_.first_index() + (snapshot_index - log_.first_index() + 1) / 2;
   }
-  if (to < parts_.log.first_index()) return base::log::info("compacted Raft logs", {{"compact-index", to.value()}});
-  const Index last = std::min(to, parts_.log.first_index() + (kEntriesDroppedPerTurn - 1));
+  if (to < log_.first_index()) return base::log::info("compacted Raft logs", {{"compact-index", to.value()}});
+  const Index last = std::min(to, log_.first_index() + (kEntriesDroppedPerTurn - 1));
   parts_.before_dropping(last);
-  (void)parts_.log.compact(last);
+  parts_.raft.compact(last);
   parts_.environment.loop.post([this, to, snapshot_index] { drop_entries(to, snapshot_index); });
 }
 

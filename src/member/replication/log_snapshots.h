@@ -15,12 +15,8 @@
 #include "cluster/membership.h"
 #include "member/environment.h"
 #include "member/replication/log_limits.h"
-#include "raft/memory_log.h"
+#include "raft/raft.h"
 #include "storage/snap/snap.h"
-
-namespace raft {
-class Raft;
-}
 
 namespace member {
 
@@ -34,11 +30,7 @@ class LogSnapshots {
     const cluster::Config& config;
     const Environment& environment;
     const cluster::Membership& membership;
-    const raft::Raft& raft_state;
-    raft::MemoryLog& log;
-    const raft::ConfState& conf_state;  // as of the last applied entry
-    // A received snapshot is being installed.
-    std::function<bool()> installing;
+    raft::Raft& raft;
     // The .snap file is durable; `record` must go into the WAL.
     std::function<void(storage::WalSnapshot record)> on_snapshot_taken;
     // The entries up to `last` are about to leave memory.
@@ -62,11 +54,11 @@ class LogSnapshots {
   // A snapshot is due for what is applied, and waits for the engine's next commit.
   bool awaits_commit(base::Index applied) const { return !is_saving_ && is_due(applied); }
 
-  // The log is full, and a snapshot of the entries up to `committed` will make room. That needs no other member.
-  bool is_backlogged(base::Index committed) const { return committed > index_ && is_full(); }
+  // The log is full, and a snapshot of the committed entries will make room. That needs no other member.
+  bool is_backlogged() const { return parts_.raft.committed() > index_ && is_full(); }
 
  private:
-  bool is_full() const { return memory_bytes_of(parts_.log) >= limits_.bytes_max; }
+  bool is_full() const { return memory_bytes_of(log_) >= limits_.bytes_max; }
   bool is_due(base::Index index) const;
   std::shared_ptr<storage::SnapFile> make_snap_file() const;
   void save(std::shared_ptr<storage::SnapFile> snap);
@@ -75,6 +67,7 @@ class LogSnapshots {
   void drop_entries(base::Index to, base::Index snapshot_index);
 
   const Parts parts_;
+  const raft::Log& log_ = parts_.raft.log();
   const LogLimits limits_ = log_limits(cluster::plan_memory(parts_.config));
   storage::SnapDir dir_;
   base::Index index_;  // of the newest snapshot

@@ -52,7 +52,7 @@ void OutgoingSnapshots::send(raft::Message message, std::unique_ptr<peer::Snapsh
                                               {"to", base::hex(message.to.value())},
                                               {"snapshot-index", message.snapshot->index.value()}});
   const auto read_error = std::make_shared<Status>();
-  in_flight_.emplace(message.to, Transfer{message.term, read_error});
+  in_flight_.emplace(message.to, Transfer{message.term, message.snapshot->index, read_error});
   parts_.peers->send_snapshot(std::move(message), std::make_unique<ObservedBody>(std::move(body), read_error));
 }
 
@@ -67,11 +67,12 @@ void OutgoingSnapshots::on_sent(NodeId to, bool sent) {
   const auto [oldest, end] = in_flight_.equal_range(to);
   if (oldest == end) return;
   const base::Term term = std::prev(end)->second.term;
+  const base::Index index = std::prev(end)->second.index;
   const Status read_error = *oldest->second.read_error;
   in_flight_.erase(oldest);
   if (sent) {
     retry_delays_.erase(to);
-    return parts_.report_snapshot(to, term, false);
+    return parts_.report_snapshot(to, term, index);
   }
   const bool unreadable = !read_error.ok() && read_error.code() != Code::kUnavailable;  // kUnavailable: the member is stopping
   if (unreadable) paused_until_ = parts_.loop.clock().now() + kUnreadableStorePause;
@@ -83,7 +84,7 @@ void OutgoingSnapshots::report_failure_later(NodeId to, base::Term term) {
   base::Duration& delay = retry_delays_[to];
   delay = std::clamp<base::Duration>(2 * delay, kSnapshotRetryDelayMin, kSnapshotRetryDelayMax);
   const base::Instant when = std::max(parts_.loop.clock().now() + delay, paused_until_);
-  parts_.loop.at(when, [this, to, term] { parts_.report_snapshot(to, term, true); });
+  parts_.loop.at(when, [this, to, term] { parts_.report_snapshot(to, term, base::Index(0)); });
 }
 
 }  // namespace member

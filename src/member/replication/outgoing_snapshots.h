@@ -27,7 +27,8 @@ class OutgoingSnapshots {
     base::Loop& loop;
     peer::Transport* peers;  // null: there are no other members
     // Runs once for each send() and refuse(), never from inside them. `term`: that of the message.
-    std::function<void(base::NodeId to, base::Term term, bool failed)> report_snapshot;
+    // `delivered`: the index of the snapshot; 0 if it failed.
+    std::function<void(base::NodeId to, base::Term term, base::Index delivered)> report_snapshot;
     // A transfer failed because the local store could not be read.
     std::function<void(const base::Status& error)> on_store_unreadable;
   };
@@ -45,6 +46,7 @@ class OutgoingSnapshots {
  private:
   struct Transfer {
     base::Term term;
+    base::Index index;
     std::shared_ptr<base::Status> read_error;  // set by the body
   };
   void report_failure_later(base::NodeId to, base::Term term);

@@ -5,19 +5,6 @@
 
 namespace member {
 
-bool is_valid_from_peer(const raft::Message& m) {
-  constexpr uint64_t kNumberMax = uint64_t{1} << 62;
-  const auto in_range = [](auto... numbers) { return ((numbers.value() <= kNumberMax) && ...); };
-  const bool is_etcds = static_cast<uint32_t>(m.type) < static_cast<uint32_t>(raft::kMessageTypes);
-  if ((!is_etcds && m.type != raft::MessageType::kCommitPromise) || raft::is_local(m.type)) return false;
-  if (raft::is_local_target(m.from) || !in_range(m.term, m.log_term, m.index, m.commit, m.reject_hint)) return false;
-  if (m.snapshot != nullptr && !in_range(m.snapshot->index, m.snapshot->term)) return false;
-  return std::ranges::all_of(m.entries, [&](const raft::Entry& entry) {
-    const bool known_type = static_cast<uint32_t>(entry.type) <= static_cast<uint32_t>(raft::EntryType::kConfChangeV2);
-    return known_type && in_range(entry.term, entry.index);
-  });
-}
-
 void EarlyAppends::hold(raft::Message append) {
   bytes_ += raft::payload_size(append.entries);
   const base::Index at = append.index;

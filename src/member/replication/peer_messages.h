@@ -1,4 +1,4 @@
-// Checks and reorders the Raft messages of other members before Raft sees them. Pure.
+// Reorders the appends of a leader before Raft sees them. Pure.
 #pragma once
 
 #include <map>
@@ -8,10 +8,6 @@
 #include "raft/types.h"
 
 namespace member {
-
-// False for a message type that never crosses the network, a sender id that is reserved for local use, an unknown entry type,
-// and a term or index above 2^62, from which counting on could overflow.
-bool is_valid_from_peer(const raft::Message& message);
 
 // Sorts the appends of one batch by term and index; other messages keep their positions. Raft rejects an append that arrives
 // before its predecessor, and leaders of etcd 3.7.0 to 3.7.2 send the last one first.

@@ -1,4 +1,4 @@
-// Calls that wait until this member has applied a promised entry (raft/promises.cc), which a follower may have acknowledged
+// Calls that wait until this member has applied a promised entry (wire-and-disk 4.12), which a follower may have acknowledged
 // already. Pure.
 //
 // Invariants

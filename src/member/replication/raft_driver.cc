@@ -14,7 +14,8 @@
 #include "member/metrics.h"
 #include "member/replication/log_entries.h"
 #include "member/replication/peer_messages.h"
-#include "member/replication/reconfiguration.h"
+#include "member/replication/raft_texts.h"
+#include "raft/message_check.h"
 #include "storage/recovery_advice.h"
 
 namespace member {
@@ -25,9 +26,6 @@ using base::NodeId;
 using base::Status;
 using base::Term;
 
-// etcd's settings of raft (wire-and-disk 4.2).
-constexpr uint64_t kMessageBytesMax = 1u << 20;
-constexpr uint64_t kInflightMessagesMax = 512;
 // A connected follower may lag this much without a snapshot. Under a memory limit that keeps less, it is served from the WAL.
 constexpr uint64_t kLagBytesWithoutSnapshot = 64u << 20;
 // In election timeouts: when a leader with a stalled disk first transfers the leadership, and how often it retries.
@@ -37,33 +35,6 @@ constexpr int kConfChangeDelayHeartbeats = 3;
 // A successor's priority counts only if it lacks at most this many committed entries.
 constexpr uint64_t kSuccessorLagMax = 1000;
 
-// Writes Raft's log lines with the logger name "raft", as etcd does.
-class RaftLogger final : public raft::Logger {
- public:
-  bool enabled(raft::LogLevel level) const override { return base::log::enabled(level_of(level)); }
-  void write(raft::LogLevel level, std::string_view text) override {
-    const bool is_routine = text.ends_with(raft::kAlreadyStableSuffix);
-    base::log::write_named("raft", is_routine ? base::log::Level::kDebug : level_of(level), text);
-  }
-
- private:
-  static base::log::Level level_of(raft::LogLevel level) {
-    switch (level) {
-      case raft::LogLevel::kDebug:
-        return base::log::Level::kDebug;
-      case raft::LogLevel::kInfo:
-        return base::log::Level::kInfo;
-      case raft::LogLevel::kWarn:
-        return base::log::Level::kWarn;
-      case raft::LogLevel::kError:
-        return base::log::Level::kError;
-      case raft::LogLevel::kFatal:
-        break;
-    }
-    return base::log::Level::kPanic;
-  }
-};
-
 // The first membership change among the entries. Raft accepts one at a time.
 std::optional<raft::ConfChange> first_conf_change(const std::vector<raft::Entry>& entries) {
   for (const raft::Entry& entry : entries) {
@@ -72,15 +43,6 @@ std::optional<raft::ConfChange> first_conf_change(const std::vector<raft::Entry>
     if (change.ok()) return std::move(*change);
   }
   return std::nullopt;
-}
-
-// A sender that this member does not know is normally one whose addition it has not applied yet. But that addition needs a sole
-// voter, and has no earlier term than the last applied entry. Otherwise the sender is from before a restore or a forced start,
-// with the same cluster id. Even a rejection would raise its term, after which its leader could overwrite this member.
-bool is_from_earlier_incarnation(const RaftDriver& driver, const cluster::Membership& membership,
-                                 const raft::Message& message) {
-  const bool is_outdated = message.term != Term(0) && message.term < driver.applied_term();
-  return (is_outdated || driver.alone()) && membership.find(message.from) == nullptr;
 }
 
 // The position of this member, for the message of a fatal error. The core loop writes it; any thread may read it.
@@ -97,15 +59,12 @@ std::string describe_position() {
 
 RaftDriver::RaftDriver(Parts parts)
     : parts_(std::move(parts)),
-      logger_(std::make_unique<RaftLogger>()),
-      catch_up_(environment_, config_.effective_wal_dir(), log_limits(memory_).catch_up_read_bytes, log_,
-                [this](NodeId follower) {
-                  raft_->resume_appends(follower);
-                  wake();
-                }),
+      catch_up_(
+          environment_, config_.effective_wal_dir(), log_limits(memory_).catch_up_read_bytes,
+          [this]() -> const raft::Log& { return log(); }, [this] { wake(); }),
       apply_({.loop = environment_.loop,
+              .committed_entry = [this](Index index) { return index <= committed() ? &log().at(index) : nullptr; },
               .apply = [this](const raft::Entry& entry) { apply(entry); },
-              .deliver = [this](raft::Message&& response) { deliver(std::move(response)); },
               .store_is_full = parts_.store_is_full,
               .wake = [this] { wake(); }}),
       outgoing_({.loop = environment_.loop,
@@ -119,40 +78,32 @@ RaftDriver::~RaftDriver() = default;
 //
 //   snapshot ..... applied ......... last entry
 //   | already applied |  applied again once committed
-Status RaftDriver::restore_log(datadir::DataDir& data) {
-  if (data.snapshot.index > Index(0)) {
-    auto snapshot = std::make_shared<raft::Snapshot>();
-    snapshot->index = data.snapshot.index;
-    snapshot->term = data.snapshot.term;
-    snapshot->conf_state = data.snapshot.conf_state;
-    VERIFY(log_.apply_snapshot(std::move(snapshot)).ok());
-  }
-  const std::vector<raft::Entry> entries = to_raft(std::move(data.log.entries));
-  const Index last = entries.empty() ? data.snapshot.index : entries.back().index;
+Status RaftDriver::start_raft(datadir::DataDir& data, const raft::ConfState& conf_state) {
+  raft::Log log = log_after({data.snapshot.term, data.snapshot.index}, std::move(data.log.entries));
+  const Index last = log.last_index();
   if (applied() > last) {
     return Status(base::Code::kDataLoss, "the store of " + config_.member_dir() + " holds entry " +
                                              std::to_string(applied().value()) + " but the log ends at " +
                                              std::to_string(last.value()) + ": the log was damaged or replaced; " +
                                              std::string(storage::kRecoveryAdvice));
   }
-  log_.append(entries);
-  // Raft needs the configuration as of the last applied entry, because earlier conf changes are not applied again.
-  if (applied() > data.snapshot.index) VERIFY(log_.create_snapshot(applied(), &conf_state_, "").ok());
+  // The commit index is not always synced, but whatever the store has applied was committed.
+  raft::HardState state = data.log.state;
+  state.commit = std::max(state.commit, applied());
+  raft_ = std::make_unique<raft::Raft>(raft_options(), raft::Stored{state, std::move(log), applied(), conf_state});
+  for (Index index = applied() + 1; index <= committed(); ++index) {
+    if (raft_->log().at(index).type == raft::EntryType::kConfChange) last_change_at_start_ = index;
+  }
   return {};
 }
 
-raft::Config RaftDriver::raft_config() const {
-  raft::Config options;
+raft::Options RaftDriver::raft_options() {
+  raft::Options options;
   options.id = membership_.self();
-  options.election_ticks = static_cast<int>(config_.election_ticks());
-  options.message_bytes_max = kMessageBytesMax;
-  options.inflight_messages_max = kInflightMessagesMax;
-  options.inflight_bytes_max = memory_.in_flight;  // This must stay below the transport's queue limit.
-  options.check_quorum = true;
+  options.election_ticks = config_.election_ticks();
+  options.in_flight_bytes_max = memory_.in_flight;  // This must stay below the transport's queue limit.
   options.pre_vote = config_.pre_vote;
-  options.async_storage_writes = true;
-  options.apply_unsaved = true;
-  options.merge_appends = true;
+  options.archive = &catch_up_;
   if (environment_.peers != nullptr) {
     // A promise saves a write one round trip, but reads may then wait for a follower's sync. So slow disks get none.
     options.takes_promises = [this](NodeId id) {
@@ -160,7 +111,7 @@ raft::Config RaftDriver::raft_config() const {
     };
   }
   options.may_promise = may_precede_leader;
-  options.logger = logger_.get();
+  options.on_event = std::bind_front(log_raft_event, options.id);
   options.seed = environment_.seed;
   return options;
 }
@@ -168,41 +119,27 @@ raft::Config RaftDriver::raft_config() const {
 Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_term, const raft::ConfState& conf_state) {
   // 1. The position of the store, and the log after it.
   apply_.reset(applied, applied_term);
-  conf_state_ = conf_state;
-  if (Status restored = restore_log(data); !restored.ok()) return restored;
-  const storage::HardState& stored = data.log.state;
+  if (Status started = start_raft(data, conf_state); !started.ok()) return started;
+
+  // 2. The parts that use Raft.
   WalWriter::Parts wal_parts{.config = config_,
                              .environment = environment_,
+                             .raft = *raft_,
                              .on_batch_saved = std::bind_front(&RaftDriver::on_batch_saved, this),
                              .on_snapshot_saved = std::bind_front(&RaftDriver::on_snapshot_saved, this),
-                             .wal_needed_from = [this] { return wal_needed_from(); },
+                             .wal_needed_from = [this] { return catch_up_.needed_from(); },
                              .store_bytes = parts_.store_bytes};
-  wal_ = std::make_unique<WalWriter>(std::move(wal_parts), std::move(data.wal), stored, log_.last_index());
-
-  // 2. Term, vote and commit index. The commit index is not always synced, but whatever the store has applied was committed.
-  committed_ = std::max({stored.commit, applied, data.snapshot.index});
-  log_.set_hard_state({stored.term, stored.vote, committed_});
-
-  // 3. Raft itself.
-  raft::Config options = raft_config();
-  options.storage = &log_;
-  options.archive = &catch_up_;
-  options.applied = applied;
-  raft_ = std::make_unique<raft::RawNode>(options);
+  wal_ = std::make_unique<WalWriter>(std::move(wal_parts), std::move(data.wal), data.log.state);
   elections_ = std::make_unique<Elections>(Elections::Parts{.config = config_,
                                                             .environment = environment_,
                                                             .consensus = parts_.consensus,
-                                                            .raw_node = *raft_,
+                                                            .raft = *raft_,
                                                             .leader = leader_,
-                                                            .conf_state = conf_state_,
                                                             .wake = [this] { wake(); }});
   LogSnapshots::Parts snapshot_parts{.config = config_,
                                      .environment = environment_,
                                      .membership = membership_,
-                                     .raft_state = raft_->raft(),
-                                     .log = log_,
-                                     .conf_state = conf_state_,
-                                     .installing = [this] { return installing(); },
+                                     .raft = *raft_,
                                      .on_snapshot_taken = std::bind_front(&RaftDriver::on_snapshot_taken, this),
                                      .before_dropping = std::bind_front(&RaftDriver::before_dropping_entries, this)};
   snapshots_ = std::make_unique<LogSnapshots>(std::move(snapshot_parts), data.snapshot.index);
@@ -211,13 +148,13 @@ Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_ter
   g_member = membership_.self().value();
   base::set_fatal_context(describe_position);
 
-  // 4. The log of a new cluster starts with its members. Every founder writes the same entries (wire-and-disk 2.2).
+  // 3. The log of a new cluster starts with its members. Every founder writes the same entries (wire-and-disk 2.2).
   if (!data.bootstrap_members.empty()) {
     std::vector<raft::ConfChange> members;
     for (const cluster::Member& member : data.bootstrap_members) {
       members.push_back({0, raft::ConfChangeType::kAddNode, member.id, member_json(member)});
     }
-    raft_->bootstrap(members);
+    raft_->found(members);
     founding_ = true;
   }
   return {};
@@ -232,16 +169,14 @@ void RaftDriver::start_peers() {
 
 // --- ticks and leadership ---
 
-Term RaftDriver::term() const { return raft_->raft().term(); }
 bool RaftDriver::can_skip_read_index() const {
-  const raft::Raft& raft = raft_->raft();
-  const bool is_alone = raft.group().progress().size() == 1 && raft.group().find(raft.id()) != nullptr;
-  return raft.role() == raft::Role::kLeader && is_alone && applied_term() == raft.term() && applied() >= commit_at_conf_change_;
+  return leads() && alone() && conf_state().learners.empty() && applied_term() == term() && applied() >= commit_at_conf_change_;
 }
 
 // A member that stops or installs a snapshot will not apply the promised entry, so it counts as past all of them.
 PromiseWaits::Position RaftDriver::promise_position() const {
-  return {term(), raft_->raft().promised(), parts_.consensus.stopping() || installing() ? Index(UINT64_MAX) : applied()};
+  const bool is_past = parts_.consensus.stopping() || raft_->pending_snapshot() != nullptr;
+  return {term(), raft_->promised(), is_past ? Index(UINT64_MAX) : applied()};
 }
 
 bool RaftDriver::has_open_promise() const { return promise_waits_.must_wait(promise_position()); }
@@ -257,15 +192,12 @@ void RaftDriver::run_promise_waits() {
   if (!promise_waits_.empty()) promise_waits_.run(promise_position(), environment_.loop.clock().now());
 }
 
-std::string RaftDriver::status_json() const { return raft::to_json(raft_->status()); }
-
 void RaftDriver::tick() {
   run_promise_waits();
   if (paused_by_failpoint()) return;
-  ++ticks_;
   raft_->tick();
   wal_->save_commit_soon();
-  if (catch_up_.tick(raft_->raft())) wal_->purge();
+  if (catch_up_.tick(*raft_)) wal_->purge();
   check_for_stalled_disk();
   check_for_stalled_commit();
   wake();
@@ -274,7 +206,7 @@ void RaftDriver::tick() {
 // The followers can commit without a leader whose disk has stalled. That leader would fall behind in applying, keep all new
 // entries in memory, and not know of new leases.
 void RaftDriver::check_for_stalled_disk() {
-  const bool is_behind = raft_->raft().role() == raft::Role::kLeader && committed_ > saved();
+  const bool is_behind = raft_->role() == raft::Role::kLeader && committed() > saved();
   stalled_ticks_ = is_behind ? stalled_ticks_ + 1 : 0;
   const uint64_t election = config_.election_ticks();
   if (stalled_ticks_ % (kElectionsBetweenTransfers * election) == kElectionsBeforeTransfer * election) {
@@ -284,18 +216,12 @@ void RaftDriver::check_for_stalled_disk() {
 
 // A transfer would wait for the successor to get the whole log, so the leader steps down instead.
 void RaftDriver::check_for_stalled_commit() {
-  commit_stall_.tick(raft_->raft());
-  const auto responds = [this](NodeId id) { return has_responded_within(id, config_.election_ticks()); };
-  if (!commit_stall_.should_step_down(raft_->raft(), responds)) return;
+  commit_stall_.tick(*raft_);
+  if (!commit_stall_.should_step_down(*raft_)) return;
   base::log::warn(
       "the followers answer heartbeats but do not receive entries; stepping down",
       {{"local-member-id", base::hex(membership_.self().value())}, {"remedy", "check the MTU of this member's network path"}});
   raft_->step_down();
-}
-
-bool RaftDriver::has_responded_within(NodeId id, uint64_t ticks) const {
-  const auto found = responded_at_.find(id);
-  return found != responded_at_.end() && ticks_ - found->second <= ticks;
 }
 
 void RaftDriver::transfer_to_successor(const char* reason) {
@@ -316,25 +242,22 @@ NodeId RaftDriver::successor() const {
   using Rank = std::tuple<bool, bool, uint32_t, Index, uint64_t>;  // responds, caught up, priority, log, last response
   std::optional<Rank> best;
   NodeId next = base::kNoNode;
-  for (const auto& [id, progress] : raft_->raft().group().progress()) {
-    if (id == membership_.self() || progress.is_learner || environment_.peers == nullptr || !environment_.peers->reaches(id))
-      continue;
-    const Candidacy candidacy = candidacies_.contains(id) ? candidacies_.at(id) : Candidacy();
+  for (const raft::PeerStatus& peer : raft_->peers()) {
+    if (peer.is_learner || environment_.peers == nullptr || !environment_.peers->reaches(peer.id)) continue;
+    const Candidacy candidacy = candidacies_.contains(peer.id) ? candidacies_.at(peer.id) : Candidacy();
     if (candidacy.unsound) continue;
-    // Raft clears recent_active once per election timeout, so it alone would favour the first member to respond after that.
-    const uint64_t responded_at = responded_at_.contains(id) ? responded_at_.at(id) : 0;
-    const bool responds = progress.recent_active || has_responded_within(id, config_.election_ticks() / 2);
-    const bool caught_up = progress.match + kSuccessorLagMax >= committed_;
-    const Rank rank{responds, caught_up, caught_up ? candidacy.priority : 0, progress.match, responded_at};
+    const bool responds = peer.silent_ticks <= config_.election_ticks() / 2;
+    const bool caught_up = peer.match + kSuccessorLagMax >= committed();
+    const Rank rank{responds, caught_up, caught_up ? candidacy.priority : 0, peer.match, raft::kNoLimit - peer.silent_ticks};
     if (best && rank <= *best) continue;
     best = rank;
-    next = id;
+    next = peer.id;
   }
   return next;
 }
 
 void RaftDriver::campaign_if_alone() {
-  if (!alone() || raft_->raft().role() != raft::Role::kFollower || !idle()) return;
+  if (!alone() || raft_->role() != raft::Role::kFollower || !idle()) return;
   raft_->campaign();
   wake();
 }
@@ -353,14 +276,13 @@ void RaftDriver::wake() {
 
 Status RaftDriver::propose(std::shared_ptr<const std::string> data) {
   propose_batch();
-  Status proposed = propose_now({std::move(data)});
-  if (proposed.ok()) wake();
-  return proposed;
+  if (!propose_now({{.data = std::move(data)}})) return Status(base::Code::kUnavailable, "raft proposal dropped");
+  wake();
+  return {};
 }
 
-Status RaftDriver::propose_now(std::vector<raft::Data> entries) {
-  if (!reaches_leader() || full()) return Status(base::Code::kUnavailable, std::string(raft::kProposalDropped));
-  return raft_->propose(std::move(entries));
+bool RaftDriver::propose_now(std::vector<raft::Entry> entries) {
+  return reaches_leader() && !full() && raft_->propose(std::move(entries));
 }
 
 // REQUIRES: a turn follows.
@@ -368,37 +290,26 @@ void RaftDriver::propose_batch() {
   std::vector<ProposalBatch::Proposal> proposals = batch_.take();
   std::erase_if(proposals, [](const ProposalBatch::Proposal& proposal) { return !proposal.awaited(); });
   if (proposals.empty()) return;
-  std::vector<raft::Data> entries(proposals.size());
-  std::ranges::transform(proposals, entries.begin(), &ProposalBatch::Proposal::data);
-  if (propose_now(std::move(entries)).ok()) return;
+  std::vector<raft::Entry> entries(proposals.size());
+  for (size_t i = 0; i < entries.size(); ++i) entries[i].data = proposals[i].data;
+  if (propose_now(std::move(entries))) return;
   for (ProposalBatch::Proposal& proposal : proposals) hold(std::move(proposal));
-}
-
-Status RaftDriver::propose_conf_change(const raft::ConfChange& change) {
-  propose_batch();
-  Status proposed = raft_->propose_conf_change(change);
-  if (proposed.ok()) wake();
-  return proposed;
 }
 
 // A proposal that is sent to an unreachable leader is lost, and its client waits for the timeout.
 bool RaftDriver::reaches_leader() const {
-  const NodeId leader = raft_->raft().leader();
+  const NodeId leader = raft_->leader();
   if (environment_.peers == nullptr) return leader != base::kNoNode;
   return leader == membership_.self() || (leader != base::kNoNode && environment_.peers->reaches(leader));
 }
 
-uint64_t RaftDriver::uncommitted_bytes() const {
-  return raft_->raft().role() == raft::Role::kLeader ? raft_->raft().uncommitted_bytes() : 0;
-}
+bool RaftDriver::full() const { return raft_->unapplied_bytes() >= memory_.uncommitted; }
+bool RaftDriver::has_room() const { return raft_->unapplied_bytes() < memory_.uncommitted / 2 && !is_backlogged(); }
 
-bool RaftDriver::full() const { return uncommitted_bytes() >= memory_.uncommitted; }
-bool RaftDriver::has_room() const { return uncommitted_bytes() < memory_.uncommitted / 2 && !is_backlogged(); }
+bool RaftDriver::accepts_proposals() const { return raft_->leader() != base::kNoNode && !is_transferring() && !full(); }
 
-bool RaftDriver::accepts_proposals() const { return raft_->raft().leader() != base::kNoNode && !is_transferring() && !full(); }
-
-bool RaftDriver::is_transferring() const { return raft_->raft().lead_transferee() != base::kNoNode; }
-bool RaftDriver::leads() const { return raft_->raft().role() == raft::Role::kLeader && !is_transferring(); }
+bool RaftDriver::is_transferring() const { return raft_->transferee() != base::kNoNode; }
+bool RaftDriver::leads() const { return raft_->role() == raft::Role::kLeader && !is_transferring(); }
 
 void RaftDriver::propose_or_hold(uint64_t id, std::shared_ptr<const std::string> data, std::function<bool()> awaited) {
   // The newest proposal always waits for the end of the turn, because the same read may cancel it.
@@ -411,7 +322,7 @@ void RaftDriver::propose_or_hold(uint64_t id, std::shared_ptr<const std::string>
 void RaftDriver::hold(ProposalBatch::Proposal proposal) {
   const size_t bytes = proposal.data->size();
   auto retry = [this, data = std::move(proposal.data)] {
-    const bool proposed = propose_now({data}).ok();
+    const bool proposed = propose_now({{.data = data}});
     if (proposed) wake();
     return proposed;
   };
@@ -420,7 +331,13 @@ void RaftDriver::hold(ProposalBatch::Proposal proposal) {
 
 void RaftDriver::propose_or_hold(const raft::ConfChange& change, std::function<bool()> awaited) {
   const size_t bytes = change.context.size();
-  auto propose = [this, change] { return reaches_leader() && propose_conf_change(change).ok(); };
+  auto propose = [this, change] {
+    if (!reaches_leader()) return false;
+    propose_batch();
+    const bool proposed = raft_->propose({raft::make_entry(change)});
+    if (proposed) wake();
+    return proposed;
+  };
   propose_or_hold_change({bytes, std::move(awaited), std::move(propose), change.id}, change);
 }
 
@@ -428,7 +345,7 @@ void RaftDriver::propose_or_hold(const raft::ConfChange& change, std::function<b
 // a change that comes too early by an empty entry, and the client times out. Our leader is ready once the first entry of its
 // term is applied. A Go leader counts that entry as applied only after its next disk write, so followers wait a little longer.
 bool RaftDriver::accepts_conf_changes() const {
-  if (!accepts_proposals() || applied_term() != term() || raft_->raft().awaits_conf_change()) return false;
+  if (!accepts_proposals() || applied_term() != term() || raft_->awaits_change()) return false;
   const base::Duration delay = kConfChangeDelayHeartbeats * std::chrono::milliseconds(config_.heartbeat_ms);
   return leads() || environment_.loop.clock().now() - leader_since_ >= delay;
 }
@@ -441,7 +358,7 @@ void RaftDriver::propose_or_hold_change(HeldProposals::Held held, const raft::Co
       return false;
     }
     // Earlier changes may have left too few started members. The change is dropped and its client times out, as with etcd.
-    if (waited && leads() && config_.strict_reconfig_check && !may_make(membership_, change)) return true;
+    if (waited && leads() && !parts_.allows_change(change)) return true;
     // A leader transfers the leadership before it removes itself. That avoids an election and the loss of forwarded proposals.
     const NodeId next = std::exchange(removes_us, false) && leads() ? successor() : base::kNoNode;
     if (next == base::kNoNode) return propose();
@@ -459,7 +376,7 @@ HeldProposals::Held RaftDriver::hold_forwarded(raft::Message message) {
   const bool needs_room = !first_conf_change(message.entries).has_value();
   return {bytes, awaited, [this, needs_room, message = std::move(message)] {
             if (!accepts_proposals() || (needs_room && !has_room())) return false;
-            (void)raft_->step(raft::Message(message));
+            raft_->receive(message);
             wake();
             return true;
           }};
@@ -484,8 +401,8 @@ void RaftDriver::drop_expired_proposals() {
 }
 
 void RaftDriver::request_read_index(std::string context) {
-  raft_->read_index(std::move(context));
-  handle_ready();  // Sends the request in this turn, because the reader waits for the round trip.
+  raft_->read(std::move(context));
+  handle_output();  // Sends the request in this turn, because the reader waits for the round trip.
   wake();
 }
 
@@ -493,17 +410,13 @@ void RaftDriver::request_read_index(std::string context) {
 
 // Handles everything that arrived since the last turn as one batch.
 void RaftDriver::turn() {
-  if (paused_by_failpoint() && leader_ != raft_->raft().leader()) handle_ready();  // A real stall hides no new leader either.
+  if (paused_by_failpoint() && leader_ != raft_->leader()) handle_output();  // A real stall hides no new leader either.
   if (paused_by_failpoint()) return;
-  step_early_appends(raft_->raft().log().last_index());  // The log may have room again.
-  // 1. Raft's output: messages leave, new entries are queued for the WAL and committed ones for the store.
-  const bool any = handle_ready() || before_save_.reopened();
+  step_early_appends(log().last_index());  // The log may have room again.
+  // 1. The other members. A leader's appends leave before its own write starts (thesis 10.2.1).
+  const bool any = handle_output() || before_save_.reopened();
   if (any && !FAILPOINT_PASS(raftBeforeSave, before_save_, environment_.loop, [this] { wake(); })) return;
-  // 2. The WAL. Requests that need no write are answered at once, which may give Raft more output.
-  while (std::optional<std::vector<raft::Message>> responses = wal_->take_commit_only()) {
-    for (raft::Message& response : *responses) deliver(std::move(response));
-    handle_ready();
-  }
+  // 2. The WAL.
   if (parts_.consensus.stopping()) wal_->save_commit_soon();
   wal_->start_batch();
   // 3. The store.
@@ -511,58 +424,36 @@ void RaftDriver::turn() {
   apply_some();
   run_promise_waits();
   g_term.store(term().value(), std::memory_order_relaxed);
-  g_committed.store(committed_.value(), std::memory_order_relaxed);
+  g_committed.store(committed().value(), std::memory_order_relaxed);
   g_applied.store(apply_.index().value(), std::memory_order_relaxed);
+  if (const std::string_view broken = raft_->broken_invariant(); !broken.empty()) base::fatal("raft: " + std::string(broken));
   // 4. Reads whose index is applied by now, proposals that waited for a leader, the engine's next commit.
   parts_.after_turn();
 }
 
-bool RaftDriver::handle_ready() {
-  bool any = false;
-  for (; raft_->has_ready(); any = true) {
-    raft::Ready ready = raft_->take_ready();
-    if (ready.soft_state && ready.soft_state->leader != leader_) {
-      const NodeId before = std::exchange(leader_, ready.soft_state->leader);
-      leader_since_ = environment_.loop.clock().now();
-      elections_->on_leader_change();
-      log_leader(before, leader_);
-      heartbeats_.clear();
-      responded_at_.clear();
-      parts_.on_leader_change(before, leader_);
-    }
-    if (ready.hard_state) committed_ = std::max(committed_, ready.hard_state->commit);
-    for (const raft::ReadState& read : ready.read_states) parts_.on_read_state(read.context, read.index);
-    route(std::move(ready.messages));
+bool RaftDriver::handle_output() {
+  raft::Output output = raft_->take_output();
+  observe_leader();
+  for (const raft::ReadState& read : output.reads) parts_.on_read_state(read.context, read.index);
+  for (const raft::Message& message : output.messages) {
+    if (message.type == raft::MessageType::kSnap) send_snapshot(message);
+    if (message.type == raft::MessageType::kHeartbeat) observe_heartbeat(message.to);
   }
-  if (any && raft_->raft().role() == raft::Role::kLeader) FAILPOINT(raftBeforeLeaderSend);
-  flush_outbox();
+  std::erase_if(output.messages, [](const raft::Message& message) { return message.type == raft::MessageType::kSnap; });
+  const bool any = !output.messages.empty() || !output.reads.empty() || (raft_->has_unsaved() && !wal_->busy());
+  if (any && raft_->role() == raft::Role::kLeader) FAILPOINT(raftBeforeLeaderSend);
+  if (!output.messages.empty() && environment_.peers != nullptr) environment_.peers->send(std::move(output.messages));
   return any;
 }
 
-// Sends each message to the WAL writer, the apply loop or another member.
-void RaftDriver::route(std::vector<raft::Message> messages) {
-  // A candidate requests votes only once its own term is saved. Otherwise it could win, crash, win the same term again, and
-  // write different entries with the same index and term.
-  std::vector<raft::Message> vote_requests;
-  for (raft::Message& message : messages) {
-    if (message.type == raft::MessageType::kVote) {
-      vote_requests.push_back(std::move(message));
-    } else if (message.to == raft::kLocalAppendThread) {
-      std::move(vote_requests.begin(), vote_requests.end(), std::back_inserter(message.responses));
-      vote_requests.clear();
-      if (message.snapshot != nullptr) VERIFY(log_.apply_snapshot(message.snapshot).ok());
-      log_.append(message.entries);  // Readable at once: the unstable part of the log shares the entries.
-      wal_->enqueue(std::move(message));
-    } else if (message.to == raft::kLocalApplyThread) {
-      apply_.enqueue(std::move(message.entries), std::move(message.responses));
-    } else if (message.type == raft::MessageType::kSnap) {
-      send_snapshot(std::move(message));
-    } else {
-      if (message.type == raft::MessageType::kHeartbeat) observe_heartbeat(message.to);
-      send(std::move(message));  // A leader's appends leave before its own write starts (thesis 10.2.1).
-    }
-  }
-  VERIFY(vote_requests.empty());  // Vote requests always come with a new term to save.
+void RaftDriver::observe_leader() {
+  if (raft_->leader() == leader_) return;
+  const NodeId before = std::exchange(leader_, raft_->leader());
+  leader_since_ = environment_.loop.clock().now();
+  elections_->on_leader_change();
+  log_leader_change(*raft_, before);
+  heartbeats_.clear();
+  parts_.on_leader_change(before, leader_);
 }
 
 // Late heartbeats mean an overloaded leader, whose followers may start an election.
@@ -580,22 +471,13 @@ void RaftDriver::observe_heartbeat(NodeId to) {
   environment_.metrics.heartbeat_send_failures.add();
 }
 
-// The response to a storage request goes back into Raft or, now that it is durable, to another member.
-void RaftDriver::deliver(raft::Message response) {
-  if (response.to != membership_.self()) return send(std::move(response));
-  const Status stepped = raft_->step(std::move(response));
-  // Raft rejects responses from non-members, and this member may have been removed meanwhile.
-  VERIFY(stepped.ok() || raft_->raft().group().find(membership_.self()) == nullptr);
-}
-
 // --- the WAL ---
 
-void RaftDriver::on_batch_saved(std::vector<raft::Message> responses) {
+void RaftDriver::on_batch_saved() {
   stalled_ticks_ = 0;
   parts_.on_saved();
-  for (raft::Message& response : responses) deliver(std::move(response));
-  if (raft_->raft().role() != raft::Role::kLeader) FAILPOINT(raftBeforeFollowerSend);
-  flush_outbox();
+  if (raft_->role() != raft::Role::kLeader) FAILPOINT(raftBeforeFollowerSend);
+  handle_output();
   FAILPOINT(raftBeforeAdvance);
   turn();  // The next batch has collected meanwhile.
 }
@@ -612,7 +494,7 @@ void RaftDriver::on_snapshot_taken(storage::WalSnapshot record) {
 }
 
 void RaftDriver::before_dropping_entries(Index last) {
-  if (log_limits(memory_).kept_bytes_max < kLagBytesWithoutSnapshot) catch_up_.track_lagging(raft_->raft(), last);
+  if (log_limits(memory_).kept_bytes_max < kLagBytesWithoutSnapshot) catch_up_.track_lagging(*raft_, last);
   wake();  // Proposals and appends may have waited for the room.
 }
 
@@ -623,44 +505,31 @@ void RaftDriver::shrink_wal() {
 
 uint64_t RaftDriver::wal_segment_bytes_left() const { return wal_->bytes_left_in_segment(); }
 
-Index RaftDriver::wal_needed_from() const { return catch_up_.needed_from(); }
-
 // --- applying ---
 
 void RaftDriver::apply_some() {
-  if (installing() || apply_.paused_by_failpoint() || (apply_.mid_entry() && parts_.must_pause_entry())) return;
+  if (apply_.paused_by_failpoint() || (apply_.mid_entry() && parts_.must_pause_entry())) return;
   if (!apply_.run_turn(promise_waits_.next_index())) {
-    if (apply_.mid_entry() && (!apply_.waits_for_disk() || raft_->has_ready())) wake();
+    if (apply_.mid_entry() && !apply_.waits_for_disk()) wake();
     return;
   }
-  if (raft_->has_ready() || (!apply_.empty() && !parts_.store_is_full())) wake();
+  if (!apply_.empty() && !parts_.store_is_full()) wake();
   snapshots_->take_if_due();
 }
 
 void RaftDriver::apply(const raft::Entry& entry) {
-  VERIFY(!installing());
+  VERIFY(entry.type != raft::EntryType::kConfChangeV2);  // No etcd writes one (wire-and-disk 4.9).
   snapshots_->on_applied(entry.payload().size());
-  committed_ = std::max(committed_, entry.index);
-  if (entry.type == raft::EntryType::kConfChange) return apply_conf_change(entry);
-  VERIFY(entry.type == raft::EntryType::kNormal);  // etcd never writes ConfChangeV2 (wire-and-disk 4.9).
-  parts_.apply(entry);
+  entry.type == raft::EntryType::kConfChange ? apply_conf_change(entry) : parts_.apply(entry);
+  // Raft waits for the store before it saves a received snapshot, and before it acts on a new term or membership.
+  if (raft_->pending_snapshot() != nullptr || raft_->awaits_change()) wake();
+  raft_->on_applied(entry.index);
 }
 
 void RaftDriver::apply_conf_change(const raft::Entry& entry) {
-  const raft::ConfChange change = parts_.apply_conf_change(entry);
-  if (raft_->raft().log().pending_snapshot() == nullptr) {
-    conf_state_ = raft_->apply_conf_change(change);
-    commit_at_conf_change_ = raft_->raft().log().committed();
-  } else {
-    // Raft already has the newer configuration of a received snapshot. Until that is installed, the store must record the
-    // configuration as of this entry.
-    //   entries   ... add 4   remove 4 ... snapshot        Raft: (1 2 3), from the snapshot
-    //                 ^ applied now                        store: (1 2 3 4) now, the snapshot's later
-    base::Result<raft::ConfState> changed = raft::changed(conf_state_, raft::as_v2(change));
-    if (!changed.ok()) base::fatal("cannot apply a committed membership change: " + changed.status().to_string());
-    conf_state_ = std::move(*changed);
-  }
-  parts_.save_conf_state(conf_state_);
+  raft_->apply_change(parts_.apply_conf_change(entry));
+  commit_at_conf_change_ = committed();
+  parts_.save_conf_state(conf_state());
   roster_->sync();
 }
 
@@ -669,16 +538,14 @@ void RaftDriver::apply_conf_change(const raft::Entry& entry) {
 // Raft's message only says that the log does not reach back far enough. The current store is sent, with its own index.
 void RaftDriver::send_snapshot(raft::Message message) {
   Status ready = outgoing_.check_ready();
-  if (installing() || apply_.mid_entry())
-    ready = Status(base::Code::kUnavailable, "an entry or a snapshot is only partly applied");
+  if (apply_.mid_entry()) ready = Status(base::Code::kUnavailable, "an entry is only partly applied");
   base::Result<std::unique_ptr<peer::SnapshotBody>> body = ready.ok() ? parts_.open_snapshot() : ready;
   if (!body.ok()) return outgoing_.refuse(message, body.status());
   auto snapshot = std::make_shared<raft::Snapshot>();
   snapshot->index = applied();
   snapshot->term = applied_term();
-  snapshot->conf_state = conf_state_;
+  snapshot->conf_state = conf_state();
   snapshot->data = cluster::v2_store_json(membership_);
-  if (message.term == term()) raft_->set_pending_snapshot(message.to, snapshot->index);
   catch_up_.track(message.to, *snapshot, message.term);
   message.snapshot = std::move(snapshot);
   outgoing_.send(std::move(message), std::move(*body));
@@ -691,9 +558,9 @@ void RaftDriver::on_snapshot_sent(NodeId id, bool sent) {
   outgoing_.on_sent(id, sent);
 }
 
-void RaftDriver::report_snapshot(NodeId to, Term leader_term, bool failed) {
+void RaftDriver::report_snapshot(NodeId to, Term leader_term, Index delivered) {
   if (leader_term != term()) return;
-  raft_->report_snapshot(to, failed);
+  raft_->on_snapshot_sent(to, delivered);
   wake();
 }
 
@@ -708,14 +575,14 @@ void RaftDriver::on_store_unreadable(const Status& error) {
 // --- installing a snapshot ---
 
 base::Result<bool> RaftDriver::step_snapshot(raft::Message message) {
-  if (!is_valid_from_peer(message)) return Status(base::Code::kInvalidArgument, "invalid raft message");
-  if (is_from_earlier_incarnation(*this, membership_, message) || !parts_.accepts_message(message)) {
+  if (!raft::is_well_formed(message)) return Status(base::Code::kInvalidArgument, "invalid raft message");
+  if (!accepts_sender(message)) {
     return Status(base::Code::kFailedPrecondition, "the sender is not a member of this cluster");
   }
   const Index index = message.snapshot->index;
-  if (Status stepped = step(std::move(message)); !stepped.ok()) return stepped;
-  const raft::SnapshotPtr pending = raft_->raft().log().pending_snapshot();
-  return (pending != nullptr && pending->index == index) || (installing() && installing_->index == index);
+  raft_->receive(std::move(message));
+  wake();
+  return raft_->pending_snapshot() != nullptr && raft_->pending_snapshot()->index == index;
 }
 
 // Invariant: the steps of an install happen in this order, so that a restart after a crash finds either the old state with its
@@ -725,61 +592,44 @@ base::Result<bool> RaftDriver::step_snapshot(raft::Message message) {
 //   2. the .snap file and then the WAL record are durable     WalWriter
 //   3. the store is replaced                                  the node; meanwhile nothing is applied or written to the WAL
 //   4. the leader gets the acknowledgement, and the WAL writer and the apply loop continue after the snapshot
-void RaftDriver::on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses) {
-  VERIFY(!installing());
-  stalled_ticks_ = 0;
-  parts_.on_saved();
+void RaftDriver::on_snapshot_saved(const raft::Snapshot& snapshot) {
+  VERIFY(apply_.empty() && snapshot.index > applied());
   FAILPOINT(raftBeforeApplySnap);
-  snapshots_->on_received(snapshot->index);
+  snapshots_->on_received(snapshot.index);
   FAILPOINT(raftAfterApplySnap);
-  apply_.drain();  // Earlier committed entries come first, because their proposers wait for the results.
-  VERIFY(snapshot->index > applied());
-  VERIFY(log_.first_index() > snapshot->index);
-  installing_ = std::move(snapshot);
-  parts_.install_snapshot(*installing_, datadir::received_database_path(config_.snap_dir(), installing_->index),
-                          [this, responses = std::move(responses)]() mutable { finish_install(std::move(responses)); });
+  parts_.install_snapshot(snapshot, datadir::received_database_path(config_.snap_dir(), snapshot.index),
+                          [this, id = raft::EntryId{snapshot.term, snapshot.index}] { finish_install(id); });
 }
 
-void RaftDriver::finish_install(std::vector<raft::Message> responses) {
-  const raft::SnapshotPtr snapshot = std::exchange(installing_, nullptr);
-  VERIFY(snapshot != nullptr && applied() < snapshot->index);
-  apply_.reset(snapshot->index, snapshot->term);
-  snapshots_->set_durable(snapshot->index, snapshot->term);
-  committed_ = std::max(committed_, snapshot->index);
-  conf_state_ = snapshot->conf_state;
-  parts_.save_conf_state(conf_state_);
-  wal_->resume();
-  for (raft::Message& response : responses) deliver(std::move(response));
-  flush_outbox();
+void RaftDriver::finish_install(raft::EntryId snapshot) {
+  apply_.reset(snapshot.index, snapshot.term);
+  snapshots_->set_durable(snapshot.index, snapshot.term);
+  wal_->on_snapshot_installed();
+  parts_.on_saved();
+  parts_.save_conf_state(conf_state());
   roster_->sync();
   wake();
 }
 
 // --- messages ---
 
-void RaftDriver::send(raft::Message message) {
-  if (environment_.peers == nullptr) return;
-  outbox_.push_back(std::move(message));
-}
-
-void RaftDriver::flush_outbox() {
-  if (!outbox_.empty()) environment_.peers->send(std::exchange(outbox_, {}));
-}
-
-Status RaftDriver::step(raft::Message message) {
-  Status stepped = raft_->step(std::move(message));
-  wake();
-  return stepped;
+bool RaftDriver::accepts_sender(const raft::Message& message) const {
+  // The log may have the removals of a forced start. Until they are applied, the old leader is still a member, and its entries
+  // conflict with them.
+  if (applied() < last_change_at_start_) return false;
+  // An unknown sender is normally one whose addition this member has not applied yet. But that addition needs a sole voter, and
+  // has no earlier term than the last applied entry. Otherwise the sender is from before a restore or a forced start, with the
+  // same cluster id. Even a rejection would raise its term, after which its leader could overwrite this member.
+  const bool is_outdated = message.term != Term(0) && message.term < applied_term();
+  if ((is_outdated || alone()) && membership_.find(message.from) == nullptr) return false;
+  return parts_.accepts_message(message);
 }
 
 void RaftDriver::on_messages(std::vector<raft::Message> messages) {
   put_appends_in_order(messages);
   for (raft::Message& message : messages) {
-    if (message.to != membership_.self() || FAILPOINT_RETURNS(raftDropHeartbeat) || !is_valid_from_peer(message)) continue;
-    if (is_from_earlier_incarnation(*this, membership_, message) || !parts_.accepts_message(message)) continue;
-    if (message.type == raft::MessageType::kHeartbeatResp && membership_.find(message.from) != nullptr) {
-      responded_at_[message.from] = ticks_;
-    }
+    if (message.to != membership_.self() || FAILPOINT_RETURNS(raftDropHeartbeat) || !raft::is_well_formed(message)) continue;
+    if (!accepts_sender(message)) continue;
     const bool is_proposal = message.type == raft::MessageType::kProp;
     const auto accept = [this](raft::Entry& entry) { return can_apply(entry) && parts_.canonicalize(entry); };
     if (is_proposal && !std::ranges::all_of(message.entries, accept)) {
@@ -800,16 +650,14 @@ void RaftDriver::on_messages(std::vector<raft::Message> messages) {
       if (!early_appends_.full()) hold_early_append(std::move(message));
       continue;
     }
-    // A rejected message, such as the response of a non-member, needs no reply.
-    (void)raft_->step(std::move(message));
-    step_early_appends(raft_->raft().log().last_index());
+    raft_->receive(std::move(message));
+    step_early_appends(log().last_index());
   }
-  // Responses that arrive after a quorum change nothing.
-  if (raft_->has_ready()) wake();
+  wake();
 }
 
 bool RaftDriver::is_early_append(const raft::Message& message) const {
-  const raft::Raft& raft = raft_->raft();
+  const raft::Raft& raft = *raft_;
   return message.type == raft::MessageType::kApp && message.from == raft.leader() && message.term == raft.term() &&
          message.index > raft.log().last_index() && !early_appends_.full();
 }
@@ -830,31 +678,19 @@ void RaftDriver::expire_early_appends_later() {
 void RaftDriver::step_early_appends(Index last) {
   if (early_appends_.empty() || is_backlogged()) return;
   while (std::optional<raft::Message> append = early_appends_.take(last)) {
-    (void)raft_->step(std::move(*append));
-    last = std::max(last, raft_->raft().log().last_index());
+    raft_->receive(std::move(*append));
+    last = std::max(last, log().last_index());
   }
   if (early_appends_.empty()) environment_.loop.cancel(early_appends_timer_);
 }
 
 void RaftDriver::on_unreachable(NodeId id) {
   commit_stall_.on_unreachable(id);
-  raft_->report_unreachable(id);
+  raft_->on_unreachable(id);
   wake();
 }
 
 void RaftDriver::on_gone(NodeId id) { elections_->on_gone(id); }
 void RaftDriver::on_self_removed() { parts_.on_removed(); }
-
-void RaftDriver::log_leader(NodeId from, NodeId to) {
-  const std::string self = base::hex(membership_.self().value()), term_text = std::to_string(term().value());
-  std::string text = "raft.node: " + self;
-  if (to == base::kNoNode)
-    text += " lost leader " + base::hex(from.value());
-  else if (from == base::kNoNode)
-    text += " elected leader " + base::hex(to.value());
-  else
-    text += " changed leader from " + base::hex(from.value()) + " to " + base::hex(to.value());
-  logger_->write(raft::LogLevel::kInfo, text + " at term " + term_text);
-}
 
 }  // namespace member

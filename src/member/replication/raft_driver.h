@@ -1,12 +1,10 @@
 // Connects the pure Raft state machine to the WAL, the store and the other members. It never blocks: while the disk syncs one
-// batch, the next one collects, reads proceed and committed entries are applied (asynchronous storage writes, thesis 10.2.1).
+// batch, the next one collects, reads proceed and committed entries are applied (thesis 10.2.1).
 // Owner: core loop.
 //
-//   turn():  Raft's Ready --> WalWriter (entries, votes)   --> responses back into Raft, or to the peers
-//                         --> ApplyLoop (committed entries) --> Parts::apply
-//                         --> peer::Transport (messages), OutgoingSnapshots
-//
-// Invariant: no vote, acknowledgement or commit that needs an entry on disk leaves before its sync has returned.
+//   turn():  Raft --> peer::Transport, OutgoingSnapshots   messages
+//                 --> WalWriter                            entries, term and vote
+//                 --> ApplyLoop --> Parts::apply           committed entries
 //
 // Backpressure: entries stay in memory until a snapshot covers them. While the log is full of entries that wait for the store
 // or for that snapshot, writes, forwarded proposals and the leader's appends wait too.
@@ -41,8 +39,7 @@
 #include "member/replication/wal_catch_up.h"
 #include "member/replication/wal_writer.h"
 #include "peer/transport.h"
-#include "raft/memory_log.h"
-#include "raft/raw_node.h"
+#include "raft/raft.h"
 
 namespace member {
 
@@ -67,6 +64,8 @@ class RaftDriver final : public peer::Events {
     // Applies the change to the membership. Returns the change for Raft; node 0 if it was rejected.
     std::function<raft::ConfChange(const raft::Entry& entry)> apply_conf_change;
     std::function<void(const raft::ConfState& state)> save_conf_state;
+    // Whether a change that was queued while others were applied is still allowed.
+    std::function<bool(const raft::ConfChange& change)> allows_change = [](const raft::ConfChange&) { return true; };
     // Backpressure: the store must commit before the next entry starts, or before a partly applied one continues.
     std::function<bool()> store_is_full;
     std::function<bool()> must_pause_entry;
@@ -115,7 +114,6 @@ class RaftDriver final : public peer::Events {
   // --- proposals and reads ---
   // kUnavailable without a leader, or without a connection to it.
   base::Status propose(std::shared_ptr<const std::string> data);
-  base::Status propose_conf_change(const raft::ConfChange& change);
   // The same, but in a batch, and queued until a leader can take it for as long as `awaited` returns true. `id`: of the request
   // in `data`.
   void propose_or_hold(uint64_t id, std::shared_ptr<const std::string> data, std::function<bool()> awaited);
@@ -156,21 +154,17 @@ class RaftDriver final : public peer::Events {
   std::string lineage() const override { return parts_.lineage(); }
   bool admits_lineage(base::NodeId from, std::string_view text) override { return parts_.admits_lineage(from, text); }
   void on_self_removed() override;
-  // Steps Raft with the message. The responses leave in the next turn.
-  base::Status step(raft::Message message);
-  // The same for a snapshot. Returns whether its database will be installed.
+  // Passes a snapshot message to Raft. Returns whether its database will be installed.
   base::Result<bool> step_snapshot(raft::Message message);
 
   // --- state ---
-  // A copy. On a leader it includes the progress of all members.
-  raft::NodeStatus status() const { return raft_->status(); }
-  std::string status_json() const;  // as /debug/vars shows it
+  const raft::Raft& raft() const { return *raft_; }
   // The leader has reached MemoryPlan::uncommitted and takes no proposals, because its disk or those of its followers stall.
   bool full() const;
   // False: writes should wait. That begins well before full().
   bool has_room() const;
-  base::Term term() const;
-  base::Index committed() const { return committed_; }
+  base::Term term() const { return raft_->term(); }
+  base::Index committed() const { return raft_->committed(); }
   base::Index applied() const { return apply_.applied(); }
   // As in Consensus.
   bool has_open_promise() const;
@@ -181,18 +175,18 @@ class RaftDriver final : public peer::Events {
   // An entry that takes several turns is partly applied.
   bool is_mid_entry() const { return apply_.mid_entry(); }
   // The last entry in the local WAL. applied() may be ahead of it, because a quorum can commit without this member.
-  base::Index saved() const { return wal_->saved(); }
+  base::Index saved() const { return raft_->saved(); }
   // This member leads a group of one and has applied every acknowledged write, so a read needs no ReadIndex round.
   bool can_skip_read_index() const;
-  const raft::ConfState& conf_state() const { return conf_state_; }
+  const raft::ConfState& conf_state() const { return raft_->members(); }
   // This member is the only voter.
-  bool alone() const { return conf_state_.voters.size() == 1 && conf_state_.voters[0] == membership_.self(); }
+  bool alone() const { return conf_state().voters.size() == 1 && conf_state().voters[0] == membership_.self(); }
   // No committed entry waits to be applied and nothing waits to be written.
   bool idle() const { return batch_.proposals().empty() && apply_.empty() && wal_->idle(); }
 
   // --- log retention ---
   // The entries in memory.
-  const raft::MemoryLog& log() const { return log_; }
+  const raft::Log& log() const { return raft_->log(); }
   // Keeps the entries after `index` in the WAL for the backup, up to storage::wal_segments_held_max().
   void retain_wal_after(base::Index index) { catch_up_.retain_after(index); }
   // The engine durably holds everything up to `index`, so a snapshot may be due.
@@ -208,76 +202,63 @@ class RaftDriver final : public peer::Events {
  private:
   // Called by the driver's own parts.
   void apply(const raft::Entry& entry);
-  void deliver(raft::Message response);
-  bool installing() const { return installing_ != nullptr; }
   void on_snapshot_taken(storage::WalSnapshot record);
   void before_dropping_entries(base::Index last);
-  void report_snapshot(base::NodeId to, base::Term term, bool failed);
+  void report_snapshot(base::NodeId to, base::Term term, base::Index delivered);
   void on_store_unreadable(const base::Status& error);
-  void on_batch_saved(std::vector<raft::Message> responses);
-  void on_snapshot_saved(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses);
-  base::Index wal_needed_from() const;
+  void on_batch_saved();
+  void on_snapshot_saved(const raft::Snapshot& snapshot);
 
-  base::Status restore_log(datadir::DataDir& data);
-  raft::Config raft_config() const;
+  base::Status start_raft(datadir::DataDir& data, const raft::ConfState& conf_state);
+  raft::Options raft_options();
   void check_for_stalled_disk();
   void check_for_stalled_commit();
-  bool has_responded_within(base::NodeId id, uint64_t ticks) const;
 
   void turn();
-  bool handle_ready();  // whether Raft had any output
-  void route(std::vector<raft::Message> messages);
+  bool handle_output();  // whether Raft had anything to send, answer or save
+  void observe_leader();
   void apply_some();
   PromiseWaits::Position promise_position() const;
   void run_promise_waits();
   void apply_conf_change(const raft::Entry& entry);
   void send_snapshot(raft::Message message);
-  void finish_install(std::vector<raft::Message> responses);
+  void finish_install(raft::EntryId snapshot);
 
   void propose_batch();
-  base::Status propose_now(std::vector<raft::Data> entries);
+  bool propose_now(std::vector<raft::Entry> entries);
   void hold(ProposalBatch::Proposal proposal);
   bool accepts_proposals() const;
   bool accepts_conf_changes() const;
   HeldProposals::Held hold_forwarded(raft::Message message);
   void propose_or_hold_change(HeldProposals::Held held, const raft::ConfChange& change);
-  bool is_backlogged() const { return snapshots_->is_backlogged(committed_); }
-  uint64_t uncommitted_bytes() const;
+  bool is_backlogged() const { return snapshots_->is_backlogged(); }
+  bool accepts_sender(const raft::Message& message) const;
   bool is_early_append(const raft::Message& message) const;
   void hold_early_append(raft::Message message);
   void expire_early_appends_later();
   void step_early_appends(base::Index last);
-  void send(raft::Message message);
-  void flush_outbox();
   void observe_heartbeat(base::NodeId to);
-  void log_leader(base::NodeId from, base::NodeId to);
 
   const Parts parts_;
   const cluster::Config& config_ = parts_.config;
   const Environment& environment_ = parts_.environment;
   const cluster::Membership& membership_ = parts_.membership;
   const cluster::MemoryPlan memory_ = cluster::plan_memory(config_);
-  const std::unique_ptr<raft::Logger> logger_;
-  raft::MemoryLog log_;
   WalCatchUp catch_up_;
   ApplyLoop apply_;
   OutgoingSnapshots outgoing_;
   // start() creates these.
+  std::unique_ptr<raft::Raft> raft_;
   std::unique_ptr<WalWriter> wal_;
-  std::unique_ptr<raft::RawNode> raft_;
   std::unique_ptr<LogSnapshots> snapshots_;
   std::unique_ptr<Elections> elections_;
   std::unique_ptr<PeerRoster> roster_;
 
-  raft::ConfState conf_state_;  // as of the last applied entry
   base::NodeId leader_ = base::kNoNode;
   base::Instant leader_since_{};
-  base::Index committed_;
+  base::Index last_change_at_start_;   // the last membership change that the WAL had as committed
   base::Index commit_at_conf_change_;  // members that were removed by it may have acknowledged writes up to here
-  raft::SnapshotPtr installing_;       // null: no install is in progress
   uint64_t stalled_ticks_ = 0;         // leader: ticks without a finished WAL batch while a quorum is ahead of the WAL
-  uint64_t ticks_ = 0;
-  std::map<base::NodeId, uint64_t> responded_at_;  // leader: the tick of each member's last heartbeat response
   std::map<base::NodeId, Candidacy> candidacies_;
   bool turn_posted_ = false;
   bool founding_ = false;  // the cluster has never had a leader
@@ -288,7 +269,6 @@ class RaftDriver final : public peer::Events {
   HeldProposals held_proposals_{memory_.held_proposals}, held_changes_{memory_.held_proposals};  // requests; membership changes
   EarlyAppends early_appends_{memory_.in_flight};
   base::TimerId early_appends_timer_ = base::kNoTimer;
-  std::vector<raft::Message> outbox_;                 // of this turn
   std::map<base::NodeId, base::Instant> heartbeats_;  // leader: when each member was last sent one
   [[no_unique_address]] base::failpoint::Gate before_save_;
 };

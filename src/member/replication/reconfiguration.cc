@@ -1,5 +1,7 @@
 #include "member/replication/reconfiguration.h"
 
+#include <array>
+
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
@@ -56,7 +58,11 @@ Status on_the_wire(const Status& status) {
   return status;
 }
 
-std::string_view type_text(raft::ConfChangeType type) { return raft::name_of(type); }
+std::string_view type_text(raft::ConfChangeType type) {
+  constexpr std::array kNames = {"ConfChangeAddNode", "ConfChangeRemoveNode", "ConfChangeUpdateNode",
+                                 "ConfChangeAddLearnerNode"};
+  return kNames.at(static_cast<size_t>(type));
+}
 
 // Waits for the result of a conf change.
 class ChangeWaiter final : public Waiter {
@@ -214,11 +220,11 @@ void Reconfiguration::update(NodeId id, const std::vector<std::string>& peer_url
 // --- promotion --------------------------------------------------------------------------------------------------------------
 
 Status Reconfiguration::check_promote(NodeId id) const {
-  const raft::NodeStatus status = parts_.driver.status();
-  const auto learner = status.progress.find(id), own = status.progress.find(parts_.membership.self());
-  if (learner == status.progress.end() || own == status.progress.end()) return errors::member_not_found();
-  const double ready = static_cast<double>(learner->second.match.value()) /
-                       static_cast<double>(std::max<uint64_t>(own->second.match.value(), 1));
+  const raft::Raft& raft = parts_.driver.raft();
+  const std::optional<raft::PeerStatus> learner = raft.peer(id);
+  if (!learner && id != raft.id()) return errors::member_not_found();
+  const base::Index match = learner ? learner->match : raft.saved();
+  const double ready = static_cast<double>(match.value()) / static_cast<double>(std::max<uint64_t>(raft.saved().value(), 1));
   if (ready < kLearnerReadyPart) {
     base::log::error("rejecting promote learner: learner is not ready",
                      {{"learner-ready-percent", ready}, {"ready-percent-threshold", kLearnerReadyPart}});

@@ -10,8 +10,6 @@
 #include "base/verify.h"
 #include "member/replication/log_entries.h"
 #include "peer/transport.h"
-#include "raft/memory_log.h"
-#include "raft/raft.h"
 #include "storage/wal/wal.h"
 
 namespace member {
@@ -26,8 +24,8 @@ struct WalCatchUp::Follower {
   Index acknowledged;   // the start at first
   Index commit_at_last_tick{UINT64_MAX};
   base::Instant last_active_at;
-  std::unique_ptr<raft::MemoryLog> chunk;  // the result of the last read, or null
-  storage::WalCursor cursor;               // where that read ended
+  std::unique_ptr<raft::Log> chunk;  // the result of the last read, or null
+  storage::WalCursor cursor;         // where that read ended
   bool reading = false;
   bool failed = false;
 };
@@ -55,12 +53,12 @@ struct WalCatchUp::Read {
   }
 };
 
-WalCatchUp::WalCatchUp(const Environment& environment, std::string wal_dir, uint64_t read_bytes, const raft::LogStorage& memory,
-                       std::function<void(NodeId)> on_read)
+WalCatchUp::WalCatchUp(const Environment& environment, std::string wal_dir, uint64_t read_bytes,
+                       std::function<const raft::Log&()> memory, std::function<void()> on_read)
     : environment_(environment),
       wal_dir_(std::move(wal_dir)),
       read_bytes_(read_bytes),
-      memory_(memory),
+      memory_(std::move(memory)),
       on_read_(std::move(on_read)) {}
 
 WalCatchUp::~WalCatchUp() = default;
@@ -70,12 +68,12 @@ void WalCatchUp::track(NodeId id, const raft::Snapshot& snapshot, Term leader_te
 }
 
 void WalCatchUp::track_lagging(const raft::Raft& raft, Index last) {
-  if (raft.role() != raft::Role::kLeader || environment_.peers == nullptr) return;
-  for (const auto& [id, progress] : raft.group().progress()) {
-    if (id == raft.id() || progress.match >= last || progress.state == raft::ProgressState::kSnapshot) continue;
-    const std::optional<Term> term = memory_.term(progress.match);
-    if (!term || !environment_.peers->reaches(id) || covers(id, raft.term(), progress.match)) continue;
-    track_from(id, {*term, progress.match}, raft.term());
+  if (environment_.peers == nullptr) return;
+  for (const raft::PeerStatus& peer : raft.peers()) {
+    if (peer.match >= last || peer.flow == raft::Flow::kSnapshot) continue;
+    const std::optional<Term> term = raft.log().term(peer.match);
+    if (!term || !environment_.peers->reaches(peer.id) || covers(peer.id, raft.term(), peer.match)) continue;
+    track_from(peer.id, {*term, peer.match}, raft.term());
   }
 }
 
@@ -94,15 +92,14 @@ bool WalCatchUp::tick(const raft::Raft& raft) {
 
 // Copies the follower's progress from Raft. True: it need not be tracked any longer.
 bool WalCatchUp::update_and_check_done(NodeId id, Follower& follower, const raft::Raft& raft) const {
-  const raft::Progress* progress = raft.group().find(id);
-  if (follower.failed || progress == nullptr) return true;
-  if (raft.role() != raft::Role::kLeader || raft.term() != follower.leader_term) return true;
+  const std::optional<raft::PeerStatus> peer = raft.peer(id);
+  if (follower.failed || !peer || raft.term() != follower.leader_term) return true;
   const base::Instant now = environment_.loop.clock().now();
   // Heartbeat responses may queue behind the snapshot on a slow link. A transfer that stalls ends by its own timeout.
-  if (progress->recent_active || progress->state == raft::ProgressState::kSnapshot) follower.last_active_at = now;
-  follower.acknowledged = std::max(follower.start.index, progress->match);
-  const bool caught_up = progress->match >= std::exchange(follower.commit_at_last_tick, raft.log().committed());
-  return (caught_up && progress->match + 1 >= memory_.first_index()) || now - follower.last_active_at > kCatchUpSilenceMax;
+  if (peer->silent_ticks <= 1 || peer->flow == raft::Flow::kSnapshot) follower.last_active_at = now;
+  follower.acknowledged = std::max(follower.start.index, peer->match);
+  const bool caught_up = peer->match >= std::exchange(follower.commit_at_last_tick, raft.committed());
+  return (caught_up && peer->match + 1 >= memory_().first_index()) || now - follower.last_active_at > kCatchUpSilenceMax;
 }
 
 Index WalCatchUp::needed_from() const {
@@ -123,11 +120,11 @@ bool WalCatchUp::covers(NodeId id, Term leader_term, Index prev) const {
   return !follower.failed && (is_retained || prev >= follower.start.index);
 }
 
-const raft::LogStorage* WalCatchUp::load(NodeId id, Term leader_term, Index prev) {
+const raft::Log* WalCatchUp::load(NodeId id, Term leader_term, Index prev) {
   // A probe steps back until the logs match.
   if (!is_tracked(id, leader_term) || prev < followers_.at(id)->start.index) track_from(id, {Term(0), prev}, leader_term);
   const std::shared_ptr<Follower>& follower = followers_.at(id);
-  const raft::MemoryLog* chunk = follower->chunk.get();
+  const raft::Log* chunk = follower->chunk.get();
   if (chunk != nullptr && prev + 1 >= chunk->first_index() && prev < chunk->last_index()) return chunk;
   if (!follower->reading) start_read(id, follower, prev);
   return nullptr;
@@ -139,8 +136,8 @@ void WalCatchUp::start_read(NodeId id, const std::shared_ptr<Follower>& follower
   if (follower->chunk != nullptr) read->prev_term = follower->chunk->term(prev);
   // The snapshot's own entry is not in the WAL if this member received that state as a snapshot itself.
   if (prev == follower->start.index && follower->start.term != Term(0)) read->prev_term = follower->start.term;
-  const Index last = memory_.first_index() - 1;
-  const std::optional<Term> last_term = memory_.term(last);
+  const Index last = memory_().first_index() - 1;
+  const std::optional<Term> last_term = memory_().term(last);
   VERIFY(prev < last && last_term.has_value());
   read->last = {*last_term, last};
   read->leader_term = follower->leader_term;
@@ -163,18 +160,13 @@ void WalCatchUp::finish_read(NodeId id, Follower& follower, Read& read) {
         "cannot read a follower's next entries from the WAL; it needs a new snapshot",
         {{"remote-peer-id", base::hex(id.value())}, {"from-index", read.prev.value() + 1}, {"error", read.entries.status()}});
     follower.failed = true;
-    return on_read_(id);
+    return on_read_();
   }
-  const std::vector<raft::Entry> entries = to_raft(std::move(*read.entries));
-  auto start = std::make_shared<raft::Snapshot>();
-  start->index = read.prev;
-  start->term = read.prev_term.value_or(entries.front().term);
-  follower.chunk = std::make_unique<raft::MemoryLog>();
-  VERIFY(follower.chunk->apply_snapshot(std::move(start)).ok());
-  follower.chunk->append(entries);  // skips the entry `prev`
+  const raft::EntryId start{read.prev_term.value_or(read.entries->front().term), read.prev};
+  follower.chunk = std::make_unique<raft::Log>(log_after(start, std::move(*read.entries)));
   VERIFY(follower.chunk->last_index() > read.prev);
   follower.cursor = read.cursor;
-  on_read_(id);
+  on_read_();
 }
 
 }  // namespace member

@@ -18,12 +18,7 @@
 #include <string>
 
 #include "member/environment.h"
-#include "raft/log.h"
-#include "raft/log_storage.h"
-
-namespace raft {
-class Raft;
-}
+#include "raft/raft.h"
 
 namespace member {
 
@@ -31,10 +26,10 @@ inline constexpr auto kCatchUpSilenceMax = std::chrono::seconds(30);
 
 class WalCatchUp final : public raft::LogArchive {
  public:
-  // `memory`: the entries that Raft has. All earlier ones must be in the WAL. `on_read` runs when a read for a follower has
-  // ended, successfully or not; Raft should then try to send to it again.
-  WalCatchUp(const Environment& environment, std::string wal_dir, uint64_t read_bytes, const raft::LogStorage& memory,
-             std::function<void(base::NodeId)> on_read);
+  // `memory` returns the entries that Raft has. All earlier ones must be in the WAL. `on_read` runs when a read has ended,
+  // successfully or not; Raft may then have more to send.
+  WalCatchUp(const Environment& environment, std::string wal_dir, uint64_t read_bytes, std::function<const raft::Log&()> memory,
+             std::function<void()> on_read);
   ~WalCatchUp() override;
 
   // The leader of `leader_term` begins to send `snapshot` to the follower.
@@ -50,7 +45,7 @@ class WalCatchUp final : public raft::LogArchive {
   base::Index needed_from() const;
 
   bool covers(base::NodeId follower, base::Term leader_term, base::Index prev) const override;
-  const raft::LogStorage* load(base::NodeId follower, base::Term leader_term, base::Index prev) override;
+  const raft::Log* load(base::NodeId follower, base::Term leader_term, base::Index prev) override;
 
  private:
   struct Follower;
@@ -64,8 +59,8 @@ class WalCatchUp final : public raft::LogArchive {
   const Environment& environment_;
   const std::string wal_dir_;
   const uint64_t read_bytes_;
-  const raft::LogStorage& memory_;
-  const std::function<void(base::NodeId)> on_read_;
+  const std::function<const raft::Log&()> memory_;
+  const std::function<void()> on_read_;
   std::map<base::NodeId, std::shared_ptr<Follower>> followers_;
   base::Index retained_after_{UINT64_MAX};
 };

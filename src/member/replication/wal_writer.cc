@@ -1,7 +1,7 @@
 #include "member/replication/wal_writer.h"
 
 #include <algorithm>
-#include <iterator>
+#include <vector>
 
 #include "base/log.h"
 #include "base/verify.h"
@@ -13,9 +13,7 @@
 namespace member {
 namespace {
 
-using base::Index;
 using base::Status;
-using base::Term;
 
 constexpr auto kSlowSync = std::chrono::seconds(1);
 
@@ -31,12 +29,12 @@ storage::SnapFile snap_file_of(io::Disk& disk, const std::string& dir_path, cons
 
 }  // namespace
 
-// Several requests that share one write and one sync.
+// One write and one sync.
 struct WalWriter::Job {
   storage::WalBatch batch;
   TimedSnapSave snap_save;
   std::vector<storage::WalEntry> entries;
-  std::vector<raft::Message> responses;
+  bool raft_waits = false;  // false: it has only a commit index or the record of a local snapshot
   std::optional<storage::WalSnapshot> record;
   raft::SnapshotPtr received;  // set if `record` is that of a received snapshot
   Status result;
@@ -44,73 +42,40 @@ struct WalWriter::Job {
   base::Duration write_took{0}, sync_took{0};
 };
 
-WalWriter::WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state, Index last)
+WalWriter::WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state)
     : parts_(std::move(parts)),
       wal_(std::move(wal)),
       snap_dir_(parts_.environment.files, parts_.config.snap_dir()),
       job_(std::make_unique<Job>()),
-      state_(state),
-      saved_(last) {}
+      state_(state) {}
 
 WalWriter::~WalWriter() = default;
 
-void WalWriter::enqueue(raft::Message request) {
-  // The new entries may replace some that are on disk.
-  if (!request.entries.empty()) saved_ = std::min(saved_, Index(request.entries.front().index - 1));
-  queue_.push_back(std::move(request));
-}
-
-std::optional<std::vector<raft::Message>> WalWriter::take_commit_only() {
-  if (busy_ || queue_.empty()) return std::nullopt;
-  raft::Message& front = queue_.front();
-  const bool same_vote = front.term == Term(0) || (front.term == state_.term && front.vote == state_.vote);
-  if (!same_vote || !front.entries.empty() || front.snapshot != nullptr) return std::nullopt;
-  if (front.term != Term(0)) {
-    state_.commit = front.commit;
-    state_unsaved_ = true;
-  }
-  std::vector<raft::Message> responses = std::move(front.responses);
-  queue_.pop_front();
-  return responses;
-}
-
 void WalWriter::start_batch() {
-  if (busy_ || (queue_.empty() && !record_ && !save_commit_)) return;
+  if (busy_) return;
+  std::optional<raft::Save> save = parts_.raft.take_save();
+  const storage::HardState state = save ? save->state : parts_.raft.hard_state();
+  const bool is_commit_due = std::exchange(save_commit_, false) && state != state_;
+  if (!save && !record_ && !is_commit_due) return;
   Job& job = *job_;
-  fill(job);
-  wal_->encode(job.entries, state_unsaved_ ? state_ : storage::HardState(), &job.batch, job.record ? &*job.record : nullptr);
-  state_unsaved_ = save_commit_ = false;
+  job.raft_waits = save.has_value();
+  fill(job, std::move(save).value_or(raft::Save()));
+  wal_->encode(job.entries, state != state_ ? state : storage::HardState(), &job.batch, job.record ? &*job.record : nullptr);
+  state_ = state;
   busy_ = true;
   batch_began_ = parts_.environment.loop.clock().now();
   parts_.environment.disk.submit([this] { write(*job_); }, [this] { finish_batch(); });
 }
 
-// A received snapshot is a batch of its own, because it is installed between the entries before and after it:
-//
-//   queue_   [entries 5 6] [entries 7] [snapshot 90] [entries 91]
-//             batch 1 --------------->  batch 2 -->   batch 3
-void WalWriter::fill(Job& job) {
-  job.record = std::exchange(record_, std::nullopt);
+void WalWriter::fill(Job& job, raft::Save save) {
   job.entries.clear();
-  job.responses.clear();
-  job.received.reset();
-  for (bool first = true; !queue_.empty() && job.received == nullptr; first = false) {
-    raft::Message& request = queue_.front();
-    if (request.snapshot != nullptr) {
-      if (!first || job.record) break;
-      job.received = request.snapshot;
-      job.record = storage::WalSnapshot{job.received->index, job.received->term, job.received->conf_state};
-    }
-    for (const raft::Entry& entry : request.entries) {
-      job.entries.push_back({entry.term, entry.index, static_cast<uint32_t>(entry.type), entry.data});
-    }
-    if (request.term != Term(0)) {
-      state_ = {request.term, request.vote, request.commit};
-      state_unsaved_ = true;
-    }
-    std::ranges::move(request.responses, std::back_inserter(job.responses));
-    queue_.pop_front();
+  for (raft::Entry& entry : save.entries) {
+    job.entries.push_back({entry.term, entry.index, static_cast<uint32_t>(entry.type), std::move(entry.data)});
   }
+  job.record = std::exchange(record_, std::nullopt);
+  job.received = std::move(save.snapshot);
+  // A received snapshot is newer than any local one.
+  if (job.received != nullptr) job.record = {job.received->index, job.received->term, job.received->conf_state};
 }
 
 // Disk thread. The .snap file is written before the record that refers to it.
@@ -140,28 +105,18 @@ void WalWriter::finish_batch() {
   }
   if (!FAILPOINT_PASS(raftAfterSave, after_save_, parts_.environment.loop, [this] { finish_batch(); })) return;
   record_metrics(job);
-  update_saved(job);
   if (job.record) release_segments(job);
-  if (job.received != nullptr) return parts_.on_snapshot_saved(std::move(job.received), std::exchange(job.responses, {}));
+  if (job.received != nullptr) return parts_.on_snapshot_saved(*job.received);
   busy_ = false;
-  parts_.on_batch_saved(std::exchange(job.responses, {}));
+  if (job.raft_waits) parts_.raft.on_saved();
+  parts_.on_batch_saved();
   if (!busy_ && job.wants_preallocation) preallocate();
 }
 
-void WalWriter::resume() {
-  VERIFY(busy_);
+void WalWriter::on_snapshot_installed() {
+  VERIFY(busy_ && job_->received != nullptr);
   busy_ = false;
-}
-
-// Queued entries may replace some that were just written:
-//
-//   on disk   1 2 3 4 5 6      queued   [4 5]      saved_ = 3
-void WalWriter::update_saved(const Job& job) {
-  if (job.received != nullptr) saved_ = job.received->index;
-  if (!job.entries.empty()) saved_ = job.entries.back().index;
-  for (const raft::Message& queued : queue_) {
-    if (!queued.entries.empty()) saved_ = std::min(saved_, Index(queued.entries.front().index - 1));
-  }
+  parts_.raft.on_saved();
 }
 
 void WalWriter::record_metrics(const Job& job) {

@@ -1,20 +1,16 @@
-// Writes Raft's MsgStorageAppend requests to the WAL on the disk worker. One batch is written and synced at a time while the
-// next one collects, so commits are grouped without a timer. Owner: core loop.
-//
-// Invariant: the responses of a request (votes, acknowledgements) reach the owner in request order, and only after the sync
-// that they depend on. A failed write is fatal, because the state of the disk is then unknown.
+// Writes what Raft has to save to the WAL, on the disk worker. One batch is written and synced at a time while new entries
+// collect in Raft's log, so commits are grouped without a timer. A failed write is fatal, because the state of the disk is then
+// unknown. Owner: core loop.
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
-#include <vector>
 
 #include "base/failpoint/failpoint.h"
 #include "cluster/config.h"
 #include "member/environment.h"
-#include "raft/types.h"
+#include "raft/raft.h"
 #include "storage/snap/snap.h"
 #include "storage/wal/wal.h"
 
@@ -25,53 +21,48 @@ class WalWriter {
   struct Parts {
     const cluster::Config& config;
     const Environment& environment;
-    // A batch is durable and saved() is up to date. The writer is ready for the next batch.
-    std::function<void(std::vector<raft::Message> responses)> on_batch_saved;
-    // The record of a received snapshot is durable. Nothing more is written until resume().
-    std::function<void(raft::SnapshotPtr snapshot, std::vector<raft::Message> responses)> on_snapshot_saved;
+    raft::Raft& raft;
+    // A batch is durable, and Raft knows it. The writer is ready for the next one.
+    std::function<void()> on_batch_saved;
+    // The record of a received snapshot is durable. Nothing more is written until on_snapshot_installed().
+    std::function<void(const raft::Snapshot& snapshot)> on_snapshot_saved;
     // Segments with entries from this index on are not purged, up to storage::wal_segments_held_max().
     std::function<base::Index()> wal_needed_from;
     std::function<uint64_t()> store_bytes;
   };
 
-  // `state`, `last`: the hard state and the last entry in `wal`.
-  WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state, base::Index last);
+  // `state`: the hard state in `wal`.
+  WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state);
   ~WalWriter();
   WalWriter(const WalWriter&) = delete;
   WalWriter& operator=(const WalWriter&) = delete;
 
-  // Queues a MsgStorageAppend.
-  void enqueue(raft::Message request);
   // Queues the record of a local snapshot. Once it is durable, older segments are released and purged.
   void add_snapshot_record(storage::WalSnapshot record) { record_ = std::move(record); }
-  // If no batch is being written and the first queued request changes only the commit index, takes it and returns its
-  // responses. A commit index may be lost in a crash, so it is written with the next batch or after save_commit_soon().
-  std::optional<std::vector<raft::Message>> take_commit_only();
-  void save_commit_soon() { save_commit_ = state_unsaved_; }
-  // Starts to write what is queued, unless a batch is being written.
+  // A commit index may be lost in a crash, so it is written with the next batch, or by itself after this call.
+  void save_commit_soon() { save_commit_ = true; }
+  // Starts to write what is unsaved, unless a batch is being written.
   void start_batch();
-  // The received snapshot is installed.
-  void resume();
+  // Completes the save of a received snapshot.
+  void on_snapshot_installed();
   // Removes released segments beyond --max-wals, or all of them on a short disk, that the owner does not need.
   void purge();
   // A segment before the current one waits for a snapshot that releases it.
   bool holds_old_segment() const { return first_locked_ < wal_->sequence(); }
   uint64_t bytes_left_in_segment() const { return wal_->bytes_left(); }
 
-  // The WAL on disk matches Raft's log up to this index.
-  base::Index saved() const { return saved_; }
   // How long recent batches took. It follows a slower batch at once, and faster ones gradually.
   base::Duration batch_time() const { return batch_time_; }
-  bool idle() const { return !busy_ && queue_.empty() && !state_unsaved_; }
+  bool busy() const { return busy_; }
+  bool idle() const { return !busy_ && !parts_.raft.has_unsaved() && state_ == parts_.raft.hard_state(); }
   // A failpoint is delaying the completion of a batch.
   bool paused_by_failpoint() const { return after_save_.closed(); }
 
  private:
   struct Job;
-  void fill(Job& job);
+  void fill(Job& job, raft::Save save);
   void write(Job& job);
   void finish_batch();
-  void update_saved(const Job& job);
   void record_metrics(const Job& job);
   void release_segments(const Job& job);
   void preallocate();
@@ -80,15 +71,12 @@ class WalWriter {
   const std::unique_ptr<storage::Wal> wal_;
   storage::SnapDir snap_dir_;
 
-  std::deque<raft::Message> queue_;
   std::optional<storage::WalSnapshot> record_;
   const std::unique_ptr<Job> job_;  // the disk worker owns it while a batch is being written
   bool busy_ = false;               // with a batch, or paused for a snapshot
   bool preallocating_ = false;
-  storage::HardState state_;  // the newest that left the queue
-  bool state_unsaved_ = false;
+  storage::HardState state_;  // the newest that was encoded
   bool save_commit_ = false;
-  base::Index saved_;
   base::Instant batch_began_{};
   base::Duration batch_time_{0};
   uint64_t first_locked_ = 0;  // segments with a lower sequence number are released

@@ -21,9 +21,8 @@ std::string CatchUpCheck::on_started(member::Node& leader, const raft::Message& 
   if (!previous.needs_wal || previous.term != snapshot.term || now - previous.started > kCatchUpTimeChecked) return {};
   if (!leader.is_leader() || leader.term() != snapshot.term) return {};
   if (leader.components().driver.log().last_index() > previous.index + kCatchUpEntriesChecked) return {};
-  const raft::NodeStatus status = leader.components().driver.status();
-  const auto progress = status.progress.find(snapshot.to);
-  if (progress == status.progress.end() || progress->second.match != previous.index) return {};
+  const std::optional<raft::PeerStatus> peer = leader.components().driver.raft().peer(snapshot.to);
+  if (!peer || peer->match != previous.index) return {};
   return "a follower that installed the snapshot at " + std::to_string(previous.index.value()) +
          " gets another one instead of the entries in the WAL";
 }

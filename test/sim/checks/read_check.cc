@@ -1,6 +1,7 @@
 #include "sim/checks/read_check.h"
 
 #include "member/replication/raft_driver.h"
+#include "raft/membership.h"
 #include "sim/harness/cluster.h"
 
 namespace sim {
@@ -33,9 +34,9 @@ void ReadCheck::on_sent(Cluster& cluster, base::NodeId from, const raft::Message
   if (read->is_done) return;
   read->answered_intervals[from].insert((now - read->began) / kAnswerInterval);
   const auto has_answered = [&](base::NodeId id) {
-    return std::optional<bool>(id == message.to || read->answered_intervals[id].size() >= kAnsweredIntervalsMax);
+    return id == message.to || read->answered_intervals[id].size() >= kAnsweredIntervalsMax;
   };
-  if (*has_answered(from) && driver.status().config.voters.result(has_answered) == raft::VoteResult::kWon) {
+  if (has_answered(from) && raft::is_quorum(driver.conf_state(), has_answered)) {
     cluster.fail("the leader of term " + std::to_string(message.term.value()) +
                  " serves no linearizable read, although a quorum answers its heartbeats");
   }

@@ -12,9 +12,9 @@
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
 #include "lifecycle/wiring.h"
-#include "member/replication/peer_messages.h"
 #include "member/replication/raft_driver.h"
 #include "member/watch/watchers.h"
+#include "raft/message_check.h"
 #include "sim/checks/state_check.h"
 #include "sim/harness/files.h"
 #include "sim/harness/repair.h"
@@ -486,10 +486,10 @@ void Machine::take_snapshot(raft::Message message, std::string database, std::fu
         if (saved->ok()) *saved = disk_->sync_dir(config_.snap_dir());
       },
       [this, arrived, saved, done = std::move(done)] {
-        if (!saved->ok() || !member::is_valid_from_peer(*arrived)) return done(false);
+        if (!saved->ok() || !raft::is_well_formed(*arrived)) return done(false);
         probe("a database was installed");
         check_state_once_installed(arrived->snapshot->index);
-        done(node_->components().driver.step(std::move(*arrived)).ok());
+        done(node_->components().driver.step_snapshot(std::move(*arrived)).ok());
       });
 }
 
@@ -502,6 +502,7 @@ Cluster::Cluster(uint64_t seed, size_t members, bool varied, bool keeps_log)
   check_snapshot_transfers();
   network_.set_on_sent([this](NodeId from, const raft::Message& message) { sent(from, message); });
   world_.set_on_stopped([this](World::Owner owner, const MemberStopped& stopped) { on_stopped(owner, stopped); });
+  world_.set_after_step([this](World::Owner owner) { check_raft_invariants(owner); });
   std::string initial;
   for (size_t i = 0; i < members; ++i) initial += (i > 0 ? ",m" : "m") + std::to_string(i) + "=" + url_of(i);
   for (size_t i = 0; i < members; ++i) machines_.push_back(std::make_unique<Machine>(*this, i, initial, false, varied_));
@@ -572,6 +573,14 @@ void Cluster::start(Machine& machine) {
   fail("member " + std::to_string(machine.number()) + " did not start: " + why);
 }
 
+void Cluster::check_raft_invariants(World::Owner owner) {
+  for (const auto& machine : machines_) {
+    if (!machine->up() || &machine->loop() != owner) continue;
+    const std::string_view broken = machine->node().components().driver.raft().broken_invariant();
+    if (!broken.empty()) fail("member " + std::to_string(machine->number()) + " broke an invariant: " + std::string(broken));
+  }
+}
+
 void Cluster::on_stopped(World::Owner owner, const MemberStopped& stopped) {
   for (const auto& machine : machines_) {
     if (!machine->up() || &machine->loop() != owner) continue;
@@ -596,10 +605,7 @@ void Cluster::sent(NodeId from, const raft::Message& message) {
   Machine* machine = by_id(from);
   if (machine == nullptr || !machine->up()) return;
   member::Node& node = machine->node();
-  // What Raft itself holds for committed when it asks for votes; the driver may still have to take note of it.
-  const bool asks = message.type == raft::MessageType::kVote;
-  const base::Index committed = asks ? node.components().driver.status().hard_state.commit : node.committed_index();
-  const RaftWatch::Sender sender{from, committed, node.applied_index()};
+  const RaftWatch::Sender sender{from, node.committed_index(), node.applied_index()};
   if (std::string wrong = raft_watch_.sent(sender, message); !wrong.empty()) fail(wrong);
   if (message.type == raft::MessageType::kApp && message.index + 1 < node.components().driver.log().first_index()) {
     probe("a leader sent entries that had left its memory");

@@ -207,6 +207,7 @@ class Cluster {
 
  private:
   void check_snapshot_transfers();
+  void check_raft_invariants(World::Owner owner);
   void on_stopped(World::Owner owner, const MemberStopped& stopped);
   void sent(base::NodeId from, const raft::Message& message);
 

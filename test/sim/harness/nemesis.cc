@@ -23,7 +23,7 @@ constexpr Duration kSnapshotDelayMax = 3s;
 std::string name_of(const Machine& machine) { return "member " + std::to_string(machine.number()); }
 // As it knows them. REQUIRES: up.
 std::vector<NodeId> voters_of(Machine& machine) {
-  return machine.node().components().driver.status().config.conf_state().voters;
+  return machine.node().components().driver.conf_state().voters;
 }
 }  // namespace
 
@@ -187,18 +187,16 @@ bool Nemesis::may_lose_state(const Machine& machine) {
   Machine* leader = cluster_.leader();
   // A change of the members that is under way could leave it as one of two.
   if (leader == nullptr || leader == &machine || changing_ || cluster_.network().any_cut()) return false;
-  const raft::NodeStatus status = leader->node().components().driver.status();
+  const raft::Raft& raft = leader->node().components().driver.raft();
   for (const auto& [id, member] : leader->node().components().membership.members()) {
     Machine* other = cluster_.by_id(id);
     if (other == nullptr || other->gone || other->damaged() || !other->serves() || other->paused() || other->fault_planned()) {
       return false;
     }
-    const auto progress = status.progress.find(id);
-    if (progress == status.progress.end()) return false;
-    if (other == &machine ? progress->second.match > leader->node().committed_index()
-                          : progress->second.match < leader->node().committed_index()) {
-      return false;
-    }
+    const std::optional<raft::PeerStatus> peer = raft.peer(id);
+    if (!peer && id != raft.id()) return false;
+    const base::Index match = peer ? peer->match : raft.saved();
+    if (other == &machine ? match > raft.committed() : match < raft.committed()) return false;
   }
   return leader->node().components().membership.voter_count() >= 3;
 }

@@ -84,6 +84,7 @@ class World {
 
   // Called when an event's machine stopped itself.
   void set_on_stopped(std::function<void(Owner, const MemberStopped&)> callback) { on_stopped_ = std::move(callback); }
+  void set_after_step(std::function<void(Owner)> callback) { after_step_ = std::move(callback); }
 
   // Runs the next event; false: there is none.
   bool step() {
@@ -105,6 +106,7 @@ class World {
     ++steps_;
     try {
       event.mapped().task();
+      if (after_step_) after_step_(owner);
     } catch (const MemberStopped& stopped) {
       on_stopped_(owner, stopped);
     }
@@ -142,6 +144,7 @@ class World {
   std::unordered_map<EventId, base::Instant> when_;
   std::map<Owner, std::deque<std::pair<EventId, std::function<void()>>>> paused_;
   std::function<void(Owner, const MemberStopped&)> on_stopped_;
+  std::function<void(Owner)> after_step_;
   uint64_t trace_ = 0xcbf29ce484222325;
   uint64_t steps_ = 0;
 };

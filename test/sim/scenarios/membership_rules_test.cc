@@ -95,10 +95,12 @@ TEST_CASE("membership rules: a change requested without a leader is made once th
     group.cluster.world().run_for(100us);
   }
   dead.kill();
+  group.cluster.world().run_for(1ms);  // Its last messages arrive before its connections close.
   for (Machine* machine : others) {
     group.cluster.at_once(*machine, [&dead](member::Node& node) { node.components().driver.on_gone(dead.id()); });
   }
-  REQUIRE(group.cluster.world().run_while_not(1s, [&] { return others[0]->node().leader() == base::kNoNode; }));
+  group.cluster.world().run_for(1ms);
+  REQUIRE(others[0]->node().leader() == base::kNoNode);
   const auto result = group.update(*others[0], *others[1]);
   group.cluster.world().run_for(2s);
   REQUIRE(group.cluster.leader() != nullptr);

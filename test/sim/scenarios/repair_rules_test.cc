@@ -58,7 +58,7 @@ TEST_CASE("repair: a power cut at any step leaves a member that repairs itself a
   RepairGroup group;
   group.put_keys(8);
   Machine& damaged = group.follower();
-  const raft::HardState before = damaged.node().components().driver.status().hard_state;
+  const raft::HardState before = damaged.node().components().driver.raft().hard_state();
   RepairGroup::lose_current_file(damaged);
   group.put_keys(2);  // The database is ahead of the log.
   const std::unique_ptr<io::MemDisk> original = damaged.disk().clone();
@@ -75,7 +75,7 @@ TEST_CASE("repair: a power cut at any step leaves a member that repairs itself a
     was_cut = damaged.disk().lost_power();
     damaged.cut_power();
     group.repair_and_start(damaged);
-    const raft::HardState after = damaged.node().components().driver.status().hard_state;
+    const raft::HardState after = damaged.node().components().driver.raft().hard_state();
     CHECK((after.term == before.term && after.vote == before.vote));
     CHECK(damaged.node().components().store.keys() == group.keys);
     CHECK(damaged.disk().stat(damaged.config().member_dir() + "/store.set-aside-1").ok());

@@ -357,7 +357,7 @@ TEST_CASE("rules: with one member down, one that is up may not be removed") {
 TEST_CASE("rules: a change that the members refuse changes nothing for Raft either") {
   Three group;
   Machine& leader = *group.cluster.leader();
-  const raft::ConfState before = leader.node().components().driver.status().config.conf_state();
+  const raft::ConfState before = leader.node().components().driver.conf_state();
   cluster::Member twin;
   twin.id = base::NodeId(99);
   twin.peer_urls = {group.follower().url()};
@@ -370,7 +370,7 @@ TEST_CASE("rules: a change that the members refuse changes nothing for Raft eith
   group.cluster.world().run_for(1s);
   CHECK(said == member::errors::peer_urls_exist().text());
   for (const auto& machine : group.cluster.machines()) {
-    CHECK(machine->node().components().driver.status().config.conf_state() == before);
+    CHECK(machine->node().components().driver.conf_state() == before);
   }
 }
 
@@ -395,7 +395,7 @@ TEST_CASE("rules: a vote in a term that is known already is on disk before it le
     m.log_term = good_log ? term : base::Term(0);
     m.index = base::Index(good_log ? 1'000'000 : 0);
     m.context = "CampaignTransfer";
-    (void)voter.node().components().driver.step(std::move(m));
+    voter.node().components().driver.on_messages({m});
   };
   bool given = false, answered = false;
   group.cluster.set_on_sent([&](base::NodeId from, const raft::Message& message) {
@@ -413,7 +413,7 @@ TEST_CASE("rules: a vote in a term that is known already is on disk before it le
   REQUIRE_FALSE(voter.up());
   group.cluster.start(voter);
   group.cluster.world().run_for(100ms);
-  const raft::HardState state = voter.node().components().driver.status().hard_state;
+  const raft::HardState state = voter.node().components().driver.raft().hard_state();
   CHECK(state.term == term);
   CHECK(state.vote == first);
 }
@@ -555,8 +555,12 @@ TEST_CASE("rules: whoever dies while a database is on its way to it, again and a
   for (int i = 0; cut() - before < 2 * member::kSnapshotsInFlightMax; ++i) {
     REQUIRE(i < 200);
     group.cluster.start(late);
-    REQUIRE(group.cluster.world().run_while_not(kReadyWithin, [&late] { return late.node().leader() != base::kNoNode; }));
-    group.cluster.world().run_for(i % 20 * 200us);
+    // A transfer may take less than the interval at which run_while_not() polls.
+    const raft::Raft& leader = group.cluster.leader()->node().components().driver.raft();
+    const base::Instant deadline = group.cluster.world().now() + kReadyWithin;
+    while (leader.peer(late.id()).value().flow != raft::Flow::kSnapshot) {
+      REQUIRE((group.cluster.world().step() && group.cluster.world().now() < deadline));
+    }
     late.kill();
     group.cluster.world().run_for(1s);
   }
@@ -651,12 +655,12 @@ TEST_CASE("rules: a member that lags names a member that the leader has just add
   CHECK(answer.find(added.peer_urls.front()) != std::string::npos);
 }
 
-TEST_CASE("rules: changes of the members that are applied behind a received snapshot leave Raft's newer configuration alone") {
+TEST_CASE("rules: a received snapshot waits until the committed membership changes are applied") {
   Three group;
   Machine& late = group.follower();
   Machine& leader = *group.cluster.leader();
   group.cluster.world().run_for(kPatience);  // Connections count when they have lasted.
-  const raft::ConfState three = leader.node().components().driver.status().config.conf_state();
+  const raft::ConfState three = leader.node().components().driver.conf_state();
   late.set_slowness(1, 100'000);  // Its engine gets nothing done, so it soon stops applying.
   while (!late.node().components().backend.must_wait()) {
     REQUIRE(group.propose(Op::kPut, put_request(std::string(1 << 20, 'x'))).empty());
@@ -685,10 +689,12 @@ TEST_CASE("rules: changes of the members that are applied behind a received snap
     m.snapshot = snapshot;
     CHECK(node.components().driver.step_snapshot(std::move(m)).ok());
   });
-  REQUIRE(late.node().installing());
+  REQUIRE_FALSE(late.node().installing());
+  CHECK(late.node().components().driver.conf_state() == three);
+  while (!late.node().installing()) REQUIRE(group.cluster.world().step());
   REQUIRE(late.node().components().membership.find(added.id) != nullptr);
   CHECK(late.node().components().driver.conf_state().learners == std::vector{added.id});
-  CHECK(late.node().components().driver.status().config.conf_state() == three);
+  CHECK(late.node().components().driver.raft().pending_snapshot()->conf_state == three);
 }
 
 TEST_CASE("rules: an entry that cannot be applied stops the member, which names it") {

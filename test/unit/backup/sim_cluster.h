@@ -12,7 +12,7 @@
 #include "backup/live/scheduler.h"
 #include "io/mem_disk.h"
 #include "memory_store.h"
-#include "raft/raft.h"
+#include "raft/log.h"
 #include "sim/harness/sim_loop.h"
 #include "unit/quiet_log.h"
 
@@ -162,8 +162,8 @@ class SimCluster {
     raft::Entry entry = raft::make_entry(std::to_string(rng_.below(UINT64_MAX)));
     entry.term = term_;
     entry.index = applied() + 1;
-    log_.append(std::span(&entry, 1));
-    history_.append(std::span(&entry, 1));
+    log_.append(entry);
+    history_.append(entry);
     const storage::WalEntry saved{entry.term, entry.index, storage::kEntryNormal, entry.data};
     for (const auto& member : members) {
       storage::WalBatch batch;
@@ -173,10 +173,9 @@ class SimCluster {
   }
   // As after a snapshot. Returns whether that freed the newest entry, or something else still holds it.
   bool drop_log_from_memory() {
-    std::vector<raft::Entry> newest;
-    REQUIRE(log_.entries(applied(), applied() + 1, raft::kNoLimit, newest));
-    REQUIRE(log_.compact(applied()).ok());
-    return newest.front().data.use_count() == 2;  // with history_
+    const raft::Entry newest = log_.at(applied());
+    log_.compact(applied());
+    return newest.data.use_count() == 2;  // with history_
   }
   // As when the WAL has reached its bound.
   void purge_wal() {
@@ -232,7 +231,7 @@ class SimCluster {
       return state;
     }
     void attach(member::BackupService* service) override { member_.service = service; }
-    const raft::MemoryLog& log() const override { return cluster_.log_; }
+    const raft::Log& log() const override { return cluster_.log_; }
     void keep_wal_after(base::Index) override {}
     void catch_up(std::function<void(const base::Status&)> done) override {
       const bool has_quorum = cluster_.leader_ != base::kNoNode;
@@ -269,7 +268,7 @@ class SimCluster {
 
   SimTime& time_;
   base::Rng rng_;
-  raft::MemoryLog log_, history_;  // the second is never compacted
+  raft::Log log_, history_;  // the second is never compacted
   base::Term term_{1};
   base::NodeId leader_{1};
 };

@@ -13,8 +13,8 @@ TEST_CASE("outgoing snapshots: each refusal is reported once, after a delay that
   const QuietLog quiet;
   replication_test::Time time;
   int reports = 0;
-  const auto report = [&reports](base::NodeId to, base::Term term, bool failed) {
-    CHECK((to == base::NodeId(2) && term == base::Term(3) && failed));
+  const auto report = [&reports](base::NodeId to, base::Term term, base::Index delivered) {
+    CHECK((to == base::NodeId(2) && term == base::Term(3) && delivered == base::Index(0)));
     ++reports;
   };
   const auto on_unreadable = [](const base::Status&) { FAIL("a refusal is no read error"); };

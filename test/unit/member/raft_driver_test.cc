@@ -319,7 +319,7 @@ TEST_CASE("raft driver: the backup keeps the WAL, but neither entries in memory 
   leader.driver.retain_wal_after(leader.driver.applied());
   group.write(250);
   CHECK(leader.driver.log().size_bytes() < 20'000);
-  CHECK(leader.driver.log().snapshot()->index + 40 > leader.driver.applied());
+  CHECK(leader.driver.log().first_index() + 40 > leader.driver.applied());
   CHECK(leader.machine.wal_segments() > 6);
 }
 

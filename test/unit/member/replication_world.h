@@ -68,11 +68,4 @@ inline raft::Entry entry_at(uint64_t term, uint64_t index, size_t bytes = 1) {
   return {raft::EntryType::kNormal, base::Term(term), base::Index(index), std::make_shared<const std::string>(bytes, 'x')};
 }
 
-// A response that is recognized by its index.
-inline raft::Message response(uint64_t index) {
-  raft::Message message;
-  message.index = base::Index(index);
-  return message;
-}
-
 }  // namespace replication_test

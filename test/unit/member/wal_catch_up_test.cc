@@ -1,6 +1,6 @@
 #include "member/replication/wal_catch_up.h"
 
-#include "raft/memory_log.h"
+#include "raft/log.h"
 #include "unit/member/replication_world.h"
 #include "unit/quiet_log.h"
 
@@ -18,8 +18,6 @@ struct CatchUpRig {
   CatchUpRig() {
     for (uint64_t index = 1; index <= 40; ++index) write(index <= 10 ? 1 : 2, index);
     for (uint64_t index = 11; index <= 60; ++index) write(term_of(index), index);
-    const auto start = std::make_shared<raft::Snapshot>(raft::Snapshot{"", {}, base::Index(60), base::Term(4)});
-    REQUIRE(memory.apply_snapshot(start).ok());
     catch_up.track(kFollower, {"", {}, base::Index(5), base::Term(1)}, base::Term(4));
   }
   void write(uint64_t term, uint64_t index) {
@@ -30,14 +28,14 @@ struct CatchUpRig {
   }
   bool covers(uint64_t prev) const { return catch_up.covers(kFollower, base::Term(4), base::Index(prev)); }
   // Null if the read fails.
-  const raft::LogStorage* load(uint64_t prev) {
-    if (const raft::LogStorage* chunk = catch_up.load(kFollower, base::Term(4), base::Index(prev))) return chunk;
+  const raft::Log* load(uint64_t prev) {
+    if (const raft::Log* chunk = catch_up.load(kFollower, base::Term(4), base::Index(prev))) return chunk;
     REQUIRE(time.run_until([this, before = reads] { return reads > before; }));
     return covers(prev) ? catch_up.load(kFollower, base::Term(4), base::Index(prev)) : nullptr;
   }
   void check(uint64_t prev) {
     CAPTURE(prev);
-    const raft::LogStorage* chunk = load(prev);
+    const raft::Log* chunk = load(prev);
     REQUIRE(chunk != nullptr);
     CHECK(chunk->term(base::Index(prev)) == base::Term(term_of(prev)));
     CHECK(chunk->term(base::Index(prev + 1)) == base::Term(term_of(prev + 1)));
@@ -47,10 +45,10 @@ struct CatchUpRig {
   Time time;
   Machine machine{time};
   std::unique_ptr<storage::Wal> wal = machine.create_wal();
-  raft::MemoryLog memory;
+  raft::Log memory{{base::Term(4), base::Index(60)}};
   int reads = 0;
-  member::WalCatchUp catch_up{machine.environment, machine.config.effective_wal_dir(), 3000, memory,
-                              [this](base::NodeId) { ++reads; }};
+  member::WalCatchUp catch_up{machine.environment, machine.config.effective_wal_dir(), 3000,
+                              [this]() -> const raft::Log& { return memory; }, [this] { ++reads; }};
 };
 
 TEST_CASE("wal catch-up: entries come in bounded chunks, and never ones that were replaced") {

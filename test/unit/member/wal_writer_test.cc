@@ -6,102 +6,111 @@
 namespace replication_test {
 namespace {
 
+// A follower's Raft and its writer.
 struct Writer {
-  void on_batch_saved(std::vector<raft::Message> responses) {
-    batches.emplace_back();
-    for (const raft::Message& message : responses) batches.back().push_back(message.index.value());
+  static constexpr base::NodeId kSelf{1}, kLeader{2};
+
+  void on_batch_saved() {
+    batches.push_back(raft.saved().value());
     writer.start_batch();
   }
-
-  void append(uint64_t term, uint64_t index, size_t bytes = 1) {
-    raft::Message request;
-    request.term = base::Term(term);
-    request.entries = {entry_at(term, index, bytes)};
-    request.responses = {response(index)};
-    writer.enqueue(std::move(request));
+  void receive(raft::Message message) {
+    message.from = kLeader;
+    message.to = kSelf;
+    raft.receive(std::move(message));
     writer.start_batch();
+  }
+  // The entry before it is of term 1.
+  void append(uint64_t term, uint64_t index, size_t bytes = 1) {
+    receive({.type = raft::MessageType::kApp,
+             .term = base::Term(term),
+             .log_term = base::Term(index > 1 ? 1 : 0),
+             .index = base::Index(index - 1),
+             .entries = {entry_at(term, index, bytes)}});
+  }
+  storage::WalContents after_power_cut() {
+    machine.disk.power_cut([] { return false; });
+    auto opened = storage::Wal::open_newest(machine.disk, machine.config.effective_wal_dir(), {kSegmentBytes, false});
+    REQUIRE(opened.ok());
+    return std::move(opened->second);
   }
   void settle() { time.run_for(std::chrono::seconds(1)); }
 
   QuietLog quiet;
   Time time;
   Machine machine{time};
-  member::WalWriter writer{
-      {.config = machine.config,
-       .environment = machine.environment,
-       .on_batch_saved = std::bind_front(&Writer::on_batch_saved, this),
-       .on_snapshot_saved = [this](raft::SnapshotPtr snapshot, std::vector<raft::Message>) { received = std::move(snapshot); },
-       .wal_needed_from = [this] { return needed_from; },
-       .store_bytes = [this] { return store_bytes; }},
-      machine.create_wal(),
-      {},
-      base::Index(0)};
-  std::vector<std::vector<uint64_t>> batches;
-  raft::SnapshotPtr received;
+  raft::Raft raft{{.id = kSelf, .on_event = [](const raft::Event&) {}}, {.members = {{kSelf, kLeader}}}};
+  member::WalWriter writer{{.config = machine.config,
+                            .environment = machine.environment,
+                            .raft = raft,
+                            .on_batch_saved = std::bind_front(&Writer::on_batch_saved, this),
+                            .on_snapshot_saved = [this](const raft::Snapshot& snapshot) { received = snapshot.index; },
+                            .wal_needed_from = [this] { return needed_from; },
+                            .store_bytes = [this] { return store_bytes; }},
+                           machine.create_wal(),
+                           {}};
+  std::vector<uint64_t> batches;  // what was saved after each
+  base::Index received;
   base::Index needed_from{UINT64_MAX};
   uint64_t store_bytes = 0;
 };
 
-TEST_CASE("wal writer: requests that arrive during a write share the next one, and are durable when answered") {
+TEST_CASE("wal writer: entries that arrive during a write share the next one, and are durable when reported") {
   Writer w;
   for (uint64_t index = 1; index <= 3; ++index) w.append(1, index);
-  CHECK(w.writer.saved() == base::Index(0));
+  CHECK(w.raft.saved() == base::Index(0));
   REQUIRE(w.time.run_until([&] { return w.batches.size() == 2; }));
-  CHECK(w.batches == std::vector<std::vector<uint64_t>>{{1}, {2, 3}});
-  CHECK(w.writer.saved() == base::Index(3));
-  w.machine.disk.power_cut([] { return false; });
-  const auto opened = storage::Wal::open_newest(w.machine.disk, w.machine.config.effective_wal_dir(), {kSegmentBytes, false});
-  REQUIRE(opened.ok());
-  CHECK(opened->second.entries.size() == 3);
+  CHECK(w.batches == std::vector<uint64_t>{1, 3});
+  CHECK(w.raft.saved() == base::Index(3));
+  CHECK(w.after_power_cut().entries.size() == 3);
 }
 
-TEST_CASE("wal writer: entries that a queued request replaces do not count as saved") {
+TEST_CASE("wal writer: entries that are replaced during their write do not count as saved") {
   Writer w;
   w.append(1, 1);
   w.settle();
   w.append(1, 2);
   w.append(2, 2);
   REQUIRE(w.time.run_until([&] { return w.batches.size() == 2; }));
-  CHECK(w.writer.saved() == base::Index(1));
+  CHECK(w.raft.saved() == base::Index(1));
   w.settle();
-  CHECK(w.writer.saved() == base::Index(2));
+  CHECK(w.raft.saved() == base::Index(2));
 }
 
-TEST_CASE("wal writer: a new commit index is answered without a write, a new vote is not") {
+TEST_CASE("wal writer: a new commit index causes no write until that is requested, a new vote does") {
   Writer w;
   w.append(1, 1);
   w.settle();
-  raft::Message request;
-  request.term = base::Term(1);
-  request.commit = base::Index(1);
-  w.writer.enqueue(request);
-  CHECK(w.writer.take_commit_only().has_value());
+  w.receive({.type = raft::MessageType::kHeartbeat, .term = base::Term(1), .commit = base::Index(1)});
+  CHECK_FALSE(w.writer.busy());
   CHECK_FALSE(w.writer.idle());
   w.writer.save_commit_soon();
   w.writer.start_batch();
   w.settle();
   CHECK(w.writer.idle());
-  request.vote = base::NodeId(2);
-  w.writer.enqueue(request);
-  CHECK_FALSE(w.writer.take_commit_only().has_value());
+  w.raft.forget_leader();
+  w.receive({.type = raft::MessageType::kVote, .term = base::Term(1), .log_term = base::Term(1), .index = base::Index(1)});
+  w.settle();
+  CHECK(w.after_power_cut().state == base::HardState{base::Term(1), Writer::kLeader, base::Index(1)});
 }
 
 TEST_CASE("wal writer: nothing is written between a received snapshot and its install") {
   Writer w;
   w.append(1, 1);
-  raft::Message request;
-  request.snapshot = std::make_shared<raft::Snapshot>(raft::Snapshot{"{}", {}, base::Index(90), base::Term(1)});
-  w.writer.enqueue(request);
-  w.append(1, 91);
+  const raft::Snapshot snapshot{"{}", w.raft.members(), base::Index(90), base::Term(1)};
+  w.receive({.type = raft::MessageType::kSnap, .term = base::Term(1), .snapshot = std::make_shared<raft::Snapshot>(snapshot)});
   w.settle();
-  CHECK(w.received == request.snapshot);
-  w.writer.start_batch();
+  CHECK(w.received == snapshot.index);
+  w.append(2, 91);
   w.settle();
-  CHECK(w.writer.saved() == base::Index(90));
-  w.writer.resume();
-  w.writer.start_batch();
+  CHECK(w.batches == std::vector<uint64_t>{1});
+  w.writer.on_snapshot_installed();
+  CHECK(w.raft.saved() == base::Index(90));
+  w.append(2, 91);
   w.settle();
-  CHECK(w.writer.saved() == base::Index(91));
+  const storage::WalContents contents = w.after_power_cut();
+  CHECK(contents.start.index == base::Index(90));
+  CHECK(contents.entries.size() == 1);
 }
 
 TEST_CASE("wal writer: segments are kept while the owner needs them, up to the bound") {

@@ -25,7 +25,6 @@ raft::Message random_message(base::Rng& rng) {
   m.index = Index(number());
   m.commit = Index(number());
   m.reject_hint = Index(number());
-  m.vote = NodeId(number());
   m.context = text();
   for (uint64_t i = rng.below(4); i > 0; --i) {
     m.entries.push_back({static_cast<raft::EntryType>(rng.below(3)), Term(number()), Index(number()), nullptr});
