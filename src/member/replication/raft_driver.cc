@@ -628,7 +628,12 @@ bool RaftDriver::accepts_sender(const raft::Message& message) const {
 void RaftDriver::on_messages(std::vector<raft::Message> messages) {
   put_appends_in_order(messages);
   for (raft::Message& message : messages) {
-    if (message.to != membership_.self() || FAILPOINT_RETURNS(raftDropHeartbeat) || !raft::is_well_formed(message)) continue;
+    if (message.to != membership_.self() || FAILPOINT_RETURNS(raftDropHeartbeat)) continue;
+    if (!raft::is_well_formed(message)) {
+      base::log::warn("dropped a malformed Raft message",
+                      {{"from", base::hex(message.from.value())}, {"type", static_cast<int64_t>(message.type)}});
+      continue;
+    }
     if (!accepts_sender(message)) continue;
     const bool is_proposal = message.type == raft::MessageType::kProp;
     const auto accept = [this](raft::Entry& entry) { return can_apply(entry) && parts_.canonicalize(entry); };
