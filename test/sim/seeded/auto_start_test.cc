@@ -419,8 +419,10 @@ void force_beside_a_learner(Site& site) {
   if (!settle(site)) return;
   Host& learner = site.add_host("m1");
   learner.config().initial_cluster = site.all_hosts();
+  // A leader sends entries before it has saved them, and a forced start is refused beside a longer log.
   const auto follows = [&] {
-    return learner.node() != nullptr && learner.node()->components().membership.members().size() == 2;
+    return learner.node() != nullptr && learner.node()->components().membership.members().size() == 2 &&
+           !site.hosts()[0]->node()->components().driver.raft().has_unsaved();
   };
   if (!expect(site, "a learner", follows)) return;
   learner.is_held = true;
