@@ -347,6 +347,7 @@ class Owner : public LogArchive {
 }  // namespace
 }  // namespace raft
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer requires this name.
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   raft::Owner({data, size}).run();
   return 0;
