@@ -51,6 +51,7 @@ bool Raft::may_promise_to(NodeId member) const {
 
 // All other voters get a promise, or none does: if the proposer fails, another must soon commit the entry that reads wait for.
 bool Raft::can_all_voters_commit(const Leader& leader, Index index) const {
+  if (members_.voters.size() <= 2) return false;  // There is no other, so one stalled disk would block all reads.
   return std::ranges::all_of(leader.peers, [&](const Peer& peer) {
     if (!is_voter(members_, peer.id)) return true;
     const bool is_sent = peer.cursor.flow() == Flow::kStreaming && peer.cursor.prev() >= index;

@@ -45,7 +45,7 @@ TEST_CASE("raft: how far a leader promises") {
            Row{"up to an entry that may not be promised", {}, {forwarded, From(2).propose("special"), forwarded}, 5},
            Row{"past such an entry once it is committed", {}, {From(2).propose("special"), forwarded, From(3, 3).ack(5)}, 6},
            Row{"nothing during a membership change", {}, {forwarded, update}, 0},
-           Row{"among two voters", {.voters = {1, 2}}, {forwarded}, 5},
+           Row{"nothing among two voters", {.voters = {1, 2}}, {forwarded}, 0},
            Row{"nothing among four voters", {.voters = {1, 2, 3, 4}}, {forwarded}, 0},
            Row{"nothing if a voter takes none",
                {.options = {.takes_promises = [](NodeId id) { return id != NodeId(3); }}},
