@@ -1,6 +1,7 @@
 #include "modes/server/ready_file.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -58,6 +59,7 @@ base::Status ReadyFile::prepare() {
     return ready_file_error(path_);
   }
   is_regular_ = !exists || S_ISREG(info.st_mode);
+  is_named_pipe_ = exists && S_ISFIFO(info.st_mode);
   if (!is_regular_) return {};
   io::RealDisk disk;
   const base::Status unlocked = datadir::open_locked(disk, path_, io::OpenMode::kReadWrite, nullptr).status();
@@ -67,8 +69,7 @@ base::Status ReadyFile::prepare() {
 }
 
 base::Status ReadyFile::write(const lifecycle::BoundUrls& urls) {
-  const std::string path = std::exchange(path_, {});
-  if (path.empty()) return {};
+  if (path_.empty()) return {};
   base::JsonWriter json;
   json.begin_object();
   json.key("client_http_urls").array(urls.client_http);
@@ -76,8 +77,15 @@ base::Status ReadyFile::write(const lifecycle::BoundUrls& urls) {
   json.key("metrics_urls").array(urls.metrics);
   json.key("peer_urls").array(urls.peer);
   const std::string line = json.end_object().take() + "\n";
-  const std::string target = is_regular_ ? path + ".tmp" : path;
-  const int fd = descriptor_ ? *descriptor_ : ::open(target.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+  const std::string target = is_regular_ ? path_ + ".tmp" : path_;
+  const int fd =
+      descriptor_ ? *descriptor_ : ::open(target.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NONBLOCK, 0644);
+  pollfd room{fd, POLLOUT, 0};
+  if (fd < 0 ? is_named_pipe_ && errno == ENXIO : ::poll(&room, 1, 0) == 0) {
+    if (fd >= 0) descriptor_ = fd;
+    return {base::Code::kUnavailable, path_ + ": nobody reads it yet"};
+  }
+  const std::string path = std::exchange(path_, {});
   if (fd >= 0 && is_regular_) {
     // Shared, so that readers may lock it too. Without locks, a second start takes the file for stale.
     io::RealDisk disk;

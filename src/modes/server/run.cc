@@ -20,6 +20,7 @@ namespace {
 using lifecycle::State;
 
 constexpr const char* kReadyFileFailed = "cannot write --ready-file";
+constexpr auto kReadyFileRetry = std::chrono::milliseconds(50);
 constexpr auto kExtensionInterval = std::chrono::seconds(1);
 // What is left after the last one is for the member to find its quorum.
 constexpr std::string_view kExtension = "EXTEND_TIMEOUT_USEC=90000000";
@@ -35,6 +36,7 @@ class Process {
   void on_state(State state, const lifecycle::Failure& failure);
   void on_ready(const lifecycle::BoundUrls& urls);
 
+  void write_ready_file(const lifecycle::BoundUrls& urls);
   void extend_start_timeout();
   void on_signal(int signal);
   void report_failure() const;
@@ -43,7 +45,7 @@ class Process {
   ReadyFile& ready_file_;
   asio::io_context loop_;
   asio::signal_set signals_{loop_, SIGINT, SIGTERM};
-  asio::steady_timer extension_timer_{loop_};
+  asio::steady_timer extension_timer_{loop_}, ready_file_timer_{loop_};
   std::atomic<State> state_{State::kInspecting};
   std::atomic<bool> was_ready_{false};
   lifecycle::Failure failure_;  // read after the member's thread has ended
@@ -64,10 +66,21 @@ void Process::on_ready(const lifecycle::BoundUrls& urls) {
   was_ready_ = true;
   base::log::info("notifying init daemon");
   if (notify_service_manager("READY=1")) base::log::info("successfully notified init daemon");
-  asio::post(loop_, [this, urls] {
-    ready_file_error_ = ready_file_.write(urls);
-    if (!ready_file_error_.ok()) loop_.stop();  // Its reader would wait forever.
-  });
+  asio::post(loop_, [this, urls] { write_ready_file(urls); });
+}
+
+// A blocking write would keep this thread from seeing a signal, or the end of the member.
+void Process::write_ready_file(const lifecycle::BoundUrls& urls) {
+  const base::Status written = ready_file_.write(urls);
+  if (written.code() == base::Code::kUnavailable) {
+    ready_file_timer_.expires_after(kReadyFileRetry);
+    ready_file_timer_.async_wait([this, urls](const asio::error_code& error) {
+      if (!error) write_ready_file(urls);
+    });
+  } else if (!written.ok()) {
+    ready_file_error_ = written;
+    loop_.stop();  // Its reader would wait forever.
+  }
 }
 
 // An import or a repair takes as long as the data is large, and would begin again after a timeout.

@@ -156,6 +156,8 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
 
   CommandLine line = read_command_line(arguments, environment);
   if (!command_hint.empty()) line.hint = command_hint;
+  // A pipe without a reader only fails the write, except for output such as --help.
+  if (line.outcome == Outcome::kRun) std::signal(SIGPIPE, SIG_IGN);
   write_notes(line.notes);
   leave_unless_run(line, usage_text() + modes_help);
   cluster::Config& config = line.config;

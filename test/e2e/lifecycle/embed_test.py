@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import re
+import signal
 import socket
 import subprocess
 import sys
@@ -231,6 +232,28 @@ class Fixture(unittest.TestCase):
             self.addCleanup(member.remove)
             self.assertEqual(member.launch().wait(), 1, path)
             self.assertIn("cannot write --ready-file", member.log.lines[-1])
+
+    def test_a_pipe_that_has_lost_its_reader(self):
+        reader, writer = os.pipe()
+        os.close(reader)
+        self.addCleanup(os.close, writer)
+        for path, stream in ((f"/dev/fd/{writer}", "stdin"), ("-", "stdout"), ("/dev/stderr", "stderr")):
+            member = Member(f"--ready-file={path}", "--log-outputs=log")
+            self.addCleanup(member.remove)
+            done = subprocess.run(member.command(), cwd=member.root, pass_fds=[writer], env=harness.clean_environment(),
+                                  timeout=harness.START_SECONDS_MAX, **{stream: writer})
+            self.assertEqual(done.returncode, 1, path)
+            self.assertIn("cannot write --ready-file", (member.root / "log").read_text())
+
+    def test_a_named_pipe_may_get_its_reader_late_or_never(self):
+        member = Member("--ready-file=pipe")
+        os.mkfifo(member.root / "pipe")
+        with member:
+            member.ctl("put", "key", "value")
+            self.assertEqual(member.stop(), -signal.SIGTERM)
+            member.start().ctl("put", "key", "value")
+            line = subprocess.check_output(["cat", member.root / "pipe"], timeout=harness.COMMAND_SECONDS_MAX)
+            self.assertEqual(json.loads(line)["client_urls"], [member.client_url])
 
     def test_the_recipe_of_the_manual(self):
         recipe = re.search(r"```python\n(.*?)```", (harness.TOP / "man/embedding.md").read_text(), re.DOTALL)[1]
