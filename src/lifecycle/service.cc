@@ -444,7 +444,7 @@ void Service::halt_and_close(Event result) {
   is_halted_ = true;
   if (!result_) result_ = std::move(result);
   runtime_.loop().post([this] {
-    if (node_->components().health.failure().ok()) node_->components().health.fail(member::errors::stopped());
+    node_->components().health.fail(member::errors::stopped());
     stop_transport([] {});
     node_->components().turns.add([] {});  // The aborted task may have been the one that schedules the next turn.
     end_after(kStopTimeout);               // An aborted task may never finish what the stop waits for.

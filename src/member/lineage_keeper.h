@@ -46,7 +46,7 @@ class LineageKeeper {
     std::function<const raft::Log&()> log;
     // This member leads, and that one has acknowledged nothing to it.
     std::function<bool(base::NodeId)> leads_without;
-    // A majority of the voters belongs to another history, so this member must stop serving. May be called repeatedly.
+    // A majority of the voters belongs to another history, so this member must not serve while is_outvoted(). May repeat.
     std::function<void()> on_outvoted;
   };
 
@@ -76,6 +76,8 @@ class LineageKeeper {
   const OtherHistories& other_histories() const { return other_histories_; }
 
   const datadir::Lineage& lineage() const { return lineage_; }
+  // A majority of the voters named another history when they last connected.
+  bool is_outvoted() const;
   std::string page() const;
   uint64_t entry_digest(base::Index index) const;
   // when_replaceable() has found no such majority so far.
@@ -100,7 +102,6 @@ class LineageKeeper {
   void adopt_or_create(const Answers& answers);
   void judge_replacement(const Answers& answers, int64_t own_revision);
   bool may_log();
-  bool is_outvoted() const;
 
   const Parts parts_;
   const Environment& environment_ = parts_.environment;

@@ -313,6 +313,7 @@ void Node::tick() {
   const bool log_waits = driver_->saved() < driver_->log().last_index() && !installing();
   disk_liveness_->tick(now, {log_waits, driver_->saved().value()}, {backend_.commit_running(), engine_writes_});
   if (alarms_.any(AlarmType::kNoSpace)) auto_compactor_->compact_urgently();
+  if (!lineage_->is_outvoted()) health_.resume();
   // A diverged leader would send its data to the followers in snapshots, and one with a corrupt store can send none.
   if (!health_.failure().ok() && driver_->leads() && now >= next_transfer_at_) {
     next_transfer_at_ = now + request_timeout();
@@ -717,7 +718,6 @@ void Node::report_if_ready() {
 // The code is Unavailable, so that clients retry on another member.
 void Node::on_store_corrupt(const Status& error) {
   repair_->on_damage(error);
-  if (!health_.failure().ok()) return;
   health_.fail(Status(base::Code::kUnavailable, "etcdserver: this member's store is corrupt: " + std::string(error.text())));
 }
 
@@ -728,7 +728,7 @@ void Node::on_diverged() {
 
 // A member that is not ready yet serves nobody, and becomes ready if the members of its own history return.
 void Node::on_outvoted() {
-  if (published_ && health_.failure().ok()) health_.fail(errors::other_history());
+  if (published_) health_.suspend(errors::other_history());
 }
 
 void Node::on_compacted() {

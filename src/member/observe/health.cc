@@ -19,6 +19,22 @@ void Health::stop_serving(std::string_view reason) {
 }
 
 void Health::fail(base::Status error) {
+  if (std::exchange(is_suspended_, false) || failure_.ok()) refuse_clients(std::move(error));
+}
+
+void Health::suspend(base::Status error) {
+  if (!failure_.ok()) return;
+  is_suspended_ = true;
+  refuse_clients(std::move(error));
+}
+
+void Health::resume() {
+  if (!std::exchange(is_suspended_, false)) return;
+  failure_ = {};
+  start_serving();
+}
+
+void Health::refuse_clients(base::Status error) {
   failure_ = std::move(error);
   stop_serving(failure_.text());
   for (const std::weak_ptr<rpc::ServerStream>& weak : std::exchange(streams_, {})) {

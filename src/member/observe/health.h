@@ -21,13 +21,16 @@ namespace member {
 class Health {
  public:
   bool serving() const { return serving_; }
-  // Both log as etcd does, and notify the subscribers of a change. After fail(), start_serving() does nothing.
+  // Both log as etcd does, and notify the subscribers of a change. During a failure(), start_serving() does nothing.
   void start_serving();
   void stop_serving(std::string_view reason);
 
-  // Stops serving for good, and ends the registered streams with `error`.
+  // Stops serving for good, and ends the registered streams with `error`. The first call counts.
   void fail(base::Status error);
-  // The error that clients get; ok before fail().
+  // The same until resume(). Neither has an effect after fail().
+  void suspend(base::Status error);
+  void resume();
+  // The error that clients get, or ok.
   const base::Status& failure() const { return failure_; }
   void end_on_failure(const std::shared_ptr<rpc::ServerStream>& stream);
 
@@ -41,8 +44,9 @@ class Health {
 
  private:
   void set(bool serving);
+  void refuse_clients(base::Status error);
 
-  bool serving_ = true;
+  bool serving_ = true, is_suspended_ = false;
   base::Status failure_, db_file_status_;
   uint64_t last_id_ = 0;
   std::map<uint64_t, std::function<void()>> listeners_;

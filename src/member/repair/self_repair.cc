@@ -92,9 +92,7 @@ void SelfRepair::handle_damage(const base::Status& damage) {
   store_damage_ = datadir::cause_of(damage);
   if (!is_due()) return;
   // The code is Unavailable, so that clients retry on another member.
-  if (health_.failure().ok()) {
-    health_.fail(base::Status(base::Code::kUnavailable, "etcdserver: this member's store is corrupt: " + store_damage_));
-  }
+  health_.fail(base::Status(base::Code::kUnavailable, "etcdserver: this member's store is corrupt: " + store_damage_));
   restart_if_due(environment_.loop.clock().now());
 }
 
