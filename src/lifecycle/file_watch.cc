@@ -7,6 +7,21 @@
 
 namespace lifecycle {
 
+FileSizes list_member_files(const cluster::Config& config) {
+  io::RealDisk disk;
+  FileSizes files;
+  for (const std::string& dir :
+       {config.member_dir(), config.member_dir() + "/store", config.snap_dir(), config.effective_wal_dir()}) {
+    const base::Result<std::vector<std::string>> names = disk.list(dir);
+    if (!names.ok()) continue;
+    for (const std::string& name : *names) {
+      const std::string path = io::join(dir, name);
+      if (const base::Result<io::FileInfo> info = disk.stat(path); info.ok()) files[path] = info->size_bytes;
+    }
+  }
+  return files;
+}
+
 FileWatch::FileWatch(const cluster::Config& config, base::Loop& loop, base::Worker& worker,
                      std::shared_ptr<io::HeldDirectories> directories)
     : loop_(loop),

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -17,6 +18,10 @@
 namespace lifecycle {
 
 inline constexpr base::Duration kFileCheckInterval = std::chrono::seconds(1);
+
+// The sizes of the files that are at the member's paths now. They change while an operator deletes or copies. Blocking.
+using FileSizes = std::map<std::string, uint64_t>;
+FileSizes list_member_files(const cluster::Config& config);
 
 class FileWatch {
  public:

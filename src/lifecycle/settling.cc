@@ -1,5 +1,5 @@
 // The settling step of steps.h. `rm -r` of a data directory may begin with the store, and a repair must not create files in it.
-#include <vector>
+#include <utility>
 
 #include "io/real_disk.h"
 #include "lifecycle/file_watch.h"
@@ -20,7 +20,6 @@ class Settling {
 
  private:
   bool has_lost_only_store();
-  std::vector<std::string> list_files();
   void check();
 
   const StepContext& context_;
@@ -28,7 +27,7 @@ class Settling {
   const std::string store_dir_ = context_.config.member_dir() + "/store";
   io::RealDisk by_path_;
   Standby standby_{context_};
-  std::vector<std::string> files_;
+  FileSizes files_;
   int quiet_checks_ = 0;
 };
 
@@ -46,19 +45,9 @@ bool Settling::has_lost_only_store() {
   return context_.directories->check_in_place().ok() && has_log.ok() && *has_log && has_store.ok() && !*has_store;
 }
 
-std::vector<std::string> Settling::list_files() {
-  std::vector<std::string> files;
-  const cluster::Config& config = context_.config;
-  for (const std::string& dir : {config.member_dir(), store_dir_, config.snap_dir(), config.effective_wal_dir()}) {
-    const base::Result<std::vector<std::string>> names = by_path_.list(dir);
-    if (names.ok()) files.insert(files.end(), names->begin(), names->end());
-  }
-  return files;
-}
-
 void Settling::check() {
   if (!has_lost_only_store()) return standby_.finish(Failure{{base::Code::kDataLoss, loss_}, kDirectoryGone});
-  const std::vector<std::string> before = std::exchange(files_, list_files());
+  const FileSizes before = std::exchange(files_, list_member_files(context_.config));
   quiet_checks_ = files_ == before ? quiet_checks_ + 1 : 0;
   if (quiet_checks_ == kQuietChecksToSettle) {
     const base::Status created = io::make_dirs(standby_.runtime().disk(), store_dir_);  // for the verdict

@@ -37,7 +37,7 @@ enum class State {
   kRecording,   // makes verdict() durable
   kSettling,    // waits for the end of the deletion that verdict() names
   kRepairing,   // carries out plan()
-  kHalted,      // refuses clients until it is stopped, because of verdict()
+  kHalted,      // refuses clients until data is back in place, because of verdict()
   kStopped,
   kFailed,
 };

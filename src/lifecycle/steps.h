@@ -48,7 +48,7 @@ Event repair(const StepContext& context, const recovery::RepairPlan& plan);
 // Succeeds once the directory has stopped changing, if only the store is gone. Fails as soon as more is gone or replaced.
 Event settle(const StepContext& context, const std::string& loss);
 
-// Passes /livez and refuses everything else, until a stop is requested.
+// Passes /livez and refuses everything else. Fails once the directory has a log and data again, and has stopped changing.
 Event halt(const StepContext& context, const std::string& reason);
 
 }  // namespace lifecycle
