@@ -3,10 +3,12 @@
 #include <openssl/crypto.h>
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/verify.h"
 #include "cluster/config.h"
 #include "cluster/member_client.h"
 #include "member/observe/health.h"
@@ -64,6 +66,10 @@ AutoMember::AutoMember(Parts parts) : parts_(parts) {
 }
 
 base::Instant AutoMember::now() const { return parts_.environment.loop.clock().now(); }
+
+std::function<bool()> AutoMember::request_expiry() const {
+  return [this, deadline = now() + parts_.consensus.request_timeout()] { return now() >= deadline; };
+}
 
 Report AutoMember::report() const {
   Report out;
@@ -154,7 +160,6 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
                                static_cast<size_t>(std::max<int64_t>(parts_.config.max_learners, 0)),
                                is_connected ? base::kNoNode : join->unresponsive};
     const AdmissionStep step = next_admission_step(facts, join->joiner);
-    const auto is_expired = [this, deadline = now() + parts_.consensus.request_timeout()] { return now() >= deadline; };
     const auto log_and_answer = [join, step](const Status& changed) {
       if (changed.ok()) {
         const bool removed = step.kind == AdmissionStep::Kind::kRemove;
@@ -170,9 +175,11 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
       case AdmissionStep::Kind::kRefuse:
         return join->done(Status(Code::kFailedPrecondition, step.refusal));
       case AdmissionStep::Kind::kRemove:
-        return parts_.reconfiguration.remove(step.predecessor, log_and_answer, is_expired);
+        VERIFY(step.predecessor == join->unresponsive && !is_connected);
+        return parts_.reconfiguration.remove(step.predecessor, log_and_answer, request_expiry());
       case AdmissionStep::Kind::kAddLearner:
-        return parts_.reconfiguration.add(join->joiner, log_and_answer, is_expired);
+        VERIFY(join->joiner.is_learner && !facts.members.contains(join->joiner.id) && !facts.removed.contains(join->joiner.id));
+        return parts_.reconfiguration.add(join->joiner, log_and_answer, request_expiry());
     }
   });
 }
@@ -184,7 +191,10 @@ void AutoMember::tick() {
   parts_.environment.loop.after(kAutoTickInterval, [this] { tick(); });
   warn_without_quorum();
   if (now() >= next_look_) look_for_other_histories();
-  if (!has_checked_address_ && parts_.consensus.leader() != base::kNoNode) check_own_address();
+  if (!is_address_right_) {
+    if (!is_checking_address_ && parts_.consensus.leader() != base::kNoNode) check_own_address();
+    if (now() >= next_address_question_ && !parts_.consensus.is_leader()) ask_for_own_address();
+  }
   if (is_learner() && !promotion_step_running_) measure_catch_up();
 }
 
@@ -243,27 +253,82 @@ void AutoMember::ask_for_self(const std::vector<std::string>& urls, std::functio
   });
 }
 
-// Only once after a start, because an operator may run `member update` ahead of a move.
-void AutoMember::check_own_address() {
-  has_checked_address_ = true;
+void AutoMember::check_move(const cluster::Member& entry, std::function<void(Move)> done) {
   const std::vector<std::string> urls = net::texts(parts_.config.advertise_peer_urls);
-  const auto retry = [this] { parts_.environment.loop.after(kReportTimeout, [this] { has_checked_address_ = false; }); };
-  const auto update = [this, urls, retry](bool is_reachable) {
-    if (!is_reachable) return retry();
-    parts_.reconfiguration.update(self(), urls, [urls, retry](const Status& updated) {
-      if (updated.ok()) return base::log::info("this member has moved; updated its peer URLs", {{"peer-urls", urls}});
-      base::log::warn("this member has moved, but cannot update its peer URLs yet", {{"peer-urls", urls}, {"error", updated}});
-      retry();
-    });
-  };
-  parts_.consensus.linearizable_barrier([this, urls, retry, update](const Status& current) {
-    const cluster::Member* const entry = parts_.membership.find(self());
-    if (!current.ok() || entry == nullptr) return retry();
-    if (share_address(entry->peer_urls, urls)) return;
-    ask_for_self(entry->peer_urls, [this, urls, update](bool is_there) {
-      if (!is_there) ask_for_self(urls, update);
-    });
+  if (share_address(entry.peer_urls, urls)) return done(Move::kNone);
+  ask_for_self(entry.peer_urls, [this, urls, done = std::move(done)](bool is_at_old) {
+    if (is_at_old) return done(Move::kNone);
+    ask_for_self(urls, [done](bool is_at_new) { done(is_at_new ? Move::kMoved : Move::kUnreachable); });
   });
+}
+
+// Only until it has been right once after a start, because an operator may run `member update` ahead of a move.
+void AutoMember::check_own_address() {
+  is_checking_address_ = true;
+  const auto finish = [this](bool is_right) {
+    is_address_right_ = is_right;
+    if (!is_right) {
+      parts_.environment.loop.after(kReportTimeout, [this] { is_checking_address_ = false; });
+    } else if (has_moved_) {
+      base::log::info("this member has moved; updated its peer URLs",
+                      {{"peer-urls", net::texts(parts_.config.advertise_peer_urls)}});
+    }
+  };
+  const auto update = [this, finish](Move move) {
+    if (move != Move::kMoved) return finish(move == Move::kNone);
+    has_moved_ = true;
+    const std::vector<std::string> urls = net::texts(parts_.config.advertise_peer_urls);
+    const auto on_updated = [urls, finish](const Status& updated) {
+      if (!updated.ok()) {
+        base::log::warn("this member has moved, but cannot update its peer URLs yet",
+                        {{"peer-urls", urls}, {"error", updated}});
+      }
+      finish(updated.ok());
+    };
+    parts_.reconfiguration.update(self(), urls, on_updated, request_expiry());
+  };
+  parts_.consensus.linearizable_barrier([this, finish, update](const Status& current) {
+    const cluster::Member* const entry = parts_.membership.find(self());
+    current.ok() && entry != nullptr ? check_move(*entry, update) : finish(false);
+  });
+}
+
+// check_own_address() needs a member that has caught up. But a snapshot goes to the old address, and so does everything from a
+// leader that this member does not know. So the member lists of the others are checked too.
+void AutoMember::ask_for_own_address() {
+  next_address_question_ = now() + kReportTimeout;
+  std::set<std::vector<std::string>> addresses;
+  for (const cluster::Member& member : cluster::other_members(parts_.membership)) addresses.insert(member.peer_urls);
+  for (const Contact& contact : absent_members()) addresses.insert(contact.urls);
+  peer::Question question;
+  question.target = kMembersPath;
+  for (const std::vector<std::string>& urls : addresses) {
+    parts_.environment.members->ask(
+        {.peer_urls = urls}, question, kReportTimeout, [this, urls](const Result<peer::Answer>& answer) {
+          const Result<Report> list = answer.ok() ? plain_report(*answer) : answer.status();
+          if (parts_.consensus.stopping() || !list.ok() || list->cluster_id != parts_.membership.cluster_id()) return;
+          const cluster::Member *const entry = list->find(self()), *const sender = list->find_at(urls);
+          if (entry == nullptr || sender == nullptr) return;
+          check_move(*entry, [this, own = *entry, via = *sender](Move move) {
+            if (move == Move::kMoved) announce_move(own, via);
+          });
+        });
+  }
+}
+
+// Any member, also of Go etcd, forwards a proposal to its leader. Our own Raft would hold it until this member has caught up.
+void AutoMember::announce_move(const cluster::Member& entry, const cluster::Member& via) {
+  if (is_address_right_ || via.id == self() || parts_.membership.is_removed(via.id)) return;
+  const cluster::Member moved{
+      .id = self(), .peer_urls = net::texts(parts_.config.advertise_peer_urls), .is_learner = entry.is_learner};
+  if (!std::exchange(has_moved_, true)) {
+    base::log::info("this member has moved; asking the others to update its peer URLs", {{"peer-urls", moved.peer_urls}});
+  }
+  peer::Transport& peers = *parts_.environment.peers;
+  if (!peers.active_since(via.id)) peers.add_peer(via.id, via.peer_urls);  // It may have joined or moved meanwhile.
+  const raft::ConfChange change{0, raft::ConfChangeType::kUpdateNode, self(), cluster::member_json(moved)};
+  peers.send(
+      {raft::Message{.type = raft::MessageType::kProp, .to = via.id, .from = self(), .entries = {raft::make_entry(change)}}});
 }
 
 // --- other histories ---

@@ -60,6 +60,9 @@ class AutoMember {
 
  private:
   struct Join;
+  // Where this process answers: at the URLs of its entry in a member list, only at the advertised ones, or at neither.
+  enum class Move { kNone, kMoved, kUnreachable };
+
   void check_joiner(const std::shared_ptr<Join>& join);
   void check_predecessor(const std::shared_ptr<Join>& join);
   void change_membership(const std::shared_ptr<Join>& join);
@@ -70,11 +73,16 @@ class AutoMember {
   void propose_promotion();
   void warn_without_quorum();
   void check_own_address();
+  void ask_for_own_address();
+  void check_move(const cluster::Member& entry, std::function<void(Move)> done);
+  void announce_move(const cluster::Member& entry, const cluster::Member& via);
   void ask_for_self(const std::vector<std::string>& urls, std::function<void(bool is_there)> done);
   std::vector<Contact> absent_members() const;
   void look_for_other_histories();
   void compare_history(const Contact& contact);
   base::Instant now() const;
+  // Turns true when a request that begins now has timed out.
+  std::function<bool()> request_expiry() const;
   base::NodeId self() const { return parts_.membership.self(); }
   bool is_learner() const { return parts_.membership.is_learner(self()); }
 
@@ -87,7 +95,8 @@ class AutoMember {
   base::Instant next_quorum_warning_{};
   base::Instant next_history_warning_{};
   base::Instant next_look_{};
-  bool has_checked_address_ = false;  // or is checking it
+  base::Instant next_address_question_ = now() + kReportTimeout;
+  bool is_checking_address_ = false, is_address_right_ = false, has_moved_ = false;
 };
 
 }  // namespace recovery

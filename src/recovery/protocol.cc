@@ -107,6 +107,16 @@ Result<Report> parse_report(std::string_view text) {
   return out;
 }
 
+Result<Report> plain_report(const peer::Answer& answer) {
+  Result<datadir::PeerMemberList> cluster = datadir::parse_members_response(answer);
+  if (!cluster.ok()) return cluster.status();
+  Report out;
+  out.state = Report::State::kPlain;
+  out.cluster_id = cluster->cluster_id;
+  out.members = std::move(cluster->members);
+  return out;
+}
+
 std::string to_json(const JoinRequest& request) {
   json out;
   out["clusterID"] = base::hex(request.cluster_id);

@@ -24,6 +24,7 @@ namespace recovery {
 
 inline constexpr std::string_view kReportPath = "/members/auto";
 inline constexpr std::string_view kJoinPath = "/members/auto/join";
+inline constexpr std::string_view kMembersPath = "/members";  // served by every member
 inline constexpr base::Duration kReportTimeout = std::chrono::seconds(2);
 inline constexpr size_t kJoinRequestBytesMax = 16 << 10;
 
@@ -89,6 +90,7 @@ std::string founders_digest(const net::UrlsMap& founders);
 // Parsers give kInvalidArgument if a field is missing or malformed.
 std::string to_json(const Report& report);
 base::Result<Report> parse_report(std::string_view json);
+base::Result<Report> plain_report(const peer::Answer& answer);  // to GET kMembersPath
 std::string to_json(const JoinRequest& request);
 base::Result<JoinRequest> parse_join_request(std::string_view json);
 

@@ -46,7 +46,9 @@ Status rename_restored_cluster(const cluster::Config& config, io::Disk& disk, ui
   if (!log.ok()) return log.status();
   const storage::WalContents& old = log->second;
   etcdserverpb::Metadata metadata;
-  VERIFY(old.entries.empty() && metadata.ParseFromString(old.metadata));
+  if (!old.entries.empty() || !metadata.ParseFromString(old.metadata)) {
+    return Status(base::Code::kFailedPrecondition, "the restored log in " + config.effective_wal_dir() + " has been replaced");
+  }
   metadata.set_clusterid(cluster_id);
   const storage::HardState state{old.state.term, old.state.vote, old.start.index};
   const Result<std::string> bytes = encode_log(metadata.SerializeAsString(), old.start, state);

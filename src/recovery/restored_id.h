@@ -14,7 +14,7 @@
 
 namespace recovery {
 
-// REQUIRES: the log is as a restore has left it.
+// kFailedPrecondition unless the log is as a restore has left it.
 base::Status rename_restored_cluster(const cluster::Config& config, io::Disk& disk, uint64_t cluster_id);
 
 }  // namespace recovery

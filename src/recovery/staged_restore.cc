@@ -1,6 +1,7 @@
 #include "recovery/staged_restore.h"
 
 #include "base/log.h"
+#include "base/verify.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/unfinished_restore.h"
 #include "io/tree.h"
@@ -31,6 +32,7 @@ class Swap {
   // kUnimplemented: the file system cannot exchange, and nothing has changed. The restore first takes the name that the old
   // member is to have, because the next restore deletes what it finds under the staging name.
   Status run_exchange(const datadir::Exchange& exchange) {
+    VERIFY(!has_separate_log());
     const Result<std::string> aside = datadir::set_aside(disk_, staged_, member_);
     if (!aside.ok()) return withdraw(aside.status());
     if (const Status exchanged = exchange(*aside, member_); !exchanged.ok()) {
@@ -43,6 +45,7 @@ class Swap {
 
   // kUnimplemented: a part of the member is on another device, and nothing has changed.
   Status run_behind_barrier() {
+    VERIFY(!is_decided_);
     // What an earlier swap has left, if its barrier was deleted, must not pass for part of this one.
     Status done = io::remove_tree(disk_, restored_);
     if (done.ok()) done = set_replaced_aside();
@@ -53,7 +56,8 @@ class Swap {
     if (done.ok()) done = move(member_, replaced_);
     if (done.ok()) done = disk_.stat(barrier_).status();  // a link may have hidden that the log is in the member directory
     if (done.ok()) done = disk_.rename(staged_, restored_);
-    if (!done.ok()) {
+    is_decided_ = done.ok();
+    if (!is_decided_) {
       if (!undo().ok()) return with_outcome(done, "the member's next start puts the old data back");
       return done.code() == Code::kUnimplemented && !has_separate_log() ? done : withdraw(done);
     }
@@ -63,6 +67,7 @@ class Swap {
 
   // Links are set aside as links, so nothing moves between devices.
   Status run_two_renames() {
+    VERIFY(!has_separate_log() && !is_decided_);
     const Result<std::string> aside = datadir::set_aside(disk_, member_);
     if (aside.ok()) base::log::warn("set the old data aside", {{"path", *aside}});
     const Status done = aside.ok() ? disk_.rename(staged_, member_) : aside.status();
@@ -79,12 +84,14 @@ class Swap {
     const Result<bool> is_decided = io::exists(disk_, restored_);
     if (!is_decided.ok()) return is_decided.status();
     base::log::warn("cleaning up after an interrupted restore", {{"data-dir", data_dir_}});
-    return *is_decided ? finish() : undo();
+    is_decided_ = *is_decided;
+    return is_decided_ ? finish() : undo();
   }
 
  private:
   // Also right after step 5, when there is nothing to move back.
   Status undo() {
+    VERIFY(!is_decided_);
     const Result<bool> has_moved = io::exists(disk_, replaced_);
     if (!has_moved.ok()) return has_moved.status();
     const Status moved = *has_moved ? move(replaced_, member_) : Status();
@@ -92,6 +99,7 @@ class Swap {
   }
 
   Status finish() {
+    VERIFY(is_decided_);
     Status done = disk_.sync_dir(data_dir_);
     if (done.ok()) done = set_replaced_aside();
     if (done.ok() && has_separate_log()) done = replace_separate_log();
@@ -100,6 +108,7 @@ class Swap {
   }
 
   Status withdraw(const Status& failure) {
+    VERIFY(!is_decided_);
     (void)io::remove_tree(disk_, staged_);
     if (has_separate_log()) (void)io::remove_tree(disk_, staged_log_);
     return with_outcome(failure, "the old data stays");
@@ -124,6 +133,7 @@ class Swap {
 
   // A restored log has one segment. Until that has moved up, all segments beside the barrier are old.
   Status replace_separate_log() {
+    VERIFY(is_decided_ && has_separate_log());
     const Result<std::vector<std::string>> names = disk_.list(staged_log_);
     if (!names.ok()) return names.status().code() == Code::kNotFound ? Status() : names.status();
     for (const std::string& name : *names) {
@@ -165,6 +175,7 @@ class Swap {
   const std::string replaced_ = member_ + datadir::kSetAsideInfix + "old",
                     restored_ = member_ + datadir::kSetAsideInfix + "new";
   const std::string barrier_ = io::join(log_, kLogBarrierName);
+  bool is_decided_ = false;  // step 3 is done, so the old member never comes back
 };
 
 }  // namespace

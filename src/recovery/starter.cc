@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/text/trimmed.h"
+#include "base/verify.h"
 #include "datadir/data_dir.h"
 #include "datadir/unfinished_restore.h"
 #include "recovery/restored_id.h"
@@ -29,22 +30,11 @@ constexpr base::Duration kLogIntervalMin = std::chrono::seconds(1), kLogInterval
 // Members retry their connections every 100 ms; an attempt to a dead host takes an election timeout and a second.
 constexpr int kElectionsToListen = 2;
 constexpr size_t kRefusalBytesMax = 1024;
-constexpr std::string_view kMembersPath = "/members";
 
 cluster::Member member_with_urls(const std::vector<std::string>& urls) {
   cluster::Member member;
   member.peer_urls = urls;
   return member;
-}
-
-Result<Report> plain_report(const peer::Answer& answer) {
-  Result<datadir::PeerMemberList> cluster = datadir::parse_members_response(answer);
-  if (!cluster.ok()) return cluster.status();
-  Report out;
-  out.state = Report::State::kPlain;
-  out.cluster_id = cluster->cluster_id;
-  out.members = std::move(cluster->members);
-  return out;
 }
 
 Result<net::UrlsMap> parse_founders(const std::string& initial_cluster) {
@@ -61,6 +51,28 @@ Result<net::UrlsMap> parse_founders(const std::string& initial_cluster) {
     }
   }
   return founders;
+}
+
+// Checks the invariants of README.md independently of decide(), before old data is set aside and a log is created.
+void verify_bootstrap(const LocalState& local, const std::vector<Contact>& contacts, const datadir::Bootstrap& bootstrap) {
+  VERIFY(!local.keeps_id() && !local.is_forced);
+  const auto has_admitted_it = [&](const Contact& contact) {
+    const Result<Report>& report = contact.answer;
+    return report.ok() && report->runs() && report->cluster_id == bootstrap.cluster_id &&
+           report->find(bootstrap.self) != nullptr;
+  };
+  if (std::ranges::any_of(contacts, has_admitted_it)) return;
+  // Anything else is a founding.
+  VERIFY(local.volume == VolumeState::kEmpty && local.has_listened && bootstrap.self == local.next_id);
+  VERIFY(local.backup && local.backup->ok() && (*local.backup)->empty());
+  std::vector<base::NodeId> ids;
+  for (const cluster::Member& founder : bootstrap.founders) ids.push_back(founder.id);
+  VERIFY(ids.size() == local.founders.size() && bootstrap.cluster_id == cluster::cluster_id(ids));
+  for (const Contact& contact : contacts) {
+    if (contact.founder_name == local.own.name) continue;
+    VERIFY(contact.answer.ok() && contact.answer->state == Report::State::kEmpty);
+    VERIFY(contact.founder_name.empty() || contact.answer->proposed_cluster_id == bootstrap.cluster_id);
+  }
 }
 
 }  // namespace
@@ -109,6 +121,7 @@ Status Starter::inspect(const datadir::WaitForLock& wait_for_lock) {
 }
 
 Status Starter::rename_cluster(uint64_t cluster_id) {
+  VERIFY(local_.own.lineage.is_pending && !local_.restored_voters.empty() && cluster_id != 0);
   if (Status renamed = rename_restored_cluster(config_, parts_.disk, cluster_id); !renamed.ok()) return renamed;
   base::log::info("gave the restored cluster a new id", {{"cluster-id", base::hex(cluster_id)}});
   local_.own.cluster_id = cluster_id;
@@ -203,6 +216,7 @@ void Starter::decide_and_act() {
   if (local_.exclusion && !log_fingerprint_.empty() && !markers_.exclusion()) local_.exclusion.reset();
   // A quorum may consist of members that the log does not know yet.
   if (local_.is_forced && contacts_asked_ < contacts_.size()) return begin_round();
+  VERIFY(!unsaved_ && (local_.volume != VolumeState::kEmpty || contacts_saved_ == contacts_.size()));
   const Decision decision = decide(local_, contacts_);
   if (decision.action != Decision::Action::kReadBackup) {
     local_.proposed_cluster_id = decision.action == Decision::Action::kWait ? decision.cluster_id : 0;
@@ -212,6 +226,7 @@ void Starter::decide_and_act() {
     case Decision::Action::kWait:
       return wait(decision.reason, decision.remedy, decision.meets_other_history);
     case Decision::Action::kRun:
+      VERIFY(local_.is_forced || (local_.volume == VolumeState::kLog && !local_.exclusion));
       if (!decision.reason.empty()) {
         base::log::warn("no other member can join", {{"reason", decision.reason}, {"remedy", decision.remedy}});
       }
@@ -230,6 +245,7 @@ void Starter::decide_and_act() {
       return begin_round();
     case Decision::Action::kExclude:
     case Decision::Action::kReadmit:
+      VERIFY(local_.volume == VolumeState::kLog);
       unsaved_ = decision;
       (void)save_markers();  // The next step tries again.
       return begin_round();
@@ -253,6 +269,7 @@ void Starter::decide_and_act() {
 
 // The next round finds the result in the member list.
 void Starter::send_join_request(const Decision& decision) {
+  VERIFY(!local_.keeps_id() && local_.next_id != base::kNoNode);  // The request removes the former member.
   JoinRequest request;
   request.cluster_id = decision.cluster_id;
   request.token_proof = token_proof(config_.initial_cluster_token);
@@ -304,6 +321,7 @@ Status Starter::take_next_id() {
 }
 
 Status Starter::prepare_start(const datadir::Bootstrap& bootstrap) {
+  verify_bootstrap(local_, contacts_, bootstrap);
   base::log::info(bootstrap.founders.empty() ? "joining the cluster" : "founding the cluster",
                   {{"local-member-id", base::hex(bootstrap.self.value())}, {"cluster-id", base::hex(bootstrap.cluster_id)}});
   return prepare_first_start(config_, parts_.disk, bootstrap);

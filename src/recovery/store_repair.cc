@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/verify.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
@@ -65,8 +66,10 @@ class StoreReplacement {
 
   // Leaves no store, so that the start applies the log from its first entry.
   Status from_own_log() {
+    VERIFY(!plan_.has_diverged);
     const Result<datadir::OpenedLog> log = datadir::open_log_for_replay(config_, disk_, Index(0), nullptr);
     if (!log.ok()) return log.status();
+    stage_ = Stage::kHasReplacement;
     Status done = mark_old_store();
     if (done.ok()) done = record("its own log", Index(0));
     if (done.ok()) done = set_old_store_aside();
@@ -75,6 +78,14 @@ class StoreReplacement {
   }
 
  private:
+  enum class Stage { kBegun, kHasReplacement, kMarked, kRecorded };
+
+  // Moves on to `next` if its step has succeeded.
+  Status reach(Stage next, Status step) {
+    if (step.ok()) stage_ = next;
+    return step;
+  }
+
   RepairResult install(Term peer_term, const std::string& source) {
     bool is_removed = false;
     const Result<storage::SnapFile> fetched = describe_database(&is_removed);
@@ -86,7 +97,7 @@ class StoreReplacement {
             : storage::Wal::open_newest(disk_, config_.effective_wal_dir(), datadir::wal_options(config_), validate);
     if (!log.ok()) return log.status();
     Status done = import();
-    if (done.ok()) done = datadir::mark_store_as_copy(disk_, importing_);
+    if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
     if (done.ok()) done = mark_old_store();
     if (done.ok()) done = advance_log(*log->first, log->second, *fetched, peer_term);
     if (done.ok()) done = record(source, fetched->index);
@@ -132,6 +143,7 @@ class StoreReplacement {
 
   // Fails while a tool has the store open. Also creates the snap directory, whose absence would request a rebuild.
   Status mark_old_store() {
+    VERIFY(stage_ == Stage::kHasReplacement);
     if (disk_.stat(store_).ok()) {
       Result<std::unique_ptr<io::File>> lock =
           datadir::open_locked(disk_, io::join(store_, "LOCK"), io::OpenMode::kCreate, nullptr);
@@ -139,7 +151,7 @@ class StoreReplacement {
       store_lock_ = std::move(*lock);
       if (Status marked = datadir::write_damage_mark(disk_, config_.member_dir(), plan_.cause); !marked.ok()) return marked;
     }
-    return io::make_dirs(disk_, config_.snap_dir());
+    return reach(Stage::kMarked, io::make_dirs(disk_, config_.snap_dir()));
   }
 
   // Does what Raft does with a snapshot message from a member in `peer_term`. The snapshot is committed, so if our log has
@@ -147,12 +159,14 @@ class StoreReplacement {
   // The term rises with the commit index, or a deposed leader would take our commit index for an acknowledgement.
   Status advance_log(storage::Wal& wal, const storage::WalContents& log, const storage::SnapFile& fetched, Term peer_term) {
     if (fetched.index <= std::max(log.state.commit, log.start.index)) return {};
+    VERIFY(stage_ == Stage::kMarked && check_same_history(log, fetched).ok());
     storage::HardState state = log.state;
     state.commit = fetched.index;
     if (const Term term = std::max(peer_term, fetched.term); term > state.term) {
       state.term = term;
       state.vote = base::kNoNode;
     }
+    VERIFY(state.term > log.state.term || state.vote == log.state.vote);
     const bool has_entry = term_in_log(log, fetched.index) == fetched.term;
     if (!has_entry) {
       datadir::guard_before_snapshot(disk_, config_, cluster_version_);
@@ -168,13 +182,15 @@ class StoreReplacement {
 
   // Comes before the renames, because the next start needs `replays_log`. A kill in between counts a repair twice.
   Status record(const std::string& source, Index applied) {
+    VERIFY(stage_ == Stage::kMarked);
     datadir::RepairHistory history = datadir::load_repair_history(disk_, config_.member_dir());
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - started_at_);
     history.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source, applied < plan_.log_start});
-    return datadir::save_repair_history(disk_, config_.member_dir(), history);
+    return reach(Stage::kRecorded, datadir::save_repair_history(disk_, config_.member_dir(), history));
   }
 
   Status set_old_store_aside() {
+    VERIFY(stage_ == Stage::kRecorded);
     if (store_lock_ == nullptr) return {};
     const Result<std::string> aside = datadir::set_aside(disk_, store_);
     if (aside.ok()) base::log::info("set the damaged store aside", {{"path", *aside}});
@@ -198,6 +214,7 @@ class StoreReplacement {
   const std::string store_ = config_.member_dir() + "/store";
   const std::string importing_ = store_ + datadir::kImportingSuffix;
   const std::string fetched_ = io::join(config_.member_dir(), datadir::kFetchedDatabaseName);
+  Stage stage_ = Stage::kBegun;
   std::string cluster_version_;           // in the fetched database
   std::unique_ptr<io::File> store_lock_;  // null: there is no old store
 };
