@@ -451,10 +451,13 @@ class AutoStart(unittest.TestCase):
     def test_second_member_with_the_same_name_waits(self):
         with Cluster(AUTO) as cluster:
             before = cluster.id_of(cluster.members[1])
-            self.assert_waiting(self.member(*cluster.members[1].flags, name="m1").launch(), "has the same name and is alive")
+            namesake = self.member(*cluster.members[1].flags, name="m1").launch()
+            self.assert_waiting(namesake, "has the same name and is alive")
             same_url = f"--initial-advertise-peer-urls={cluster.members[1].peer_url}"
             self.assert_waiting(self.member(*cluster.members[1].flags, same_url, name="m1").launch(), "another process answers")
             self.assertEqual(cluster.id_of(cluster.members[1]), before)
+            cluster.members[1].stop()
+            self.wait_for_log(namesake, harness.READY)
 
     def test_another_cluster_at_the_same_addresses(self):
         with Cluster(AUTO) as cluster:

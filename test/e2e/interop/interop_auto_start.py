@@ -31,6 +31,16 @@ class WithGoMembers(unittest.TestCase):
             self.assertNotEqual(cluster.id_of(lost), old_id)
             cluster.wait_for_equal_hashes()
 
+    def test_go_members_send_a_snapshot_to_a_member_that_has_moved(self):
+        with Cluster("--snapshot-count=2", "--snapshot-catchup-entries=1", programs=[GO, GO, None]) as cluster:
+            member = cluster.members[-1]
+            member.stop()
+            for _ in range(10):
+                cluster.put("key", "value")
+            harness.cases_of("lifecycle/waits_test.py").move(cluster, member)
+            self.assertIn('"applied snapshot"', member.log.text())
+            cluster.wait_for_equal_hashes()
+
     def test_go_members_alone_need_member_add(self):
         with Cluster(programs=[GO]) as cluster:
             cluster.put("key", "value")

@@ -59,6 +59,7 @@ class Lifecycle(unittest.TestCase):
             stop(member)
             damage_value(member, data[b"key5"])
             settings = dict(word[2:].split("=", 1) for word in member.command()[1:] if "net-threads" not in word)
+            settings |= {name: int(value) for name, value in settings.items() if value.isdigit()}
             settings["listen-client-urls"] += f",https://127.0.0.1:{harness.free_port()}"
             settings["client-transport-security"] = {"cert-file": str(certificate), "key-file": "/dev/fd/9"}
             script = f"exec {harness.SERVER} --config-file <(echo {shlex.quote(json.dumps(settings))}) 9< <(cat {key})"

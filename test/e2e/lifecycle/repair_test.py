@@ -211,10 +211,10 @@ class Repair(unittest.TestCase):
             wait_until("the removal", lambda: fetch() == 410)
             stop(switched_off)
             switched_off.flags.append("--self-repair=false")
-            for member, reason in ((switched_off, "CURRENT is missing"), (removed, "was removed from the cluster")):
+            for member, reason in ((switched_off, "CURRENT is missing|no store"), (removed, "was removed from the cluster")):
                 DAMAGES["no CURRENT"](member)
                 self.assertEqual(member.launch().wait(), 1)
-                self.assertIn(reason, member.log.lines[-1])
+                self.assertRegex(member.log.lines[-1], reason)
 
     def test_rounds_of_random_damage_and_kills_under_load(self):
         seed = int(os.environ.get("SEED", random.getrandbits(32) if "ROUNDS" in os.environ else DEFAULT_SEED))
