@@ -19,7 +19,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := all
 .SECONDARY:
 # Parallel by default, unless the environment has a -j, or `clean` would race with another goal.
-JOBS_FLAG := $(if $(filter -j% clean,$(shell printenv MAKEFLAGS) $(MAKECMDGOALS)),,-j$(shell packaging/jobs))
+JOBS_FLAG := $(if $(filter -j% clean,$(shell printenv MAKEFLAGS) $(MAKECMDGOALS)),,-j$(shell packaging/build/jobs))
 MAKEFLAGS += --no-builtin-rules $(if $(filter 0,$(MAKELEVEL)),$(JOBS_FLAG))
 VERSION := 3.7.5
 # etcd's version and the number of our own release: the version of the Debian package and the tag of the image.
@@ -92,7 +92,7 @@ ALL_LDFLAGS = $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -pthread -pie -Wl,-z,relro,
 # The libraries of packaging/dependencies.txt. Before make 4.4, $(shell) does not see variables from the command line.
 quoted = '$(subst ','\'',$(1))'
 DEPS_VARIABLES := CXX CPPFLAGS CXXFLAGS PROTOC PKG_CONFIG PKG_CONFIG_PATH PKG_CONFIG_LIBDIR PKG_CONFIG_SYSROOT_DIR
-DEPS := $(strip $(foreach name,$(DEPS_VARIABLES),$(if $($(name)),$(name)=$(call quoted,$($(name)))))) packaging/deps
+DEPS := $(strip $(foreach name,$(DEPS_VARIABLES),$(if $($(name)),$(name)=$(call quoted,$($(name)))))) packaging/build/deps
 # pkg-config takes a second for Abseil, so it is asked once, and only if something is built.
 LIBRARY_CFLAGS = $(eval LIBRARY_CFLAGS := $(if $(COUNTING),,$(shell $(DEPS) cflags)))$(LIBRARY_CFLAGS)
 LIBRARY_LIBS = $(eval LIBRARY_LIBS := $(if $(COUNTING),,$(filter-out -lmimalloc,$(shell $(DEPS) libs))))$(LIBRARY_LIBS)
@@ -231,7 +231,7 @@ generated: $(PB_CC) $(PAGE_TEXTS)
 
 # For clangd and `make lint`. clangd finds it in build/. Both skip the generated headers as system headers.
 $(OUT)/compile_commands.json: $(TOOLCHAIN) Makefile $(call sources,src test) | generated
-	@packaging/compile_commands $(CXX) $(SOURCE_FLAGS) -Itest -isystem $(GEN) -DASIO_HAS_CO_AWAIT > $@
+	@packaging/build/compile_commands $(CXX) $(SOURCE_FLAGS) -Itest -isystem $(GEN) -DASIO_HAS_CO_AWAIT > $@
 
 # Only files whose text changed are replaced, so that one changed message does not rebuild everything.
 # The dry run that counts the steps cannot see that, so it ignores the stamp's time unless a schema is newer.

@@ -10,7 +10,7 @@ deps-test:  ## ... and what the tests need
 	@$(DEPS) install test
 deps-static: deps  ## ... and what the static programs need, with the source of Debian's mimalloc in build/mimalloc
 	@$(DEPS) apt ca-certificates dpkg-dev libzstd-dev
-	@packaging/source libmimalloc-dev $(MIMALLOC)
+	@packaging/build/source libmimalloc-dev $(MIMALLOC)
 deps-bench: deps-test  ## ... and what the benchmarks need
 	@$(DEPS) apt nghttp2-client valgrind strace libfuse3-dev e2fsprogs procps
 deps-lint: deps-test  ## ... and what lint needs
@@ -49,8 +49,8 @@ COMPLETIONS := $(foreach p,etcd etcdctl etcdutl,$(p):bash:bash-completion/comple
   $(p):zsh:zsh/site-functions/_$(p) $(p):fish:fish/vendor_completions.d/$(p).fish)
 
 .PHONY: settings install uninstall deb deb-package dist
-settings: all  ## add new server flags to packaging/etcd.default and etcd.conf.yml
-	packaging/settings $(OUT)/bin/etcd packaging
+settings: all  ## add new server flags to packaging/service/etcd.default and etcd.conf.yml
+	packaging/service/settings $(OUT)/bin/etcd packaging/service
 install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs, manual, completions, systemd unit, its user
 	install -d $(BINDIR) $(MANDIR)/man1 $(DOCDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/lib/sysusers.d $(SHARE)/etcd
 	install -m 755 $(OUT)/bin/etcd $(BINDIR)/etcd
@@ -60,10 +60,10 @@ install: all  ## install below PREFIX (default /usr/local) and DESTDIR: programs
 	install -m 644 $(MANUAL) LICENSE packaging/NOTICE $(DOCDIR)/
 	for c in $(COMPLETIONS); do IFS=: read -r program shell file <<< "$$c"; install -d "$$(dirname "$(SHARE)/$$file")"; \
 	  $(OUT)/bin/$$program completion $$shell > "$(SHARE)/$$file"; done
-	install -m 644 packaging/etcd.default packaging/etcd.conf.yml packaging/monitoring/* $(SHARE)/etcd/
-	sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/etcd.service > $(DESTDIR)$(UNITDIR)/etcd.service
+	install -m 644 packaging/service/etcd.default packaging/service/etcd.conf.yml packaging/monitoring/* $(SHARE)/etcd/
+	sed 's|@BINDIR@|$(PREFIX)/bin|' packaging/service/etcd.service > $(DESTDIR)$(UNITDIR)/etcd.service
 	chmod 644 $(DESTDIR)$(UNITDIR)/etcd.service
-	install -m 644 packaging/sysusers.d/etcd.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/etcd.conf
+	install -m 644 packaging/service/sysusers.d/etcd.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/etcd.conf
 	@[ -n "$(DESTDIR)" ] || getent passwd etcd >/dev/null || systemd-sysusers $(PREFIX)/lib/sysusers.d/etcd.conf || \
 	  echo "The service needs a user: useradd --system --home-dir /var/lib/etcd --shell /usr/sbin/nologin etcd"
 uninstall:  ## remove what install and install-library put there
@@ -75,7 +75,7 @@ uninstall:  ## remove what install and install-library put there
 deb: deps  ## install dependencies, build, and make a Debian package of the programs: build/etcd_VERSION-RELEASE_ARCH.deb
 	@$(MAKE) --no-print-directory deb-package
 deb-package: all
-	@packaging/deb $(OUT) $(PACKAGE_VERSION)
+	@packaging/debian/deb $(OUT) $(PACKAGE_VERSION)
 
 # The modules' archives are thin, and some of their objects have the same name. The allocator is the host's choice, so our
 # operators new and delete are made weak, and mimalloc is left out.
@@ -92,7 +92,7 @@ install-library: $(LIBRARY)  ## install the header, static library and pkg-confi
 	install -m 644 src/lifecycle/server.h $(INCLUDEDIR)/
 	install -m 644 $(LIBRARY) $(LIBDIR)/
 	sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@VERSION@|$(VERSION)|' \
-	  -e 's|@LIBS@|$(strip $(INSTRUMENT) $(LIBRARY_LIBS)) -pthread|' packaging/etcd.pc > $(LIBDIR)/pkgconfig/etcd.pc
+	  -e 's|@LIBS@|$(strip $(INSTRUMENT) $(LIBRARY_LIBS)) -pthread|' packaging/build/etcd.pc > $(LIBDIR)/pkgconfig/etcd.pc
 	chmod 644 $(LIBDIR)/pkgconfig/etcd.pc
 
 # --- the static programs ---
@@ -100,7 +100,7 @@ install-library: $(LIBRARY)  ## install the header, static library and pkg-confi
 # file. Its operators new and delete are made weak, so that ours replace them, as they do with the shared library.
 MIMALLOC := build/mimalloc
 $(MIMALLOC)/unpacked:
-	$(Q)packaging/source libmimalloc-dev $(@D)
+	$(Q)packaging/build/source libmimalloc-dev $(@D)
 $(OUT)/obj/mimalloc.o: $(MIMALLOC)/unpacked
 	$(call begin,CC,mimalloc)
 	$(Q)$(CC) $(CODE_FLAGS) $(CFLAGS) -O2 -w -DNDEBUG -DMI_MALLOC_OVERRIDE -fno-builtin-malloc -ftls-model=initial-exec -I$(MIMALLOC)/include \
@@ -108,7 +108,7 @@ $(OUT)/obj/mimalloc.o: $(MIMALLOC)/unpacked
 	$(Q)objcopy $(WEAKEN_NEW) $@.tmp $@ && rm $@.tmp
 
 # The linker warns of each function that could load a library. packaging/static_libs.cc keeps them from doing so.
-# The pkg-config file of Debian's libedit leaves out libmd. packaging/sbom reads the list of the linker's inputs.
+# The pkg-config file of Debian's libedit leaves out libmd. packaging/release/sbom reads the list of the linker's inputs.
 STATIC_LDLIBS = $(filter-out -lmimalloc,$(shell $(DEPS) libs --static)) -lmd
 $(STATIC): $(PROGRAM) $(OUT)/obj/packaging/static_libs.o $(OUT)/obj/mimalloc.o $(LINKED_AS)
 	$(call begin,LINK,$@)
@@ -127,13 +127,13 @@ dist: deps-static  ## static programs that run on any Linux: build/etcd-vVERSION
 	@$(MAKE) --no-print-directory dist-tarball
 dist-tarball: $(STATIC)
 	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
-	$(Q)packaging/dist $(OUT) $(PACKAGE_VERSION) $< $(SOURCE_DATE_EPOCH)
+	$(Q)packaging/release/dist $(OUT) $(PACKAGE_VERSION) $< $(SOURCE_DATE_EPOCH)
 
 .PHONY: release test-release
 release: deps-static  ## the Debian package, the tarball, the chart package, an OCI image archive and an SBOM: build/release
 	@$(DEPS) apt python3
 	@$(MAKE) --no-print-directory deb-package dist-tarball
-	@packaging/release $(OUT) $(PACKAGE_VERSION) $(SOURCE_DATE_EPOCH)
+	@packaging/release/assemble $(OUT) $(PACKAGE_VERSION) $(SOURCE_DATE_EPOCH)
 test-release: deps-chart  ## make a release, check its files and run a member from its image; needs root and Helm
 	@$(MAKE) --no-print-directory release
 	@RELEASE=$(OUT)/release $(E2E_ENV) test/run test/chart/release_test.py

@@ -144,8 +144,8 @@ sanitized-tests: sanitized-inputs
 	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(MODULE_TESTS) $(SANITIZED_E2E)
 
 ARM64_ROOT := build/arm64/sysroot
-$(ARM64_ROOT)/complete: packaging/sysroot packaging/dependencies.txt
-	packaging/sysroot $(@D) arm64 $$(packaging/deps packages 'link|header|test') && touch $@
+$(ARM64_ROOT)/complete: packaging/build/sysroot packaging/dependencies.txt
+	packaging/build/sysroot $(@D) arm64 $$(packaging/build/deps packages 'link|header|test') && touch $@
 .PHONY: arm64 emulated-tests
 arm64: deps-arm64  ## cross-compile for ARM64 into build/arm64; run the unit and script tests and a member under qemu-user; slow
 	@$(MAKE) --no-print-directory $(ARM64_ROOT)/complete

@@ -187,7 +187,7 @@ class Files(unittest.TestCase):
         self.init("m1=a")
         installed = Path((self.folder / "members/m1/service.env").read_text().split("ETCD_CONFIG_FILE=")[1].strip())
         self.assertTrue((self.folder / "members/m1" / installed.name).is_file())
-        unit = (harness.TOP / "packaging/etcd.service").read_text()
+        unit = (harness.TOP / "packaging/service/etcd.service").read_text()
         self.assertIn(f"EnvironmentFile=-{installed.parent}/service.env\n", unit)
 
 

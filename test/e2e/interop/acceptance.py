@@ -78,7 +78,7 @@ def run(package, test, *flags):
             (top / "bin" / program).symlink_to(programs / program)
         (top / "bin/etcd-last-release").symlink_to(REFERENCE / "etcd-last-release")
         (top / "tests/fixtures").symlink_to(SOURCES / "fixtures")
-        (top / "etcd.conf.yml.sample").symlink_to(harness.TOP / "packaging/etcd.conf.yml")
+        (top / "etcd.conf.yml.sample").symlink_to(harness.TOP / "packaging/service/etcd.conf.yml")
         # The PID namespace ends the members that a failed test leaves behind.
         command = ["unshare", "--net", "--pid", "--fork", "--mount-proc", "--kill-child", "sh", "-ec", NETWORK, test,
                    COMPILED / package, f"--bin-dir={top}/bin", f"-test.timeout={SECONDS_MAX}s", *flags]

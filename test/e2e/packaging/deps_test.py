@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""packaging/deps, with a table of its own, and with shell scripts in place of apt and sudo."""
+"""packaging/build/deps, with a table of its own, and with shell scripts in place of apt and sudo."""
 
 import os
 import shutil
@@ -21,7 +21,8 @@ PC = "Name: first\nDescription:\nVersion: {}\nCflags: -DFIRST\nLibs: -lfirst1\n"
 class Deps(unittest.TestCase):
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
-        shutil.copy(harness.TOP / "packaging/deps", self.folder)
+        (self.folder / "build").mkdir()
+        shutil.copy(harness.TOP / "packaging/build/deps", self.folder / "build")
         for path in filter(None, map(shutil.which, PROGRAMS)):
             (self.folder / Path(path).name).symlink_to(path)
         self.write({"dependencies.txt": TABLE, "second.h": "#define SECOND_VERSION 203\n", "calls": ""})
@@ -43,7 +44,7 @@ class Deps(unittest.TestCase):
         compiler = shutil.which(os.environ.get("CXX", "g++").split()[-1])
         environment = {"PATH": self.folder, "PKG_CONFIG_PATH": self.folder, "CXX": compiler,
                        "CXXFLAGS": "-I'no such' -I."} | variables
-        done = subprocess.run(["./deps", *arguments], cwd=self.folder, env=environment, capture_output=True, text=True)
+        done = subprocess.run(["build/deps", *arguments], cwd=self.folder, env=environment, capture_output=True, text=True)
         self.assertEqual(done.returncode, code, done.stderr)
         return done.stdout + done.stderr
 

@@ -15,7 +15,7 @@ import harness
 from harness.etcdutl import UTL
 from harness.initialized import InitializedCluster, InitializedMember
 
-UNIT = (harness.TOP / "packaging/etcd.service").read_text()
+UNIT = (harness.TOP / "packaging/service/etcd.service").read_text()
 BIN = "/var/lib/bin"  # the build folder may be closed to other users
 USER_ID = 4711
 
@@ -39,7 +39,7 @@ class Service(harness.Member):
         (self.root / "etc/passwd").write_text(f"{user}:x:{USER_ID}:{USER_ID}::/var/lib/{state}:/bin/false\n")
         (self.root / "etc/group").write_text(f"{settings('Group')[0]}:x:{USER_ID}:\n")
         shutil.copy("/etc/ld.so.cache", self.root / "etc")
-        shutil.copy(harness.TOP / "packaging/etcd.default", self.root / "etc/default/etcd")
+        shutil.copy(harness.TOP / "packaging/service/etcd.default", self.root / "etc/default/etcd")
         shutil.copy(harness.SERVER, self.root / "var/lib/bin/etcd")
 
     def inside(self, script):

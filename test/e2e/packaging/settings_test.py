@@ -41,22 +41,23 @@ class Shipped(unittest.TestCase):
         described = (said.stdout + said.stderr).split("\nMember:")[1].split("\nUnsafe")[0]
         flags = re.findall(r"^  --([a-z0-9-]+)", described, re.MULTILINE)
         self.assertGreater(len(flags), 100)
-        settings = (harness.TOP / "packaging/etcd.default").read_text()
+        settings = (harness.TOP / "packaging/service/etcd.default").read_text()
         variables = {f"ETCD_{flag.upper().replace('-', '_')}" for flag in flags} - {"ETCD_MAX_SNAPSHOTS", "ETCD_V2_DEPRECATION"}
         self.assertEqual(variables - set(re.findall(r"^#(ETCD_[A-Z0-9_]+)=", settings, re.MULTILINE)), set())
 
     def test_make_settings_adds_a_missing_flag_and_changes_nothing_else(self):
         with tempfile.TemporaryDirectory(prefix="etcd-settings-") as folder:
-            complete = {name: (harness.TOP / "packaging" / name).read_text() for name in ("etcd.default", "etcd.conf.yml")}
+            complete = {name: (harness.TOP / "packaging/service" / name).read_text()
+                        for name in ("etcd.default", "etcd.conf.yml")}
             for name, text in complete.items():
                 shortened, count = re.subn(r"\n# .*\n#(ETCD_SNAPSHOT_COUNT=|snapshot-count:).*\n", "", text)
                 self.assertEqual(count, 1)
                 Path(folder, name).write_text(shortened)
-            subprocess.run([harness.TOP / "packaging/settings", harness.BIN / "etcd", folder], check=True)
+            subprocess.run([harness.TOP / "packaging/service/settings", harness.BIN / "etcd", folder], check=True)
             self.assertEqual({name: Path(folder, name).read_text() for name in complete}, complete)
 
     def test_settings_of_the_file_are_taken_as_they_stand(self):
-        lines = (harness.TOP / "packaging/etcd.conf.yml").read_text()
+        lines = (harness.TOP / "packaging/service/etcd.conf.yml").read_text()
         with tempfile.TemporaryDirectory(prefix="etcd-settings-") as folder:
             file = Path(folder, "etcd.conf.yml")
             # One that does not fit ends it after all were read.

@@ -61,9 +61,9 @@ class Static(unittest.TestCase):
         self.assertIn("no such host", self.look_up("passwd: files\nhosts: dns # files\n", "listed.example.test"))
 
     def test_the_sbom_names_the_libraries_inside(self):
-        document = json.loads(subprocess.check_output([harness.TOP / "packaging/sbom", STATIC.parents[1] / "inputs", "1-2"]))
+        document = json.loads(subprocess.check_output([harness.TOP / "packaging/release/sbom", STATIC.parents[1] / "inputs", "1-2"]))
         versions = {component["name"]: component["version"] for component in document["components"]}
-        direct = subprocess.check_output([harness.TOP / "packaging/deps", "packages", "link|header"], text=True).split()
+        direct = subprocess.check_output([harness.TOP / "packaging/build/deps", "packages", "link|header"], text=True).split()
         left_out = set() if b"mimalloc: " in STATIC.read_bytes() else {"libmimalloc-dev"}
         self.assertEqual({*direct, "libc6-dev", "libbsd-dev"} - set(versions), left_out)
         self.assertTrue(versions["libssl-dev"].split("-")[0].encode() + b"\0" in STATIC.read_bytes())
