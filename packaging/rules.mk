@@ -9,7 +9,7 @@ deps:  ## check what the build needs, and install what is missing with apt (sudo
 deps-test:  ## ... and what the tests need
 	@$(DEPS) install test
 deps-static: deps  ## ... and what the static programs need, with the source of Debian's mimalloc in build/mimalloc
-	@$(DEPS) apt ca-certificates dpkg-dev libzstd-dev
+	@$(DEPS) apt ca-certificates dpkg-dev libzstd-dev python3
 	@packaging/build/source libmimalloc-dev $(MIMALLOC)
 deps-bench: deps-test  ## ... and what the benchmarks need
 	@$(DEPS) apt nghttp2-client valgrind strace libfuse3-dev e2fsprogs procps
@@ -73,6 +73,7 @@ uninstall:  ## remove what install and install-library put there
 	rm -rf $(SHARE)/etcd $(DOCDIR) $(INCLUDEDIR)
 	rm -f $(LIBDIR)/libetcd.a $(LIBDIR)/pkgconfig/etcd.pc
 deb: deps  ## install dependencies, build, and make a Debian package of the programs: build/etcd_VERSION-RELEASE_ARCH.deb
+	@$(DEPS) apt python3
 	@$(MAKE) --no-print-directory deb-package
 deb-package: all
 	@packaging/debian/deb $(OUT) $(PACKAGE_VERSION)
@@ -105,15 +106,21 @@ $(OUT)/obj/mimalloc.o: $(MIMALLOC)/unpacked
 	$(call begin,CC,mimalloc)
 	$(Q)$(CC) $(CODE_FLAGS) $(CFLAGS) -O2 -w -DNDEBUG -DMI_MALLOC_OVERRIDE -fno-builtin-malloc -ftls-model=initial-exec -I$(MIMALLOC)/include \
 	  -c -o $@.tmp $(MIMALLOC)/src/static.c
-	$(Q)objcopy $(WEAKEN_NEW) $@.tmp $@ && rm $@.tmp
+	$(Q)$(CROSS:%=%-)objcopy $(WEAKEN_NEW) $@.tmp $@ && rm $@.tmp
+
+# An upgraded archive keeps the time at which Debian built it, so the versions decide whether to link again.
+#   STATIC_LDFLAGS=flags     for the link of the static programs only, such as those that select another glibc
+$(OUT)/static/linked-with: $(if $(COUNTING),,FORCE)
+	$(call update,echo $(call quoted,$(STATIC_LDFLAGS)); dpkg-query $(SYSROOT:%=--root=%) --show '*-dev')
 
 # The linker warns of each function that could load a library. packaging/static_libs.cc keeps them from doing so.
-# The pkg-config file of Debian's libedit leaves out libmd. packaging/release/sbom reads the list of the linker's inputs.
+# The pkg-config file of Debian's libedit leaves out libmd. packaging/release/libraries reads the list of the linker's inputs.
 STATIC_LDLIBS = $(filter-out -lmimalloc,$(shell $(DEPS) libs --static)) -lmd
-$(STATIC): $(PROGRAM) $(OUT)/obj/packaging/static_libs.o $(OUT)/obj/mimalloc.o $(LINKED_AS)
+$(STATIC): $(PROGRAM) $(OUT)/obj/packaging/static_libs.o $(OUT)/obj/mimalloc.o $(LINKED_AS) $(OUT)/static/linked-with
 	$(call begin,LINK,$@)
 	$(Q)said=$$($(CXX) -static-pie -pthread -Wl,--build-id=none,--wrap=dlopen,-z,relro,-z,now,-z,noexecstack -o $@ \
-	  $(LDFLAGS) $(filter-out $(if $(WITHOUT_MIMALLOC),%/mimalloc.o),$(filter %.o,$^)) \
+	  $(SYSROOT:%=--sysroot=%) $(LDFLAGS) $(STATIC_LDFLAGS) \
+	  $(filter-out $(if $(WITHOUT_MIMALLOC),%/mimalloc.o),$(filter %.o,$^)) \
 	  -Wl,--start-group $(STATIC_LDLIBS) -Wl,--end-group,-t,-t 2>&1 > $(OUT)/static/inputs) || \
 	  { echo "$$said" >&2; exit 1; }
 	$(Q)for name in $(NAMES); do ln -sfn etcd $(@D)/$$name; done
@@ -124,6 +131,7 @@ SOURCE_DATE_EPOCH ?= $(shell [ -e .git ] && git log -1 --format=%ct 2>/dev/null 
 static: deps-static  ## link the programs statically, as for the tarball and the image, into build/static/bin
 	@$(MAKE) --no-print-directory $(STATIC)
 dist: deps-static  ## static programs that run on any Linux: build/etcd-vVERSION-linux-ARCH.tar.gz
+	@packaging/release/libraries outdated
 	@$(MAKE) --no-print-directory dist-tarball
 dist-tarball: $(STATIC)
 	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
@@ -131,7 +139,7 @@ dist-tarball: $(STATIC)
 
 .PHONY: release test-release
 release: deps-static  ## the Debian package, the tarball, the chart package, an OCI image archive and an SBOM: build/release
-	@$(DEPS) apt python3
+	@packaging/release/libraries outdated
 	@$(MAKE) --no-print-directory deb-package dist-tarball
 	@packaging/release/assemble $(OUT) $(PACKAGE_VERSION) $(SOURCE_DATE_EPOCH)
 test-release: deps-chart  ## make a release, check its files and run a member from its image; needs root and Helm

@@ -68,7 +68,7 @@ SIM_TESTS := $(SIM_FOLDERS:%="$(SIM) -sf=*%*")
 INPUT_TESTS := $(DAMAGE) $(FUZZERS:%="$(REPLAY) %")
 TEST_PROGRAMS := $(if $(SIM_TESTS),$(SIM)) $(UNIT) $(DAMAGE) $(REPLAY)
 SHORT_SIM := "$(SIM) '-tc=cluster: every promise*'"
-PACKAGE_TESTS := $(patsubst %,test/e2e/packaging/%_test.py,install static)
+PACKAGE_TESTS := $(patsubst %,test/e2e/packaging/%_test.py,install libraries static)
 E2E_TESTS := $(filter-out $(PACKAGE_TESTS),$(sort $(wildcard test/e2e/*/*_test.py)))
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
 ZONES_SAMPLE := "test/e2e/in_zones test/e2e/api/kv_test.py KeyValue"
@@ -145,7 +145,7 @@ sanitized-tests: sanitized-inputs
 
 ARM64_ROOT := build/arm64/sysroot
 $(ARM64_ROOT)/complete: packaging/build/sysroot packaging/dependencies.txt
-	packaging/build/sysroot $(@D) arm64 $$(packaging/build/deps packages 'link|header|test') && touch $@
+	packaging/build/sysroot $(@D) arm64 $$(packaging/build/deps packages 'link|header|test') libzstd-dev && touch $@
 .PHONY: arm64 emulated-tests
 arm64: deps-arm64  ## cross-compile for ARM64 into build/arm64; run the unit and script tests and a member under qemu-user; slow
 	@$(MAKE) --no-print-directory $(ARM64_ROOT)/complete

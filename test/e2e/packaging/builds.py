@@ -24,7 +24,7 @@ from harness import bare_debian, container_image
 
 SECONDS_MAX = 3900  # what CI has for the test command
 IMAGE_FILES = ["etc/ssl/certs/ca-certificates.crt", "usr/local/bin/etcd", "usr/local/bin/etcdctl", "usr/local/bin/etcdutl",
-               "usr/share/doc/etcd-cpp/LICENSE", "usr/share/doc/etcd-cpp/NOTICE"]
+               "usr/share/doc/etcd-cpp/LICENSE", "usr/share/doc/etcd-cpp/NOTICE", "usr/share/doc/etcd-cpp/THIRD-PARTY-LICENSES"]
 
 
 def readme_commands(name):

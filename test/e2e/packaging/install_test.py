@@ -24,7 +24,7 @@ def make(*words):
         raise AssertionError(done.stdout + done.stderr)
 
 
-@unittest.skipUnless((OUT / "lib").is_dir(), "the programs are not from a build folder of ours")
+@unittest.skipUnless((OUT / "linked-as").exists(), "the programs are not from a build folder of ours")
 class Install(unittest.TestCase):
     def test_install_and_uninstall(self):
         with tempfile.TemporaryDirectory(prefix="etcd-install-") as root:
@@ -98,6 +98,10 @@ class Install(unittest.TestCase):
         self.assertNotRegex(needs, r"libc6-|lib32|libx32|-cross", "a library of another architecture")
         with tempfile.TemporaryDirectory(prefix="etcd-install-") as root:
             subprocess.run(["dpkg-deb", "--extract", packages[0], root], check=True)
+            for file in ("THIRD-PARTY-LICENSES", "copyright"):
+                texts = Path(root, "usr/share/doc/etcd-cpp", file).read_bytes()
+                for package in ("libasio-dev", "libfmt-dev", "libc6", "libstdc++6", "libssl-dev"):
+                    self.assertTrue(Path("/usr/share/doc", package, "copyright").read_bytes().strip() in texts, package)
             program = Path(root, "usr/bin/etcd")
             self.assertEqual(stat.S_IMODE(program.stat().st_mode), 0o755)
             version = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout

@@ -5,6 +5,7 @@ A library that a host's configuration names is replaced by a trap, which ends th
 
 import json
 import subprocess
+import tarfile
 import tempfile
 import unittest
 from pathlib import Path
@@ -17,6 +18,11 @@ STATIC = (harness.BIN if harness.is_static() else harness.BIN.parent / "static/b
 TRAP = "#include <unistd.h>\n__attribute__((constructor)) static void trap(void) { _exit(99); }\n"
 UNSHARE = ["unshare", "--map-root-user", "--mount", "--net"]
 MAY_UNSHARE = subprocess.run([*UNSHARE, "true"], capture_output=True).returncode == 0
+
+
+def versions_in_sbom():
+    text = subprocess.check_output([harness.TOP / "packaging/release/libraries", "sbom", STATIC.parents[1] / "inputs", "1-2"])
+    return {entry["name"]: entry["version"] for entry in json.loads(text)["components"] if entry["type"] == "library"}
 
 
 @unittest.skipUnless(STATIC.exists(), "needs `make static`")
@@ -61,12 +67,30 @@ class Static(unittest.TestCase):
         self.assertIn("no such host", self.look_up("passwd: files\nhosts: dns # files\n", "listed.example.test"))
 
     def test_the_sbom_names_the_libraries_inside(self):
-        document = json.loads(subprocess.check_output([harness.TOP / "packaging/release/sbom", STATIC.parents[1] / "inputs", "1-2"]))
-        versions = {component["name"]: component["version"] for component in document["components"]}
+        versions = versions_in_sbom()
         direct = subprocess.check_output([harness.TOP / "packaging/build/deps", "packages", "link|header"], text=True).split()
         left_out = set() if b"mimalloc: " in STATIC.read_bytes() else {"libmimalloc-dev"}
         self.assertEqual({*direct, "libc6-dev", "libbsd-dev"} - set(versions), left_out)
         self.assertTrue(versions["libssl-dev"].split("-")[0].encode() + b"\0" in STATIC.read_bytes())
+
+    def test_the_tarball_and_the_image_have_the_licence_of_each_library_in_the_sbom(self):
+        """A small program stands in for ours, which takes long to compress."""
+        (self.folder / "static").symlink_to(STATIC.parents[1])
+        subprocess.check_output(["packaging/release/dist", self.folder, "1-2", "/bin/true", "0"], cwd=harness.TOP)
+        (tarball,) = self.folder.glob("*.tar.gz")
+        name = tarball.name.removesuffix(".tar.gz")
+        with tarfile.open(tarball) as archive:
+            texts, readme, context = (archive.extractfile(f"{name}/{file}").read()
+                                      for file in ("THIRD-PARTY-LICENSES", "README.md", ".dockerignore"))
+        for package in versions_in_sbom():
+            self.assertTrue(Path("/usr/share/doc", package, "copyright").read_bytes().strip() in texts, package)
+        self.assertIn(b"STATIC_LDFLAGS", readme)
+        self.assertIn(b"!THIRD-PARTY-LICENSES\n", context)
+        subprocess.check_call([harness.TOP / "packaging/image", name, "etcd:1", "0", "image.tar"], cwd=self.folder)
+        with tarfile.open(self.folder / "image.tar") as image:
+            (path,) = json.load(image.extractfile("manifest.json"))[0]["Layers"]
+            with tarfile.open(fileobj=image.extractfile(path)) as layer:
+                self.assertTrue(layer.extractfile("usr/share/doc/etcd-cpp/THIRD-PARTY-LICENSES").read() == texts)
 
     def test_stacks_have_function_names(self):
         check_stack_names(self, STATIC)
