@@ -23,7 +23,7 @@ using base::Result;
 using base::Status;
 using Words = std::vector<std::string>;
 
-// As in packaging/etcd.service.
+// As in packaging/service/etcd.service.
 constexpr const char* kServiceDataDir = "/var/lib/etcd/default";
 constexpr const char* kServiceOverrideFile = "/etc/etcd/member/service.env";
 constexpr const char* kServiceWorkingDir = "/var/lib/etcd";

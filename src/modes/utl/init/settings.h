@@ -10,7 +10,7 @@
 
 namespace cli::utl {
 
-// Where packaging/etcd.service looks for a member's folder.
+// Where packaging/service/etcd.service looks for a member's folder.
 inline constexpr std::string_view kInstalledFolder = "/etc/etcd/member";
 
 // All settings of `member`, which is one of the description's.
