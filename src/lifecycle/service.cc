@@ -12,6 +12,7 @@
 #include "base/os/cgroup.h"
 #include "base/os/free_memory.h"
 #include "base/os/scheduling.h"
+#include "base/os/seccomp.h"
 #include "cluster/memory_plan.h"
 #include "datadir/force_new_cluster.h"
 #include "lifecycle/probes.h"
@@ -47,7 +48,9 @@ constexpr int kSideNiceness = 10;
 constexpr int kReadNiceness = 5;  // a third of the normal share each: there may be 32 of them, but writes can wait for one
 
 // On Linux, niceness is per thread.
-void set_niceness(int niceness) { (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), niceness); }
+void set_niceness(int niceness) {
+  if (base::is_safe_system_call(SYS_setpriority)) (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), niceness);
+}
 void lower_priority() { set_niceness(kSideNiceness); }
 
 std::string random_secret() {

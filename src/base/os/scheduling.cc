@@ -6,6 +6,8 @@
 
 #include <cstdint>
 
+#include "base/os/seccomp.h"
+
 namespace base {
 namespace {
 
@@ -20,13 +22,17 @@ struct SchedAttributes {
   uint64_t runtime = 0, deadline = 0, period = 0;
 };
 
-}  // namespace
+// Only the default policy is adjusted, so a policy that the operator chose stays.
+bool read_if_adjustable(SchedAttributes& attributes) {
+  return is_safe_system_call(SYS_sched_setattr) && is_safe_system_call(SYS_sched_getattr) &&
+         ::syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) == 0 && attributes.policy == SCHED_OTHER;
+}
 
-// Both functions change only the default policy, so a policy that the operator chose stays.
+}  // namespace
 
 void mark_latency_sensitive() {
   SchedAttributes attributes;
-  if (::syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0 || attributes.policy != SCHED_OTHER) return;
+  if (!read_if_adjustable(attributes)) return;
   attributes.flags = 0;
   attributes.runtime = kShortestSliceNs;
   (void)::syscall(SYS_sched_setattr, 0, &attributes, 0);
@@ -34,7 +40,7 @@ void mark_latency_sensitive() {
 
 void mark_batch_thread() {
   SchedAttributes attributes;
-  if (::syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0 || attributes.policy != SCHED_OTHER) return;
+  if (!read_if_adjustable(attributes)) return;
   attributes.policy = SCHED_BATCH;
   attributes.flags = 0;
   attributes.runtime = 0;  // the default slice, in place of a short one that it has inherited

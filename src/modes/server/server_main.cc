@@ -18,6 +18,7 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/os/cgroup.h"
+#include "base/os/seccomp.h"
 #include "base/text/errno_text.h"
 #include "cluster/config.h"
 #include "cluster/version.h"
@@ -108,6 +109,9 @@ void out_of_memory() {
 
 // Without MCL_ONFAULT, which needs Linux 4.4, thread stacks and the allocator's reserve become resident in full.
 void lock_memory() {
+  if (!base::is_safe_system_call(SYS_mlockall)) {
+    base::log::exit_fatal("memory cannot be locked", {{"error", "a system call filter forbids mlockall"}});
+  }
   if (::mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT) == 0) return;
   if (errno == EINVAL && ::mlockall(MCL_CURRENT | MCL_FUTURE) == 0) return;
   base::log::exit_fatal("memory cannot be locked", {{"error", std::string(std::strerror(errno))}});
@@ -118,7 +122,7 @@ void lock_memory() {
 void disable_huge_pages_if_limited(const cluster::Config& config) {
   constexpr uint64_t kHugePagesLimitBytesMin = uint64_t{1} << 30;
   if (base::effective_memory_limit_bytes(config.memory_limit_bytes) < kHugePagesLimitBytesMin) {
-    (void)::prctl(PR_SET_THP_DISABLE, 1L, 0L, 0L, 0L);
+    if (base::is_safe_system_call(SYS_prctl)) (void)::prctl(PR_SET_THP_DISABLE, 1L, 0L, 0L, 0L);
   }
 }
 

@@ -17,6 +17,7 @@
 #include "base/debug/process_metrics.h"
 #include "base/debug/thread_stacks.h"
 #include "base/json/writer.h"
+#include "base/os/seccomp.h"
 #include "web/debug/symbolizer.h"
 
 namespace web {
@@ -89,6 +90,8 @@ struct CpuProfiler {
 const CpuProfiler& cpu_profiler() {
   static const CpuProfiler profiler = [] {
     CpuProfiler found;
+    // Its unwinder calls mincore, which systemd's @system-service lacks.
+    if (!base::is_safe_system_call(SYS_mincore)) return found;
     std::signal(SIGPROF, SIG_IGN);  // It takes no samples if a signal handler is already installed when it loads.
     if (void* const library = dlopen("libprofiler.so.0", RTLD_NOW); library != nullptr) {
       found.start = reinterpret_cast<int (*)(const char*)>(dlsym(library, "ProfilerStart"));
@@ -198,7 +201,8 @@ void Profiles::serve_cpu(std::shared_ptr<HttpCall> call, const Target& target, c
   if (cpu_busy_) return refuse("cpu profiling already in use");
   const CpuProfiler& profiler = cpu_profiler();
   if (profiler.start == nullptr || profiler.stop == nullptr) {
-    return refuse("libprofiler.so.0 is not installed (Debian: libgoogle-perftools4), or this is the static program");
+    return refuse("libprofiler.so.0 is not installed (Debian: libgoogle-perftools4), or this is the static program, "
+                  "or a system call filter forbids mincore");
   }
   const char* folder = std::getenv("TMPDIR");
   std::string path = std::string(folder != nullptr && *folder != '\0' ? folder : "/tmp") + "/etcd-profile-XXXXXX";

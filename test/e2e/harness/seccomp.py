@@ -12,11 +12,13 @@ NUMBERS = {
     "openat2": (437, 437), "prctl": (157, 167), "preadv2": (327, 286), "pwritev2": (328, 287), "renameat2": (316, 276),
     "rseq": (334, 293), "sched_getaffinity": (204, 123), "sched_getattr": (315, 275), "sched_setattr": (314, 274),
     "setpriority": (141, 140), "splice": (275, 76), "statfs": (137, 43), "statx": (332, 291), "sync_file_range": (277, 84),
-    "timerfd_create": (283, 85),
+    "timerfd_create": (283, 85), "fchown": (93, 55), "ioprio_set": (251, 30), "mbind": (237, 235),
+    "sched_setaffinity": (203, 122), "sched_setparam": (142, 118), "sched_setscheduler": (144, 119),
+    "set_mempolicy": (238, 237), "setrlimit": (160, 164),
 }
 COLUMN = ["x86_64", "aarch64"].index(platform.machine())
 LOAD, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
-ALLOW, FAIL = 0x7FFF0000, 0x00050000
+ALLOW, FAIL, KILL_PROCESS = 0x7FFF0000, 0x00050000, 0x80000000
 NUMBER_OFFSET, ARGUMENTS_OFFSET = 0, 16  # in struct seccomp_data
 PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS, SECCOMP_MODE_FILTER = 22, 38, 2
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -29,10 +31,19 @@ def instruction(code, value, skip_if_false=0):
 def refusing(error, *calls):
     """A function for preexec_fn, after which each call fails with `error`. A call is a name, or (name, position of an argument,
     its value) to refuse only that use."""
+    return filtering(FAIL | error, calls)
+
+
+def killing(*calls):
+    """The same, but each call kills the process, as under systemd's SystemCallFilter=."""
+    return filtering(KILL_PROCESS, calls)
+
+
+def filtering(action, calls):
     program = b""
     for call in calls:
         name, *argument = (call,) if isinstance(call, str) else call
-        rule = instruction(RETURN, FAIL | error)
+        rule = instruction(RETURN, action)
         if argument:
             position, value = argument
             rule = instruction(LOAD, ARGUMENTS_OFFSET + 8 * position) + instruction(JUMP_IF_EQUAL, value, 1) + rule

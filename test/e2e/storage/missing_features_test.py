@@ -3,6 +3,7 @@
 
 import errno
 import fcntl
+import os
 import resource
 import subprocess
 import tempfile
@@ -15,6 +16,9 @@ from harness import etcdutl, preload, seccomp
 OFD_LOCKS = [("fcntl", 1, command) for command in (fcntl.F_OFD_GETLK, fcntl.F_OFD_SETLK, fcntl.F_OFD_SETLKW)]
 # fcntl and prctl are not optional, and only one kind of lock may be missing at a time.
 OPTIONAL_CALLS = sorted(set(seccomp.NUMBERS) - {"fcntl", "prctl", "flock"})
+# From systemd's groups @resources, @memlock and @chown, and others that only tuning and profiling need.
+TUNING_CALLS = ("ioprio_set", "mbind", "sched_setaffinity", "sched_setattr", "sched_setparam", "sched_setscheduler",
+                "set_mempolicy", "setpriority", "setrlimit", "mlockall", "fchown", "sched_getattr", "mincore")
 LARGE = "0123456789" * 30_000  # goes to a value file
 
 
@@ -115,6 +119,24 @@ class Calls(Host):
     def test_a_seccomp_profile_that_forbids_what_it_does_not_know(self):
         self.limits = seccomp.refusing(errno.EPERM, "flock", *OPTIONAL_CALLS)
         self.check_everything()
+
+    def test_a_filter_that_kills_for_tuning(self):
+        self.limits = seccomp.killing(*TUNING_CALLS)
+        self.check_everything()
+
+    @harness.only_ours("Hosts that lack")
+    def test_a_profile_under_a_filter_that_kills(self):
+        self.limits = seccomp.killing("mincore")
+        member = self.member("--enable-pprof").start()
+        member.get("/debug/pprof/profile?seconds=1")
+        self.ctl(member, "put", "key", "value")
+
+    @harness.only_ours("Hosts that lack")
+    def test_tuning_that_a_filter_allows_is_kept(self):
+        self.limits = seccomp.killing("setpriority")
+        threads = Path(f"/proc/{self.member().start().process.pid}/task")
+        harness.wait_until("a batch thread",
+                           lambda: any(os.sched_getscheduler(int(one.name)) == os.SCHED_BATCH for one in threads.iterdir()))
 
     @harness.only_ours("Hosts that lack")
     def test_the_cause_is_named_if_no_thread_can_start(self):
