@@ -249,8 +249,8 @@ int change_name(const std::shared_ptr<HeldDirectories>& held, const std::string&
   return held == nullptr ? change(Place{nullptr, path}) : held->change_name(path, change);
 }
 
-int open_at(const Place& place, int flags, uint32_t mode = 0) {
-  return retry([&] { return ::openat(place.fd(), place.name(), flags | O_CLOEXEC, static_cast<mode_t>(mode)); });
+int open_at(const Place& place, int flags) {
+  return retry([&] { return ::openat(place.fd(), place.name(), flags | O_CLOEXEC); });
 }
 
 }  // namespace
@@ -258,7 +258,7 @@ int open_at(const Place& place, int flags, uint32_t mode = 0) {
 Result<std::unique_ptr<File>> RealDisk::open(const std::string& path, OpenMode how, uint32_t mode) {
   const Place place = locate(held_, path);
   const auto for_owner = [&] { return base::open_for_owner(place.fd(), place.name(), flags_of(how) | O_CLOEXEC, mode); };
-  const int fd = keeps_files_ ? open_at(place, flags_of(how), mode) : retry(for_owner);
+  const int fd = retry(for_owner);
   if (fd < 0) return trouble("open", path, errno);
   return std::unique_ptr<File>(std::make_unique<RealFile>(fd, path));
 }
@@ -301,9 +301,7 @@ Result<std::vector<std::string>> RealDisk::list(const std::string& dir) {
 Status RealDisk::make_dir(const std::string& dir, uint32_t mode) {
   if (held_ != nullptr && held_->holds(dir)) return trouble("mkdir", dir, EEXIST);
   const Place place = locate_name(held_, dir);
-  const int made =
-      keeps_files_ ? ::mkdirat(place.fd(), place.name(), mode) : base::mkdir_for_owner(place.fd(), place.name(), mode);
-  if (made != 0) return trouble("mkdir", dir, errno);
+  if (base::mkdir_for_owner(place.fd(), place.name(), mode) != 0) return trouble("mkdir", dir, errno);
   return {};
 }
 

@@ -27,11 +27,8 @@ class RealDisk final : public Disk {
   base::Status rename_new(const std::string& from, const std::string& to);
   // Swaps two names in one step. kUnimplemented if the file system cannot. REQUIRES: no held directories.
   base::Status exchange(const std::string& a, const std::string& b);
-  // What root creates stays its own, and does not go to the directory's owner (base/os/owner.h).
-  void keep_files() { keeps_files_ = true; }
 
  private:
-  bool keeps_files_ = false;
   std::shared_ptr<HeldDirectories> held_;
 };
 

@@ -58,8 +58,10 @@ class Release(unittest.TestCase):
         run("tar", "-C", self.folder, "--strip-components=1", "--wildcards", "-xf", released("*.tar.gz"), "*/etcdutl")
         config = self.folder / "member.yml"
         config.write_text(json.dumps({"data-dir": str(self.folder / "data"), "initial-cluster-state": "auto"}))
+        (self.folder / "data").mkdir()
         for owner in (1, container_image.USER):  # with and without an entry in /etc/passwd
-            os.chown(self.folder, owner, owner)
+            for folder in (self.folder, self.folder / "data"):
+                os.chown(folder, owner, owner)
             done = subprocess.run([self.folder / "etcdutl", "restore", f"--config-file={config}", self.folder / "missing.db"],
                                   capture_output=True, text=True)
             self.assertEqual(done.returncode, 1, done.stderr)

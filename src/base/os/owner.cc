@@ -4,13 +4,18 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cerrno>
+
+#include "base/os/seccomp.h"
 
 namespace base {
 namespace {
 
-// The directory of a path, if root is about to create something there for another user. It is held open, so that its owner
-// cannot swap it for a link in between.
+std::atomic<uid_t> g_adopted_owner = 0;
+
+// The directory of a path, if it is another user's and root is about to create something there. It is held open, so that its
+// owner cannot swap it for a link in between.
 class OwnedParent {
  public:
   OwnedParent(int directory, const std::string& path) {
@@ -33,7 +38,10 @@ class OwnedParent {
   int open(int flags, mode_t mode = 0) const { return ::openat(fd_, name_.c_str(), flags | O_NOFOLLOW, mode); }
   int mkdir(mode_t mode) const { return ::mkdirat(fd_, name_.c_str(), mode); }
   // Root in a container may lack the capability. The file then stays its own.
-  void hand_over(int fd) const { [[maybe_unused]] const int result = ::fchown(fd, info_.st_uid, info_.st_gid); }
+  void hand_over(int fd) const {
+    if (info_.st_uid != g_adopted_owner) return;
+    [[maybe_unused]] const int result = ::fchown(fd, info_.st_uid, info_.st_gid);
+  }
 
  private:
   int fd_ = -1;
@@ -43,6 +51,12 @@ class OwnedParent {
 };
 
 }  // namespace
+
+void adopt_owner_of(const std::string& member_dir) {
+  struct stat info{};
+  if (::geteuid() != 0 || ::stat(member_dir.c_str(), &info) != 0 || !S_ISDIR(info.st_mode) || info.st_uid == 0) return;
+  if (is_safe_system_call(SYS_fchown)) g_adopted_owner = info.st_uid;
+}
 
 int open_for_owner(int directory, const std::string& path, int flags, mode_t mode) {
   if ((flags & O_CREAT) == 0) return ::openat(directory, path.c_str(), flags);

@@ -1,6 +1,6 @@
-// Creates files and directories. If root does so in another user's directory, that user gets them, so that a member which was
-// once started by hand as root still starts as a service. Root then follows no link at the last component.
-// Both work like the system calls: -1 and errno on failure.
+// Creates files and directories. What root creates is its own, unless the process works on another user's existing member: in
+// that user's directories the user then gets it, so that a member which was once started by hand as root still starts as a
+// service. In any other user's directory, root follows no link at the last component.
 #pragma once
 
 #include <sys/types.h>
@@ -9,6 +9,11 @@
 
 namespace base {
 
+// Declares that this process runs or changes the member whose files are in `member_dir`, and writes no data but that member's.
+// No effect if the directory does not exist.
+void adopt_owner_of(const std::string& member_dir);
+
+// Both work like the system calls: -1 and errno on failure.
 int open_for_owner(int directory, const std::string& path, int flags, mode_t mode);
 int mkdir_for_owner(int directory, const std::string& path, mode_t mode);
 

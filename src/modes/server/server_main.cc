@@ -18,6 +18,7 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/os/cgroup.h"
+#include "base/os/owner.h"
 #include "base/os/seccomp.h"
 #include "base/text/errno_text.h"
 #include "cluster/config.h"
@@ -168,6 +169,8 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   std::string error = line.error;
   if (line.outcome == Outcome::kRun) {
     if (line.proxy.on && config.advertise_client_urls.empty()) config.advertise_client_urls = config.listen_client_urls;
+    // Before validate(), which creates the log files.
+    base::adopt_owner_of((config.data_dir.empty() ? config.name + ".etcd" : config.data_dir) + "/member");
     const Status valid = cluster::validate(config);
     error = valid.text();
     // A file that does not fit together is complained about on stderr, wherever it wants its logs to go.

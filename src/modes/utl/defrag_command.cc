@@ -1,3 +1,4 @@
+#include "base/os/owner.h"
 #include "cli/progress_line.h"
 #include "datadir/stopped_member.h"
 #include "io/real_disk.h"
@@ -7,6 +8,7 @@
 namespace cli::utl {
 
 Exit defragment_directory(const Invocation& invocation, const std::string& data_dir) {
+  base::adopt_owner_of(data_dir + "/member");
   io::RealDisk disk;
   ProgressLine line(invocation.terminal.err, "defragmenting");
   line.count_seconds();

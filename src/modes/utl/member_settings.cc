@@ -26,7 +26,6 @@ using Words = std::vector<std::string>;
 // As in packaging/service/etcd.service.
 constexpr const char* kServiceDataDir = "/var/lib/etcd/default";
 constexpr const char* kServiceOverrideFile = "/etc/etcd/member/service.env";
-constexpr const char* kServiceWorkingDir = "/var/lib/etcd";
 constexpr std::string_view kBlanks = " \t\r\n";
 
 // What a member is started with.

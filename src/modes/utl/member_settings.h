@@ -12,6 +12,8 @@
 
 namespace cli::utl {
 
+inline constexpr const char* kServiceWorkingDir = "/var/lib/etcd";
+
 inline constexpr const char* kServiceEnvironmentFile = "/etc/default/etcd";
 
 // At most one is set. With none: the file that ETCD_CONFIG_FILE names, or else the files of the service.

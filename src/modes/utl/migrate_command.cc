@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/os/owner.h"
 #include "cli/flag_set.h"
 #include "cli/progress_line.h"
 #include "cluster/config.h"
@@ -179,6 +180,7 @@ Status check_cluster_version(datadir::StoppedMember& member, io::Disk& disk, con
 Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
   Result<MinorVersion> target = parse_target(flags.target_version);
   if (!target.ok()) return fail(kExitBadArguments, std::string(target.status().text()));
+  base::adopt_owner_of(flags.data_dir + "/member");
   io::RealDisk disk;
   auto member =
       datadir::StoppedMember::open(disk, flags.data_dir, wait_for_lock(global_flags(invocation.command).lock_timeout));

@@ -85,12 +85,13 @@ void adopt_storage_variables(const std::vector<std::string>& variables) {
   }
 }
 
-// Root becomes the owner of `dir`, or of its nearest existing parent, so that the member can open the new files at once.
+// Root becomes the owner of the member's data directory, so that the member can open the new files at once. If that is
+// missing, only the packaged service's state directory stands in for it: the owner of any other parent may be a stranger.
 // Returns whether the user has changed.
 Result<bool> become_owner_of(std::string dir) {
   struct stat info = {};
-  while (::stat(dir.c_str(), &info) != 0 && dir != io::parent(dir)) dir = io::parent(dir);
-  if (::geteuid() != 0 || info.st_uid == 0) return false;
+  if (::stat(dir.c_str(), &info) != 0 && io::parent(dir) == kServiceWorkingDir) dir = kServiceWorkingDir;
+  if (::geteuid() != 0 || ::stat(dir.c_str(), &info) != 0 || info.st_uid == 0) return false;
   std::array<char, kUserEntryBytesMax> buffer{};
   passwd entry = {};
   passwd* user = nullptr;

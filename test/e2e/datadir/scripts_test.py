@@ -7,8 +7,8 @@ import shutil
 import unittest
 
 import harness
-from harness import Cluster, Member, wait_until
-from harness.etcdutl import utl
+from harness import Cluster, Member, seccomp, wait_until
+from harness.etcdutl import config_file_flag, utl
 from harness.health_reports import doctor, findings
 from harness.lineages import restore, wipe
 from harness.store_damage import contents, put
@@ -19,6 +19,53 @@ NOBODY = 65534
 def copied_revision(member):
     copy = shutil.copy(member.data_dir / "member/snap/db", member.root / "copy.db")
     return json.loads(utl("snapshot", "status", copy, "-w", "json").stdout)["revision"]
+
+
+def give_away(folder):
+    for path in (folder, *folder.rglob("*")):
+        os.chown(path, NOBODY, NOBODY)
+
+
+def owners(folder):
+    return {(path.stat().st_uid, path.stat().st_gid) for path in folder.rglob("*")}
+
+
+@unittest.skipUnless(os.geteuid() == 0, "needs root")
+class AnotherUsersFolder(unittest.TestCase):
+    def setUp(self):
+        self.member = Member("--peer-auto-tls", peer_scheme="https")
+        self.addCleanup(self.member.remove)
+        self.folder = self.member.root
+        give_away(self.folder)
+
+    def succeeds(self, *arguments):
+        done = utl(*arguments)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_new_members_logs_and_snapshots_belong_to_root(self):
+        self.member.flags += [f"--log-outputs=stderr,{self.folder}/log", f"--wal-dir={self.folder}/wal"]
+        self.member.start().ctl("snapshot", "save", f"{self.folder}/saved.db")
+        self.succeeds("snapshot", "restore", self.folder / "saved.db", "--data-dir", self.folder / "below/restored")
+        self.assertEqual(owners(self.folder), {(0, 0)})
+
+    @harness.only_ours("Files that root creates")
+    def test_copies_of_that_users_member_belong_to_root(self):
+        self.member.start().stop()
+        copies = self.folder / "copies"
+        copies.mkdir()
+        give_away(self.folder)
+        self.succeeds("snapshot", "save", copies / "saved.db", "--data-dir", self.member.data_dir)
+        self.succeeds("salvage", copies / "salvaged.db", "--data-dir", self.member.data_dir)
+        other = Member(data_dir=copies / "restored")
+        self.addCleanup(other.remove)
+        self.succeeds("restore", config_file_flag(other, other.root), copies / "saved.db")
+        self.assertEqual((owners(copies), owners(self.member.data_dir)), ({(0, 0)}, {(NOBODY, NOBODY)}))
+
+    def test_a_filter_that_kills_for_chown(self):
+        self.member.start().stop()
+        give_away(self.folder)
+        self.member.limits = seccomp.killing("fchown")
+        self.assertTrue(put(self.member.start(), b"key", b"value"))
 
 
 class Scripts(unittest.TestCase):
@@ -37,12 +84,17 @@ class Scripts(unittest.TestCase):
     def test_root_creates_files_for_the_owner_and_follows_no_link(self):
         member = Member("--peer-auto-tls", peer_scheme="https")
         self.addCleanup(member.remove)
-        member.data_dir.mkdir()
-        os.chown(member.data_dir, NOBODY, NOBODY)
+        member.flags += [f"--log-outputs=stderr,{member.root}/log", f"--wal-dir={member.root}/wal"]
+        member.start().stop()
+        shutil.rmtree(member.data_dir / "fixtures")
+        (member.root / "log").unlink()
+        give_away(member.root)
         self.assertTrue(put(member.start(), b"key", b"v" * 5000))
         member.stop()
-        self.assertEqual(utl("defrag", "--data-dir", member.data_dir).returncode, 0)
-        self.assertEqual({(path.stat().st_uid, path.stat().st_gid) for path in member.data_dir.rglob("*")}, {(NOBODY, NOBODY)})
+        for command in (["hashkv"], ["defrag", "--data-dir"],
+                        ["migrate", "--target-version=3.7", f"--wal-dir={member.root}/wal", "--data-dir"]):
+            self.assertEqual(utl(*command, member.data_dir).returncode, 0, command)
+            self.assertEqual(owners(member.root), {(NOBODY, NOBODY)}, command)
         victim = member.root / "victim"
         victim.write_text("untouched")
         (member.data_dir / "member/snap/.touch.tmp").symlink_to(victim)

@@ -67,7 +67,6 @@ Exit update_folder(const Invocation& invocation, const InitFlags& flags,
   if (Exit exit = read_init_flags(flags, options); exit.code != kExitOk) return exit;
   if (invocation.command.flags().changed("days")) options.days = static_cast<int>(flags.days);
   io::RealDisk disk;
-  disk.keep_files();  // The owner of the parent folder must not get the keys.
   FolderResult changes = operation(disk, options);
   if (!changes.ok()) return init_failed(kExitError, changes.status());
   if (flags.days > kAppleCertificateDaysMax) {
