@@ -85,11 +85,12 @@ void hash_and_propose(const Components& parts, Caller caller, Request request, r
   const std::string password = request.password();
   request.clear_password();
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  parts.access.logins().hash(password, [&parts, caller, request, shared](const Result<std::string>& hashed) mutable {
-    if (!hashed.ok()) return shared->finish(hashed.status());
-    request.set_hashedpassword(*hashed);
-    propose(parts, caller, op, request, std::move(*shared));
-  });
+  parts.access.logins().hash(request.name(), password,
+                             [&parts, caller, request, shared](const Result<std::string>& hashed) mutable {
+                               if (!hashed.ok()) return shared->finish(hashed.status());
+                               request.set_hashedpassword(*hashed);
+                               propose(parts, caller, op, request, std::move(*shared));
+                             });
 }
 
 void add_user(const Components& parts, Caller caller, rpc::UnaryCall call) {

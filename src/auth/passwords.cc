@@ -3,6 +3,7 @@
 #include <crypt.h>
 #include <openssl/crypto.h>
 
+#include <algorithm>
 #include <cstring>
 #include <memory>
 
@@ -14,6 +15,7 @@ namespace auth {
 namespace {
 
 constexpr size_t kHashBytes = 60;  // "$2a$10$", 22 characters of salt, 31 of hash
+constexpr size_t kSaltOffset = 7, kHalfSaltCharacters = 11;
 
 bool is_bcrypt(std::string_view text) {
   return text.size() == kHashBytes && text[0] == '$' && text[1] == '2' && text[3] == '$' && text[6] == '$';
@@ -39,6 +41,12 @@ std::string make_setting(int cost, std::string_view salt) {
   return text;
 }
 
+// A hash of a mistaken cost, which takes hours to check, must remain replaceable. Costs have two digits, and compare as text.
+bool is_affordable(std::string_view hashed, std::string_view own_setting) {
+  constexpr std::string_view kUsualCostMax = "12";
+  return hashed.substr(4, 2) <= std::max(own_setting.substr(4, 2), kUsualCostMax);
+}
+
 }  // namespace
 
 base::Status check_password(std::string_view password) {
@@ -46,12 +54,23 @@ base::Status check_password(std::string_view password) {
   return password.find('\0') == std::string_view::npos ? base::Status() : errors::password_with_zero();
 }
 
-base::Result<std::string> hash_password(std::string_view password, int cost, std::string_view salt) {
+base::Result<std::string> hash_password(std::string_view password, int cost, std::string_view salt, std::string_view previous) {
   if (base::Status status = check_password(password); !status.ok()) return status;
-  std::string hashed = bcrypt(password, make_setting(cost, salt));
+  std::string setting = make_setting(cost, salt);
+  if (is_bcrypt(previous) && is_affordable(previous, setting) && password_matches(password, previous, cost)) {
+    setting.replace(kSaltOffset, kHalfSaltCharacters, previous.substr(kSaltOffset, kHalfSaltCharacters));
+  }
+  std::string hashed = bcrypt(password, setting);
   VERIFY(is_bcrypt(hashed));
   hashed[2] = 'a';
   return hashed;
+}
+
+bool is_same_password(std::string_view hashed, std::string_view other) {
+  if (hashed == other) return true;
+  const auto share = [&](size_t length) { return hashed.substr(kSaltOffset, length) == other.substr(kSaltOffset, length); };
+  // A client that sends its own hashes may use one salt for different passwords.
+  return is_bcrypt(hashed) && is_bcrypt(other) && share(kHalfSaltCharacters) && !share(2 * kHalfSaltCharacters);
 }
 
 bool password_matches(std::string_view password, std::string_view hashed, int cost) {

@@ -20,7 +20,12 @@ inline constexpr size_t kSaltBytes = 16;
 base::Status check_password(std::string_view password);
 
 // Blocks; any thread. `salt` is kSaltBytes of secure random bytes. Errors: those of check_password().
-base::Result<std::string> hash_password(std::string_view password, int cost, std::string_view salt);
+// If `previous` is a hash of the same password, the new one keeps the first half of its salt.
+base::Result<std::string> hash_password(std::string_view password, int cost, std::string_view salt,
+                                        std::string_view previous = {});
+// Whether two hashes are equal, or hash_password() has linked them by their salts. So every member can tell, without the
+// password, that it was set to the same value again. False for such a hash from a Go member.
+bool is_same_password(std::string_view hashed, std::string_view other);
 
 // Whether `hashed` is the hash of `password`. Only the first kPasswordBytesMax bytes count, as in etcd, whose versions up to
 // 3.4 accepted longer passwords. An invalid `hashed` never matches but takes as long as a hash of `cost`, so that timing does

@@ -4,6 +4,7 @@
 
 #include "auth/backward_ranges.h"
 #include "auth/errors.h"
+#include "auth/passwords.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/sort_as_go.h"
@@ -89,7 +90,7 @@ struct Store::User {
   std::vector<KeyRange> granted(const Store& store, Right right) const;
 
   authpb::User row;
-  uint64_t since = 0;
+  uint64_t since = 0, unchanged_since = 0;
   // The union of the roles' permissions as of change `built_at`. `checked_at` is the last change it was checked against.
   bool root = false;
   KeyRanges reads, writes;
@@ -168,6 +169,9 @@ std::unique_ptr<Image> Store::restart(std::unique_ptr<Image> image) {
     } else if (had_state) {
       user->since = state_->revision_ + 1;
     }
+    const bool is_unchanged =
+        old != state_->users_.end() && is_same_password(old->second->row.password(), user->row.password());
+    user->unchanged_since = is_unchanged ? old->second->unchanged_since : user->since;
   }
   state_.swap(image);
   users_changed();
@@ -297,12 +301,12 @@ base::Result<std::optional<KeyRanges::Part>> Store::readable_from(const Identity
 std::optional<Store::Credentials> Store::credentials(std::string_view name) const {
   const User* user = find_user(name);
   if (user == nullptr) return std::nullopt;
-  return Credentials{user->row.password(), user->row.options().no_password(), user->since};
+  return Credentials{user->row.password(), user->row.options().no_password(), user->since, user->unchanged_since};
 }
 
 void Store::for_each_user(const std::function<void(std::string_view name, const Credentials&)>& visit) const {
   for (const auto& [name, user] : state_->users_) {
-    visit(name, {user->row.password(), user->row.options().no_password(), user->since});
+    visit(name, {user->row.password(), user->row.options().no_password(), user->since, user->unchanged_since});
   }
 }
 
@@ -451,7 +455,8 @@ Result<std::string> Store::add_user(std::string_view body) {
   }
   put_user(std::move(row));
   increment_revision();
-  find_user(request.name())->since = revision();
+  User* const added = find_user(request.name());
+  added->since = added->unchanged_since = revision();
   base::log::info("added a user", {{"user-name", request.name()}});
   return std::string();
 }
@@ -486,9 +491,11 @@ Result<std::string> Store::change_password(std::string_view body) {
     if (!password.ok()) return errors::no_password_user();
     row.set_password(std::move(*password));
   }
+  const bool is_unchanged = is_same_password(user->row.password(), row.password());
   put_user(std::move(row));
   increment_revision();
   user->since = revision();
+  if (!is_unchanged) user->unchanged_since = revision();
   base::log::info("changed a password of a user",
                   {{"user-name", request.name()}, {"user-roles", to_vector(user->row.roles())}});
   return std::string();

@@ -86,7 +86,8 @@ class Store {
   struct Credentials {
     std::string_view password;  // bcrypt hash; empty: no password is accepted
     bool no_password = false;
-    uint64_t since = 0;  // auth revision that set the password or created the user; 0: before this process started
+    uint64_t since = 0;            // auth revision that set the password or created the user; 0: before this process started
+    uint64_t unchanged_since = 0;  // the same, not counting entries that set the same password again
   };
   // nullopt: no such user. Views are valid until the next change.
   std::optional<Credentials> credentials(std::string_view user) const;

@@ -197,9 +197,12 @@ asio::awaitable<Status> WatchClient::take(WatchResponse response) {
     co_return Status(Code::kInternal, response.cancel_reason());
   }
   if (response.canceled() && response.compact_revision() == 0) {
-    // The Go client closes such a watch without a word.
     active_.erase(found);
-    co_await watch->handler(std::nullopt);
+    if (response.cancel_reason().empty()) {
+      co_await watch->handler(std::nullopt);
+    } else {
+      co_await end(watch, response.cancel_reason());
+    }
     co_return Status();
   }
   watch->request.set_start_revision(resume_revision(response, watch->request.start_revision(), false));

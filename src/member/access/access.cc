@@ -119,7 +119,7 @@ Status Access::refresh(Caller& caller) {
   if (who.revision != 0 && !who.user.empty()) {
     const std::optional<auth::Store::Credentials> credentials = store_.credentials(who.user);
     if (!credentials) return auth::errors::denied();
-    if (credentials->since <= who.revision) {
+    if (credentials->unchanged_since <= who.revision) {
       who.revision = store_.revision();
       return {};
     }
@@ -286,7 +286,7 @@ Outcome Access::apply(base::Index index, const wire::InternalRequest& request) {
 std::optional<Identity> Access::identity_for_retry(const wire::RequestHeader& header) const {
   if (!enabled() || header.auth_revision == 0) return std::nullopt;
   const std::optional<auth::Store::Credentials> credentials = store_.credentials(header.username);
-  if (!credentials || credentials->since > header.auth_revision) return std::nullopt;
+  if (!credentials || credentials->unchanged_since > header.auth_revision) return std::nullopt;
   return Identity{std::string(header.username), store_.revision()};
 }
 

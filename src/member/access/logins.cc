@@ -53,13 +53,14 @@ Result<std::string> Logins::hash_now(std::string_view password) {
   return auth::hash_password(password.substr(0, auth::kPasswordBytesMax), cost_, new_salt());
 }
 
-void Logins::hash(std::string password, std::function<void(Result<std::string>)> done) {
+void Logins::hash(std::string_view user, std::string password, std::function<void(Result<std::string>)> done) {
   if (Status valid = auth::check_password(password); !valid.ok()) return done(valid);
+  std::string previous(store_.credentials(user).value_or(auth::Store::Credentials()).password);
   auto hashed = std::make_shared<Result<std::string>>(std::string());
   side_work_.run(
       SideWork::Kind::kLong, {}, parts_.environment.loop.clock().now() + parts_.consensus.request_timeout(),
-      [hashed, password = std::move(password), cost = cost_, salt = new_salt()] {
-        *hashed = auth::hash_password(password, cost, salt);
+      [hashed, password = std::move(password), cost = cost_, salt = new_salt(), previous = std::move(previous)] {
+        *hashed = auth::hash_password(password, cost, salt, previous);
       },
       [hashed, done = std::move(done)](const Status& status) {
         if (!status.ok()) return done(status);

@@ -45,7 +45,7 @@ class Logins {
   base::Status find_snapshot_token(std::string_view token, std::string_view path, auth::Identity* who) const;
 
   // Computes an entry's `hashedPassword`. Errors: the password cannot be hashed, or the queue is full.
-  void hash(std::string password, std::function<void(base::Result<std::string>)> done);
+  void hash(std::string_view user, std::string password, std::function<void(base::Result<std::string>)> done);
   // Blocks. For entries from members before 3.5, which hold clear-text passwords.
   base::Result<std::string> hash_now(std::string_view password);
 

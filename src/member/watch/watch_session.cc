@@ -25,12 +25,14 @@ constexpr int64_t kNoWatcher = -1;             // the id in responses that belon
 constexpr size_t kQueuedMessageBytes = 128;    // what a queue takes for a response besides its bytes
 constexpr size_t kChargedBodyBytesMin = 1024;  // shorter bodies count as each stream's own
 
-// The text that etcd's clients recognize; they authenticate again and retry if that can help.
+bool needs_new_login(const Status& refused) {
+  return refused.code() == Code::kUnauthenticated || refused == auth::errors::old_revision() ||
+         refused == auth::errors::user_empty();
+}
+
+// The text that etcd's clients recognize.
 std::string cancel_reason(const Status& refused) {
-  const bool recognized = refused.code() == Code::kUnauthenticated || refused == auth::errors::old_revision() ||
-                          refused == auth::errors::user_empty();
-  const Status shown = recognized ? refused : auth::errors::denied();
-  return client::rpc_error_text(shown);
+  return client::rpc_error_text(needs_new_login(refused) ? refused : auth::errors::denied());
 }
 
 mvcc::RangeKey watched_range(const etcdserverpb::WatchCreateRequest& request) {
@@ -238,7 +240,7 @@ size_t WatchSession::check_permissions() {
   permissions_checked_at_ = parts_.access.changes();
   struct Ended {
     int64_t id;
-    std::string reason;
+    Status why;
   };
   std::vector<Ended> ended;
   size_t count = 0;
@@ -246,14 +248,17 @@ size_t WatchSession::check_permissions() {
     ++count;
     Status allowed = parts_.access.check_keys(caller_, auth::Right::kRead, {range.begin, range.range_end});
     if (allowed.ok() && has_missed(id)) allowed = auth::errors::denied();
-    if (!allowed.ok()) ended.push_back({id, cancel_reason(allowed)});
+    if (!allowed.ok()) ended.push_back({id, std::move(allowed)});
   });
   denied_.clear();
   for (const Ended& watcher : ended) {
-    if (!parts_.watchers.hub().cancel(watch_stream_, watcher.id)) continue;
-    send(head({.header = current_header(), .watch_id = watcher.id, .canceled = true, .cancel_reason = watcher.reason}), nullptr,
-         0);
+    // Clients give up a cancelled watch for good, but log in again and resume it when its stream ends.
+    if (!parts_.watchers.hub().cancel(watch_stream_, watcher.id) || needs_new_login(watcher.why)) continue;
+    const std::string reason = cancel_reason(watcher.why);
+    send(head({.header = current_header(), .watch_id = watcher.id, .canceled = true, .cancel_reason = reason}), nullptr, 0);
   }
+  // A lost login affects all watchers. The end also reaches clients that ignore a cancellation which they did not request.
+  if (count > 0 && ended.size() == count) stream_->end(Status(Code::kUnavailable, std::string(ended.front().why.text())));
   return count;
 }
 

@@ -68,7 +68,8 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
  private:
   base::Result<std::string> create(const etcdserverpb::WatchCreateRequest& request, bool is_final);
   std::string refuse(std::string_view reason) const;
-  // Cancels the watchers that have lost their read permission. Returns how many were checked.
+  // Cancels the watchers that have lost their read permission, and ends the stream if none is left. Returns how many were
+  // checked.
   size_t check_permissions();
   bool may_deliver(int64_t watch_id);
   // An event was withheld from the watcher, so it must not get any later one.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "wire/etcd_errors.h"
+
 namespace proxy::grpc {
 
 namespace pb = etcdserverpb;
@@ -66,7 +68,10 @@ asio::awaitable<base::Status> WatchWriter::refuse(pb::WatchResponse refusal) {
 void WatchWriter::cancel(int64_t id, pb::WatchResponse cancellation) {
   watches_.erase(id);
   cancellation.set_canceled(true);
+  const std::optional<base::Status> refusal = wire::parse_rpc_error(cancellation.cancel_reason());
   send(id, std::move(cancellation));
+  // As a member does, for clients that ignore a cancellation which they did not request.
+  if (refusal && watches_.empty()) end(base::Status(base::Code::kUnavailable, std::string(refusal->text())));
 }
 
 void WatchWriter::write(int64_t id, std::vector<WatchMessage>& fragments) {

@@ -247,6 +247,14 @@ class OneMember(unittest.TestCase):
                 self.assertEqual(User(member).get("b"), "1")
                 self.assertEqual(User(member).refusal("kv/put", key="Yg==", value=""), DENIED)
                 self.assertEqual(member.ctl("get", "b", "--print-value-only").stdout, "1\n")
+                with User(member).watch("b") as watch:  # A certificate does not depend on the password.
+                    self.assertTrue(watch.next()["created"])
+                    member.credentials = identities["root"]
+                    as_root.call("auth/enable")
+                    as_root.call("auth/user/changepw", name="ann", password="new")
+                    as_root.put("b", "2")
+                    self.assertEqual(len(watch.next()["events"]), 1)
+                member.credentials = identities["ann"]
                 # A browser also presents the certificate for other sites' pages.
                 for origin, status in ((member.client_url, 200), ("https://known.example:8443", 200),
                                        ("https://other.example", 400)):

@@ -40,6 +40,21 @@ TEST_CASE("auth: hashes made by Go are accepted") {
   }
 }
 
+TEST_CASE("auth: hashes are linked only if the same password is set again") {
+  const auto hash = [](std::string_view password, char salt, std::string_view previous) {
+    return *auth::hash_password(password, 4, std::string(auth::kSaltBytes, salt), previous);
+  };
+  const std::string first = hash("same", 'a', ""), second = hash("same", 'b', first), third = hash("same", 'c', second);
+  CHECK(first != second);
+  CHECK(auth::password_matches("same", third, 4));
+  CHECK(auth::is_same_password(first, third));
+  CHECK_FALSE(auth::is_same_password(first, hash("other", 'b', first)));
+  CHECK_FALSE(auth::is_same_password(first, hash("other", 'a', "")));
+  CHECK_FALSE(auth::is_same_password(first, ""));
+  const std::string too_costly = "$2a$31$" + first.substr(7);
+  CHECK_FALSE(auth::is_same_password(too_costly, hash("same", 'b', too_costly)));
+}
+
 TEST_CASE("auth: a password over 72 bytes cannot be set, and its first 72 bytes count at login") {
   const std::string longest(72, 'a');
   const base::Result<std::string> hashed = auth::hash_password(longest, 4, kSalt);
