@@ -226,7 +226,7 @@ class Compose(unittest.TestCase):
         for name, service in services.items():
             self.assertIn(f"--name={name}", service["command"])
             self.assertEqual([(volume["source"], volume["target"]) for volume in service["volumes"]],
-                             [(name, container_image.ENVIRONMENT["ETCD_DATA_DIR"])])
+                             [(name, container_image.ENVIRONMENT["ETCD_DEFAULT_DATA_DIR"])])
             self.assertEqual({port["host_ip"] for port in service["ports"]}, {"127.0.0.1"})
 
 

@@ -145,6 +145,11 @@ std::vector<Observation> check_configuration(const std::vector<MemberState>& mem
                      "remove the flag from its configuration, then restart it"});
     }
     check_ignored_settings(state, out);
+    if (!state.other_data_dirs().empty()) {
+      out.push_back({"other_data", display_name(state.member()),
+                     "does not use the data in " + absl::StrJoin(state.other_data_dirs(), ", "),
+                     "if that is the data to serve, restart it with that --data-dir; otherwise move that data elsewhere"});
+    }
   }
   check_settings(members, out);
   return out;

@@ -71,6 +71,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"force_new_cluster", Severity::kWarning},
     {"settings_differ", Severity::kWarning},
     {"root_password_ignored", Severity::kWarning},
+    {"other_data", Severity::kWarning},
     {"settings_ignored", Severity::kWarning},
     {"audit_incomplete", Severity::kWarning},
     {"wrong_address", Severity::kWarning},

@@ -17,6 +17,7 @@
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
 #include "cluster/memory_plan.h"
+#include "datadir/location.h"
 #include "member/access/access.h"
 #include "member/alarms.h"
 #include "member/backup_service.h"
@@ -237,6 +238,9 @@ MemberState state_on_disk(const cluster::Config& config, const Environment& envi
   };
   check_certificate_files("clients", environment.client_tls);
   check_certificate_files("members", environment.peer_tls);
+  for (const std::string& other : datadir::find_other_data(environment.files, config.data_dir, config.name)) {
+    state.add_other_data_dirs(printable(other));
+  }
   for (const std::string& dir : {config.member_dir(), config.effective_wal_dir()}) {
     const base::Result<uint64_t> bytes = environment.files.free_bytes(dir);
     if (bytes.ok() && (state.disk_free_bytes() == 0 || *bytes < state.disk_free_bytes())) {

@@ -11,6 +11,8 @@
 #include "cli/go_flag_set.h"
 #include "cli/suggest.h"
 #include "cluster/leftover_settings.h"
+#include "datadir/location.h"
+#include "io/real_disk.h"
 #include "modes/server/flag_table.h"
 
 namespace cli {
@@ -273,7 +275,7 @@ class CommandLineReader {
     }
     for (const std::string& entry : environment_) {
       const std::string variable = entry.substr(0, entry.find('='));
-      if (used.contains(variable) || variable == "ETCD_VERSION") continue;
+      if (used.contains(variable) || variable == "ETCD_VERSION" || variable == datadir::kVolumeVariable) continue;
       if (shadowed.contains(variable)) {
         note(Level::kWarn, "recognized environment variable, but unused: shadowed by corresponding flag",
              {{"environment-variable", variable}});
@@ -292,6 +294,11 @@ class CommandLineReader {
     raise(config.raft_read_timeout, "raft-read-timeout");
     raise(config.raft_write_timeout, "raft-write-timeout");
     for (const std::string& name : flags_.names_set()) config.set_explicitly.insert(name);
+    const auto volume = variables_.find(datadir::kVolumeVariable);
+    if (config.data_dir.empty() && volume != variables_.end() && !volume->second.empty()) {
+      io::RealDisk disk;
+      config.data_dir = datadir::default_data_dir(disk, volume->second, config.name);
+    }
     // Clients would be sent to an address nobody chose.
     if (flags_.is_set("listen-client-urls") && !flags_.is_set("advertise-client-urls")) config.advertise_client_urls.clear();
     const bool discovers = !config.discovery_srv.empty() || !config.discovery_srv_name.empty() ||

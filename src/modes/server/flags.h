@@ -1,5 +1,5 @@
 // From the command line, the environment and the configuration file to a server::Config, as etcd 3.7 goes about it (feature map
-// 4.1, 4.3). Pure but for the reading of the file; start-up only.
+// 4.1, 4.3). Pure but for reading the file and finding the default data directory; start-up only.
 #pragma once
 
 #include <functional>

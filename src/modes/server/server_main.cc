@@ -23,6 +23,8 @@
 #include "base/text/errno_text.h"
 #include "cluster/config.h"
 #include "cluster/version.h"
+#include "datadir/location.h"
+#include "io/real_disk.h"
 #include "modes/server/flag_table.h"
 #include "modes/server/flags.h"
 #include "modes/server/net_threads.h"
@@ -99,6 +101,14 @@ std::string data_dir_type(const std::string& dir) {
   const bool member = fs::exists(dir + "/member", error), proxy = fs::exists(dir + "/proxy", error);
   if (member && proxy) base::log::exit_fatal("invalid datadir; both member and proxy directories exist");
   return member ? "member" : "empty";
+}
+
+void log_other_data(const cluster::Config& config) {
+  io::RealDisk disk;
+  for (const std::string& other : datadir::find_other_data(disk, config.data_dir, config.name)) {
+    base::log::warn("found another data directory, which this member does not use; check --data-dir",
+                    {{"data-dir", config.data_dir}, {"other-data-dir", other}});
+  }
 }
 
 // Said without taking memory; an allocator that gives up says nothing.
@@ -189,6 +199,7 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   const std::string type = data_dir_type(config.data_dir);
   base::log::info(type == "member" ? "server has already been initialized" : "Initialize and start etcd server",
                   {{"data-dir", config.data_dir}, {"dir-type", type}});
+  log_other_data(config);
   // One that fell back to a proxy stays one.
   std::error_code absent;
   const bool fell_back = config.discovery.fallback == "proxy" && std::filesystem::exists(config.data_dir + "/proxy", absent);

@@ -1,6 +1,7 @@
 #include "modes/utl/restore.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <functional>
 #include <optional>
 #include <ostream>
@@ -12,6 +13,7 @@
 #include "base/log.h"
 #include "base/text/split.h"
 #include "cli/progress_line.h"
+#include "datadir/location.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
 #include "io/tree.h"
@@ -161,6 +163,13 @@ Exit restore(const RestoreFlags& flags, const Terminal& terminal) {
   if ((flags.bump_revision > 0) != flags.mark_compacted) {
     return fail(kExitBadArguments, "--mark-compacted required if --revision-bump > 0");
   }
+  io::RealDisk real_disk;
+  const char* const volume = flags.data_dir.empty() && flags.output.empty() ? std::getenv(datadir::kVolumeVariable) : nullptr;
+  if (volume != nullptr && *volume != '\0' && datadir::may_hold_member(real_disk, volume)) {
+    return fail(kExitError, "data-dir \"" + std::string(volume) +
+                                "\" not empty: a member would start from it and ignore the "
+                                "restored data; move its folder \"member\" away, or give --data-dir");
+  }
   recovery::RestoreOptions options;
   options.snapshot_path = flags.file;
   options.name = flags.name;
@@ -179,7 +188,6 @@ Exit restore(const RestoreFlags& flags, const Terminal& terminal) {
   options.is_staged = flags.is_staged;
   options.leaves_database = true;
   options.wait = wait_for_lock(flags.lock_timeout);
-  io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
   options.exchange = std::bind_front(&io::RealDisk::exchange, &real_disk);
   if (const base::Status current = refuse_outdated_database(options.snapshot_path); !current.ok()) return exit_for(current);

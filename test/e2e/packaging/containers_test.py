@@ -13,6 +13,8 @@ from pathlib import Path
 import harness
 from harness import container_image, wait_until
 from harness.certificates import Authority
+from harness.etcdutl import utl
+from harness.health_reports import doctor
 
 COMPOSE = (harness.TOP / "packaging/compose.yaml").read_text()
 STATIC_POD = (harness.TOP / "packaging/kubeadm/etcd.yaml").read_text()
@@ -77,6 +79,56 @@ class Image(ContainerTest):
         wait_until("healthy", member.is_healthy)
         member.kill()
         self.assertFalse(member.is_healthy())
+
+
+class Volumes(ContainerTest):
+    def setUp(self):
+        self.member = self.container()
+        self.volume = self.member.root.resolve()  # also the working directory
+
+    def start(self, *flags):
+        member = self.member
+        if member.process:
+            member.stop()
+        member.configure([*container_image.COMMAND, *flags], {"ETCD_LISTEN_PEER_URLS": member.peer_url}, {
+            "/var/lib/etcd": self.volume, "0.0.0.0:2379": address(member.client_url),
+            "localhost:2379": address(member.client_url)})
+        return member.start()
+
+    def check(self, value, unused=None):
+        self.assertEqual(self.member.value("key"), value)
+        reported = [str(one) for one in doctor(self.member)["findings"] if one["check"] == "other_data"]
+        logged = re.findall(r'"other-data-dir":"(.*?)"', self.member.log.text())
+        self.assertEqual(logged, [str(unused)] if unused else [])
+        self.assertEqual([str(unused) in text for text in reported], [True] if unused else [])
+
+    def test_the_layout_of_go_etcds_image(self):
+        self.start("--name=m1", "--data-dir=m1.etcd").put("key", "old")
+        self.start("--name=m1")
+        self.check("old")
+
+    def test_an_explicit_directory_wins_and_the_other_data_is_named(self):
+        self.start("--data-dir=default.etcd").put("key", "old")
+        self.start("--data-dir=/var/lib/etcd/new")
+        self.check("", unused=self.volume / "default.etcd")
+        self.start("--data-dir=/var/lib/etcd").put("key", "new")
+        self.check("new", unused=self.volume / "default.etcd")
+        self.start()
+        self.check("new", unused=self.volume / "default.etcd")
+        self.start("--data-dir=default.etcd")
+        self.check("old", unused=self.volume)
+
+    def test_a_restore_with_the_defaults_is_served_or_refused(self):
+        def restore():
+            return utl("snapshot", "restore", "saved.db", cwd=self.volume, environment=self.member.environment)
+        self.start().put("key", "saved")
+        self.member.ctl("snapshot", "save", f"{self.volume}/saved.db")
+        self.member.stop()
+        self.assertIn("not empty", restore().stderr)
+        (self.volume / "member").rename(self.volume / "member.old")
+        self.assertEqual(restore().returncode, 0)
+        self.start()
+        self.check("saved")
 
 
 class Compose(ContainerTest):
