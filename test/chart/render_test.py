@@ -217,6 +217,25 @@ class Alerts(unittest.TestCase):
         self.assertEqual([labels for labels in groupings if not {"job", "namespace"} <= set(labels.split(", "))], [])
 
 
+class BitnamiRecipe(unittest.TestCase):
+    def installed(self, encoded_password):
+        """Runs the manual's commands with a kubectl that has this password, and a Helm that renders instead of installing."""
+        page = (harness.TOP / "man/bitnami.md").read_text().split("## The chart")[1]
+        values, commands = (page.split(f"```{language}\n")[1].split("```")[0] for language in ("yaml", "sh"))
+        tools = f"""kubectl() {{ [ "$1" != get ] || printf '{encoded_password}'; }}
+                    helm() {{ [ "$1" != install ] || {{ shift; command helm template "$@"; }}; }}\n"""
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "from-bitnami.yaml").write_text(values)
+        (folder / "packaging").symlink_to(harness.TOP / "packaging")
+        return subprocess.run(["sh", "-ec", tools + commands], cwd=folder, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+    def test_the_hook_and_the_secret_are_used_only_with_a_password(self):
+        with_password, without = self.installed("c2VjcmV0"), self.installed("")
+        for text in ("--create-root", "etcd-root"):
+            self.assertIn(text, with_password)
+            self.assertNotIn(text, without)
+
+
 class Compose(unittest.TestCase):
     def test_each_member_has_its_own_volume(self):
         read = subprocess.run(["docker-compose", "--file", harness.TOP / "packaging/compose.yaml", "config", "--format=json"],
