@@ -21,6 +21,7 @@
 #include "storage/bolt/database_engine.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
+#include "storage/leveldb/leveldb_log.h"
 #include "storage/leveldb/leveldb_table.h"
 #include "storage/leveldb/seal.h"
 #include "storage/snap/snap.h"
@@ -49,6 +50,7 @@ class Check {
   }
 
   Result<DataDirReport> run(const std::function<bool()>& wait) {
+    if (Status known = storage::check_store_format(disk_, store_dir()); !known.ok()) return known;
     if (Status kind = find_store(wait); !kind.ok()) return kind;
     if (Status locked = lock_directory(wait); !locked.ok()) return locked;
     check_log();

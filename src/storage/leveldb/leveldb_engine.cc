@@ -51,10 +51,6 @@ constexpr size_t kTableBytes = 2u << 20;      // LevelDB's max_file_size
 
 std::function<void(LevelDbOptions&)> g_adjust_options;
 
-// A store records its format in the name of its comparator, whose order is always bytewise. LevelDB refuses an unknown name and
-// prints it. Format 1 keeps all values in the rows, and format 3 has other names for the logs (leveldb_records.h).
-constexpr const char* kFormat2 = "[the store has format 2: it needs the version of etcd that wrote it, or a later one]";
-constexpr const char* kFormat3 = "[the store has format 3: it needs the version of etcd that wrote it, or a later one]";
 // Two segments of the Raft log, which keeps five.
 constexpr uint64_t kLongBytesPerLogMax = 128u << 20;
 
@@ -62,7 +58,9 @@ class RowOrder final : public leveldb::Comparator {
  public:
   // `stored_name` is the name in the existing manifest. New manifests get the current format's name.
   RowOrder(const LevelDbEnv& env, std::string stored_name) : env_(env), stored_name_(std::move(stored_name)) {}
-  const char* Name() const override { return stored_name_.empty() || env_.has_manifest() ? kFormat3 : stored_name_.c_str(); }
+  const char* Name() const override {
+    return stored_name_.empty() || env_.has_manifest() ? kStoreFormat3 : stored_name_.c_str();
+  }
   int Compare(const leveldb::Slice& a, const leveldb::Slice& b) const override { return compare_keys(to_view(a), to_view(b)); }
   void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {
     bytes_->FindShortestSeparator(start, limit);
@@ -426,10 +424,6 @@ Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const
   if (Status done = io::make_dirs(disk, dir); !done.ok()) return done;
   Result<LevelDbFiles> found = check_locked(disk, dir);
   if (!found.ok()) return found.status();
-  if (!found->order.empty() && found->order != leveldb::BytewiseComparator()->Name() && found->order != kFormat2 &&
-      found->order != kFormat3) {
-    return Status(Code::kFailedPrecondition, "cannot open the store " + dir + " with this version of etcd: " + found->order);
-  }
 
   const Result<std::string> left_over_suffix =
       found->left_over.empty() ? std::string() : set_left_over_aside(disk, dir, found->left_over);

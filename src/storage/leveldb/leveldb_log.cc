@@ -44,9 +44,7 @@ class Checker {
   Checker(io::Disk& disk, std::string dir) : disk_(disk), dir_(std::move(dir)) {}
 
   Result<LevelDbFiles> run() {
-    Result<std::vector<std::string>> names = disk_.list(dir_);
-    if (!names.ok()) return names.status();
-    names_.insert(names->begin(), names->end());
+    if (Status listed = list(); !listed.ok()) return listed;
     if (names_.count("CURRENT") == 0) return check_new();
     if (Status done = read_manifest(); !done.ok()) return done;
     Result<std::vector<std::string>> left_over = find_left_over(disk_, dir_, names_, manifest_name_, manifest_);
@@ -63,6 +61,11 @@ class Checker {
     return files;
   }
 
+  Status check_format() {
+    const Status read = list().ok() ? read_manifest() : Status();
+    return read.code() == Code::kFailedPrecondition ? read : Status();
+  }
+
  private:
   struct TornRecord {
     std::string path;
@@ -76,6 +79,12 @@ class Checker {
   }
   std::string log_name(uint64_t number) const {
     return leveldb_file_name(number, names_.contains(leveldb_file_name(number, kOldLogSuffix)) ? kOldLogSuffix : kLogSuffix);
+  }
+
+  Status list() {
+    const Result<std::vector<std::string>> names = disk_.list(dir_);
+    if (names.ok()) names_.insert(names->begin(), names->end());
+    return names.status();
   }
 
   // A database whose creation was interrupted has only a manifest.
@@ -128,7 +137,13 @@ class Checker {
     RecordReader reader(*bytes);
     bool any = false;
     for (; reader.next(); any = true) {
-      if (!manifest_.apply(reader.record())) {
+      const bool is_edit = manifest_.apply(reader.record());
+      // Before any other finding: a later format may have other files and records.
+      const std::string& format = manifest_.order;
+      if (!format.empty() && format != kStoreFormat1 && format != kStoreFormat2 && format != kStoreFormat3) {
+        return Status(Code::kFailedPrecondition, "cannot open the store " + dir_ + " with this version of etcd: " + format);
+      }
+      if (!is_edit) {
         return leveldb_data_loss("not a version edit in " + path(name) + " at offset " + std::to_string(reader.start()));
       }
     }
@@ -236,6 +251,8 @@ class Checker {
 };
 
 }  // namespace
+
+Status check_store_format(io::Disk& disk, const std::string& dir) { return Checker(disk, dir).check_format(); }
 
 Result<LevelDbFiles> check_leveldb(io::Disk& disk, const std::string& dir) { return Checker(disk, dir).run(); }
 

@@ -15,6 +15,17 @@
 
 namespace storage {
 
+// A store records its format in the name of its comparator, whose order is always bytewise. LevelDB refuses an unknown name and
+// prints it. Format 1 keeps all values in the rows, and format 3 has other names for the logs (leveldb_records.h).
+inline constexpr const char* kStoreFormat1 = "leveldb.BytewiseComparator";
+inline constexpr const char* kStoreFormat2 =
+    "[the store has format 2: it needs the version of etcd that wrote it, or a later one]";
+inline constexpr const char* kStoreFormat3 =
+    "[the store has format 3: it needs the version of etcd that wrote it, or a later one]";
+
+// kFailedPrecondition if the store has a later format. A missing or damaged store passes. Only reads.
+base::Status check_store_format(io::Disk& disk, const std::string& dir);
+
 struct LevelDbFiles {
   uint64_t bytes = 0;  // in all of them
   std::string order;   // the name of the comparator that the manifest was written with; empty: a new database
@@ -24,7 +35,7 @@ struct LevelDbFiles {
   std::vector<std::string> left_over;  // names that are no part of the chain, and that LevelDB must not see (left_over.h)
 };
 
-// The folder exists and nobody has the database open.
+// The folder exists and nobody has the database open. The format is checked first, as above.
 base::Result<LevelDbFiles> check_leveldb(io::Disk& disk, const std::string& dir);
 
 // With less free space a disk counts as nearly full: one compaction can need half of this.
