@@ -121,6 +121,23 @@ Status check_v2_keys(const cluster::Config& config, const cluster::V2Store& keys
   return {};
 }
 
+// --hold-cluster-version promises that the old etcd starts again with all its data.
+Status check_way_back(const StoreHead& head, const Replay& at_end_of_log) {
+  const std::optional<MinorVersion> version =
+      std::max(parse_minor_version(head.cluster_version), parse_minor_version(at_end_of_log.membership.cluster_version()));
+  std::string obstacle;
+  if (at_end_of_log.keys.has_keys()) obstacle = "this member holds keys of the v2 API, which Go etcd would not get back";
+  if (at_end_of_log.keys.has_legacy_auth()) obstacle = "v2 authentication is enabled, which Go etcd would not get back";
+  if (version && *version < kFirstLogCompatible) {
+    obstacle = "the cluster version is " + version->text() + ", and only etcd 3.5 or later can read what this version writes";
+  }
+  if (obstacle.empty()) return {};
+  return Status(Code::kFailedPrecondition,
+                "--hold-cluster-version cannot keep the way back: " + obstacle +
+                    ". Nothing was changed. Resolve that with Go etcd first, or copy the data directory as your way back and "
+                    "start without the flag");
+}
+
 // Refuses if another member answers with a version below `oldest`.
 Status check_peer_versions(const PeerGetter& ask, const cluster::Membership& membership, const storage::WalContents& log,
                            MinorVersion oldest) {
@@ -256,6 +273,9 @@ Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const
 
   // 3. The rest of the log, only for the checks. These changes are never committed.
   Status done = replay.apply(log, head.index, log.entries.empty() ? start.index : log.entries.back().index);
+  if (done.ok() && config.hold_cluster_version && store.kind == FoundStore::Kind::kDatabase) {
+    done = check_way_back(head, replay);
+  }
   if (done.ok()) done = check_v2_keys(config, replay.keys);
   if (done.ok() && (is_3_4_ || replay.keys.has_keys())) {
     done = check_peer_versions(ask, replay.membership, log, replay.keys.has_keys() ? kFirstWithoutV2 : kFirstLogCompatible);

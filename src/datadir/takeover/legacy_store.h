@@ -21,8 +21,9 @@ namespace datadir {
 class LegacyStore {
  public:
   // Rebuilds the state in memory and decides whether the takeover may proceed. Changes nothing on disk; accepts any store.
-  // kFailedPrecondition: there are v2 keys but no --enable-v2, v2 authentication is enabled, or another member still runs a
-  // version that cannot share a log with us. kDataLoss: the .snap file is missing or corrupt.
+  // kFailedPrecondition: there are v2 keys but no --enable-v2, v2 authentication is enabled, another member still runs a
+  // version that cannot share a log with us, or --hold-cluster-version asks for a way back that does not exist.
+  // kDataLoss: the .snap file is missing or corrupt.
   base::Status inspect(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask, const FoundStore& store,
                        const storage::WalContents& log);
   // Writes the rebuilt state into the inspected store. Does nothing for newer stores, or when called again.

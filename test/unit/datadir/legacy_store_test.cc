@@ -189,6 +189,25 @@ TEST_CASE("legacy store: with consistent index 0, the members come from the log"
   CHECK_FALSE(*data->engine->get(storage::row_key(Bucket::kMeta, "confState"), &value));
 }
 
+TEST_CASE("legacy store: the way back to 3.4 is not promised") {
+  const SilentLog silent;
+  io::MemDisk disk;
+  make_old(disk);
+  Content rows = content();
+  rows.erase({"meta", "term"});
+  rows.erase({"meta", "storageVersion"});
+  rows[{"meta", "consistent_index"}] = number(kApplied);
+  rows[{"cluster", "clusterVersion"}] = "3.4.0";
+  make_database(disk, rows);
+  const auto before = files_of(disk, kDataDir);
+  cluster::Config config = cluster::Config::defaults();
+  config.data_dir = kDataDir;
+  config.hold_cluster_version = true;
+  const Status refused = datadir::open_data_dir(config, disk, nullptr).status();
+  CHECK(refused.text().find("cannot keep the way back: the cluster version is 3.4.0") != std::string::npos);
+  CHECK((files_of(disk, kDataDir) == before));
+}
+
 TEST_CASE("legacy store: what cannot be taken over is refused, and left as it was") {
   const SilentLog silent;
   struct Row {
