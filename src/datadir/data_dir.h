@@ -3,7 +3,7 @@
 //   <data-dir>/member/snap       .snap files
 //   <data-dir>/member/store      LevelDB: all buckets (storage/keyspace.h)
 //   <data-dir>/member/snap/db    the database of a Go etcd that ran here; imported if found_store.h selects it
-//                                (and renamed when the member starts: takeover/outdated_database.h)
+//                                (and renamed when the member starts: member_database.h)
 // Blocking; called once, before the loops run.
 #pragma once
 
@@ -38,7 +38,6 @@ struct DataDir {
   base::Index forced_after;       // --force-new-cluster has just removed the other members after this entry; 0: not so
 };
 
-inline constexpr std::string_view kDatabaseName = "db";
 inline constexpr const char* kFetchedDatabaseName = "store.fetched";  // of a repair
 inline constexpr const char* kImportingSuffix = ".importing";         // suffix of a store that is being imported
 

@@ -13,6 +13,12 @@ using base::Status;
 
 constexpr size_t kChunkBytes = 1u << 20;  // size of one write
 
+Status put_in_place(io::Disk& disk, const DatabaseFile& file) {
+  Status done = file.before_rename ? file.before_rename() : Status();
+  if (done.ok()) done = disk.rename(file.unfinished, file.path);
+  return done.ok() ? disk.sync_dir(io::parent(file.path)) : done;
+}
+
 Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const DatabaseFile& file, uint64_t bytes,
                       const Progress& progress) {
   for (;;) {
@@ -37,8 +43,8 @@ Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const Datab
   }
   if (status.ok() && file.has_digest) status = (*out)->write_at(offset, digest.finish());
   if (status.ok()) status = (*out)->sync();
-  if (status.ok()) status = disk.rename(file.unfinished, file.path);
-  if (status.ok()) return disk.sync_dir(io::parent(file.path));
+  if (status.ok()) status = put_in_place(disk, file);
+  if (status.ok()) return status;
   if (const Status removed = disk.unlink(file.unfinished); !removed.ok()) {
     base::log::warn("cannot remove", {{"error", removed}});
   }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "datadir/progress.h"
@@ -12,9 +13,13 @@ namespace datadir {
 
 struct DatabaseFile {
   std::string path;
-  std::string unfinished;  // the temporary name, in the same directory
-  bool has_digest = true;  // append a SHA-256 digest, as in snapshot files
+  std::string unfinished;                       // the temporary name, in the same directory
+  bool has_digest = true;                       // append a SHA-256 digest, as in snapshot files
+  std::function<base::Status()> before_rename;  // may be null
 };
+
+// Durably gives the complete, synced file its name.
+base::Status put_in_place(io::Disk& disk, const DatabaseFile& file);
 
 // `bytes`: the approximate size of all rows, for `progress`. Returns the errors of the writer and the disk.
 base::Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const DatabaseFile& file, uint64_t bytes,

@@ -7,11 +7,10 @@
 #include "base/log.h"
 #include "datadir/directory_state.h"
 #include "datadir/force_new_cluster.h"
-#include "datadir/markers.h"
+#include "datadir/member_database.h"
 #include "datadir/received_database.h"
 #include "datadir/snapshot_file.h"
 #include "io/overlay_disk.h"
-#include "storage/bolt/database_engine.h"
 #include "storage/damage.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
@@ -82,21 +81,22 @@ Result<FoundStore> find_own_store(io::Disk& disk, const std::string& member_dir,
 
 // `is_optional`: one that cannot be read counts as none. It is not needed once we have a store, and it may be incomplete.
 Result<FoundStore> find_database(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait, bool is_optional) {
+  const MemberDatabase owner(disk, member_dir);
   FoundStore database;
-  database.path = member_dir + "/snap/db";
+  database.path = owner.path();
   const Result<bool> present = io::exists(disk, database.path);
   if (!present.ok()) return present.status();
   if (!*present) return database;
   Result<std::unique_ptr<io::File>> file = open_locked(disk, database.path, io::OpenMode::kRead, wait);
   if (!file.ok()) return file.status();
-  Result<StoreHead> head = head_of_database(disk, database.path);
+  Result<StoreHead> head = owner.head();
   if (!head.ok()) {
     if (!is_optional) return head.status();
     base::log::warn("cannot read the database of Go etcd; using the store, which is older if Go etcd ran here last",
                     {{"store", member_dir + "/store"}, {"error", head.status()}});
     return database;
   }
-  if (is_optional && Markers(disk, member_dir).is_database_copy(head->index)) return database;
+  if (is_optional && owner.origin() == MemberDatabase::Origin::kCopy) return database;
   database.kind = FoundStore::Kind::kDatabase;
   database.head = std::move(*head);
   database.database_lock = std::move(*file);
@@ -118,26 +118,19 @@ Status unusable_snapshot_file(const std::string& path, const Status& misfit) {
 
 }  // namespace
 
-Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path) {
-  Result<std::unique_ptr<storage::bolt::DatabaseEngine>> engine = storage::bolt::DatabaseEngine::open_unchecked(disk, path);
-  if (!engine.ok()) {
-    return engine.status().with_context("cannot take over " + path);
-  }
-  return read_store_head(**engine);
-}
-
 Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait) {
   Result<FoundStore> ours = find_own_store(disk, config.member_dir(), wait);
-  const bool is_snapshot = is_snapshot_file(disk, config.snap_dir() + "/db");
-  if (!ours.ok() && !(is_snapshot && storage::is_unreadable(ours.status()))) return ours;
+  const bool is_snapshot = is_snapshot_file(disk, MemberDatabase(disk, config.member_dir()).path());
+  if (!ours.ok() && !storage::is_unreadable(ours.status())) return ours;
   const bool has_store = !ours.ok() || ours->kind == FoundStore::Kind::kOurs;
   Result<FoundStore> database = find_database(disk, config.member_dir(), wait, has_store && !is_snapshot);
   if (!database.ok()) return database;
   if (database->kind == FoundStore::Kind::kNone) return ours;
+  const bool is_comparable = has_store && ours.ok() && !is_snapshot;
+  database->displaces_store = !is_comparable || database->head.index < ours->head.index;
   if (!has_store) return database;
 
-  database->displaces_store = is_snapshot || database->head.index < ours->head.index;
-  const bool prefers_database = is_snapshot || database->head.index > ours->head.index;
+  const bool prefers_database = !is_comparable || database->head.index > ours->head.index;
   Result<FoundStore>& first = prefers_database ? database : ours;
   Result<FoundStore>& second = prefers_database ? ours : database;
   Status misfit;
@@ -145,11 +138,12 @@ Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, con
   // Opening the log reports what keeps it from being read.
   (void)visit_log(config, disk, [&](const storage::WalContents& log) {
     misfit = check_log_of_store(disk, config, *first, log.start, log);
-    if (misfit.code() != Code::kDataLoss || is_snapshot) return Status();
+    if (misfit.code() != Code::kDataLoss || !is_comparable) return Status();
     takes_second = second->head.holds_data() && check_log_of_store(disk, config, *second, log.start, log).ok();
     return Status();
   });
   if (is_snapshot && !misfit.ok()) return unusable_snapshot_file(database->path, misfit);
+  if (!ours.ok() && !misfit.ok()) return ours;
   if (!takes_second) return std::move(first);
   base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
                   {{"ignored", first->path}, {"used", second->path}});
@@ -160,7 +154,7 @@ Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, con
 Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait) {
   Result<bool> present = io::exists(disk, member_dir + "/store/CURRENT");
   if (!present.ok() || !*present) return present;
-  present = io::exists(disk, member_dir + "/snap/db");
+  present = io::exists(disk, MemberDatabase(disk, member_dir).path());
   if (!present.ok() || !*present) return present.ok() ? Result<bool>(true) : present;
   const Result<FoundStore> ours = find_own_store(disk, member_dir, wait);
   if (!ours.ok()) return ours.status();
@@ -172,7 +166,7 @@ Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_di
 bool is_database_current(io::Disk& disk, const std::string& member_dir) {
   io::OverlayDisk unchanged(disk);  // takes no lock, and works on a read-only file system
   const Result<StoreHead> ours = head_of_leveldb(unchanged, member_dir + "/store", nullptr);
-  const Result<StoreHead> database = head_of_database(disk, member_dir + "/snap/db");
+  const Result<StoreHead> database = MemberDatabase(disk, member_dir).head();
   return ours.ok() && database.ok() && database->index >= ours->index;
 }
 

@@ -1,9 +1,9 @@
 // Finds the store that a start would use, without changing the directory: ours (member/store), the database of a Go etcd
 // (member/snap/db), or, if there are both, the first of these that applies:
 // 1. the database, if it is a snapshot file: only an operator puts one there
-// 2. the one that fits the log: the other is left over from a run after which an earlier copy was put back
+// 2. the one that is readable and fits the log: the other is left over from a run after which an earlier copy was put back
 // 3. the one that has applied more entries
-// Beside a store, the copy of --db-file-interval does not count.
+// Beside a store, the member's own copy of it does not count (member_database.h).
 #pragma once
 
 #include <memory>
@@ -36,9 +36,6 @@ base::Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& mem
 
 // Whether member/snap/db has all that member/store has. False if either cannot be read. Does not wait for a running member.
 bool is_database_current(io::Disk& disk, const std::string& member_dir);
-
-// Takes no lock.
-base::Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path);
 
 // Checks that the log, read from `snapshot` on, belongs to the store. Changes neither. With `force_new_cluster`, a log that
 // ends too early is reported with etcd's text. kDataLoss: they do not match.

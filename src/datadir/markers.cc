@@ -20,8 +20,7 @@ using base::Result;
 using base::Status;
 
 constexpr std::string_view kIdFile = "next-member-id", kLineageFile = "LINEAGE", kRenamedFile = "RENAMED",
-                           kReplacesFile = "REPLACES", kDatabaseCopyFile = "DB-COPY";
-constexpr size_t kDatabaseCopiesMax = 4;  // the last ones may not have been put in place
+                           kReplacesFile = "REPLACES";
 constexpr size_t kFirstStartBytesMax = 1 << 20;
 // The first line of member/EXCLUDED, by Exclusion::Kind. The reason follows, and then the index or the addresses.
 constexpr std::array<std::string_view, 4> kExclusionNames = {"damaged", "damaged", "removed", "superseded"};
@@ -167,17 +166,6 @@ Status Markers::set_replaced_clusters(const ReplacedClusters& replaced) const {
   std::string text = backup_url_digest(replaced.backup_url);
   for (const uint64_t id : replaced.ids) text += " " + base::hex(id);
   return write(in_member(kReplacesFile), text + "\n");
-}
-
-bool Markers::is_database_copy(base::Index index) const {
-  return std::ranges::count(read_words(in_member(kDatabaseCopyFile)), base::hex(index.value())) > 0;
-}
-
-Status Markers::add_database_copy(base::Index index) const {
-  std::vector<std::string> words = read_words(in_member(kDatabaseCopyFile));
-  words.insert(words.begin(), base::hex(index.value()));
-  words.resize(std::min(words.size(), kDatabaseCopiesMax));
-  return io::write_file_durably(disk_, in_member(kDatabaseCopyFile), absl::StrJoin(words, " ") + "\n");
 }
 
 }  // namespace datadir

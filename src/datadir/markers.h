@@ -8,7 +8,6 @@
 //   member/EXCLUDED           why a log that looks sound must not run
 //   member/RENAMED            a restored log has drawn its cluster id
 //   member/REPLACES           the clusters that the backup held when the member was restored
-//   member/DB-COPY            the last entries of the latest databases that --db-file-interval has written
 //
 // Invariant: next-member-id is removed before Raft runs under that id. So a member that loses its log cannot come back with an
 // id that may have voted.
@@ -88,10 +87,6 @@ class Markers {
   // nullopt if the file is missing, is damaged, or is about another backup.
   std::optional<std::vector<uint64_t>> replaced_clusters(const std::string& backup_url) const;
   base::Status set_replaced_clusters(const ReplacedClusters& replaced) const;
-
-  // Whether a member/snap/db that ends at this entry is only a copy of the store. A copy is added before it is in place.
-  bool is_database_copy(base::Index index) const;
-  base::Status add_database_copy(base::Index index) const;
 
  private:
   std::string in_member(std::string_view name) const { return io::join(member_dir_, name); }

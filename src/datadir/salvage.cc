@@ -12,7 +12,7 @@
 #include "base/text/quote.h"
 #include "datadir/database_file.h"
 #include "datadir/found_store.h"
-#include "datadir/markers.h"
+#include "datadir/member_database.h"
 #include "datadir/received_database.h"
 #include "io/overlay_disk.h"
 #include "lease.pb.h"
@@ -22,6 +22,7 @@
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/writer.h"
 #include "storage/keyspace.h"
+#include "storage/leveldb/leveldb_log.h"
 #include "storage/wal/salvage_reader.h"
 #include "wire/codec.h"
 
@@ -177,6 +178,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   const Result<bool> ours = io::exists(disk, salvage->store_dir_), database = io::exists(disk, member + "/snap/db");
   if (!ours.ok() || !database.ok()) return ours.ok() ? database.status() : ours.status();
   if (!*ours && !*database) return disk.stat(salvage->store_dir_).status();
+  if (Status known = storage::check_store_format(disk, salvage->store_dir_); !known.ok()) return known;
   bool is_ours = *ours;
   if (is_ours) {
     // On a read-only file system no process can have the store open.
@@ -189,8 +191,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   if (is_ours && *database) {
     io::OverlayDisk overlay(disk);
     const Result<bool> newer = is_leveldb_store_newer(overlay, member, wait);
-    const Result<StoreHead> head = head_of_database(overlay, member + "/snap/db");
-    is_ours = !newer.ok() || *newer || (head.ok() && Markers(disk, member).is_database_copy(head->index));
+    is_ours = !newer.ok() || *newer || MemberDatabase(disk, member).origin() == MemberDatabase::Origin::kCopy;
   }
   if (!is_ours) {
     return Status(

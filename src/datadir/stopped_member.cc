@@ -21,6 +21,7 @@
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/keyspace.h"
+#include "storage/leveldb/leveldb_log.h"
 #include "storage/salvage/overlay_engine.h"
 #include "storage/slices.h"
 #include "storage/wal/wal.h"
@@ -115,6 +116,7 @@ Result<std::unique_ptr<StoppedMember>> StoppedMember::open_read_only(io::Disk& d
 }
 
 Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>& wait) {
+  if (Status known = storage::check_store_format(disk_, data_dir_ + "/member/store"); !known.ok()) return known;
   for (;;) {
     Status opened = try_open(mode);
     if (opened.code() != Code::kFailedPrecondition) return opened;
@@ -258,7 +260,7 @@ Status StoppedMember::save_snapshot(const std::string& path, const Progress& pro
   return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
 }
 
-Status StoppedMember::leave_database(const Progress& progress, const std::string& wal_dir) {
+Status StoppedMember::leave_database(const Progress& progress, const std::string& wal_dir, MemberDatabase::Origin origin) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
@@ -266,7 +268,7 @@ Status StoppedMember::leave_database(const Progress& progress, const std::string
       return Status(Code::kFailedPrecondition, "the store must not be served (" + mark->cause +
                                                    "): start this member and let it repair itself, or replace the member");
     }
-    if (Status saved = save({database_path(), unfinished_database(), false}, progress); !saved.ok()) return saved;
+    if (Status saved = save(member_database().replacement(origin), progress); !saved.ok()) return saved;
     const std::string log_dir = wal_dir.empty() ? data_dir_ + "/member/wal" : wal_dir;
     if (Status taken = snapshot_after_downgrade(disk_, *engine_, log_dir, snap_dir); !taken.ok()) return taken;
     base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
@@ -290,7 +292,7 @@ Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied(const 
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = data_dir_;
   config.wal_dir = wal_dir;
-  Result<StoreHead> head = is_database() ? head_of_database(disk_, database_path()) : read_store_head(*engine_);
+  Result<StoreHead> head = is_database() ? member_database().head() : read_store_head(*engine_);
   if (!head.ok()) return head.status();
   if (head->is_installing) return unfinished_installation();
   const Result<bool> has_log = storage::Wal::exists(disk_, config.effective_wal_dir());
@@ -315,7 +317,7 @@ Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied(const 
 // A Go server that waits for the lock has the old file open. It would continue with an unlinked file and lose its writes.
 // Zeroing the old file's meta pages makes it fail, and its next start opens the new file.
 Status StoppedMember::rewrite_database(const Change& change, const Progress& progress) {
-  Status done = copy_database(change, {database_path(), unfinished_database(), false}, progress);
+  Status done = copy_database(change, member_database().replacement(MemberDatabase::Origin::kOutside), progress);
   if (!done.ok() || io::count_names(*database_lock_) > 0) return done;
   const Result<uint64_t> size = database_lock_->size();
   return size.ok() ? database_lock_->write_at(0, std::string(std::min(*size, kMetasBytesMax), '\0')) : size.status();

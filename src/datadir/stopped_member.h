@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "datadir/database_file.h"
+#include "datadir/member_database.h"
 #include "datadir/progress.h"
 #include "io/disk.h"
 #include "mvcc/hash_cache.h"
@@ -49,7 +50,8 @@ class StoppedMember {
   base::Status save_snapshot(const std::string& path, const Progress& progress = nullptr);
   // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
   // `wal_dir`: empty for member/wal. Writes nothing if the store already is such a database. Errors as above.
-  base::Status leave_database(const Progress& progress = nullptr, const std::string& wal_dir = "");
+  base::Status leave_database(const Progress& progress = nullptr, const std::string& wal_dir = "",
+                              MemberDatabase::Origin origin = MemberDatabase::Origin::kOutside);
   // The entries that the store has not applied, committed or not. `wal_dir`: as above. kNotFound: there is no log.
   // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
   base::Result<std::vector<storage::WalEntry>> entries_not_applied(const std::string& wal_dir = "") const;
@@ -64,8 +66,8 @@ class StoppedMember {
   // The rows to read: those of the overlay, our store or the database.
   base::Result<std::shared_ptr<storage::Engine>> rows() const;
   uint64_t store_bytes() const;
-  std::string database_path() const { return data_dir_ + "/member/snap/db"; }
-  std::string unfinished_database() const { return database_path() + ".tmp.rewrite"; }  // servers remove db.tmp*
+  MemberDatabase member_database() const { return {disk_, data_dir_ + "/member"}; }
+  std::string database_path() const { return member_database().path(); }
 
   using Change = std::function<std::unique_ptr<storage::bolt::Rows>(std::unique_ptr<storage::bolt::Reader>)>;
   base::Status save(const DatabaseFile& file, const Progress& progress);

@@ -3,12 +3,8 @@
 #include <utility>
 
 #include "base/log.h"
-#include "datadir/data_dir.h"
-#include "datadir/found_store.h"
-#include "datadir/markers.h"
-#include "datadir/received_database.h"
-#include "datadir/takeover/outdated_database.h"
 #include "member/maintenance/database_export.h"
+#include "storage/wal/wal.h"
 
 namespace lifecycle {
 namespace {
@@ -22,7 +18,7 @@ constexpr uint64_t kCopySyncBytes = 4u << 20;
 // The helper thread owns it during a step.
 struct DatabaseMirror::Job {
   io::Disk& disk;
-  std::string member_dir, path, unfinished;
+  datadir::DatabaseFile target;
   std::shared_ptr<member::DatabaseExport> source;
   base::Index index;
   std::unique_ptr<io::File> file;
@@ -30,11 +26,11 @@ struct DatabaseMirror::Job {
   base::Status status;
 
   base::Status open() {
-    const base::Result<uint64_t> room = disk.free_bytes(member_dir);
+    const base::Result<uint64_t> room = disk.free_bytes(io::parent(target.path));
     if (room.ok() && *room < source->size() + 2 * storage::kWalSegmentBytes) {
       return {base::Code::kResourceExhausted, "the copy would leave too little disk space for the member"};
     }
-    base::Result<std::unique_ptr<io::File>> opened = disk.open(unfinished, io::OpenMode::kTruncate);
+    base::Result<std::unique_ptr<io::File>> opened = disk.open(target.unfinished, io::OpenMode::kTruncate);
     if (opened.ok()) file = std::move(*opened);
     return opened.status();
   }
@@ -49,29 +45,22 @@ struct DatabaseMirror::Job {
     if (!done.ok() || (source->more() && offset - synced < kCopySyncBytes)) return done;
     synced = offset;
     done = file->sync();
-    if (!done.ok() || source->more()) return done;
-    done = datadir::Markers(disk, member_dir).add_database_copy(index);
-    if (done.ok()) done = disk.rename(unfinished, path);
-    return done.ok() ? disk.sync_dir(io::parent(path)) : done;
+    return !done.ok() || source->more() ? done : datadir::put_in_place(disk, target);
   }
 };
 
 DatabaseMirror::DatabaseMirror(Parts parts)
-    : parts_(std::move(parts)), path_(io::join(parts_.config.snap_dir(), datadir::kDatabaseName)) {
-  // A file that an operator has put there must not be overwritten.
-  io::Disk& disk = parts_.environment.files;
-  const base::Result<datadir::StoreHead> head = datadir::head_of_database(disk, path_);
-  if (head.ok() && head->index != parts_.consensus.applied_index() &&
-      !datadir::Markers(disk, parts_.config.member_dir()).is_database_copy(head->index)) {
-    (void)datadir::set_database_aside(disk, parts_.config.snap_dir());
-  }
-  schedule(base::Duration(0));
+    : parts_(std::move(parts)), database_(parts_.environment.files, parts_.config.member_dir()) {
+  // A member without a quorum may never catch up.
+  const bool has_copy = database_.origin() == datadir::MemberDatabase::Origin::kCopy;
+  schedule(has_copy ? parts_.config.db_file_interval : base::Duration(0));
 }
 
-void DatabaseMirror::when_present(std::function<void()> done) {
-  if (parts_.environment.files.stat(path_).ok()) return done();
-  on_present_ = std::move(done);
+void DatabaseMirror::on_caught_up(std::function<void()> done) {
+  is_due_ = true;
   if (timer_ != base::kNoTimer) schedule(base::Duration(0));
+  if (database_.head().ok()) return done();
+  on_present_ = std::move(done);
 }
 
 void DatabaseMirror::schedule(base::Duration pause) {
@@ -82,17 +71,18 @@ void DatabaseMirror::schedule(base::Duration pause) {
 void DatabaseMirror::begin() {
   timer_ = base::kNoTimer;
   if (parts_.consensus.stopping()) return;
-  const base::Index index = parts_.consensus.applied_index();
-  const bool is_present = parts_.environment.files.stat(path_).ok();
-  // A new member has no data until it is ready.
-  if ((is_present && index == written_) || (parts_.is_new() && on_present_ == nullptr)) return finish(base::Status());
-  if (!parts_.health.failure().ok()) return finish(parts_.health.failure());
   if (parts_.consensus.installing() || parts_.consensus.is_mid_entry()) return schedule(kCopyRetryPause);
+  const base::Index index = parts_.consensus.applied_index();
+  const bool is_present = parts_.environment.files.stat(database_.path()).ok();
+  // A new member has no data until it is ready.
+  const bool has_nothing_to_write = (is_present && index == written_) || index == base::Index(0) || parts_.is_new();
+  if (!std::exchange(is_due_, false) && has_nothing_to_write) return finish(base::Status());
+  if (!parts_.health.failure().ok()) return finish(parts_.health.failure());
   const base::Result<std::shared_ptr<member::DatabaseExport>> source = parts_.maintainer.open_export();
   if (!source.ok()) return finish(source.status());
   (*source)->skip_digest();
-  const std::string unfinished = io::join(parts_.config.snap_dir(), std::string(datadir::kUnfinishedDatabase) + "-copy");
-  step(std::make_shared<Job>(Job{parts_.environment.files, parts_.config.member_dir(), path_, unfinished, *source, index}));
+  const datadir::DatabaseFile target = database_.replacement(datadir::MemberDatabase::Origin::kCopy);
+  step(std::make_shared<Job>(Job{parts_.environment.files, target, *source, index}));
 }
 
 void DatabaseMirror::step(const std::shared_ptr<Job>& job) {
@@ -104,7 +94,7 @@ void DatabaseMirror::step(const std::shared_ptr<Job>& job) {
   }
   const auto work = [job] {
     job->status = job->step();
-    if (!job->status.ok()) (void)job->disk.unlink(job->unfinished);
+    if (!job->status.ok()) (void)job->disk.unlink(job->target.unfinished);
   };
   parts_.environment.helper.submit(work, [this, job] {
     if (job->status.ok() && job->source->more()) return step(job);
@@ -114,9 +104,9 @@ void DatabaseMirror::step(const std::shared_ptr<Job>& job) {
 }
 
 void DatabaseMirror::finish(const base::Status& status) {
-  if (!status.ok()) base::log::error("cannot update the database file", {{"path", path_}, {"error", status}});
+  if (!status.ok()) base::log::error("cannot update the database file", {{"path", database_.path()}, {"error", status}});
   parts_.health.set_db_file_status(status);
-  schedule(parts_.config.db_file_interval);
+  schedule(is_due_ ? base::Duration(0) : parts_.config.db_file_interval);
   if (on_present_ != nullptr) std::exchange(on_present_, nullptr)();
 }
 

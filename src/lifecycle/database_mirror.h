@@ -1,11 +1,12 @@
 // --db-file-interval: keeps a complete database at member/snap/db while the member runs, for scripts that look for that file.
-// The store stays the member's data, and a marker keeps a start from taking the copy for an operator's. Owner: core loop.
+// The store stays the member's data (datadir/member_database.h). Owner: core loop.
 #pragma once
 
 #include <functional>
 #include <memory>
 
 #include "cluster/config.h"
+#include "datadir/member_database.h"
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/maintenance/maintainer.h"
@@ -27,8 +28,8 @@ class DatabaseMirror {
 
   // The core loop must not run after this is destroyed.
   explicit DatabaseMirror(Parts parts);
-  // Runs `done` once the file exists, or an attempt to write it has failed.
-  void when_present(std::function<void()> done);
+  // Renews the file. Runs `done` once there is a readable one, or an attempt to write it has failed.
+  void on_caught_up(std::function<void()> done);
 
  private:
   struct Job;
@@ -38,8 +39,9 @@ class DatabaseMirror {
   void finish(const base::Status& status);
 
   const Parts parts_;
-  const std::string path_;
+  const datadir::MemberDatabase database_;
   base::Index written_;
+  bool is_due_ = false;                   // the next copy does not wait for the interval
   base::TimerId timer_ = base::kNoTimer;  // none while a copy is written
   std::function<void()> on_present_;
 };

@@ -7,8 +7,8 @@
 #include "base/log.h"
 #include "base/os/cgroup.h"
 #include "base/verify.h"
+#include "datadir/member_database.h"
 #include "datadir/stopped_member.h"
-#include "datadir/takeover/outdated_database.h"
 #include "io/real_disk.h"
 #include "lifecycle/directory_claim.h"
 #include "lifecycle/ports.h"
@@ -33,6 +33,7 @@ class Runner {
   Event open();
   Event serve();
   bool close();
+  bool needs_database();
   void write_database_for_downgrade();
 
   cluster::Config config_;
@@ -141,9 +142,7 @@ Event Runner::serve() {
   const bool is_stopped = std::holds_alternative<event::Stopped>(result);
   const bool may_be_downgraded = is_stopped && service_->may_be_downgraded();
   if (close()) {
-    const bool was_just_taken_over = is_stopped && datadir::log_reaches_outdated_database(disk_, config_);
-    const bool keeps_database = is_stopped && config_.db_file_interval.count() > 0;
-    if (may_be_downgraded || was_just_taken_over || keeps_database) write_database_for_downgrade();
+    if (may_be_downgraded || (is_stopped && needs_database())) write_database_for_downgrade();
     return result;
   }
   if (context_.stop.stop_requested() || std::holds_alternative<event::Removed>(result)) return event::Stopped();
@@ -161,10 +160,18 @@ bool Runner::close() {
   return false;
 }
 
+// Shortly after a takeover, Go etcd could have resumed from its own file. A stop keeps that way back without a flag.
+bool Runner::needs_database() {
+  return config_.hold_cluster_version || config_.db_file_interval.count() > 0 ||
+         datadir::MemberDatabase(disk_, config_.member_dir()).log_reaches_outdated(config_.effective_wal_dir());
+}
+
 // Writes the store as a bbolt database, so that an older etcd can be started on the same directory.
 void Runner::write_database_for_downgrade() {
   const auto member = datadir::StoppedMember::open(disk_, config_.data_dir, [] { return false; });
-  const base::Status written = member.ok() ? (*member)->leave_database(nullptr, config_.effective_wal_dir()) : member.status();
+  const base::Status written =
+      member.ok() ? (*member)->leave_database(nullptr, config_.effective_wal_dir(), datadir::MemberDatabase::Origin::kCopy)
+                  : member.status();
   if (!written.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", written}});
 }
 

@@ -289,7 +289,7 @@ void Service::start() {
   node_->set_on_removed([this] { on_removed(); });
   if (config_.db_file_interval.count() > 0) database_mirror_ = std::make_unique<DatabaseMirror>(database_mirror_parts(*node_));
   node_->start(
-      [this] { database_mirror_ != nullptr ? database_mirror_->when_present([this] { become_ready(); }) : become_ready(); });
+      [this] { database_mirror_ != nullptr ? database_mirror_->on_caught_up([this] { become_ready(); }) : become_ready(); });
   if (!config_.client_tls.crl_file.empty() || !config_.peer_tls.crl_file.empty()) watch_revocations();
   report_catching_up();
   if (backup_ != nullptr) backup_->start();

@@ -15,9 +15,9 @@
 #include "cluster/memory_plan.h"
 #include "cluster/v2_store.h"
 #include "datadir/markers.h"
+#include "datadir/member_database.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/member_rows.h"
-#include "datadir/takeover/outdated_database.h"
 #include "member/access/access.h"
 #include "member/admission/admission.h"
 #include "member/errors.h"
@@ -263,10 +263,11 @@ void Node::start(std::function<void()> on_ready) {
        {"cluster-version", membership_.cluster_version().empty() ? "to_be_decided" : membership_.cluster_version()}});
   environment_.metrics.set_server_id(base::hex(id().value()));
   set_alarm_gauges(alarms_, metrics(), true);
-  // Without a database, an older etcd can start only on a log that begins at the first entry.
-  const bool keeps_database = config_.db_file_interval.count() > 0;
-  if (!keeps_database && datadir::set_database_aside(environment_.files, config_.snap_dir()) &&
-      driver_->log().first_index() > Index(1)) {
+  const datadir::MemberDatabase database(environment_.files, config_.member_dir());
+  if (config_.db_file_interval.count() > 0) {
+    database.keep_if_own(id(), applied_index());
+  } else if (database.set_aside() && driver_->log().first_index() > Index(1)) {
+    // Without a database, an older etcd can start only on a log that begins at the first entry.
     datadir::guard_before_snapshot(environment_.files, config_, membership_);
   }
   next_tick_ = environment_.loop.clock().now();

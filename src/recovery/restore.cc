@@ -11,6 +11,7 @@
 #include "datadir/data_dir.h"
 #include "datadir/database_file.h"
 #include "datadir/lineage.h"
+#include "datadir/member_database.h"
 #include "datadir/repair/damage_mark.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/snapshot_file.h"
@@ -263,13 +264,13 @@ Status write_database_if_room(io::Disk& disk, const std::string& member_dir, con
   storage::Engine& engine = **opened;
   const storage::View view({}, engine, engine.snapshot());
   storage::bolt::Writer writer(view, old.totals);
-  const std::string path = io::join(member_dir + "/snap", datadir::kDatabaseName);
-  const Status written = datadir::write_database(disk, writer, {path, path + ".tmp", false}, engine.size_bytes(), progress);
+  const auto file = datadir::MemberDatabase(disk, member_dir).replacement(datadir::MemberDatabase::Origin::kOutside);
+  const Status written = datadir::write_database(disk, writer, file, engine.size_bytes(), progress);
   if (!written.ok() && written.code() != Code::kResourceExhausted) return written;
   if (written.ok()) {
     const Result<uint64_t> free_bytes = disk.free_bytes(member_dir);
     if (!free_bytes.ok() || *free_bytes >= storage::kWalSegmentBytes) return {};
-    if (Status removed = disk.unlink(path); !removed.ok()) return removed;
+    if (Status removed = disk.unlink(file.path); !removed.ok()) return removed;
   }
   base::log::warn("the disk has no room for member/snap/db, so Go etcd cannot start on the restored data");
   return {};

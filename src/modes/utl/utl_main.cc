@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "cli/completion.h"
 #include "datadir/found_store.h"
-#include "datadir/markers.h"
+#include "datadir/member_database.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 
@@ -32,8 +32,9 @@ base::Status refuse_outdated_database(const std::string& path) {
   io::RealDisk disk;
   const base::Status found = disk.stat(path).status();
   if (found.ok() && datadir::is_database_current(disk, member)) return {};
-  const base::Result<datadir::StoreHead> head = datadir::head_of_database(disk, path);
-  if (head.ok() && datadir::Markers(disk, member).is_database_copy(head->index)) {
+  using Origin = datadir::MemberDatabase::Origin;
+  const Origin origin = datadir::MemberDatabase(disk, member).origin();
+  if (origin == Origin::kCopy || origin == Origin::kKept) {
     base::log::warn("this copy of --db-file-interval lacks the member's latest entries", {{"path", path}});
     return {};
   }

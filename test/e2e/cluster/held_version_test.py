@@ -44,6 +44,7 @@ class HeldVersion(unittest.TestCase):
             wait_until("a cluster version", lambda: b"not_decided" not in member.get("/version")[2])
             self.assertIn(b'"etcdcluster":"3.7.0"', member.get("/version")[2])
             member.stop()
+            self.assertTrue((member.data_dir / "member/snap/db").exists())
             self.assertIn("that version of etcd will refuse to start", migrate(member, "--target-version=3.5").stderr)
 
     def test_migrate_writes_the_database_after_a_received_snapshot_and_a_kill(self):

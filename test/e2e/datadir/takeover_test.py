@@ -4,6 +4,7 @@ with the real programs."""
 
 import json
 import shutil
+import struct
 import time
 import unittest
 
@@ -94,7 +95,11 @@ class Takeover(unittest.TestCase):
                 self.assertEqual(member.wait(), 1)
                 self.assertIn("--enable-v2", member.log.text())
                 self.assertFalse((member.data_dir / "member/store").exists())
-                member.flags.append("--enable-v2")
+                member.flags += ["--enable-v2", "--hold-cluster-version"]
+                self.assertEqual(member.launch().wait(), 1)
+                self.assertIn("cannot keep the way back", member.log.text())
+                self.assertFalse((member.data_dir / "member/store").exists())
+                member.flags.pop()
                 member.start()
                 wait_until("the expiry", lambda: v2_node(member, "/expired") is None)
                 member.restart()
@@ -102,6 +107,31 @@ class Takeover(unittest.TestCase):
                 self.assertLessEqual(v2_node(member, "/app/members/a/attributes")["ttl"], 3600)
                 self.assertEqual(len(v2_node(member, "/queue")["nodes"]), 1)
                 self.assertEqual(json.loads(member.get("/version")[2])["etcdcluster"], "3.7.0")
+
+    def test_a_later_store_format_is_named_and_left_alone(self):
+        with harness.Member() as member:
+            member.stop()
+            store = member.data_dir / "member/store"
+            manifest = store / (store / "CURRENT").read_text().strip()
+            edits = manifest.read_bytes().replace(b"format 3", b"format 4")
+            crc = legacy_log.crc32c(edits[6:7 + struct.unpack_from("<H", edits, 4)[0]], 0)
+            manifest.write_bytes(struct.pack("<I", ((crc >> 15 | crc << 17) + 0xa282ead8) & 0xffffffff) + edits[4:])
+            for log in store.glob("*.recent"):
+                log.rename(log.with_suffix(".later"))
+
+            def files():
+                return {path: path.stat().st_mtime_ns for path in member.data_dir.rglob("*") if path.is_file()}
+            before, data_dir, saved = files(), f"--data-dir={member.data_dir}", member.root / "saved.db"
+            for flags in [], ["--initial-cluster-state=auto"], ["--force-new-cluster"]:
+                member.flags = flags
+                self.assertEqual(member.launch().wait(), 1)
+                self.assertIn("the store has format 4", member.log.text())
+                self.assertNotIn("damaged", member.log.text())
+            for command in (["check", member.data_dir], ["hashkv", member.data_dir], ["defrag", data_dir],
+                            ["salvage", data_dir, saved], ["snapshot", "save", data_dir, saved],
+                            ["migrate", data_dir, "--target-version=3.7"]):
+                self.assertIn("the store has format 4", utl(*command).stderr, command)
+            self.assertEqual(files(), before)
 
     def test_a_crash_during_a_downgrade_leaves_instructions(self):
         with harness.Member() as member:

@@ -2,6 +2,7 @@
 """Takes over the directories of real etcd 3.4 or 3.5, and hands one back to 3.6 after a crash. OLD_ETCD names the old servers
 (Debian 12's etcd-server package has 3.4); ETCD_REFERENCE holds etcd-last-release."""
 
+import itertools
 import json
 import os
 import random
@@ -11,10 +12,12 @@ from pathlib import Path
 import harness
 from harness import wait_until
 from harness.etcdutl import utl
+from harness.store_damage import contents, put, wait_for_line
 
 REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference"))
 OLD_SERVERS = os.environ.get("OLD_ETCD", "").split()
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+sequences = harness.cases_of("datadir/database_sequences_test.py")
 
 
 def v2_tree(member):
@@ -65,6 +68,51 @@ class ThereAndBack(unittest.TestCase):
                 self.assertEqual(done.returncode, 0, done.stderr)
                 run(go)
                 cluster.wait_for_equal_hashes()
+
+
+class Sequences(sequences.Sequences):
+    first_program = REFERENCE / "etcd"
+
+    def sequences(self):
+        return itertools.product(sequences.RUNS, sequences.STEPS, sequences.STEPS)
+
+    def stop_as_go(self, member):
+        member.stop()
+
+
+class HeldVersion(unittest.TestCase):
+    def there_and_back(self, go, has_v2_key):
+        flags = ["--snapshot-count=10"] + ["--enable-v2"] * has_v2_key
+        with harness.Member(*flags, program=go) as member:
+            wait_until("a cluster version", lambda: b"not_decided" not in member.get("/version")[2])
+            is_3_4 = b'"etcdserver":"3.4' in member.get("/version")[2]
+            data = {b"old": b"value"}
+            self.assertTrue(put(member, b"old", b"value"))
+            if has_v2_key:
+                member.get("/v2/keys/old", "PUT", "value=v2", FORM)
+            member.stop()
+            member.program, member.environment = harness.SERVER, {"ETCD_HOLD_CLUSTER_VERSION": "true"}
+            if is_3_4 or has_v2_key:
+                self.assertEqual(member.launch().wait(), 1)
+                self.assertIn("cannot keep the way back", member.log.text())
+            else:
+                member.start()
+                for number in range(30):
+                    data[b"new%d" % number] = b"value"
+                    self.assertTrue(put(member, b"new%d" % number, b"value"))
+                wait_for_line(member, "saved snapshot to disk")
+                member.stop()
+            member.program = go
+            self.assertEqual(contents(member.start()), data)
+            if has_v2_key:
+                self.assertEqual(v2_tree(member)["/old"]["value"], "v2")
+
+    def test_go_etcd_has_all_data_after_a_snapshot_of_the_log_or_a_refusal(self):
+        with_v2 = [REFERENCE / "etcd-3.5.16", REFERENCE / "etcd-3.5.37", *OLD_SERVERS]
+        for go in [REFERENCE / "etcd", REFERENCE / "etcd-last-release", *with_v2]:
+            for has_v2_key in {False, go in with_v2}:
+                with self.subTest(go=go, has_v2_key=has_v2_key):
+                    self.there_and_back(go, has_v2_key)
 
 
 @unittest.skipUnless(OLD_SERVERS, "OLD_ETCD is not set")

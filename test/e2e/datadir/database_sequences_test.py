@@ -1,0 +1,119 @@
+#!/usr/bin/env python3
+"""member/snap/db through all short sequences of runs, copies and damage. interop_takeover.py runs longer ones with Go etcd."""
+
+import itertools
+import os
+import shutil
+import subprocess
+import unittest
+
+import harness
+from harness import Cluster, Member, wait_until
+from harness.etcdutl import utl
+from harness.small_disk import small_disk
+from harness.store_damage import DAMAGES, contents, put, store_of, truncate, wait_for_line
+
+KEEP = "--db-file-interval=1h"
+QUICK = ["--heartbeat-interval=10", "--election-timeout=50"]
+RUNS = ["stop", "kill", "stop with the flag", "kill with the flag"]
+STEPS = RUNS + ["copy in", "damage the file", "damage the store"]
+
+
+def database_of(member):
+    return member.data_dir / "member/snap/db"
+
+
+class Story:
+    """A member that starts from Go's directory, and what it has to serve. Each run writes one key."""
+
+    def __init__(self, test, member, original):
+        self.test, self.member, self.original = test, member, original
+        self.is_store_sound = False
+        shutil.rmtree(member.data_dir, ignore_errors=True)
+        self.take("copy in")
+
+    def take(self, step):
+        if step == "copy in":
+            subprocess.run(["cp", "-a", "--sparse=always", f"{self.original}/.", self.member.data_dir], check=True)
+            self.data, self.has_go_file, self.is_store_sound = {b"old": b"of Go"}, True, False
+        elif step == "damage the file":
+            if database_of(self.member).exists():
+                truncate(database_of(self.member))
+            self.has_go_file = False
+        elif step == "damage the store":
+            DAMAGES["short manifest"](self.member)
+            self.is_store_sound = False
+        else:
+            self.run(keeps_file="flag" in step, is_killed="kill" in step)
+
+    def run(self, keeps_file, is_killed):
+        test, member = self.test, self.member
+        member.flags = QUICK + [KEEP] * keeps_file
+        if not member.launch().log.wait_for(harness.READY, harness.START_SECONDS_MAX):
+            test.assertFalse(self.is_store_sound or self.has_go_file, member.log.text())
+            test.assertEqual(member.wait(), 1)
+            return
+        test.assertEqual(contents(member), self.data)
+        self.has_go_file, self.is_store_sound = False, True
+        if keeps_file:
+            test.assertEqual(utl("snapshot", "status", shutil.copy(database_of(member), member.root)).returncode, 0)
+        else:
+            test.assertFalse(database_of(member).exists())
+        key = b"written-%d" % len(self.data)
+        test.assertTrue(put(member, key, b"value"))
+        self.data[key] = b"value"
+        member.kill() if is_killed else member.stop()
+        if not is_killed and (keeps_file or database_of(member).exists()):
+            test.assertIn(key, database_of(member).read_bytes())
+
+
+class Sequences(unittest.TestCase):
+    first_program = None
+
+    def sequences(self):
+        return [*itertools.product(RUNS[2:], STEPS), ("stop", "damage the store", "kill", "copy in")]
+
+    def stop_as_go(self, member):
+        member.stop()
+        self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
+        shutil.rmtree(store_of(member))
+
+    def test_the_member_serves_the_right_data_or_refuses_damage(self):
+        with Member(program=self.first_program) as member:
+            self.assertTrue(put(member, b"old", b"of Go"))
+            self.stop_as_go(member)
+            original, member.program = member.data_dir.rename(member.root / "original"), harness.SERVER
+            for steps in self.sequences():
+                with self.subTest(steps):
+                    member.kill()
+                    story = Story(self, member, original)
+                    for step in (*steps, "kill with the flag"):
+                        story.take(step)
+
+
+class Presence(unittest.TestCase):
+    def test_a_disk_without_room_for_a_copy_keeps_the_last_one(self):
+        member = Member(KEEP)
+        self.addCleanup(member.remove)
+        member.flags.append(f"--wal-dir={member.root / 'wal'}")
+        small_disk(self, member.data_dir, "120m")
+        for value, end in (b"first", member.stop), (b"second", member.kill), (b"third", member.kill):
+            wait_for_line(member.start(), "too little disk space")
+            self.assertTrue(put(member, b"key", value))
+            member.ctl("defrag")  # commits the store
+            end()
+            self.assertIn(b"first", database_of(member).read_bytes())
+
+    def test_a_member_that_joins_or_returns_writes_it_once_it_has_caught_up(self):
+        with Cluster(KEEP, size=1) as cluster:
+            joiner = cluster.add(learner=True)
+            for _ in range(2):
+                value = os.urandom(8).hex()
+                cluster.put("key", value, at=cluster.members[0])
+                joiner.start()
+                wait_until("the value in the file", lambda: value.encode() in database_of(joiner).read_bytes())
+                joiner.kill()
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=3, only_ours="A copy at member/snap/db")
