@@ -81,14 +81,13 @@ bool name_matches_host(std::string_view name, std::string_view host) {
 TlsPeer subject_alt_names(const X509* certificate) {
   TlsPeer out;
   out.has_certificate = true;
+  if (X509_get_version(certificate) != X509_VERSION_3) return out;  // Earlier versions have no extensions.
   auto* names = static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr));
   for (int i = 0; i < sk_GENERAL_NAME_num(names); ++i) {
     int kind = 0;
     const void* const value = GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, i), &kind);
     if (kind != GEN_DNS && kind != GEN_IPADD) continue;
-    const auto* text = static_cast<const ASN1_STRING*>(value);
-    const std::string_view bytes(reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
-                                 static_cast<size_t>(ASN1_STRING_length(text)));
+    const std::string_view bytes = text_of_asn1(static_cast<const ASN1_STRING*>(value));
     if (kind == GEN_DNS) out.dns_names.emplace_back(bytes);
     if (kind != GEN_IPADD) continue;
     if (std::optional<std::string> address = address_from_bytes(bytes)) out.ip_addresses.push_back(std::move(*address));

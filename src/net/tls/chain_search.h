@@ -1,6 +1,6 @@
 // Searches for a certificate chain as Go's crypto/x509 does: it tries every issuer with the right name and signature.
 // X509_verify_cert() cannot be given such a chain, because it picks one issuer by its identifiers, and ends at any certificate
-// that looks self-signed. So OpenSSL's single checks are applied to each link: signature, time, constraints and policies.
+// that looks self-signed. README.md lists the checks of that function, and what takes the place of each.
 #pragma once
 
 #include <openssl/types.h>
@@ -11,6 +11,8 @@
 
 namespace net {
 
+class Revocations;
+
 // Each attempt may cost a signature check. Go has the same bound.
 inline constexpr int kIssuerAttemptsMax = 100;
 
@@ -20,6 +22,7 @@ struct ChainVerdict {
 };
 
 // `context` has the leaf, the peer's other certificates and the trusted ones. `usage`: the XKU_ bit that all must permit.
-ChainVerdict search_chain(X509_STORE_CTX* context, uint32_t usage);
+// A trusted CA in `revocations`, which may be null, is skipped. The chain that is found becomes the verified one of `context`.
+ChainVerdict search_chain(X509_STORE_CTX* context, uint32_t usage, const Revocations* revocations);
 
 }  // namespace net

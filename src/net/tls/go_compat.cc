@@ -159,17 +159,50 @@ void record_validity_error(X509_STORE_CTX* chain, int error, const X509* certifi
 }
 
 // Searches for a chain, lets the connection's callback check the server's name, and then checks the list of allowed names.
-int verify_chain(X509_STORE_CTX* chain, void* options) {
+int verify_chain(X509_STORE_CTX* chain, void* argument) {
+  const auto& material = *static_cast<const TlsMaterial*>(argument);
   const SSL* const connection = connection_of(chain);
-  const ChainVerdict verdict = search_chain(chain, SSL_is_server(connection) == 1 ? XKU_SSL_CLIENT : XKU_SSL_SERVER);
+  const ChainVerdict verdict =
+      search_chain(chain, SSL_is_server(connection) == 1 ? XKU_SSL_CLIENT : XKU_SSL_SERVER, material.revocations().get());
   X509_STORE_CTX_set_error(chain, verdict.error);
   record_validity_error(chain, verdict.error, verdict.culprit.get());
   const SSL_verify_cb check_name = SSL_get_verify_callback(connection);
   if (verdict.error != X509_V_OK || (check_name != nullptr && check_name(1, chain) != 1)) return 0;
-  const auto* allowed = static_cast<const TlsOptions*>(options);
-  if (allowed == nullptr || is_allowed(X509_STORE_CTX_get0_cert(chain), *allowed)) return 1;
+  if (is_allowed(X509_STORE_CTX_get0_cert(chain), material.options())) return 1;
   X509_STORE_CTX_set_error(chain, X509_V_ERR_CERT_REJECTED);
   return 0;
+}
+
+// When all certificates of a chain are valid. Only time can change the verdict on a ticket's chain: reloaded files make a new
+// context, which cannot decrypt earlier tickets.
+struct ChainPeriod {
+  int64_t not_before = INT64_MIN, not_after = INT64_MAX;
+};
+
+int add_period_to_ticket(SSL* connection, void*) {
+  if (SSL_session_reused(connection) == 1) return 1;  // The new ticket inherits the period.
+  ChainPeriod period;
+  const STACK_OF(X509)* const chain = SSL_get0_verified_chain(connection);
+  for (int i = 0; i < sk_X509_num(chain); ++i) {
+    const CertificateValidity validity = validity_of(sk_X509_value(chain, i));
+    period = {std::max(period.not_before, validity.not_before), std::min(period.not_after, validity.not_after)};
+  }
+  return SSL_SESSION_set1_ticket_appdata(SSL_get_session(connection), &period, sizeof period);
+}
+
+// An ignored ticket leads to a full handshake.
+SSL_TICKET_RETURN check_ticket_period(SSL*, SSL_SESSION* session, const unsigned char*, size_t, SSL_TICKET_STATUS status,
+                                      void*) {
+  if (status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) return SSL_TICKET_RETURN_IGNORE_RENEW;
+  ChainPeriod period;
+  void* data = nullptr;
+  size_t size = 0;
+  if (SSL_SESSION_get0_ticket_appdata(session, &data, &size) != 1 || size != sizeof period)
+    return SSL_TICKET_RETURN_IGNORE_RENEW;
+  std::memcpy(&period, data, size);
+  const std::time_t now = std::time(nullptr);
+  if (now < period.not_before || now >= period.not_after) return SSL_TICKET_RETURN_IGNORE_RENEW;
+  return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
 }
 
 }  // namespace
@@ -179,9 +212,10 @@ std::string validity_error_detail(const SSL* connection) {
   return text == nullptr ? std::string() : *text;
 }
 
-void set_go_verification(asio::ssl::context& context, const TlsOptions* allowed) {
+void set_go_verification(asio::ssl::context& context, const TlsMaterial& material) {
   SSL_CTX* const native = context.native_handle();
-  SSL_CTX_set_cert_verify_callback(native, verify_chain, const_cast<TlsOptions*>(allowed));
+  SSL_CTX_set_cert_verify_callback(native, verify_chain, const_cast<TlsMaterial*>(&material));
+  SSL_CTX_set_session_ticket_cb(native, add_period_to_ticket, check_ticket_period, nullptr);
 }
 
 }  // namespace net

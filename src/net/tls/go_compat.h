@@ -11,7 +11,7 @@
 
 namespace net {
 
-struct TlsOptions;
+class TlsMaterial;
 
 // Checks that Go knows these names. Error: `unexpected TLS cipher suite "x"`.
 base::Status check_cipher_suites(const std::vector<std::string>& names);
@@ -27,8 +27,9 @@ void set_go_algorithms(asio::ssl::context& context, const std::vector<std::strin
 // - a trusted certificate needs no issuer, even if it is an intermediate CA or a leaf;
 // - every issuer with the right name and signature is tried (chain_search.h);
 // - RSA keys need at least 1024 bits, and SHA-1 signatures are rejected.
-// `allowed` lists names of which a certificate must have one, or is null to allow any. It outlives the context.
-void set_go_verification(asio::ssl::context& context, const TlsOptions* allowed = nullptr);
+// A session is resumed only while its whole chain is valid. `material` has the allowed names and the revocations, and outlives
+// the context's connections.
+void set_go_verification(asio::ssl::context& context, const TlsMaterial& material);
 // If the chain was rejected as expired or not yet valid, returns ": current time T is after T"; otherwise empty.
 std::string validity_error_detail(const SSL* connection);
 

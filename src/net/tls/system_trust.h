@@ -1,12 +1,13 @@
-// The system's trusted CAs: those that OpenSSL finds, plus those that only Go's TLS would find.
+// The system's trusted CAs.
 #pragma once
 
 #include <asio/ssl/context.hpp>
 
 namespace net {
 
-// SSL_CERT_FILE and SSL_CERT_DIR (a list separated by ':') replace the system's file and folders. As in Go, every file in a
-// folder counts, whereas OpenSSL opens only files with hash links. These files are read when OpenSSL finds no issuer.
+// Trusts the CERTIFICATE blocks in the system's bundle and in every file of its folders. SSL_CERT_FILE and SSL_CERT_DIR (a list
+// separated by ':') replace these. OpenSSL's loaders would also add TRUSTED CERTIFICATE blocks, in which systems list blocked
+// CAs too; Go skips them. Blocks.
 void trust_system(asio::ssl::context& context);
 
 }  // namespace net

@@ -9,7 +9,6 @@
 #include <climits>
 #include <string_view>
 
-#include "base/bytes.h"
 #include "base/text/quote.h"
 #include "base/verify.h"
 #include "net/resolve.h"
@@ -17,7 +16,6 @@
 #include "net/tls/certificate.h"
 #include "net/tls/go_compat.h"
 #include "net/tls/handshake_pacer.h"
-#include "net/tls/tls_files.h"
 #include "net/tls/tls_policy.h"
 
 namespace net {
@@ -422,10 +420,6 @@ class TlsStream final : public Stream {
     if (certificate == nullptr) co_return Status();
     revocations_ = material_->revocations();
     if (Status revoked = check_revoked(); !revoked.ok() || !server_) co_return revoked;
-    // A resumed session's certificate was verified when it was new.
-    if (SSL_session_reused(ssl_) == 1 && X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0) {
-      co_return verify_error(X509_V_ERR_CERT_HAS_EXPIRED);
-    }
     if (!material_->options().check_client_names) co_return Status();
     const TlsPeer names = subject_alt_names(certificate);
     if (names.ip_addresses.empty() && names.dns_names.empty()) co_return Status();
@@ -449,17 +443,7 @@ class TlsStream final : public Stream {
                      "tls: \"" + host + "\" does not match any of DNSNames " + base::flags::quote_list(names.dns_names));
   }
 
-  Status check_revoked() const {
-    if (revocations_ == nullptr) return Status();
-    const STACK_OF(X509)* chain = SSL_get_peer_cert_chain(ssl_);
-    const int signers = std::max(0, sk_X509_num(chain));  // none of a resumed session
-    for (int i = -1; i < signers; ++i) {
-      const std::string serial = serial_of(i < 0 ? SSL_get0_peer_certificate(ssl_) : sk_X509_value(chain, i));
-      if (!revocations_->serials().contains(serial)) continue;
-      return Status(Code::kUnavailable, "transport: certificate serial " + base::hex_bytes(serial) + " revoked");
-    }
-    return Status();
-  }
+  Status check_revoked() const { return revocations_ == nullptr ? Status() : revocations_->check_peer(ssl_); }
 
   // Whether a list that was loaded after the handshake names the peer's certificate. The stream then fails.
   bool has_been_revoked() {

@@ -161,6 +161,16 @@ Result<Key> parse_key(const PemBlock& block) {
                   (block.encrypted ? ": it is protected by a pass phrase" : ""));
 }
 
+int omit_unneeded_chain(SSL* connection, void*) {
+  if (SSL_is_server(connection) == 1) return 1;
+  const X509_NAME* const issuer = X509_get_issuer_name(SSL_get_certificate(connection));
+  const STACK_OF(X509_NAME)* const trusted = SSL_get0_peer_CA_list(connection);
+  for (int i = 0; i < sk_X509_NAME_num(trusted); ++i) {
+    if (X509_NAME_cmp(issuer, sk_X509_NAME_value(trusted, i)) == 0) return static_cast<int>(SSL_clear_chain_certs(connection));
+  }
+  return 1;
+}
+
 }  // namespace
 
 Result<Certificate> parse_pem_certificate(std::string_view pem) {
@@ -233,6 +243,7 @@ void complete_chain(asio::ssl::context& context) {
   if (SSL_CTX_get0_chain_certs(native, &chain) == 1 && sk_X509_num(chain) > 0) return;
   constexpr int kAllowPartialChain = SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR | SSL_BUILD_CHAIN_FLAG_CLEAR_ERROR;
   (void)SSL_CTX_build_cert_chain(native, SSL_BUILD_CHAIN_FLAG_NO_ROOT | kAllowPartialChain);
+  SSL_CTX_set_cert_cb(native, omit_unneeded_chain, nullptr);
   ERR_clear_error();
 }
 
@@ -251,26 +262,24 @@ std::string bytes_of(const ASN1_INTEGER* serial) {
 }  // namespace
 
 std::string serial_of(const X509* certificate) { return bytes_of(X509_get0_serialNumber(certificate)); }
+std::string serial_of(const X509_REVOKED* entry) { return bytes_of(X509_REVOKED_get0_serialNumber(entry)); }
 
-Result<std::set<std::string>> read_revoked(const std::string& crl_file) {
+Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl_file) {
   const Result<std::string> bytes = base::read_key_bytes(crl_file);
   if (!bytes.ok()) return bytes.status();
   const auto* at = reinterpret_cast<const unsigned char*>(bytes->data());
-  RevocationList list(d2i_X509_CRL(nullptr, &at, static_cast<long>(bytes->size())));
-  if (list == nullptr) {
+  std::vector<RevocationList> lists;
+  if (X509_CRL* const only = d2i_X509_CRL(nullptr, &at, static_cast<long>(bytes->size()))) {
+    lists.emplace_back(only);
+  } else {
     const std::string pem = base::decode_key_text(*bytes);
     const Bio text(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
     VERIFY(text != nullptr);
-    list.reset(PEM_read_bio_X509_CRL(text.get(), nullptr, nullptr, nullptr));
+    while (X509_CRL* const next = PEM_read_bio_X509_CRL(text.get(), nullptr, nullptr, nullptr)) lists.emplace_back(next);
   }
   ERR_clear_error();
-  if (list == nullptr) return unusable("x509: malformed crl (" + crl_file + ")");
-  std::set<std::string> serials;
-  STACK_OF(X509_REVOKED)* entries = X509_CRL_get_REVOKED(list.get());
-  for (int i = 0; i < sk_X509_REVOKED_num(entries); ++i) {
-    serials.insert(bytes_of(X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i))));
-  }
-  return serials;
+  if (lists.empty()) return unusable("x509: malformed crl (" + crl_file + ")");
+  return lists;
 }
 
 }  // namespace net

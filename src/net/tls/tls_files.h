@@ -5,9 +5,9 @@
 #include <openssl/types.h>
 
 #include <asio/ssl/context.hpp>
-#include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/status.h"
 #include "net/tls/openssl_types.h"
@@ -26,12 +26,14 @@ base::Status load_key_pair(asio::ssl::context& context, const std::string& cert_
 // skipped, and a file without certificates trusts nothing. Errors: `x509: malformed certificate`, `open ...`.
 base::Status load_trusted(asio::ssl::context& context, const std::string& ca_file);
 
-// If the certificate file has no chain, adds the intermediates that lead to a CA which `context` trusts.
+// If the certificate file has no chain, adds the intermediates that lead to a CA which `context` trusts. A client omits them
+// if the server names the leaf's issuer as trusted: Go would look up their serial numbers in any CA's revocation list.
 void complete_chain(asio::ssl::context& context);
 
-// The serial numbers in a DER or PEM revocation list, in the form of serial_of().
-base::Result<std::set<std::string>> read_revoked(const std::string& crl_file);
+// One list in DER, or at least one in PEM.
+base::Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl_file);
 // Big-endian, without leading zeros.
 std::string serial_of(const X509* certificate);
+std::string serial_of(const X509_REVOKED* entry);
 
 }  // namespace net

@@ -4,7 +4,6 @@
 #include <sys/stat.h>
 
 #include "base/log.h"
-#include "base/verify.h"
 #include "net/tls/certificate.h"
 #include "net/tls/go_compat.h"
 #include "net/tls/system_trust.h"
@@ -36,17 +35,16 @@ void warn_of_suites(const TlsOptions& options, SSL_CTX* server) {
   }
 }
 
-}  // namespace
-
-void Revocations::set_next(std::shared_ptr<const Revocations> next) {
-  VERIFY(next_ == nullptr);
-  next_ = std::move(next);
-  has_next_.store(true, std::memory_order_release);
+bool requires_client_certificate(const TlsOptions& options) {
+  return options.require_client_cert || !options.trusted_ca_file.empty();
 }
+
+}  // namespace
 
 // --- TlsMaterial ------------------------------------------------------------------------------------------------------------
 
-TlsMaterial::TlsMaterial(const TlsOptions& options) : options_(options), client_(asio::ssl::context::tls_client) {
+TlsMaterial::TlsMaterial(const TlsOptions& options, std::shared_ptr<const Revocations> revocations)
+    : options_(options), client_(asio::ssl::context::tls_client), revocations_(std::move(revocations)) {
   if (!options.only_dials) server_.emplace(asio::ssl::context::tls_server);
 }
 
@@ -57,7 +55,7 @@ Status TlsMaterial::load_common(asio::ssl::context& context, const std::string& 
   if (options_.version_max != 0) {
     SSL_CTX_set_max_proto_version(native, options_.version_max == kTls13 ? TLS1_3_VERSION : TLS1_2_VERSION);
   }
-  set_go_verification(context, &options_);
+  set_go_verification(context, *this);
   if (!cert_file.empty() || !key_file.empty()) {
     if (Status loaded = load_key_pair(context, cert_file, key_file); !loaded.ok()) return loaded;
   }
@@ -97,7 +95,7 @@ Status TlsMaterial::load() {
 
 Status TlsMaterial::load_server() {
   if (Status loaded = load_common(*server_, options_.cert_file, options_.key_file); !loaded.ok()) return loaded;
-  const bool require = options_.require_client_cert || !options_.trusted_ca_file.empty();
+  const bool require = requires_client_certificate(options_);
   SSL_CTX* const native = server_->native_handle();
   warn_of_suites(options_, native);
   SSL_CTX_set_verify(native, require ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, nullptr);
@@ -113,10 +111,6 @@ Status TlsMaterial::load_server() {
   // Clients resume with tickets, so the server keeps no session state.
   SSL_CTX_set_session_cache_mode(native, SSL_SESS_CACHE_OFF);
   set_alpn_server(*server_, options_.prefer_http2);
-  if (!require || options_.crl_file.empty()) return Status();  // The list may be missing if no client certificate is required.
-  Result<std::set<std::string>> revoked = read_revoked(options_.crl_file);
-  if (!revoked.ok()) return revoked.status();
-  revocations_ = std::make_shared<Revocations>(std::move(*revoked));
   return Status();
 }
 
@@ -128,13 +122,10 @@ asio::ssl::context& TlsMaterial::client() const {
   return client_;
 }
 
-void TlsMaterial::succeed(const TlsMaterial& previous) {
-  if (revocations_ == nullptr) return;
-  if (revocations_->serials() == previous.revocations_->serials()) {
-    revocations_ = previous.revocations_;
-  } else {
-    previous.revocations_->set_next(revocations_);
-  }
+std::shared_ptr<const Revocations> TlsMaterial::revocations() const {
+  std::shared_ptr<const Revocations> latest = revocations_;
+  while (latest != nullptr && latest->next() != nullptr) latest = latest->next();
+  return latest;
 }
 
 // --- TlsPolicy --------------------------------------------------------------------------------------------------------------
@@ -142,10 +133,31 @@ void TlsMaterial::succeed(const TlsMaterial& previous) {
 Result<std::shared_ptr<TlsPolicy>> TlsPolicy::open(const TlsOptions& options) {
   std::shared_ptr<TlsPolicy> policy(new TlsPolicy(options));
   policy->marks_ = policy->look();
-  auto material = std::make_shared<TlsMaterial>(options);
-  if (Status loaded = material->load(); !loaded.ok()) return loaded;
-  policy->material_ = std::move(material);
+  if (Status loaded = policy->load(); !loaded.ok()) return loaded;
   return policy;
+}
+
+// A broken certificate file does not delay a revocation, nor a broken list the removal of a CA.
+Status TlsPolicy::load() {
+  Status listed = load_revocations();
+  auto fresh = std::make_shared<TlsMaterial>(options_, revocations_);
+  if (Status loaded = fresh->load(); !loaded.ok()) return loaded;
+  material_ = std::move(fresh);
+  return listed;
+}
+
+Status TlsPolicy::load_revocations() {
+  // The file may be missing if no client certificate is required.
+  if (options_.crl_file.empty() || options_.only_dials || !requires_client_certificate(options_)) return Status();
+  Result<std::vector<RevocationList>> lists = read_revocation_lists(options_.crl_file);
+  if (!lists.ok()) return lists.status();
+  auto fresh = std::make_shared<Revocations>(std::move(*lists));
+  if (revocations_ != nullptr) {
+    if (revocations_->has_same_lists(*fresh)) return Status();
+    revocations_->set_next(fresh);
+  }
+  revocations_ = std::move(fresh);
+  return Status();
 }
 
 TlsPolicy::Marks TlsPolicy::look() const {
@@ -168,15 +180,11 @@ std::shared_ptr<const TlsMaterial> TlsPolicy::current() {
   const Marks now = look();
   if (now == marks_) return material_;
   marks_ = now;
-  auto fresh = std::make_shared<TlsMaterial>(options_);
-  reload_error_ = fresh->load();
+  reload_error_ = load();
   if (!reload_error_.ok()) {
     base::log::warn("failed to reload TLS files; keeping the previous ones",
                     {{"cert-file", options_.cert_file}, {"key-file", options_.key_file}, {"error", reload_error_}});
-    return material_;
   }
-  fresh->succeed(*material_);
-  material_ = std::move(fresh);
   return material_;
 }
 

@@ -6,7 +6,6 @@
 
 #include <array>
 #include <asio/ssl/context.hpp>
-#include <atomic>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -16,6 +15,7 @@
 
 #include "base/status.h"
 #include "net/tls/certificate.h"
+#include "net/tls/revocations.h"
 
 namespace net {
 
@@ -23,7 +23,7 @@ struct TlsOptions {
   std::string cert_file, key_file;
   std::string client_cert_file, client_key_file;  // shown when we dial; empty: those above
   std::string trusted_ca_file;                    // who may sign our peers; empty: the system's, when we dial
-  std::string crl_file;                           // DER or PEM: certificates with these serial numbers are refused
+  std::string crl_file;                           // DER or PEM: the certificates that it names are refused
   bool prefer_http2 = false;                      // a server; else HTTP/1.1 where the client can do both
   bool require_client_cert = false;               // a server with trusted_ca_file always does
   bool check_client_names = true;  // a client certificate that has names must have one of the address it comes from
@@ -36,27 +36,10 @@ struct TlsOptions {
   int version_min = 2, version_max = 0;                     // of TLS 1.x; 0: no bound
 };
 
-// The serial numbers of a revocation list, big-endian and without leading zeros. Each version leads to the next, so that an
-// open connection on any thread can follow them.
-class Revocations {
- public:
-  explicit Revocations(std::set<std::string> serials) : serials_(std::move(serials)) {}
-  const std::set<std::string>& serials() const { return serials_; }
-  // Null: this is the latest.
-  std::shared_ptr<const Revocations> next() const { return has_next_.load(std::memory_order_acquire) ? next_ : nullptr; }
-  // REQUIRES: the first call.
-  void set_next(std::shared_ptr<const Revocations> next);
-
- private:
-  const std::set<std::string> serials_;
-  std::shared_ptr<const Revocations> next_;
-  std::atomic<bool> has_next_{false};
-};
-
 // Files read at one moment.
 class TlsMaterial {
  public:
-  explicit TlsMaterial(const TlsOptions& options);
+  TlsMaterial(const TlsOptions& options, std::shared_ptr<const Revocations> revocations);
   // Reads everything; errors name the file, in Go's words.
   base::Status load();
 
@@ -64,10 +47,8 @@ class TlsMaterial {
   // REQUIRES: not only_dials.
   asio::ssl::context& server() const { return server_.value(); }
   asio::ssl::context& client() const;
-  // Null without a revocation list.
-  std::shared_ptr<const Revocations> revocations() const { return revocations_; }
-  // Makes the connections of `previous` follow this revocation list. REQUIRES: no other thread has this material yet.
-  void succeed(const TlsMaterial& previous);
+  // The latest version, which may be newer than the other files. Null without a revocation list.
+  std::shared_ptr<const Revocations> revocations() const;
 
   // Of cert_file, client_cert_file and trusted_ca_file, as they were loaded.
   struct Certificates {
@@ -84,7 +65,7 @@ class TlsMaterial {
   mutable std::optional<asio::ssl::context> server_;
   mutable asio::ssl::context client_;
   mutable std::once_flag authorities_read_;
-  std::shared_ptr<Revocations> revocations_;
+  const std::shared_ptr<const Revocations> revocations_;
   Certificates certificates_;
 };
 
@@ -109,9 +90,12 @@ class TlsPolicy {
 
   explicit TlsPolicy(const TlsOptions& options) : options_(options) {}
   Marks look() const;
+  base::Status load();
+  base::Status load_revocations();
 
   const TlsOptions options_;
   std::shared_ptr<const TlsMaterial> material_;
+  std::shared_ptr<Revocations> revocations_;
   Marks marks_{};  // of the files that material_, or the last failure, came from
   base::Status reload_error_;
 };

@@ -38,7 +38,7 @@ class Authority:
         openssl("req", "-x509", "-new", "-key", self.key, "-days", "30", "-subj", f"/CN={name}", "-out", self.file,
                 "-addext", "keyUsage=critical,digitalSignature,keyCertSign,cRLSign")  # Python 3.13 requires it.
 
-    def intermediate(self, name):
+    def intermediate(self, name, serial=77):
         """An authority that this one signed."""
         made = object.__new__(Authority)
         made.folder, made.name, made.serial = self.folder, name, 5000
@@ -47,14 +47,14 @@ class Authority:
         extensions.write_text("basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign\n")
         openssl(*P256, "-out", made.key)
         openssl("req", "-new", "-key", made.key, "-subj", f"/CN={name}", "-out", request)
-        openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", "77", "-days", "30",
+        openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", serial, "-days", "30",
                 "-extfile", extensions, "-out", made.file)
         return made
 
     def sign(self, name, common_name="", names="", usage="serverAuth,clientAuth", days=30, subject=None, key_usage="",
-             algorithm=P256):
+             algorithm=P256, options=()):
         """The certificate's file and the key's; `days` below 0: it has expired. `algorithm`: the openssl arguments
-        that make the key."""
+        that make the key. `options`: more for `openssl x509`."""
         key, request, extensions, file = (self.folder / f"{name}.{end}" for end in ("key", "csr", "ext", "crt"))
         if algorithm[0] == "genrsa":
             openssl(*algorithm[:-1], "-out", key, algorithm[-1])
@@ -65,7 +65,7 @@ class Authority:
         extensions.write_text("[x]\n" + "".join(f"{name}={value}\n" for name, value in given.items() if value))
         self.serial += 1
         openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", self.serial,
-                *validity(days), "-extfile", extensions, "-extensions", "x", "-out", file)
+                *validity(days), "-extfile", extensions, "-extensions", "x", "-out", file, *options)
         return file, key
 
     def backdate(self, file, key, days_ago, days_left):
