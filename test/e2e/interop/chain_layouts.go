@@ -1,5 +1,5 @@
 // Writes seeded certificate layouts for interop_chains.py, and prints Go's verdict on each as a client's and as a server's chain.
-// usage: go run chain_layouts.go FOLDER SEED COUNT
+// usage: go run chain_layouts.go chain_oddities.go FOLDER SEED COUNT graphs|names|policies|fields|mutations
 package main
 
 import (
@@ -21,6 +21,7 @@ import (
 )
 
 var rng *seeded.Rand
+var keys [4]*ecdsa.PrivateKey // The first is the leaf's.
 
 type entity struct {
 	name string
@@ -75,7 +76,7 @@ func vary(c *x509.Certificate) {
 	}
 }
 
-func issue(subject, issuer entity, isCA bool) *x509.Certificate {
+func issue(subject, issuer entity, isCA bool) []byte {
 	c := &x509.Certificate{
 		SerialNumber: big.NewInt(1 + rng.Int63n(1000)), Subject: pkix.Name{CommonName: subject.name},
 		NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: time.Now().Add(2 * time.Hour),
@@ -88,52 +89,74 @@ func issue(subject, issuer entity, isCA bool) *x509.Certificate {
 	vary(c)
 	vary(c)
 	parent := &x509.Certificate{Subject: pkix.Name{CommonName: issuer.name}, SubjectKeyId: pick(nil, []byte{1}, []byte{2})}
-	return must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, c, parent, &subject.key.PublicKey, issuer.key))))
+	return must(x509.CreateCertificate(rand.Reader, c, parent, &subject.key.PublicKey, issuer.key))
 }
 
-func save(path string, certificates []*x509.Certificate, key *ecdsa.PrivateKey) *x509.CertPool {
-	pool := x509.NewCertPool()
+func save(path string, certificates [][]byte, key *ecdsa.PrivateKey) {
 	var text []byte
 	for _, c := range certificates {
-		pool.AddCert(c)
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c})...)
 	}
 	if key != nil {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))})...)
 	}
 	must(0, os.WriteFile(path, text, 0o600))
-	return pool
+}
+
+func graph() (presented, trusted [][]byte) {
+	// So few names and keys that renewals, namesakes and cross-signatures are common.
+	var authorities []entity
+	for range 3 {
+		authorities = append(authorities, entity{pick("ca", "CA", "sub"), pick(keys[1:]...)})
+	}
+	presented = [][]byte{issue(entity{pick("leaf", "ca"), keys[0]}, pick(authorities...), false)}
+	for range rng.Intn(6) {
+		presented = append(presented, issue(pick(authorities...), pick(authorities...), true))
+	}
+	for range 1 + rng.Intn(3) {
+		root := pick(authorities...)
+		trusted = append(trusted, pick(issue(root, root, true), issue(root, pick(authorities...), true)))
+	}
+	if rng.Intn(10) == 0 {
+		trusted = append(trusted, pick(presented...))
+	}
+	return
+}
+
+// A handshake fails if any presented certificate cannot be parsed.
+func verdict(presented, trusted [][]byte, usage x509.ExtKeyUsage) error {
+	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+	for pool, all := range map[*x509.CertPool][][]byte{options.Roots: trusted, options.Intermediates: presented} {
+		for _, encoded := range all {
+			c, err := x509.ParseCertificate(encoded)
+			if err != nil {
+				return err
+			}
+			pool.AddCert(c)
+		}
+	}
+	_, err := must(x509.ParseCertificate(presented[0])).Verify(options)
+	return err
 }
 
 func main() {
 	rng = seeded.New(seeded.NewSource(int64(must(strconv.Atoi(os.Args[2])))))
-	var keys [4]*ecdsa.PrivateKey
 	for i := range keys {
 		keys[i] = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	}
 	for n := range must(strconv.Atoi(os.Args[3])) {
-		// So few names and keys that renewals, namesakes and cross-signatures are common.
-		var authorities []entity
-		for range 3 {
-			authorities = append(authorities, entity{pick("ca", "CA", "sub"), pick(keys[1:]...)})
-		}
-		presented := []*x509.Certificate{issue(entity{pick("leaf", "ca"), keys[0]}, pick(authorities...), false)}
-		for range rng.Intn(6) {
-			presented = append(presented, issue(pick(authorities...), pick(authorities...), true))
-		}
-		var trusted []*x509.Certificate
-		for range 1 + rng.Intn(3) {
-			root := pick(authorities...)
-			trusted = append(trusted, pick(issue(root, root, true), issue(root, pick(authorities...), true)))
-		}
-		if rng.Intn(10) == 0 {
-			trusted = append(trusted, pick(presented...))
+		var presented, trusted [][]byte
+		notes = nil
+		if family := os.Args[4]; family == "graphs" {
+			presented, trusted = graph()
+		} else {
+			presented, trusted = oddChain(n, oddities[family])
 		}
 		stem := fmt.Sprintf("%s/%d", os.Args[1], n)
-		options := x509.VerifyOptions{Roots: save(stem+".ca", trusted, nil), Intermediates: save(stem+".pem", presented, keys[0])}
-		_, asServer := presented[0].Verify(options)
-		options.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
-		_, asClient := presented[0].Verify(options)
-		fmt.Println(stem, asClient == nil, asServer == nil, asClient)
+		save(stem+".ca", trusted, nil)
+		save(stem+".pem", presented, keys[0])
+		asClient := verdict(presented, trusted, x509.ExtKeyUsageClientAuth)
+		asServer := verdict(presented, trusted, x509.ExtKeyUsageServerAuth)
+		fmt.Printf("%s %t %t %s %+q\n", stem, asClient == nil, asServer == nil, notes, fmt.Sprint(asClient))
 	}
 }
