@@ -8,7 +8,7 @@
 
 # --- member ---
 
-# Human-readable name of this member, as used in --initial-cluster.
+# The name that identifies this member in --initial-cluster.
 #name: default
 
 # Directory for this member's data.
@@ -29,7 +29,7 @@
 # Shorten the first election timeout after a start, so that a leader is elected sooner.
 #initial-election-tick-advance: true
 
-# Comma-separated URLs to listen on for peer traffic.
+# Comma-separated URLs to accept other members on.
 #listen-peer-urls: http://localhost:2380
 
 # Comma-separated URLs to listen on for clients: gRPC, and HTTP unless --listen-client-http-urls is given.

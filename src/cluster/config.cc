@@ -139,7 +139,7 @@ Status check_features(const FeatureGates& gates) {
   const bool checkpoints = gates.enabled(Feature::kLeaseCheckpoint), persists = gates.enabled(Feature::kLeaseCheckpointPersist);
   if (checkpoints && !persists) {
     base::log::warn(
-        "Detected that checkpointing is enabled without persistence. Consider enabling feature gate LeaseCheckpointPersist");
+        "feature gate LeaseCheckpointPersist is off, so lease checkpoints are stored only from cluster version 3.6 on");
   }
   if (persists && !checkpoints) {
     return invalid("enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint");

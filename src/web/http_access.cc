@@ -121,14 +121,11 @@ std::string refused_host_text(const std::string& host) {
   return R"(
 etcd received your request, but the Host header was unrecognized.
 
-To fix this, choose one of the following options:
-- Enable TLS, then any HTTPS request will be allowed.
-- Add the hostname you want to use to the whitelist in settings.
-  - e.g. etcd --host-whitelist )" +
-         base::flags::quote(host) + R"(
+Over plain HTTP, this member answers only to the host names that it was given, so that a web page cannot reach it by
+DNS rebinding (CVE-2018-5702). Serve clients over HTTPS, where the name is not checked, or list this name too:
 
-This requirement has been added to help prevent "DNS Rebinding" attacks (CVE-2018-5702).
-)";
+  etcd --host-whitelist )" +
+         base::flags::quote(host) + "\n";
 }
 
 bool lists_origin(const std::set<std::string>& allowed, std::string_view origin) {

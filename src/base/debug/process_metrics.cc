@@ -104,7 +104,7 @@ ProcessMetrics::ProcessMetrics(Registry& r)
     : cpu_(r, "process_cpu_seconds_total", "CPU time used, user and system, in seconds.", "counter"),
       start_(r, "process_start_time_seconds", "When the process started, in seconds since 1970.", "gauge"),
       open_fds_(r, "process_open_fds", "File descriptors open now.", "gauge"),
-      max_fds_(r, "process_max_fds", "Maximum number of open file descriptors.", "gauge"),
+      max_fds_(r, "process_max_fds", "Limit of file descriptors.", "gauge"),
       resident_(r, "process_resident_memory_bytes", "Memory held in RAM, in bytes.", "gauge"),
       virtual_(r, "process_virtual_memory_bytes", "Address space in use, in bytes.", "gauge"),
       virtual_max_(r, "process_virtual_memory_max_bytes", "Maximum address space, in bytes.", "gauge"),

@@ -26,7 +26,7 @@ std::unique_ptr<Command> make_ctl_commands(Api api) {
   root->explain_failure = [flags] { return flags->dial_advice.text(); };
   root->prefix_matching = true;
   root->hide_help_flag = true;
-  root->help_footer = "Use \"etcdctl options\" for a list of global command-line options (applies to all commands).\n";
+  root->help_footer = "Run \"etcdctl options\" to see the flags that every command accepts.\n";
   root->group_titles = {kKeyValueGroup,       kMaintenanceGroup, kConcurrencyGroup,
                         kAuthenticationGroup, kFullNamesGroup,   kUtilityGroup};
   const auto add = [&root](const char* group, std::unique_ptr<Command> command) {

@@ -113,18 +113,18 @@ Exit read_consistency(const std::string& value, const std::string& named, bool& 
 void add_get_flags(FlagSet& flags, GetOptions& options) {
   flags.add("consistency", &options.consistency, "l: linearizable, s: serializable (this member alone, may be stale)");
   flags.add("order", &options.order, "order of the results: ASCEND or DESCEND");
-  flags.add("sort-by", &options.sort_by, "sort target: CREATE, KEY, MODIFY, VALUE or VERSION");
-  flags.add("limit", &options.limit, "maximum number of results");
+  flags.add("sort-by", &options.sort_by, "order the results by KEY, VALUE, VERSION, CREATE or MODIFY");
+  flags.add("limit", &options.limit, "return at most this many keys");
   flags.add("prefix", &options.prefix, "all keys that begin with the given key");
-  flags.add("from-key", &options.from_key, "all keys greater than or equal to the given key, in byte order");
+  flags.add("from-key", &options.from_key, "this key and all keys that sort after it, in byte order");
   flags.add("rev", &options.revision, "read at this revision");
   flags.add("keys-only", &options.keys_only, "return only the keys");
   flags.add("count-only", &options.count_only, "return only the number of keys");
   flags.add("print-value-only", &options.values_only, "print values without keys (with --write-out=simple)");
-  flags.add("min-create-rev", &options.create_revision_min, "minimum create revision");
-  flags.add("max-create-rev", &options.create_revision_max, "maximum create revision");
-  flags.add("min-mod-rev", &options.mod_revision_min, "minimum modification revision");
-  flags.add("max-mod-rev", &options.mod_revision_max, "maximum modification revision");
+  flags.add("min-create-rev", &options.create_revision_min, "only keys created at or after this revision");
+  flags.add("max-create-rev", &options.create_revision_max, "only keys created at or before this revision");
+  flags.add("min-mod-rev", &options.mod_revision_min, "only keys last changed at or after this revision");
+  flags.add("max-mod-rev", &options.mod_revision_max, "only keys last changed at or before this revision");
   flags.add("stream", &options.stream, "stream the response in chunks (RangeStream)");
 }
 
@@ -190,7 +190,7 @@ Exit make_put_request(const PutOptions& options, const std::vector<std::string>&
 void add_del_flags(FlagSet& flags, DelOptions& options) {
   flags.add("prefix", &options.prefix, "delete all keys that begin with the given key");
   flags.add("prev-kv", &options.prev_kv, "also print the deleted pairs");
-  flags.add("from-key", &options.from_key, "delete all keys greater than or equal to the given key, in byte order");
+  flags.add("from-key", &options.from_key, "delete this key and all keys that sort after it, in byte order");
   flags.add("range", &options.range, "confirm that two keys are a range, and delete it without a delay");
 }
 

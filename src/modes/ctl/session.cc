@@ -152,7 +152,7 @@ void set_user(const std::string& name, const std::string& password, std::string_
 void add_global_flags(FlagSet& flags, GlobalFlags& values) {
   flags.add("endpoints", &values.endpoints, "comma-separated client URLs of the members");
   flags.add("debug", &values.debug, "print the environment variables read and log failed requests");
-  flags.add("write-out", &values.write_out, "output format (fields, json, protobuf, simple, table)", 'w').values = {
+  flags.add("write-out", &values.write_out, "print as simple, table, json, fields or protobuf", 'w').values = {
       "fields", "json", "protobuf", "simple", "table"};
   flags.add("hex", &values.hex, "print keys, values and ids in hexadecimal");
   flags.add("dial-timeout", &values.dial_timeout, "timeout for connecting");

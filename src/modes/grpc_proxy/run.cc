@@ -132,8 +132,8 @@ Status Process::configure_members(proxy::grpc::Config& config) {
   if (!tls.ok()) return tls.status();
   if (*tls != nullptr && options_.insecure_skip_tls_verify) {
     base::log::warn(
-        "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS "
-        "certificates. This option should be enabled only for testing purposes.");
+        "--insecure-skip-tls-verify is set: the proxy accepts any certificate, so anyone on the network path "
+        "can pose as a member");
   }
   net::TlsOptions metrics_tls;
   metrics_tls.client_cert_file = options_.cert;

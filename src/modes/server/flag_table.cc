@@ -374,7 +374,7 @@ using F = cluster::Feature;
 constexpr FlagOrigin kOwn = FlagOrigin::kOwn, kOwnStrict = FlagOrigin::kOwnStrict;
 
 constexpr ServerFlag kMember[] = {
-    {"name", "name", " 'default'", "Human-readable name of this member, as used in --initial-cluster.", text_field<&C::name>()},
+    {"name", "name", " 'default'", "The name that identifies this member in --initial-cluster.", text_field<&C::name>()},
     {"data-dir", "data-dir", " '${name}.etcd'", "Directory for this member's data.", text_field<&C::data_dir>()},
     {"wal-dir", "wal-dir", " ''", "Separate directory for the write-ahead log (WAL), for example on a dedicated disk.",
      text_field<&C::wal_dir>()},
@@ -388,7 +388,7 @@ constexpr ServerFlag kMember[] = {
     {"initial-election-tick-advance", "initial-election-tick-advance", " 'true'",
      "Shorten the first election timeout after a start, so that a leader is elected sooner.",
      switch_field<&C::initial_election_tick_advance>()},
-    {"listen-peer-urls", "listen-peer-urls", " 'http://localhost:2380'", "Comma-separated URLs to listen on for peer traffic.",
+    {"listen-peer-urls", "listen-peer-urls", " 'http://localhost:2380'", "Comma-separated URLs to accept other members on.",
      urls_field<&C::listen_peer_urls>()},
     {"listen-client-urls", "listen-client-urls", " 'http://localhost:2379'",
      "Comma-separated URLs to listen on for clients: gRPC, and HTTP unless --listen-client-http-urls is given.",

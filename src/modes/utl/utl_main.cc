@@ -53,7 +53,7 @@ std::unique_ptr<Command> make_utl_commands() {
   auto root = std::make_unique<Command>("etcdutl", "Works on snapshot files and the data directories of stopped members.");
   auto flags = std::make_shared<GlobalFlags>();
   root->handed_down().add("timeout", &flags->lock_timeout, "how long to wait for the lock of a data directory; 0: forever");
-  root->handed_down().add("write-out", &flags->write_out, "output format (fields, json, simple, table)", 'w');
+  root->handed_down().add("write-out", &flags->write_out, "print as simple, table, json or fields", 'w');
   root->state = flags;
   root->prefix_matching = true;
   auto snapshot = std::make_unique<Command>("snapshot <subcommand>", "Manages snapshot files");

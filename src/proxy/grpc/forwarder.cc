@@ -46,8 +46,8 @@ bool is_read(std::string_view method, std::string_view request) {
 }  // namespace
 
 ReadMetrics::ReadMetrics(base::metrics::Registry& registry)
-    : hits(registry, "etcd_grpc_proxy_cache_hits_total", "Total number of cache hits"),
-      misses(registry, "etcd_grpc_proxy_cache_misses_total", "Total number of cache misses") {}
+    : hits(registry, "etcd_grpc_proxy_cache_hits_total", "Reads answered from the cache."),
+      misses(registry, "etcd_grpc_proxy_cache_misses_total", "Reads that the cache could not answer.") {}
 
 void Forwarder::unary(rpc::UnaryCall call) {
   if (lease(call)) return;

@@ -28,7 +28,7 @@ RangeCache::RangeCache(asio::io_context& loop, Members& members, const KeySpace&
     : loop_(loop),
       members_(members),
       keys_(keys),
-      kept_(registry, "etcd_grpc_proxy_cache_keys_total", "Total number of keys/ranges cached"),
+      kept_(registry, "etcd_grpc_proxy_cache_keys_total", "Range responses in the cache."),
       has_unsent_(loop) {}
 
 // --- answers ----------------------------------------------------------------------------------------------------------------

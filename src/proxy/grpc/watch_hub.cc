@@ -50,8 +50,8 @@ WatchHub::WatchHub(asio::io_context& loop, Members& members, const KeySpace& key
     : loop_(loop),
       members_(members),
       keys_(keys),
-      coalesced_(registry, "etcd_grpc_proxy_watchers_coalescing_total", "Total number of current watchers coalescing"),
-      shared_answers_(registry, "etcd_grpc_proxy_events_coalescing_total", "Total number of events coalescing") {}
+      coalesced_(registry, "etcd_grpc_proxy_watchers_coalescing_total", "Watchers that share another's upstream watch."),
+      shared_answers_(registry, "etcd_grpc_proxy_events_coalescing_total", "Responses saved by sharing watches.") {}
 
 void WatchHub::count() { coalesced_.set(static_cast<double>(watches_ - std::min(watches_, feeds_.size()))); }
 

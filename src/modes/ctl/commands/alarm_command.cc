@@ -54,7 +54,7 @@ std::unique_ptr<Command> make_alarm_command() {
   auto command =
       std::make_unique<Command>("alarm <subcommand>", "Manages alarms. `etcdctl alarm --help` lists the subcommands");
   command->details = "Manages alarms";
-  command->add(make_plain_command("disarm", "Disarms all alarms",
+  command->add(make_plain_command("disarm", "Clears every active alarm",
                                   [](const Invocation& invocation) { return run_alarm(invocation, true); }));
   command->add(make_plain_command("list", "Lists the active alarms",
                                   [](const Invocation& invocation) { return run_alarm(invocation, false); }));

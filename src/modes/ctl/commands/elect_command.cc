@@ -168,7 +168,8 @@ Exit run_elect(const Invocation& invocation, const ElectOptions& options) {
 }  // namespace
 
 std::unique_ptr<Command> make_elect_command() {
-  auto command = std::make_unique<Command>("elect <election-name> [proposal]", "Observes and participates in leader election");
+  auto command =
+      std::make_unique<Command>("elect <election-name> [proposal]", "Campaigns in an election, or follows who leads");
   ElectOptions& options = command->run_with(run_elect);
   command->flags().add("listen", &options.listen, "observation mode", 'l');
   command->details = kElectDetails;

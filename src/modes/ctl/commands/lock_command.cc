@@ -130,7 +130,7 @@ Exit run_lock(const Invocation& invocation, const LockOptions& options) {
 }  // namespace
 
 std::unique_ptr<Command> make_lock_command() {
-  auto command = std::make_unique<Command>("lock <lockname> [exec-command arg1 arg2 ...]", "Acquires a named lock");
+  auto command = std::make_unique<Command>("lock <lockname> [exec-command arg1 arg2 ...]", "Waits for a lock and holds it");
   LockOptions& options = command->run_with(run_lock);
   command->flags().add("ttl", &options.ttl, "TTL of the lock in seconds: how long it outlives this process");
   command->details = kLockDetails;

@@ -77,7 +77,7 @@ Exit run_mirror(const Invocation& invocation, const MirrorCommandOptions& option
 
 std::unique_ptr<Command> make_mirror_command() {
   auto command =
-      std::make_unique<Command>("make-mirror [options] <destination>", "Makes a mirror at the destination etcd cluster");
+      std::make_unique<Command>("make-mirror [options] <destination>", "Copies keys to another cluster and keeps them current");
   MirrorCommandOptions& options = command->run_with(run_mirror);
   options.tls.insecure_transport = true;
   FlagSet& flags = command->flags();

@@ -144,7 +144,7 @@ std::unique_ptr<Command> make_role_command() {
   auto command = std::make_unique<Command>("role <subcommand>", "Manages roles. `etcdctl role --help` lists the subcommands");
   command->details = "Manages roles";
   command->add(make_plain_command("add <role name>", "Adds a role", run_role_add));
-  command->add(make_plain_command("delete <role name>", "Deletes a role", run_role_delete));
+  command->add(make_plain_command("delete <role name>", "Removes a role, also from its users", run_role_delete));
   command->add(make_plain_command("get <role name>", "Shows the permissions of a role", run_role_get));
   command->add(make_scope_command("grant-permission [options] <role name> <permission type> <key> [endkey]",
                                   "Grants a role read, write or readwrite permission on keys", run_role_grant));

@@ -31,20 +31,19 @@ It has three parts, each ended by an empty line:
 2) requests to run if they do,
 3) requests to run if one does not.
 
-For example:
+This claims a job if it is still queued, and otherwise shows who has it:
 
----
-etcdctl txn -i
-# compares:
-mod("key1") > "0"
+$ etcdctl txn <<END
+value("job/state") = "queued"
 
-# success requests (get, put, del):
-put key1 "changed"
+put job/state running
+put job/owner alice
 
-# failure requests (get, put, del):
-put key1 "new"
-put key2 "new as well"
----
+get job/owner
+
+END
+
+With -i, etcdctl prompts for each part.
 
 Compares are create, mod, version, value or lease of a key, then one of = != < > and a number or text in quotes.)";
 

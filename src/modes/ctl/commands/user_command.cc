@@ -187,12 +187,12 @@ std::unique_ptr<Command> make_user_command() {
   auto command = std::make_unique<Command>("user <subcommand>", "Manages users. `etcdctl user --help` lists the subcommands");
   command->details = "Manages users";
   command->add(make_user_add_command());
-  command->add(make_plain_command("delete <user name>", "Deletes a user", run_user_delete));
+  command->add(make_plain_command("delete <user name>", "Removes a user account", run_user_delete));
   command->add(make_get_user_command());
-  command->add(make_plain_command("grant-role <user name> <role name>", "Grants a role to a user", run_grant_role));
+  command->add(make_plain_command("grant-role <user name> <role name>", "Adds a role to a user's roles", run_grant_role));
   command->add(make_plain_command("list", "Lists the users", run_user_list));
   command->add(make_passwd_command());
-  command->add(make_plain_command("revoke-role <user name> <role name>", "Revokes a role from a user", run_revoke_role));
+  command->add(make_plain_command("revoke-role <user name> <role name>", "Takes a role away from a user", run_revoke_role));
   return command;
 }
 

@@ -29,7 +29,7 @@ constexpr const char* kWatchDetails = R"(Watches a key or a range of keys and pr
 
 With a program after '--' the program runs for each event, which it gets in its environment:
 
-$ watch foo -- sh -c 'env | grep ETCD_WATCH_'
+$ watch foo -- sh -c 'echo $ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE'
 
 With -i each line of standard input starts another watch or requests a progress notification:
 
