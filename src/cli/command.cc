@@ -131,7 +131,7 @@ void append_children(const Command& command, std::string& out) {
 }
 
 std::unique_ptr<Command> make_help_command(Command& root) {
-  auto help = std::make_unique<Command>("help [command]", "Help about any command");
+  auto help = std::make_unique<Command>("help [command]", "Show how to use a command");
   help->details =
       "Shows the help of any command of the program.\nType " + root.name() + " help [path to command] for details.";
   help->run = [&root](const Invocation& invocation) {

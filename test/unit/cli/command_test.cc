@@ -136,7 +136,7 @@ TEST_CASE("commands: groups in the order of the root, empty ones left out") {
   program.root->children()[2]->group = "Rest";
   CHECK(program.run({}) == 0);
   CHECK(program.out.find("Usage:\n  prog [command]\n\nKeys\n  get         Reads\n  put         Writes\n\nRest\n"
-                         "  endpoint    Members\n  help        Help about any command\n\nFlags:\n") != std::string::npos);
+                         "  endpoint    Members\n  help        Show how to use a command\n\nFlags:\n") != std::string::npos);
 }
 
 TEST_CASE("commands: help finds the command, or says that it is none") {
