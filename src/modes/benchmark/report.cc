@@ -19,17 +19,18 @@ namespace {
 constexpr size_t kReserveMax = 16 << 20;  // results; more find room as they come
 constexpr int kBuckets = 10;              // and one for the slowest
 constexpr uint64_t kBarCells = 40;
-constexpr std::array<double, 8> kPercentiles = {10, 25, 50, 75, 90, 95, 99, 99.9};
 
-// The first value at or above each percentile of sorted values; 0 where there are too few.
-std::array<double, kPercentiles.size()> pick_percentiles(const std::vector<int64_t>& sorted_ns) {
-  std::array<double, kPercentiles.size()> picked{};
-  size_t next = 0;
-  for (size_t i = 0; i < sorted_ns.size() && next < picked.size(); ++i) {
-    const double reached = static_cast<double>(i) * 100.0 / static_cast<double>(sorted_ns.size());
-    if (reached >= kPercentiles[next]) picked[next++] = static_cast<double>(sorted_ns[i]) / 1e9;
+constexpr std::array<size_t, 8> kLevelsPerMille = {100, 250, 500, 750, 900, 950, 990, 999};
+
+// The latency in seconds at each level. No result serves two levels, so the top levels of a short run are 0.
+std::map<size_t, double> latency_by_level(const std::vector<int64_t>& ascending_ns) {
+  std::map<size_t, double> latencies;
+  size_t index = 0;
+  for (const size_t level : kLevelsPerMille) {
+    index = std::max(index + 1, (ascending_ns.size() * level + 999) / 1000);
+    latencies[level] = index < ascending_ns.size() ? static_cast<double>(ascending_ns[index]) / 1e9 : 0;
   }
-  return picked;
+  return latencies;
 }
 
 // Milliseconds with four digits.
@@ -110,9 +111,8 @@ std::string Report::histogram() const {
 
 std::string Report::percentiles() const {
   std::string out = "\nLatency distribution:\n";
-  const auto picked = pick_percentiles(took_ns_);
-  for (size_t i = 0; i < picked.size(); ++i) {
-    if (picked[i] > 0) out += "  " + base::metrics::number_text(kPercentiles[i]) + "% in " + seconds(picked[i]) + ".\n";
+  for (const auto& [level, latency] : latency_by_level(took_ns_)) {
+    if (latency > 0) out += fmt::format("  {:g}% in {}.\n", static_cast<double>(level) / 10, seconds(latency));
   }
   return out;
 }
@@ -148,16 +148,16 @@ std::string Report::text(base::Duration total) {
 
 std::string Report::perfdash(std::string_view operation) {
   sort();
-  const auto picked = pick_percentiles(took_ns_);
   std::string name(operation);
   absl::AsciiStrToUpper(&name);
   base::JsonWriter json;
   json.indent(2).begin_object().field("version", "v1");
   json.key("dataItems").begin_array().begin_object();
   json.key("data").begin_object();
-  json.key("Perc50").raw(perfdash_ms(picked[2]));
-  json.key("Perc90").raw(perfdash_ms(picked[4]));
-  json.key("Perc99").raw(perfdash_ms(picked[6]));
+  const std::map<size_t, double> latencies = latency_by_level(took_ns_);
+  for (const size_t percent : {50u, 90u, 99u}) {
+    json.key("Perc" + std::to_string(percent)).raw(perfdash_ms(latencies.at(10 * percent)));
+  }
   json.end_object();
   json.key("labels").begin_object().field("Operation", name).end_object();
   json.field("unit", "ms");
