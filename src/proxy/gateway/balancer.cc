@@ -4,35 +4,41 @@
 
 namespace proxy::gateway {
 
-Balancer::Balancer(const std::vector<Rank>& ranks, uint64_t seed) : rng_(seed) {
-  for (const Rank& rank : ranks) backends_.push_back({rank});
+Balancer::Balancer(const std::vector<Rank>& ranks, uint64_t seed) : ranks_(ranks), rng_(seed) {
+  for (size_t backend = 0; backend < ranks.size(); ++backend) active_.insert(backend);
 }
 
-bool Balancer::any_active() const { return std::ranges::any_of(backends_, &Backend::active); }
+void Balancer::set_active(size_t backend, bool active) {
+  if (active) {
+    active_.insert(backend);
+  } else {
+    active_.erase(backend);
+  }
+}
+
+std::vector<size_t> Balancer::candidates() const {
+  uint16_t lowest = UINT16_MAX;
+  for (const size_t backend : active_) lowest = std::min(lowest, ranks_[backend].priority);
+  std::vector<size_t> backends(active_.begin(), active_.end());
+  std::erase_if(backends, [&](size_t backend) { return ranks_[backend].priority != lowest; });
+  return backends;
+}
 
 std::optional<size_t> Balancer::pick() {
-  std::vector<size_t> weighted, unweighted;
-  std::optional<uint16_t> best;
-  uint64_t weights = 0;
-  for (size_t i = 0; i < backends_.size(); ++i) {
-    const auto& [rank, active] = backends_[i];
-    if (!active || (best && rank.priority > *best)) continue;
-    if (!best || rank.priority < *best) {
-      best = rank.priority;
-      weights = 0;
-      weighted.clear();
-      unweighted.clear();
+  std::optional<size_t> drawn;
+  std::vector<size_t> rotation;
+  uint64_t weight_seen = 0;
+  for (const size_t backend : candidates()) {
+    const uint16_t weight = ranks_[backend].weight;
+    weight_seen += weight;
+    if (weight == 0) {
+      rotation.push_back(backend);
+    } else if (rng_.below(weight_seen) < weight) {  // Reservoir sampling: each ends up drawn in proportion to its weight.
+      drawn = backend;
     }
-    (rank.weight > 0 ? weighted : unweighted).push_back(i);
-    weights += rank.weight;
   }
-  if (!best) return std::nullopt;
-  const bool in_turn = weighted.empty() || (!unweighted.empty() && rng_.one_in(kUnweightedShare));
-  if (in_turn) return unweighted[turn_++ % unweighted.size()];
-  uint64_t left = rng_.below(weights);
-  size_t chosen = 0;
-  while (left >= backends_[weighted[chosen]].rank.weight) left -= backends_[weighted[chosen++]].rank.weight;
-  return weighted[chosen];
+  if (rotation.empty() || (drawn && !rng_.one_in(kUnweightedShare))) return drawn;
+  return rotation[turn_++ % rotation.size()];
 }
 
 }  // namespace proxy::gateway

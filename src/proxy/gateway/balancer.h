@@ -1,8 +1,8 @@
-// Which backend gets the next connection: of those that are active the best priority class, in it by weight, without weights in
-// turn. Pure. Source of behaviour: etcd server/proxy/tcpproxy; unlike there, a turn never leaves the class.
+// Chooses the backend for the next connection by priority and weight (RFC 2782). Pure.
 #pragma once
 
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "base/rng.h"
@@ -16,24 +16,24 @@ struct Rank {
 
 class Balancer {
  public:
-  // Those without a weight get one of so many connections when others of their class have one.
+  // Beside weighted backends of the same priority, those of weight 0 share one in this many connections.
   static constexpr uint64_t kUnweightedShare = 100;
 
   Balancer(const std::vector<Rank>& ranks, uint64_t seed);
-  // Its number; nothing if none is active. O(backends).
+  // An index into `ranks`; nullopt if no backend is active. O(backends).
   std::optional<size_t> pick();
-  bool any_active() const;
-  bool active(size_t backend) const { return backends_[backend].active; }
-  void set_active(size_t backend, bool active) { backends_[backend].active = active; }
+  bool any_active() const { return !active_.empty(); }
+  bool active(size_t backend) const { return active_.contains(backend); }
+  void set_active(size_t backend, bool active);
 
  private:
-  struct Backend {
-    Rank rank;
-    bool active = true;
-  };
-  std::vector<Backend> backends_;
-  size_t turn_ = 0;
+  // The active backends with the lowest priority number, in index order.
+  std::vector<size_t> candidates() const;
+
+  std::vector<Rank> ranks_;
+  std::set<size_t> active_;
   base::Rng rng_;
+  size_t turn_ = 0;  // of the rotation among backends of weight 0
 };
 
 }  // namespace proxy::gateway
