@@ -1,6 +1,7 @@
 #include "datadir/bootstrap.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <set>
 
@@ -149,63 +150,51 @@ auto ask_member(const PeerGetter& ask, const cluster::Member& member, const std:
   return last;
 }
 
-bool downgrade_enabled(const PeerGetter& ask, const std::vector<cluster::Member>& members, NodeId self,
-                       base::Duration timeout) {
-  const auto parse = [](const peer::Answer& answer) -> Result<bool> {
-    if (answer.body == "true" || answer.body == "false") return answer.body == "true";
-    return Status(Code::kInvalidArgument, "strconv.ParseBool: parsing \"" + answer.body + "\": invalid syntax");
-  };
-  for (const cluster::Member& member : members) {
-    if (member.id == self) continue;
-    Result<bool> enabled = ask_member(ask, member, "/downgrade/enabled", timeout, parse);
-    if (enabled.ok()) return *enabled;
-    base::log::warn("failed to get downgrade enabled status",
-                    {{"remote-member-id", base::hex(member.id.value())}, {"error", enabled.status()}});
-  }
-  return false;
+Result<bool> parse_downgrade_response(const peer::Answer& answer) {
+  if (answer.body == "true" || answer.body == "false") return answer.body == "true";
+  return invalid("the answer is neither true nor false: " + answer.body.substr(0, 200));
 }
 
-// True if at least one other member reports a cluster version that we support, and none reports one that we do not.
-bool is_compatible(const PeerGetter& ask, const std::vector<cluster::Member>& members, NodeId self, base::Duration timeout) {
-  std::vector<std::pair<NodeId, std::string>> versions;
+// The distinct cluster versions that the other members report, and what the first one to answer says about a downgrade.
+struct VersionReports {
+  std::map<MinorVersion, NodeId> reporters;
+  std::optional<bool> is_downgrading;
+};
+
+VersionReports collect_versions(const PeerGetter& ask, const std::vector<cluster::Member>& members, NodeId self,
+                                base::Duration timeout) {
+  VersionReports reports;
   for (const cluster::Member& member : members) {
     if (member.id == self) continue;
-    Result<PeerVersions> told = fetch_versions(ask, member, timeout);
-    if (told.ok()) {
-      versions.emplace_back(member.id, told->cluster);
+    if (!reports.is_downgrading.has_value()) {
+      const Result<bool> enabled = ask_member(ask, member, "/downgrade/enabled", timeout, parse_downgrade_response);
+      if (enabled.ok()) reports.is_downgrading = *enabled;
+    }
+    const Result<PeerVersions> answer = fetch_versions(ask, member, timeout);
+    if (!answer.ok()) continue;  // ask_member() has logged why.
+    if (const std::optional<MinorVersion> version = parse_minor_version(answer->cluster)) {
+      reports.reporters.emplace(*version, member.id);
     } else {
-      base::log::warn("failed to get version", {{"remote-member-id", base::hex(member.id.value())}, {"error", told.status()}});
+      base::log::warn("a member reports no cluster version",
+                      {{"remote-member-id", base::hex(member.id.value())}, {"answer", answer->cluster}});
     }
   }
-  MinorVersion highest = *parse_minor_version(cluster::kVersion);
-  MinorVersion lowest = kClusterVersionMin;
-  if (downgrade_enabled(ask, members, self, timeout)) lowest = highest = {highest.major, highest.minor + 1};
-  bool good = false;
-  for (const auto& [id, text] : versions) {
-    const std::optional<MinorVersion> version = parse_minor_version(text);
-    const std::string member = base::hex(id.value());
-    if (!version) {
-      base::log::warn("failed to parse cluster version of remote member",
-                      {{"remote-member-id", member}, {"remote-member-cluster-version", text}});
-      continue;
-    }
-    if (*version < lowest) {
-      base::log::warn("cluster version of remote member is not compatible; too low",
-                      {{"remote-member-id", member},
-                       {"remote-member-cluster-version", version->text()},
-                       {"minimum-cluster-version-supported", lowest.text()}});
-      return false;
-    }
-    if (highest < *version) {
-      base::log::warn("cluster version of remote member is not compatible; too high",
-                      {{"remote-member-id", member},
-                       {"remote-member-cluster-version", version->text()},
-                       {"maximum-cluster-version-supported", highest.text()}});
-      return false;
-    }
-    good = true;
+  return reports;
+}
+
+// A cluster that is being downgraded admits this member only if it comes from the next minor version.
+bool versions_allow_joining(const VersionReports& reports) {
+  MinorVersion oldest = kClusterVersionMin, newest = *parse_minor_version(cluster::kVersion);
+  if (reports.is_downgrading.value_or(false)) oldest = newest = {newest.major, newest.minor + 1};
+  for (const auto& [version, id] : reports.reporters) {
+    if (oldest <= version && version <= newest) continue;
+    base::log::warn("cannot join a cluster of this version", {{"remote-member-id", base::hex(id.value())},
+                                                              {"cluster-version", version.text()},
+                                                              {"oldest-accepted", oldest.text()},
+                                                              {"newest-accepted", newest.text()}});
+    return false;
   }
-  return good;
+  return !reports.reporters.empty();
 }
 
 // Returns this member if it has run before: only then has it published client URLs.
@@ -321,7 +310,9 @@ Result<Bootstrap> join_cluster(const cluster::Config& config, std::vector<cluste
   if (!existing.ok()) return existing.status();
   const cluster::Member* self = find_by_name(members, config.name);
   const base::Duration timeout = std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config.election_ms);
-  if (!is_compatible(ask, members, self->id, timeout)) return invalid("incompatible with current running cluster");
+  if (!versions_allow_joining(collect_versions(ask, members, self->id, timeout))) {
+    return invalid("incompatible with current running cluster");
+  }
   const auto learners = std::count_if(existing->members.begin(), existing->members.end(),
                                       [](const cluster::Member& member) { return member.is_learner; });
   if (learners > config.max_learners) return invalid("membership: too many learner members in cluster");

@@ -191,3 +191,45 @@ TEST_CASE("versions: parses the major and minor number") {
     CHECK(!datadir::parse_minor_version(bad));
   }
 }
+
+TEST_CASE("bootstrap: the cluster versions that a member joins") {
+  struct Answers {
+    std::string version, downgrade;  // "": no answer
+  };
+  struct Row {
+    std::string rule;
+    Answers first, second;  // in the order in which they are asked
+    bool joins;
+  };
+  const Row rows[] = {
+      {"both ends of the range", {"3.0.0", "false"}, {"3.7.99", "false"}, true},
+      {"one is too old", {"2.9.0", "false"}, {"3.7.0", "false"}, false},
+      {"one is too new", {"3.7.0", "false"}, {"3.8.0", "false"}, false},
+      {"one is silent", {"", ""}, {"3.6.0", ""}, true},
+      {"one is undecided", {"3.6.0", "false"}, {"not_decided", "false"}, true},
+      {"both are silent", {"", ""}, {"", ""}, false},
+      {"a downgrade to our version", {"3.8.0", "true"}, {"3.8.0", "true"}, true},
+      {"a downgrade from our version", {"3.7.0", "true"}, {"3.7.0", "true"}, false},
+      {"a downgrade above our version", {"3.9.0", "true"}, {"3.9.0", "true"}, false},
+      {"the first answer about a downgrade counts", {"3.8.0", "false"}, {"3.8.0", "true"}, false},
+      {"an error page is no answer", {"3.8.0", "not found"}, {"3.8.0", "true"}, true},
+  };
+  const Config config = config_of("a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3", true);
+  for (const Row& row : rows) {
+    CAPTURE(row.rule);
+    std::string first_url;
+    const auto ask = [&](const net::Url& url, const std::string& path, base::Duration) -> Result<peer::Answer> {
+      CHECK(url.port() != "1");
+      if (path == "/members") {
+        return answer(R"([{"id":1,"peerURLs":["http://127.0.0.1:1"]}, {"id":2,"peerURLs":["http://127.0.0.1:2"]},
+                          {"id":3,"peerURLs":["http://127.0.0.1:3"]}])");
+      }
+      if (first_url.empty()) first_url = url.text;
+      const Answers& says = url.text == first_url ? row.first : row.second;
+      const std::string& text = path == "/version" ? says.version : says.downgrade;
+      if (text.empty()) return Status(Code::kUnavailable, "connect: connection refused");
+      return answer(path == "/version" ? R"({"etcdcluster":")" + text + "\"}" : text);
+    };
+    CHECK(datadir::bootstrap(config, ask).status().text() == (row.joins ? "" : "incompatible with current running cluster"));
+  }
+}
