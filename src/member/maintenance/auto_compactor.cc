@@ -19,53 +19,41 @@ int64_t retention_of(const cluster::Config& config) {
                                                                            : config.auto_compaction_revisions;
 }
 
-Duration check_interval_of(cluster::CompactionMode mode, int64_t retention) {
-  if (mode == cluster::CompactionMode::kRevision) return CompactionPlan::kRevisionInterval;
-  const Duration interval = std::min(Duration(retention), CompactionPlan::kPeriodicIntervalMax);
-  return std::max(interval / CompactionPlan::kSamplesPerInterval, CompactionPlan::kCheckIntervalMin);
-}
-
 }  // namespace
 
 // --- the schedule ---
 
 CompactionPlan::CompactionPlan(cluster::CompactionMode mode, int64_t retention, Instant now)
-    : mode_(mode),
-      retention_(retention),
-      check_interval_(check_interval_of(mode, retention)),
-      samples_max_(static_cast<size_t>(std::max<int64_t>(retention, 0) / check_interval_.count()) + 1),
-      compaction_interval_(retention),
-      last_compacted_at_(now) {}
+    : is_periodic_(mode == cluster::CompactionMode::kPeriodic), retention_(retention), last_compaction_{now, 0} {}
 
-void CompactionPlan::begin_wait(int64_t revision) {
-  if (mode_ == cluster::CompactionMode::kRevision) return;
-  revisions_.push_back(revision);
-  if (revisions_.size() <= samples_max_) return;
-  last_dropped_ = revisions_.front();
-  revisions_.pop_front();
+Duration CompactionPlan::spacing() const { return std::min<Duration>(Duration(retention_), std::chrono::hours(1)); }
+
+Duration CompactionPlan::check_interval() const {
+  if (!is_periodic_) return std::chrono::minutes(5);
+  return std::max<Duration>(spacing() / 10, std::chrono::milliseconds(1));
 }
 
-int64_t CompactionPlan::expired_revision(int64_t revision) const {
-  return mode_ == cluster::CompactionMode::kRevision ? revision - retention_ : last_dropped_;
+void CompactionPlan::begin_wait(Instant now, int64_t revision) {
+  if (is_periodic_) samples_.push_back({now, revision});
+  while (samples_.size() > 1 && is_expired(samples_[1], now)) samples_.pop_front();
 }
 
-std::optional<int64_t> CompactionPlan::due(Instant now, int64_t revision, bool is_leader) {
-  if (!is_leader) return std::nullopt;
-  if (mode_ == cluster::CompactionMode::kRevision) {
-    const int64_t at = expired_revision(revision);
-    if (at <= 0 || at == last_revision_) return std::nullopt;
-    return at;
+int64_t CompactionPlan::expired_revision(Instant now, int64_t revision) const {
+  if (!is_periodic_) return revision - retention_;
+  const auto retained = std::ranges::find_if(samples_, [&](const Sample& sample) { return !is_expired(sample, now); });
+  return retained == samples_.begin() ? 0 : std::prev(retained)->revision;
+}
+
+std::optional<int64_t> CompactionPlan::due(Instant now, int64_t revision, bool is_leader) const {
+  int64_t target = expired_revision(now, revision);
+  if (is_periodic_) {
+    const Duration wait = last_compaction_.revision == 0 ? Duration(retention_) : spacing();
+    if (samples_.empty() || now - last_compaction_.at < wait) return std::nullopt;
+    // The first compaction may be due just before the first sample expires.
+    if (target == 0) target = samples_.front().revision;
   }
-  const int64_t at = revisions_.front();
-  if (now - last_compacted_at_ < compaction_interval_ || at == last_revision_) return std::nullopt;
-  compaction_interval_ =
-      std::min(compaction_interval_, kPeriodicIntervalMax);  // Only the first compaction waits for a whole long period.
-  return at;
-}
-
-void CompactionPlan::compacted(Instant now, int64_t revision) {
-  last_revision_ = revision;
-  last_compacted_at_ = now;
+  if (!is_leader || target <= 0 || target == last_compaction_.revision) return std::nullopt;
+  return target;
 }
 
 // --- running it ---
@@ -89,7 +77,7 @@ void AutoCompactor::stop() {
 
 void AutoCompactor::schedule_check() {
   if (stopped_) return;
-  plan_.begin_wait(store_.current_revision());
+  plan_.begin_wait(loop_.clock().now(), store_.current_revision());
   timer_ = loop_.after(plan_.check_interval(), [this] { check(); });
 }
 
@@ -101,7 +89,7 @@ void AutoCompactor::check() {
 
 void AutoCompactor::compact_urgently() {
   if (retention_ == 0 || stopped_ || !consensus_.is_leader() || loop_.clock().now() < next_urgent_) return;
-  const int64_t at = plan_.expired_revision(store_.current_revision());
+  const int64_t at = plan_.expired_revision(loop_.clock().now(), store_.current_revision());
   if (at <= std::max<int64_t>(store_.compact_revision(), 0)) return;
   next_urgent_ = Instant::max();
   compact(at, [this] { next_urgent_ = loop_.clock().now() + kUrgentInterval; });

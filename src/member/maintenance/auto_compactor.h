@@ -1,6 +1,6 @@
 // Automatic compaction: --auto-compaction-mode and --auto-compaction-retention. Every member samples revisions; only the leader
 // compacts. CompactionPlan is the pure schedule; AutoCompactor waits, proposes and logs. Owner: core loop.
-// Source: feature map 4 (flags); etcd server/etcdserver/api/v3compactor.
+// Source: feature map 4 (flags).
 #pragma once
 
 #include <deque>
@@ -18,40 +18,34 @@ class Store;
 
 namespace member {
 
-// Periodic mode: the revision is sampled ten times per period (ten times per hour for longer periods). The first compaction
-// comes after a whole period, the next ones every period or every hour, at the revision of one period and one sample ago.
-// Revision mode: every five minutes, `retention` revisions below the current one. No revision is compacted twice.
 class CompactionPlan {
  public:
-  static constexpr base::Duration kRevisionInterval = std::chrono::minutes(5);
-  static constexpr base::Duration kPeriodicIntervalMax = std::chrono::hours(1);
-  static constexpr int kSamplesPerInterval = 10;
-  // A shorter interval would only waste CPU (etcd spins there, or divides by zero).
-  static constexpr base::Duration kCheckIntervalMin = std::chrono::milliseconds(1);
-
   // `retention`: nanoseconds in periodic mode, revisions in revision mode.
   CompactionPlan(cluster::CompactionMode mode, int64_t retention, base::Instant now);
 
   // Samples `revision`. due() follows after check_interval().
-  void begin_wait(int64_t revision);
-  base::Duration check_interval() const { return check_interval_; }
+  void begin_wait(base::Instant now, int64_t revision);
+  base::Duration check_interval() const;
   // The revision to compact at, if a compaction is due. `revision`: the current one.
-  std::optional<int64_t> due(base::Instant now, int64_t revision, bool is_leader);
+  std::optional<int64_t> due(base::Instant now, int64_t revision, bool is_leader) const;
   // The highest revision that the retention allows to compact at, whatever the schedule; 0 or less: none.
-  int64_t expired_revision(int64_t revision) const;
+  int64_t expired_revision(base::Instant now, int64_t revision) const;
   // The compaction is done, by us or by a client. After a failure this is not called, so the next check retries.
-  void compacted(base::Instant now, int64_t revision);
+  void compacted(base::Instant now, int64_t revision) { last_compaction_ = {now, revision}; }
 
  private:
-  const cluster::CompactionMode mode_;
+  struct Sample {
+    base::Instant at;
+    int64_t revision;
+  };
+  bool is_expired(const Sample& sample, base::Instant now) const { return now - sample.at > base::Duration(retention_); }
+  // The time between two periodic compactions.
+  base::Duration spacing() const;
+
+  const bool is_periodic_;
   const int64_t retention_;
-  const base::Duration check_interval_;
-  const size_t samples_max_;            // samples to keep, so that the oldest is one period old
-  base::Duration compaction_interval_;  // minimum time between compactions
-  base::Instant last_compacted_at_;
-  int64_t last_revision_ = 0;
-  std::deque<int64_t> revisions_;
-  int64_t last_dropped_ = 0;  // the newest sample that is older than a period
+  std::deque<Sample> samples_;  // oldest first; empty in revision mode
+  Sample last_compaction_;      // before the first one: revision 0, at the time of construction
 };
 
 class AutoCompactor {

@@ -31,7 +31,7 @@ struct Run {
     for (;;) {
       const Instant next = now + plan.check_interval();
       if (next > kStart + end) return;
-      plan.begin_wait(revision());
+      plan.begin_wait(now, revision());
       now = next;
       const std::optional<int64_t> at = plan.due(now, revision(), leading);
       if (!at) continue;
@@ -74,7 +74,7 @@ TEST_CASE("auto compaction: periodic mode does not compact the same revision twi
   CompactionPlan plan(CompactionMode::kPeriodic, Duration(10s).count(), kStart);
   int compactions = 0;
   for (Instant now = kStart; now < kStart + 100s;) {
-    plan.begin_wait(7);
+    plan.begin_wait(now, 7);
     now += plan.check_interval();
     if (const auto at = plan.due(now, 7, true)) {
       CHECK(*at == 7);
@@ -131,10 +131,23 @@ TEST_CASE("auto compaction: revision mode compacts every five minutes and keeps 
 TEST_CASE("auto compaction: an urgent compaction never takes a revision that is within the retention") {
   Run periodic(CompactionMode::kPeriodic, Duration(10h + 1min).count());
   periodic.until(10h);
-  CHECK(periodic.plan.expired_revision(periodic.revision()) == 0);
+  CHECK(periodic.plan.expired_revision(periodic.now, periodic.revision()) == 0);
   periodic.until(10h + 30min);
-  const int64_t age_s = periodic.revision() - periodic.plan.expired_revision(periodic.revision());
+  const int64_t age_s = periodic.revision() - periodic.plan.expired_revision(periodic.now, periodic.revision());
   CHECK(age_s >= 10 * 3600 + 60);
   CHECK(age_s <= 10 * 3600 + 15 * 60);
-  CHECK(Run(CompactionMode::kRevision, 100).plan.expired_revision(130) == 30);
+  CHECK(Run(CompactionMode::kRevision, 100).plan.expired_revision(kStart, 130) == 30);
+}
+
+TEST_CASE("auto compaction: a sample expires by its age, however irregular the checks are") {
+  CompactionPlan plan(CompactionMode::kPeriodic, Duration(10s).count(), kStart);
+  plan.begin_wait(kStart, 5);
+  plan.begin_wait(kStart + 1s, 6);
+  plan.begin_wait(kStart + 9s, 7);
+  const std::pair<Duration, int64_t> rows[] = {{10s, 0}, {10s + 1ns, 5}, {12s, 6}, {19s, 6}, {20s, 7}, {1h, 7}};
+  for (const auto& [age, revision] : rows) CHECK(plan.expired_revision(kStart + age, 99) == revision);
+
+  Run longest(CompactionMode::kPeriodic, INT64_MAX);
+  longest.until(3h);
+  CHECK(longest.compactions.empty());
 }
