@@ -21,32 +21,6 @@ using base::Status;
 
 constexpr base::Duration kPromoteRetry = std::chrono::milliseconds(50);
 
-struct Counted {
-  size_t members = 0;
-  size_t started = 0;
-};
-
-Counted count_voters(const cluster::Membership& membership, NodeId except = base::kNoNode) {
-  Counted out;
-  for (const auto& [id, member] : membership.members()) {
-    if (member.is_learner || id == except) continue;
-    ++out.members;
-    if (!member.name.empty()) ++out.started;
-  }
-  return out;
-}
-
-size_t quorum(size_t members) { return members / 2 + 1; }
-
-bool enough(const cluster::Membership& membership, const Counted& counted, const char* what) {
-  if (counted.started >= quorum(counted.members)) return true;
-  base::log::warn(what, {{"number-of-started-member", counted.started},
-                         {"quorum", quorum(counted.members)},
-                         {"cluster-id", base::hex(membership.cluster_id())},
-                         {"local-member-id", base::hex(membership.self().value())}});
-  return false;
-}
-
 // Maps the membership's errors to the ones that clients know.
 Status on_the_wire(const Status& status) {
   namespace refusals = cluster::membership_errors;
@@ -92,50 +66,112 @@ class ChangeWaiter final : public Waiter {
   Reconfiguration::Gone gone_;
 };
 
+// --- would a quorum remain? ---
+
+enum class ChangeKind { kAddVoter, kAddLearner, kPromote, kRemoveVoter, kHarmless };
+
+ChangeKind kind_of_change(const cluster::Membership& membership, const raft::ConfChange& change) {
+  using Type = raft::ConfChangeType;
+  if (change.type == Type::kAddLearnerNode) return ChangeKind::kAddLearner;
+  if (change.type == Type::kRemoveNode && !membership.is_learner(change.node_id)) return ChangeKind::kRemoveVoter;
+  if (change.type != Type::kAddNode) return ChangeKind::kHarmless;
+  const Result<cluster::ConfChangeContext> context = cluster::parse_conf_change_context(change.context);
+  return context.ok() && context->is_promote ? ChangeKind::kPromote : ChangeKind::kAddVoter;
+}
+
+std::string rejecting(ChangeKind kind) {
+  const char* verb = kind == ChangeKind::kPromote ? "promote" : kind == ChangeKind::kRemoveVoter ? "remove" : "add";
+  return std::string("rejecting member ") + verb;
+}
+
+// The voters after a change, and how many of them could vote.
+struct Headcount {
+  int usable = 0, voters = 0;
+  int quorum() const { return voters / 2 + 1; }
+  bool has_quorum() const { return usable >= quorum(); }
+};
+
+// Counts the voters that have published a name as usable. nullopt: the change is exempt.
+std::optional<Headcount> started_after(const cluster::Membership& membership, ChangeKind kind, NodeId target) {
+  int started = 0, voters = 0;
+  for (const auto& [id, member] : membership.members()) {
+    if (member.is_learner || (kind == ChangeKind::kRemoveVoter && id == target)) continue;
+    ++voters;
+    if (!member.name.empty()) ++started;
+  }
+  const bool runs_alone = voters == 1 && started == 1;  // It could never grow without an exemption.
+  if (kind == ChangeKind::kAddVoter && !runs_alone) return Headcount{started, voters + 1};
+  if (kind == ChangeKind::kPromote) return Headcount{started + 1, voters + 1};
+  if (kind == ChangeKind::kRemoveVoter) return Headcount{started, voters};
+  return std::nullopt;
+}
+
+// Counts this member and the voters that have been connected to it for kHealthInterval. nullopt: the change is exempt.
+std::optional<Headcount> connected_after(const Reconfiguration::Parts& parts, ChangeKind kind, NodeId target) {
+  const auto up_since = [&](NodeId id) -> std::optional<base::Instant> {
+    if (id == parts.membership.self()) return base::Instant::min();
+    const peer::Transport* peers = parts.environment.peers;
+    return peers != nullptr && peers->is_linked(id) ? peers->active_since(id) : std::nullopt;
+  };
+  const base::Instant now = parts.environment.loop.clock().now();
+  int connected = 0;
+  for (const auto& [id, member] : parts.membership.members()) {
+    if (!member.is_learner && up_since(id).value_or(now) < now - kHealthInterval) ++connected;
+  }
+  const int voters = static_cast<int>(parts.membership.voter_count());
+  if ((kind == ChangeKind::kAddVoter || kind == ChangeKind::kAddLearner) && voters > 1) return Headcount{connected, voters + 1};
+  if (kind == ChangeKind::kRemoveVoter && up_since(target)) return Headcount{connected - 1, voters - 1};
+  return std::nullopt;
+}
+
+// Applies --strict-reconfig-check to a request. `subject` describes its member in the log.
+Status check_remaining_quorum(const Reconfiguration::Parts& parts, const raft::ConfChange& change, const std::string& subject) {
+  if (!parts.config.strict_reconfig_check) return {};
+  const ChangeKind kind = kind_of_change(parts.membership, change);
+  const auto refuse = [&](Status error, const std::string& why, std::vector<base::log::Field> fields) {
+    fields.emplace(fields.begin(), "local-member-id", base::hex(parts.membership.self().value()));
+    fields.emplace_back("error", error);
+    base::log::write_fields(base::log::Level::kWarn, rejecting(kind) + " request; " + why, fields);
+    return error;
+  };
+  if (!may_make(parts.membership, change)) {
+    return refuse(errors::not_enough_started_members(), "not enough healthy members",
+                  {{kind == ChangeKind::kAddVoter ? "requested-member-add" : "requested-member-remove-id", subject}});
+  }
+  const std::optional<Headcount> count = connected_after(parts, kind, change.node_id);
+  if (!count || count->has_quorum()) return {};
+  if (kind == ChangeKind::kRemoveVoter) {
+    return refuse(errors::unhealthy(), "local member has not been connected to all peers, reconfigure breaks active quorum",
+                  {{"requested-member-remove", subject}, {"active-peers", count->usable + 1}});
+  }
+  return refuse(errors::unhealthy(), "local member has not been connected to majority peers, reconfigure breaks active quorum",
+                {{"requested-member-add", subject}});
+}
+
+// A new voter that lacks much of the leader's log would hold up commits.
+Status check_caught_up(const raft::Raft& leader, NodeId id) {
+  const std::optional<raft::PeerStatus> follower = leader.peer(id);
+  if (!follower && id != leader.id()) return errors::member_not_found();
+  const base::Index match = id == leader.id() ? leader.saved() : follower->match;
+  const double part = static_cast<double>(match.value()) / std::max(static_cast<double>(leader.saved().value()), 1.0);
+  if (part >= kLearnerReadyPart) return {};
+  base::log::error("rejecting promote learner: learner is not ready",
+                   {{"learner-ready-percent", part}, {"ready-percent-threshold", kLearnerReadyPart}});
+  return errors::learner_not_ready();
+}
+
 }  // namespace
 
-bool may_add_voter(const cluster::Membership& membership) {
-  Counted counted = count_voters(membership);
-  ++counted.members;
-  if (counted.started == 1 && counted.members == 2) return true;  // a single member may always grow
-  return enough(membership, counted, "rejecting member add; started member will be less than quorum");
-}
-
-bool may_remove_voter(const cluster::Membership& membership, NodeId id) {
-  return enough(membership, count_voters(membership, id), "rejecting member remove; started member will be less than quorum");
-}
-
-bool may_promote(const cluster::Membership& membership) {
-  Counted counted = count_voters(membership);
-  ++counted.members;
-  ++counted.started;
-  return enough(membership, counted, "rejecting member promote; started member will be less than quorum");
-}
-
 bool may_make(const cluster::Membership& membership, const raft::ConfChange& change) {
-  if (change.type == raft::ConfChangeType::kRemoveNode) {
-    return membership.is_learner(change.node_id) || may_remove_voter(membership, change.node_id);
-  }
-  if (change.type != raft::ConfChangeType::kAddNode) return true;
-  const Result<cluster::ConfChangeContext> context = cluster::parse_conf_change_context(change.context);
-  return context.ok() && context->is_promote ? may_promote(membership) : may_add_voter(membership);
-}
-
-// Voters that have been connected for kHealthInterval, including this member.
-size_t Reconfiguration::connected_voters() const {
-  const base::Instant since = parts_.environment.loop.clock().now() - kHealthInterval;
-  size_t connected = 0;
-  for (const auto& [id, member] : parts_.membership.members()) {
-    if (member.is_learner) continue;
-    if (id == parts_.membership.self()) {
-      ++connected;
-      continue;
-    }
-    if (parts_.environment.peers == nullptr) continue;
-    const std::optional<base::Instant> active = parts_.environment.peers->active_since(id);
-    if (active && *active < since && parts_.environment.peers->is_linked(id)) ++connected;
-  }
-  return connected;
+  const ChangeKind kind = kind_of_change(membership, change);
+  const std::optional<Headcount> count = started_after(membership, kind, change.node_id);
+  if (!count || count->has_quorum()) return true;
+  base::log::warn(rejecting(kind) + "; started member will be less than quorum",
+                  {{"number-of-started-member", count->usable},
+                   {"quorum", count->quorum()},
+                   {"cluster-id", base::hex(membership.cluster_id())},
+                   {"local-member-id", base::hex(membership.self().value())}});
+  return false;
 }
 
 void Reconfiguration::propose(raft::ConfChange change, Done done, Gone gone) {
@@ -146,66 +182,19 @@ void Reconfiguration::propose(raft::ConfChange change, Done done, Gone gone) {
 
 // --- add, remove, update ----------------------------------------------------------------------------------------------------
 
-Status Reconfiguration::check_add(const cluster::Member& member) const {
-  if (!parts_.config.strict_reconfig_check) return {};
-  const std::string self = base::hex(parts_.membership.self().value());
-  if (!member.is_learner && !may_add_voter(parts_.membership)) {
-    base::log::warn("rejecting member add request; not enough healthy members",
-                    {{"local-member-id", self},
-                     {"requested-member-add", cluster::go_text(member)},
-                     {"error", errors::not_enough_started_members()}});
-    return errors::not_enough_started_members();
-  }
-  const size_t voters = parts_.membership.voter_count();
-  if (voters > 1 && connected_voters() < quorum(voters + 1)) {
-    base::log::warn(
-        "rejecting member add request; local member has not been connected to majority peers, reconfigure breaks "
-        "active quorum",
-        {{"local-member-id", self}, {"requested-member-add", cluster::go_text(member)}, {"error", errors::unhealthy()}});
-    return errors::unhealthy();
-  }
-  return {};
-}
-
 void Reconfiguration::add(const cluster::Member& member, Done done, Gone gone) {
-  if (Status allowed = check_add(member); !allowed.ok()) return done(allowed);
   const auto type = member.is_learner ? raft::ConfChangeType::kAddLearnerNode : raft::ConfChangeType::kAddNode;
   std::optional<int64_t> learners_max;
   if (member.is_learner) learners_max = std::max<int64_t>(parts_.config.max_learners, 0);
-  std::string context = cluster::member_json(member, learners_max);
-  propose({0, type, member.id, std::move(context)}, std::move(done), std::move(gone));
-}
-
-Status Reconfiguration::check_remove(NodeId id) const {
-  if (!parts_.config.strict_reconfig_check || parts_.membership.is_learner(id)) return {};
-  const std::string self = base::hex(parts_.membership.self().value()), target = base::hex(id.value());
-  if (!may_remove_voter(parts_.membership, id)) {
-    base::log::warn(
-        "rejecting member remove request; not enough healthy members",
-        {{"local-member-id", self}, {"requested-member-remove-id", target}, {"error", errors::not_enough_started_members()}});
-    return errors::not_enough_started_members();
-  }
-  peer::Transport* peers = parts_.environment.peers;
-  const bool is_down =
-      id != parts_.membership.self() && (peers == nullptr || !peers->active_since(id) || !peers->is_linked(id));
-  if (is_down) return {};  // it is not part of the active quorum
-  const size_t active = connected_voters();
-  if (active < 2 + (parts_.membership.voter_count() - 1) / 2) {
-    base::log::warn(
-        "rejecting member remove request; local member has not been connected to all peers, reconfigure breaks "
-        "active quorum",
-        {{"local-member-id", self},
-         {"requested-member-remove", target},
-         {"active-peers", active},
-         {"error", errors::unhealthy()}});
-    return errors::unhealthy();
-  }
-  return {};
+  raft::ConfChange change{0, type, member.id, cluster::member_json(member, learners_max)};
+  if (const Status safe = check_remaining_quorum(parts_, change, cluster::go_text(member)); !safe.ok()) return done(safe);
+  propose(std::move(change), std::move(done), std::move(gone));
 }
 
 void Reconfiguration::remove(NodeId id, Done done, Gone gone) {
-  if (Status allowed = check_remove(id); !allowed.ok()) return done(allowed);
-  propose({0, raft::ConfChangeType::kRemoveNode, id, ""}, std::move(done), std::move(gone));
+  raft::ConfChange change{0, raft::ConfChangeType::kRemoveNode, id, ""};
+  if (const Status safe = check_remaining_quorum(parts_, change, base::hex(id.value())); !safe.ok()) return done(safe);
+  propose(std::move(change), std::move(done), std::move(gone));
 }
 
 void Reconfiguration::update(NodeId id, const std::vector<std::string>& peer_urls, Done done, Gone gone) {
@@ -219,27 +208,6 @@ void Reconfiguration::update(NodeId id, const std::vector<std::string>& peer_url
 
 // --- promotion --------------------------------------------------------------------------------------------------------------
 
-Status Reconfiguration::check_promote(NodeId id) const {
-  const raft::Raft& raft = parts_.driver.raft();
-  const std::optional<raft::PeerStatus> learner = raft.peer(id);
-  if (!learner && id != raft.id()) return errors::member_not_found();
-  const base::Index match = learner ? learner->match : raft.saved();
-  const double ready = static_cast<double>(match.value()) / static_cast<double>(std::max<uint64_t>(raft.saved().value(), 1));
-  if (ready < kLearnerReadyPart) {
-    base::log::error("rejecting promote learner: learner is not ready",
-                     {{"learner-ready-percent", ready}, {"ready-percent-threshold", kLearnerReadyPart}});
-    return errors::learner_not_ready();
-  }
-  if (parts_.config.strict_reconfig_check && !may_promote(parts_.membership)) {
-    base::log::warn("rejecting member promote request; not enough healthy members",
-                    {{"local-member-id", base::hex(parts_.membership.self().value())},
-                     {"requested-member-remove-id", base::hex(id.value())},
-                     {"error", errors::not_enough_started_members()}});
-    return errors::not_enough_started_members();
-  }
-  return {};
-}
-
 void Reconfiguration::promote_as_leader(NodeId id, base::Instant deadline, Done done) {
   if (!parts_.consensus.is_leader()) return done(errors::not_leader());
   done = [&metrics = parts_.environment.metrics, report = std::move(done)](const Status& result) {
@@ -247,11 +215,11 @@ void Reconfiguration::promote_as_leader(NodeId id, base::Instant deadline, Done 
                 : metrics.learner_promote_failures.with({std::string(result.text())}).add();
     report(result);
   };
-  if (Status allowed = check_promote(id); !allowed.ok()) return done(allowed);
-  const std::string context = cluster::promotion_json(id);
+  if (const Status ready = check_caught_up(parts_.driver.raft(), id); !ready.ok()) return done(ready);
+  raft::ConfChange change{0, raft::ConfChangeType::kAddNode, id, cluster::promotion_json(id)};
+  if (const Status safe = check_remaining_quorum(parts_, change, base::hex(id.value())); !safe.ok()) return done(safe);
   const base::Clock& clock = parts_.environment.loop.clock();
-  propose({0, raft::ConfChangeType::kAddNode, id, context}, std::move(done),
-          [&clock, deadline] { return clock.now() >= deadline; });
+  propose(std::move(change), std::move(done), [&clock, deadline] { return clock.now() >= deadline; });
 }
 
 // A promotion that is forwarded to the leader.

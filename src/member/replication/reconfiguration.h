@@ -1,6 +1,6 @@
 // Membership changes and leadership transfers that clients and operators request. A change is checked against the rules of
 // --strict-reconfig-check and then proposed as one conf change. It is validated again when it is applied (membership.h).
-// Owner: core loop. Source: wire-and-disk 2.3, 3.8; feature map 3.10; etcd server/etcdserver/server.go.
+// Owner: core loop. Source: wire-and-disk 2.3, 3.8; feature map 3.10.
 #pragma once
 
 #include <functional>
@@ -25,11 +25,7 @@ inline constexpr base::Duration kHealthInterval = std::chrono::seconds(5);    //
 inline constexpr double kLearnerReadyPart = 0.9;                              // of the leader's log
 inline constexpr base::Duration kRemovedStopDelay = std::chrono::seconds(1);  // lets the other members learn of it first
 
-// Whether enough voters have ever started for the cluster to survive the change; etcd's counting.
-bool may_add_voter(const cluster::Membership& membership);
-bool may_remove_voter(const cluster::Membership& membership, base::NodeId id);
-bool may_promote(const cluster::Membership& membership);
-// The same check for a conf change that was queued while others were applied.
+// Whether a majority of the voters would have started after `change`, which was queued while others were applied.
 bool may_make(const cluster::Membership& membership, const raft::ConfChange& change);
 
 class Reconfiguration {
@@ -73,10 +69,6 @@ class Reconfiguration {
   void ask_leader_again(std::shared_ptr<Promotion> promotion);
   void transfer(base::NodeId to, base::Duration timeout, bool leaving, Done done);
   void wait_for_leader(std::shared_ptr<Transfer> transfer);
-  base::Status check_add(const cluster::Member& member) const;
-  base::Status check_remove(base::NodeId id) const;
-  base::Status check_promote(base::NodeId id) const;
-  size_t connected_voters() const;
 
   const Parts parts_;
   bool leaving_ = false;

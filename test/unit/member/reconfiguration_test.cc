@@ -12,44 +12,62 @@ using cluster::Membership;
 using raft::ConfChange;
 using raft::ConfChangeType;
 
+constexpr NodeId kStartedLearner(10), kUnstartedLearner(11), kNonMember(12);
+
+ConfChange change_of(ConfChangeType type, NodeId id) {
+  const Member member{id, "", {"http://m:" + std::to_string(id.value())}, {}, type == ConfChangeType::kAddLearnerNode};
+  return {0, type, id, cluster::member_json(member)};
+}
+
+// Two learners, and the voters 1 to `voters`, of which the first `started` have a name.
 struct ReconfigurationFixture {
+  ReconfigurationFixture(uint64_t voters, uint64_t started) {
+    for (uint64_t id = 1; id <= voters; ++id) membership.apply(change_of(ConfChangeType::kAddNode, NodeId(id)));
+    for (uint64_t id = 1; id <= started; ++id) membership.set_attributes(NodeId(id), "voter", {});
+    for (const NodeId id : {kStartedLearner, kUnstartedLearner})
+      membership.apply(change_of(ConfChangeType::kAddLearnerNode, id));
+    membership.set_attributes(kStartedLearner, "learner", {});
+  }
+  bool most_voters_have_started() const {
+    int lead = 0;
+    for (const auto& [id, member] : membership.members()) {
+      if (!member.is_learner) lead += member.name.empty() ? -1 : 1;
+    }
+    return lead > 0;
+  }
+
   storage::MemoryEngine engine;
   storage::Backend backend{engine};
-  Membership membership{backend, NodeId(1), 77, 1};
+  Membership membership{backend, NodeId(1), 77, 3};
 };
-
-ConfChange change_of(ConfChangeType type, const Member& member) { return {0, type, member.id, cluster::member_json(member)}; }
-Member voter(uint64_t id, const std::string& url) { return {NodeId(id), "m" + std::to_string(id), {url}, {}, false}; }
-Member learner(uint64_t id, const std::string& url) { return {NodeId(id), "", {url}, {}, true}; }
 
 }  // namespace
 
-TEST_CASE("reconfiguration: only started voters count for adding, removing and promoting") {
-  struct Row {
-    const char* rule;
-    int started, not_started, learners_started;
-    bool add, remove_started, promote;
-  };
-  for (const Row& row :
-       {Row{"alone: may always grow", 1, 0, 0, true, true, true}, Row{"alone with a learner", 1, 0, 1, true, true, true},
-        Row{"two", 2, 0, 0, true, true, true}, Row{"one of two has started", 1, 1, 0, false, false, true},
-        Row{"one of three", 1, 2, 0, false, false, false}, Row{"two of three", 2, 1, 0, false, false, true},
-        Row{"two of three; learners do not help", 2, 1, 2, false, false, true}}) {
-    CAPTURE(row.rule);
-    ReconfigurationFixture f;
-    uint64_t id = 0;
-    const auto add = [&](int count, bool started, bool learns) {
-      for (int i = 0; i < count; ++i) {
-        Member member = learns ? learner(++id, "http://x:1") : voter(++id, "http://x:1");
-        member.name = started ? "m" : "";
-        f.membership.apply(change_of(learns ? ConfChangeType::kAddLearnerNode : ConfChangeType::kAddNode, member));
-      }
+TEST_CASE("reconfiguration: a change of the voters is allowed if most voters have started after it") {
+  for (uint64_t voters = 1; voters <= 5; ++voters) {
+    const std::map<std::string, ConfChange> changes{
+        {"add", change_of(ConfChangeType::kAddNode, kNonMember)},
+        {"promote", {0, ConfChangeType::kAddNode, kStartedLearner, cluster::promotion_json(kStartedLearner)}},
+        {"remove the first", change_of(ConfChangeType::kRemoveNode, NodeId(1))},
+        {"remove the last", change_of(ConfChangeType::kRemoveNode, NodeId(voters))},
+        {"remove an unknown id", change_of(ConfChangeType::kRemoveNode, kNonMember)},
     };
-    add(row.started, true, false);
-    add(row.not_started, false, false);
-    add(row.learners_started, true, true);
-    CHECK(member::may_add_voter(f.membership) == row.add);
-    CHECK(member::may_promote(f.membership) == row.promote);
-    if (row.started + row.not_started > 1) CHECK(member::may_remove_voter(f.membership, NodeId(1)) == row.remove_started);
+    for (uint64_t started = 0; started <= voters; ++started) {
+      for (const auto& row : changes) {
+        INFO(row.first, ": ", started, " of ", voters);
+        ReconfigurationFixture f(voters, started);
+        const bool allowed = member::may_make(f.membership, row.second);
+        if (row.first != "remove an unknown id") f.membership.apply(row.second);
+        const bool grows_from_one = row.first == "add" && voters == 1 && started == 1;
+        CHECK(allowed == (grows_from_one || f.most_voters_have_started()));
+      }
+    }
   }
+}
+
+TEST_CASE("reconfiguration: changes that keep the voters need no started member") {
+  const ReconfigurationFixture f(3, 0);
+  CHECK(member::may_make(f.membership, change_of(ConfChangeType::kAddLearnerNode, kNonMember)));
+  CHECK(member::may_make(f.membership, change_of(ConfChangeType::kRemoveNode, kStartedLearner)));
+  CHECK(member::may_make(f.membership, change_of(ConfChangeType::kUpdateNode, NodeId(2))));
 }
