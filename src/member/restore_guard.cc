@@ -5,7 +5,7 @@
 
 #include "cluster/member_client.h"
 #include "datadir/bootstrap.h"
-#include "member/maintenance/corruption_checker.h"
+#include "member/maintenance/peer_hash.h"
 #include "mvcc/request.h"
 
 namespace member {
@@ -63,9 +63,8 @@ void RestoreGuard::ask(const cluster::Member& member) {
 
 // After a compaction, only the revision is left to compare.
 void RestoreGuard::compare_hashes(const cluster::Member& member, bool has_seen_us) {
-  const auto on_answer = [this, id = member.id, has_seen_us](const base::Result<peer::Answer>& answer) {
+  const auto on_answer = [this, id = member.id, has_seen_us](const base::Result<HashAnswer>& theirs) {
     if (consensus_.stopping()) return;
-    const base::Result<HashAnswer> theirs = parse_hash_answer(answer);
     if (theirs.status() == mvcc::errors::future_revision()) return finish(id, Sender::kOtherHistory);
     if (!theirs.ok() && theirs.status() != mvcc::errors::compacted()) return finish(id, Sender::kUnknown);
     maintainer_.hash_kv(revision_, [this, id, has_seen_us, theirs](const base::Result<HashAnswer>& own) {
@@ -76,7 +75,7 @@ void RestoreGuard::compare_hashes(const cluster::Member& member, bool has_seen_u
       if (differs) peers_[id].next_question_at += kGuardHashPause;
     });
   };
-  environment_.members->ask(member, hash_question(membership_.cluster_id(), revision_), kGuardHashTimeout, on_answer);
+  fetch_hash(*environment_.members, membership_.cluster_id(), member, revision_, kGuardHashTimeout, on_answer);
 }
 
 void RestoreGuard::finish(base::NodeId id, Sender sender) {

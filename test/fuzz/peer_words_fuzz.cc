@@ -9,7 +9,7 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/membership.h"
 #include "datadir/bootstrap.h"
-#include "member/maintenance/corruption_checker.h"
+#include "member/maintenance/peer_hash.h"
 #include "peer/handshake.h"
 
 namespace {

@@ -1,16 +1,14 @@
 // etcd's optional corruption checks, which compare HashKV over the peer ports and therefore include Go members: before serving
 // (feature InitialCorruptCheck), periodically (--corrupt-check-time), and at compacted revisions (feature CompactHashCheck). On
-// a mismatch the leader raises the CORRUPT alarm through the log, and a starting member exits. The verdicts are pure functions.
-// See also divergence_monitor.h. Owner: core loop. Source: wire-and-disk 3.8, 6.8; etcd server/etcdserver/corrupt.go.
+// a mismatch the leader raises the CORRUPT alarm through the log, and a starting member exits.
+// See also divergence_monitor.h. Owner: core loop. Source: wire-and-disk 3.8, 6.8.
 #pragma once
 
 #include <functional>
-#include <memory>
 #include <optional>
-#include <string>
+#include <set>
 #include <vector>
 
-#include "base/gather.h"
 #include "base/ids.h"
 #include "base/loop.h"
 #include "base/status.h"
@@ -18,38 +16,25 @@
 #include "cluster/membership.h"
 #include "member/consensus.h"
 #include "member/maintenance/maintainer.h"
+#include "member/maintenance/peer_hash.h"
 #include "mvcc/hash_cache.h"
-#include "peer/fetch.h"
 
 namespace member {
 
-// One member's response to a request for the hash at a revision.
-struct PeerHash {
-  base::NodeId id;
-  std::vector<std::string> endpoints;
-  base::Result<HashAnswer> answer;
-};
+// --- verdicts: pure, except that they log their evidence ---
 
-// GET /members/hashkv. `revision` 0: the current one.
-peer::Question hash_question(uint64_t cluster_id, int64_t revision);
-// Parses the response to that request. Errors: compacted, future revision and cluster ID mismatch, with the texts that clients
-// get; otherwise the member's own text, or the error of the request.
-base::Result<HashAnswer> parse_hash_answer(const base::Result<peer::Answer>& response);
+// The one member to blame after a full check, if any. `before`: our hash, at whose revision the peers were asked. `after`: our
+// hash once we have applied all that any of them had.
+std::optional<base::NodeId> judge_full_check(base::NodeId self, const HashAnswer& before, const PeerHashes& peers,
+                                             const HashAnswer& after);
 
-// Counts and logs the members that have a different hash at the same compact revision.
-int count_initial_mismatches(base::NodeId self, const HashAnswer& own, const std::vector<PeerHash>& peers);
-// The member to blame, if any. `own` was taken before the peers were asked, `later` after this member had applied all that they
-// had. Logs each mismatch.
-std::optional<base::NodeId> judge_periodic(base::NodeId self, const HashAnswer& own, const HashAnswer& later,
-                                           const std::vector<PeerHash>& peers);
-// Compares with the hash that the leader cached at a compaction, and logs the result. Blames all members outside the majority,
-// or member 0 if there is none. `conclusive`: all were compared or one is blamed; otherwise an older hash may show more.
-struct CompactHashVerdict {
-  bool conclusive = false;
-  bool all_equal = false;  // and all were asked
-  std::vector<base::NodeId> corrupt;
+struct CompactionVerdict {
+  bool is_confirmed = false;      // all members have the same hash
+  std::set<base::NodeId> blamed;  // those that differ from the majority; kNoNode if hashes differ and none has a majority
 };
-CompactHashVerdict judge_compact_hash(base::NodeId leader, const mvcc::KeyHash& own, const std::vector<PeerHash>& peers);
+CompactionVerdict judge_compaction_hashes(base::NodeId self, const HashAnswer& own, const PeerHashes& peers);
+
+// --- the checks ---
 
 class CorruptionChecker {
  public:
@@ -63,19 +48,20 @@ class CorruptionChecker {
   // Call before Node::start(). kDataLoss: other members hold different data. Unreachable members are ignored.
   void check_initially(Done done);
   void start();  // does nothing unless a check is enabled
-  void stop();
+  void stop();   // abandons running checks
 
  private:
-  // Asks all other members. The answers are in member order.
-  void ask_peers(int64_t revision, base::Reply<std::vector<PeerHash>> done);
-  void ask_endpoint(const cluster::Member& member, size_t endpoint, int64_t revision, base::Reply<PeerHash> reply);
-  void wait_periodic();
-  void check_periodically(Done done);
-  void wait_compact_hash();
-  void check_compact_hashes();
-  void check_next_compact_hash(std::shared_ptr<std::vector<mvcc::KeyHash>> hashes, size_t next);
-  void finish_compact_hashes(size_t checked);
-  void raise_alarm(base::NodeId corrupt);
+  void schedule_full_check(base::Instant last_due);
+  void run_full_check(Done done);
+  void finish_full_check(const HashAnswer& before, const PeerHashes& peers, Done done);
+  void schedule_compaction_check();
+  // Compares `hashes` from the last to the first, until one gives a verdict. `rounds`: how many were compared before.
+  void compare_compactions(std::vector<mvcc::KeyHash> hashes, size_t rounds);
+
+  // These two call nothing back after stop().
+  void hash_store(Done failed, base::Reply<HashAnswer> done);
+  void ask_peers(const HashAnswer& own, base::Reply<PeerHashes> done);
+  void blame(base::NodeId id);
 
   const cluster::Config& config_;
   const Environment& environment_;
@@ -83,10 +69,9 @@ class CorruptionChecker {
   const mvcc::Store& store_;
   Maintainer& maintainer_;
   Consensus& consensus_;
-  base::TimerId periodic_timer_ = base::kNoTimer, compact_hash_timer_ = base::kNoTimer;
-  base::Instant periodic_at_{};
+  base::TimerId full_timer_ = base::kNoTimer, compaction_timer_ = base::kNoTimer;
+  int64_t confirmed_revision_ = 0;  // of the latest compaction at which all members agreed
   bool stopped_ = false;
-  int64_t latest_revision_checked_ = 0;  // by compaction hash, on the whole cluster
 };
 
 }  // namespace member

@@ -11,7 +11,7 @@
 #include "cluster/config.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
-#include "member/maintenance/corruption_checker.h"
+#include "member/maintenance/peer_hash.h"
 #include "member/metrics.h"
 #include "wire/etcd_errors.h"
 

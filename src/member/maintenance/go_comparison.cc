@@ -8,8 +8,8 @@
 #include "base/log.h"
 #include "base/read_time.h"
 #include "cluster/member_client.h"
-#include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/divergence_monitor.h"
+#include "member/maintenance/peer_hash.h"
 #include "mvcc/request.h"
 #include "mvcc/store.h"
 
@@ -149,10 +149,9 @@ void GoComparison::visit_next(const RoundPtr& round) {
 
 void GoComparison::request_hash(const RoundPtr& round, const cluster::Member& member) {
   const int64_t revision = *round->requested_revision;
-  const auto on_answer = [this, round, revision, sent = environment_.loop.clock().now()](const Result<peer::Answer>& answer) {
+  const auto on_answer = [this, round, revision, sent = environment_.loop.clock().now()](Result<HashAnswer> theirs) {
     if (stopped_) return;
     round->hash_time = std::max(round->hash_time, environment_.loop.clock().now() - sent);
-    Result<HashAnswer> theirs = parse_hash_answer(answer);
     if (theirs.status() == mvcc::errors::future_revision()) return record(round, {Comparison::Kind::kBehind});
     if (!theirs.ok()) return record(round, {});
     round->has_hash = true;
@@ -161,7 +160,7 @@ void GoComparison::request_hash(const RoundPtr& round, const cluster::Member& me
     compare(round, *theirs);
   };
   const base::Duration timeout = kHashTimeout + base::read_time_max(store_.row_bytes());
-  environment_.members->ask(member, hash_question(membership_.cluster_id(), revision), timeout, on_answer);
+  fetch_hash(*environment_.members, membership_.cluster_id(), member, revision, timeout, on_answer);
 }
 
 void GoComparison::request_revision(const RoundPtr& round, const cluster::Member& member) {

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
+
 #include "member/errors.h"
 #include "mvcc/request.h"
 
@@ -12,110 +14,69 @@ using base::NodeId;
 using base::Result;
 using base::Status;
 using member::HashAnswer;
-using member::PeerHash;
 
-const NodeId kSelf{1};
+constexpr HashAnswer kLeaderHash{.hash = 'a', .compact_revision = 20, .revision = 50, .current_revision = 50};
 
-PeerHash told(uint64_t id, uint32_t hash, int64_t compact_revision, int64_t current_revision = 0) {
-  return {NodeId(id), {"http://a"}, HashAnswer{hash, compact_revision, 0, current_revision}};
+// The leader has id 1, and these peers have the ids from 2 on.
+member::PeerHashes peers_answering(const std::vector<Result<HashAnswer>>& answers) {
+  member::PeerHashes peers;
+  for (const Result<HashAnswer>& answer : answers) peers.push_back({{.id = NodeId(peers.size() + 2)}, answer});
+  return peers;
 }
-PeerHash silent(uint64_t id, Status why = Status(Code::kUnavailable, "connection refused")) {
-  return {NodeId(id), {"http://a"}, Result<HashAnswer>(std::move(why))};
+
+// A letter is a hash, without its revision as from etcd 3.5. '<' is a hash after an older compaction, and '?' a failure.
+Result<HashAnswer> hash_answer_of(char symbol) {
+  if (symbol == '?') return Status(Code::kUnavailable, "connection refused");
+  return HashAnswer{static_cast<uint32_t>(symbol), symbol == '<' ? 10 : 20, 0, 50};
 }
 
 }  // namespace
 
-TEST_CASE("corruption: a start is refused only for a different hash at the same compact revision") {
-  struct Row {
-    const char* rule;
-    std::vector<PeerHash> peers;
-    int mismatches;
-  };
-  const HashAnswer own{7, 5, 10, 10};
-  for (const Row& row : {
-           Row{"no peers", {}, 0},
-           Row{"equal hash", {told(2, 7, 5)}, 0},
-           Row{"equal hash, whatever the compaction", {told(2, 7, 4)}, 0},
-           Row{"other hash at another compaction", {told(2, 8, 4)}, 0},
-           Row{"other hash at the same compaction", {told(2, 8, 5)}, 1},
-           Row{"each counts", {told(2, 8, 5), told(3, 9, 5), told(4, 7, 5)}, 2},
-           Row{"who does not answer is no reason", {silent(2), silent(3, mvcc::errors::future_revision())}, 0},
-           Row{"compacted, of another cluster",
-               {silent(2, mvcc::errors::compacted()), silent(3, member::errors::cluster_id_mismatch())},
-               0},
-       }) {
-    CAPTURE(row.rule);
-    CHECK(member::count_initial_mismatches(kSelf, own, row.peers) == row.mismatches);
+TEST_CASE("corruption: the verdict at a compaction, for all clusters of up to five members") {
+  std::vector<std::string> clusters{"a"};
+  for (size_t i = 0; clusters[i].size() < 5; ++i) {
+    for (const char symbol : {'a', 'b', 'c', '<', '?'}) clusters.push_back(clusters[i] + symbol);
+  }
+  for (const std::string& symbols : clusters) {
+    CAPTURE(symbols);
+    std::vector<Result<HashAnswer>> answers;
+    for (const char symbol : symbols.substr(1)) answers.push_back(hash_answer_of(symbol));
+    const member::CompactionVerdict verdict = member::judge_compaction_hashes(NodeId(1), kLeaderHash, peers_answering(answers));
+
+    const auto prevails = [&](char hash) { return std::ranges::count(symbols, hash) > std::ssize(symbols) / 2; };
+    const bool has_majority = prevails('a') || prevails('b') || prevails('c');
+    const bool has_evidence = symbols.find_first_of("bc") != std::string::npos;
+    CHECK(verdict.is_confirmed == (symbols.size() > 1 && symbols == std::string(symbols.size(), 'a')));
+    CHECK(verdict.blamed.empty() == !has_evidence);
+    CHECK(verdict.blamed.contains(base::kNoNode) == (has_evidence && !has_majority));
+    for (size_t i = 0; i < symbols.size(); ++i) {
+      CHECK(verdict.blamed.contains(NodeId(i + 1)) == (has_majority && symbols[i] >= 'a' && !prevails(symbols[i])));
+    }
   }
 }
 
-TEST_CASE("corruption: which member the periodic check blames") {
+TEST_CASE("corruption: the member that a full check blames") {
   struct Row {
-    const char* rule;
-    HashAnswer own, later;
-    std::vector<PeerHash> peers;
+    std::string rule;
+    std::vector<Result<HashAnswer>> answers;
+    HashAnswer after;
     std::optional<NodeId> blamed;
   };
-  const HashAnswer own{7, 5, 10, 10};
-  for (const Row& row : {
-           Row{"nobody asked", own, own, {}, std::nullopt},
-           Row{"all equal", own, own, {told(2, 7, 5, 10), told(3, 7, 5, 9)}, std::nullopt},
-           Row{"our own hash changed at one revision", own, {8, 5, 10, 10}, {}, kSelf},
-           Row{"our own hash changed with the revision", own, {8, 5, 11, 11}, {}, std::nullopt},
-           Row{"our own hash changed with the compaction", own, {8, 6, 10, 10}, {}, std::nullopt},
-           Row{"a follower is ahead", own, own, {told(2, 7, 5, 11)}, NodeId(2)},
-           Row{"a follower is ahead of before, not of now", own, {8, 5, 11, 11}, {told(2, 7, 5, 11)}, std::nullopt},
-           Row{"a follower's compaction is ahead", own, own, {told(2, 6, 6, 10)}, NodeId(2)},
-           Row{"a follower's compaction is ahead of before, not of now",
-               own,
-               {8, 6, 10, 10},
-               {told(2, 6, 6, 10)},
-               std::nullopt},
-           Row{"another hash at the same compaction", own, own, {told(2, 8, 5, 10)}, NodeId(2)},
-           Row{"another hash at an older compaction", own, own, {told(2, 8, 4, 10)}, std::nullopt},
-           Row{"only the first is blamed", own, own, {told(2, 7, 5, 10), told(3, 8, 5, 10), told(4, 9, 5, 10)}, NodeId(3)},
-           Row{"we are blamed first", own, {8, 5, 10, 10}, {told(2, 9, 5, 10)}, kSelf},
-           Row{"who does not answer is not", own, own, {silent(2)}, std::nullopt},
-       }) {
-    CAPTURE(row.rule);
-    CHECK(member::judge_periodic(kSelf, row.own, row.later, row.peers) == row.blamed);
-  }
-}
-
-TEST_CASE("corruption: which members the compaction hash check blames") {
-  struct Row {
-    const char* rule;
-    std::vector<PeerHash> peers;
-    bool conclusive, all_equal;
-    std::vector<NodeId> corrupt;
+  const HashAnswer later{'z', 30, 60, 60};
+  const Row rows[] = {
+      {"all agree", {kLeaderHash, hash_answer_of('a')}, kLeaderHash, {}},
+      {"failures and older compactions prove nothing", {hash_answer_of('?'), hash_answer_of('<')}, kLeaderHash, {}},
+      {"the lowest id that differs", {kLeaderHash, hash_answer_of('b'), hash_answer_of('c')}, later, NodeId(3)},
+      {"a peer is exactly as far as we are afterwards", {HashAnswer{'b', 30, 50, 60}}, later, {}},
+      {"a peer is one revision further", {HashAnswer{'a', 20, 50, 61}}, later, NodeId(2)},
+      {"a peer has compacted one revision further", {HashAnswer{'b', 31, 50, 60}}, later, NodeId(2)},
+      {"a write changed our hash", {}, {'b', 20, 51, 51}, {}},
+      {"a compaction changed our hash", {}, {'b', 21, 50, 50}, {}},
+      {"our hash changed without a cause", {hash_answer_of('b')}, {'b', 20, 50, 50}, NodeId(1)},
   };
-  const mvcc::KeyHash own{7, 5, 10};
-  for (const Row& row : {
-           Row{"all equal", {told(2, 7, 5), told(3, 7, 5)}, true, true, {}},
-           Row{"one silent: an older hash may tell", {told(2, 7, 5), silent(3)}, false, false, {}},
-           Row{"another compaction is skipped", {told(2, 7, 5), told(3, 8, 4)}, false, false, {}},
-           Row{"nobody answers", {silent(2), silent(3)}, false, false, {}},
-           Row{"one of three differs", {told(2, 7, 5), told(3, 8, 5)}, true, false, {NodeId(3)}},
-           Row{"the leader differs", {told(2, 8, 5), told(3, 8, 5)}, true, false, {kSelf}},
-           Row{"one of two: nobody knows who", {told(2, 8, 5)}, true, false, {base::kNoNode}},
-           Row{"one differs and one is silent: no majority of all", {told(2, 8, 5), silent(3)}, true, false, {base::kNoNode}},
-           Row{"three hashes", {told(2, 8, 5), told(3, 9, 5)}, true, false, {base::kNoNode}},
-           Row{"two of five differ, by hash",
-               {told(2, 7, 5), told(3, 9, 5), told(4, 7, 5), told(5, 8, 5)},
-               true,
-               false,
-               {NodeId(5), NodeId(3)}},
-           Row{"two against two and one silent",
-               {told(2, 7, 5), told(3, 8, 5), told(4, 8, 5), silent(5)},
-               true,
-               false,
-               {base::kNoNode}},
-       }) {
+  for (const Row& row : rows) {
     CAPTURE(row.rule);
-    const member::CompactHashVerdict verdict = member::judge_compact_hash(kSelf, own, row.peers);
-    CHECK(verdict.conclusive == row.conclusive);
-    CHECK(verdict.all_equal == row.all_equal);
-    CHECK(verdict.corrupt == row.corrupt);
+    CHECK(member::judge_full_check(NodeId(1), kLeaderHash, peers_answering(row.answers), row.after) == row.blamed);
   }
 }
 
