@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/text/trimmed.h"
 #include "base/verify.h"
 
@@ -11,28 +12,6 @@ namespace {
 
 constexpr size_t kStateMembersMax = 32, kStateTextMax = 256;  // W3C limits
 constexpr double kMillion = 1e6;
-
-int hex_digit(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;  // Upper case is not allowed.
-}
-
-// Removes the field before the next '-' from `text` and decodes it. Returns false unless it is `size` bytes of hex.
-bool take_hex_field(std::string_view& text, size_t size, std::string* out) {
-  const size_t dash = text.find('-');
-  const std::string_view part = text.substr(0, dash);
-  text.remove_prefix(dash == std::string_view::npos ? text.size() : dash + 1);
-  if (part.size() != 2 * size) return false;
-  out->clear();
-  for (size_t i = 0; i < part.size(); i += 2) {
-    const int high = hex_digit(part[i]), low = hex_digit(part[i + 1]);
-    if (high < 0 || low < 0) return false;
-    *out += static_cast<char>(high << 4 | low);
-  }
-  return true;
-}
-
-bool all_zero(std::string_view id) { return id.find_first_not_of('\0') == std::string_view::npos; }
 
 bool is_state_key(std::string_view key) {
   const auto allowed = [](char c) {
@@ -67,22 +46,31 @@ std::string parse_state(std::string_view text) {
   return out;
 }
 
+// REQUIRES: pairs of hexadecimal digits.
+std::string trace_field_bytes(std::string_view digits) {
+  std::string bytes;
+  for (size_t i = 0; i < digits.size(); i += 2) bytes += static_cast<char>(*base::parse_hex(digits.substr(i, 2)));
+  return bytes;
+}
+
 }  // namespace
 
 std::optional<TraceContext> parse_trace_context(std::string_view parent, std::string_view state) {
-  constexpr uint8_t kVersionInvalid = 0xff, kKnownFlags = TraceContext::kSampled | TraceContext::kRandom;
-  TraceContext out;
-  std::string version, flags;
-  if (!take_hex_field(parent, 1, &version) || static_cast<uint8_t>(version[0]) == kVersionInvalid) return std::nullopt;
-  if (!take_hex_field(parent, 16, &out.trace_id) || !take_hex_field(parent, 8, &out.span_id) ||
-      !take_hex_field(parent, 1, &flags))
-    return std::nullopt;
-  // Later versions may have more fields and flags.
-  if (version[0] == 0 && (!parent.empty() || static_cast<uint8_t>(flags[0]) > kKnownFlags)) return std::nullopt;
-  if (all_zero(out.trace_id) || all_zero(out.span_id)) return std::nullopt;
-  out.flags = static_cast<uint8_t>(flags[0]) & kKnownFlags;
-  out.state = parse_state(state);
-  return out;
+  // Version, trace id, span id and flags. The last dash is optional; later versions may add fields after it.
+  static constexpr std::string_view kShape = "vv-tttttttttttttttttttttttttttttttt-ssssssssssssssss-gg-";
+  const auto fits = [](char c, char shape) {
+    return shape == '-' ? c == '-' : (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
+  };
+  const std::string_view head = parent.substr(0, kShape.size());
+  if (head.size() < kShape.size() - 1 || !std::equal(head.begin(), head.end(), kShape.begin(), fits)) return std::nullopt;
+
+  const auto field = [head](char letter) { return head.substr(0, kShape.rfind(letter) + 1).substr(kShape.find(letter)); };
+  const auto is_zero = [&](char letter) { return field(letter).find_first_not_of('0') == std::string_view::npos; };
+  if (field('v') == "ff" || is_zero('t') || is_zero('s')) return std::nullopt;
+  const uint64_t flags = *base::parse_hex(field('g'));
+  const auto known_flags = static_cast<uint8_t>(flags & (TraceContext::kSampled | TraceContext::kRandom));
+  if (is_zero('v') && (flags != known_flags || parent.size() > head.size())) return std::nullopt;
+  return TraceContext{trace_field_bytes(field('t')), trace_field_bytes(field('s')), known_flags, parse_state(state)};
 }
 
 // Uses the SDK's arithmetic, so that our members and Go members sample the same traces.
