@@ -1,8 +1,9 @@
 #include "rpc/grpc_text.h"
 
+#include <algorithm>
 #include <array>
+#include <charconv>
 #include <cstdint>
-#include <limits>
 
 #include "base/bytes.h"
 #include "base/text/percent.h"
@@ -18,7 +19,6 @@ using base::Status;
 namespace {
 
 constexpr size_t kTimeoutDigitsMax = 8;
-constexpr std::string_view kGrpcType = "application/grpc";
 
 struct Unit {
   char letter;
@@ -42,26 +42,17 @@ size_t utf8_length(std::string_view text) {
 }  // namespace
 
 Result<Duration> parse_timeout(std::string_view text) {
-  const auto wrong = [&](const char* what) {
-    return Status(Code::kInternal, std::string("transport: timeout ") + what + ": " + quote(text));
+  const auto invalid = [text](const std::string& why) {
+    return Status(Code::kInternal, "transport: timeout " + why + ": " + quote(text));
   };
-  if (text.size() < 2) return wrong("string is too short");
-  if (text.size() > kTimeoutDigitsMax + 1) return wrong("string is too long");
-  const Unit* unit = nullptr;
-  for (const Unit& candidate : kUnits) {
-    if (candidate.letter == text.back()) unit = &candidate;
-  }
-  if (unit == nullptr) return wrong("unit is not recognized");
-  const std::string_view digits = text.substr(0, text.size() - 1);
-  int64_t count = 0;
-  for (char c : digits) {
-    if (c < '0' || c > '9') {
-      return Status(Code::kInternal, "strconv.ParseUint: parsing " + quote(digits) + ": invalid syntax");
-    }
-    count = count * 10 + (c - '0');
-  }
-  if (count > std::numeric_limits<int64_t>::max() / unit->ns) return Duration::max();
-  return Duration(count * unit->ns);
+  if (text.size() > kTimeoutDigitsMax + 1) return invalid("string is too long");
+  if (text.size() <= 1) return invalid("string is too short");
+  const auto unit = std::ranges::find(kUnits, text.back(), &Unit::letter);
+  if (unit == kUnits.end()) return invalid("unit is not recognized");
+  uint32_t count = 0;
+  if (std::from_chars(text.data(), &text.back(), count).ptr != &text.back()) return invalid("is not an unsigned number");
+  int64_t ns = 0;
+  return __builtin_mul_overflow(unit->ns, int64_t{count}, &ns) ? Duration::max() : Duration(ns);
 }
 
 std::string format_timeout(Duration timeout) {
@@ -92,17 +83,15 @@ std::string encode_message(std::string_view text) {
 }
 
 std::optional<std::string> content_subtype(std::string_view content_type) {
-  if (!content_type.starts_with(kGrpcType)) return std::nullopt;
-  if (content_type.size() == kGrpcType.size()) return std::string();
-  const char next = content_type[kGrpcType.size()];
-  if (next != '+' && next != ';') return std::nullopt;
-  return std::string(content_type.substr(kGrpcType.size() + 1));
+  const size_t separator = content_type.find_first_of("+;", kGrpcContentType.size());
+  if (content_type.substr(0, separator) != kGrpcContentType) return std::nullopt;
+  return separator == std::string_view::npos ? std::string() : std::string(content_type.substr(separator + 1));
 }
 
 std::string content_type(std::string_view subtype) {
-  std::string out(kGrpcType);
-  if (!subtype.empty()) out.append("+").append(subtype);
-  return out;
+  std::string type(kGrpcContentType);
+  if (!subtype.empty()) type.append("+").append(subtype);
+  return type;
 }
 
 std::optional<std::string> decode_binary(std::string_view text, size_t* bad_at) {

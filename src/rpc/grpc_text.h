@@ -21,7 +21,7 @@ std::string format_timeout(base::Duration timeout);
 // grpc-message: percent-encodes what is not printable ASCII; bytes that are not UTF-8 become U+FFFD.
 std::string encode_message(std::string_view text);
 
-// The part after "application/grpc+" or "application/grpc;" in lower case, empty for plain "application/grpc";
+// The part after "application/grpc+" or "application/grpc;", empty for plain "application/grpc";
 // nullopt when it is not a gRPC content type.
 std::optional<std::string> content_subtype(std::string_view content_type);
 // "application/grpc" or "application/grpc+subtype".
