@@ -1,97 +1,87 @@
 #include "auth/request_check.h"
 
+#include <memory>
+#include <variant>
+
 #include "rpc.pb.h"
 
 namespace auth {
 namespace {
 
-using base::LeaseId;
-using base::Status;
-using wire::Op;
-
-class PermissionCheck {
+// Collects the rights that a request needs. The first one that the caller lacks is the verdict.
+class NeededRights {
  public:
-  PermissionCheck(const Store& store, const Identity& caller, const LeaseKeys& lease_keys)
+  NeededRights(const Store& store, const Identity& caller, const LeaseKeys& lease_keys)
       : store_(store), caller_(caller), lease_keys_(lease_keys) {}
 
-  Status operator()(const wire::RangeRequest& request) const { return check_read(request.key, request.range_end); }
-  Status operator()(const wire::PutRequest& request) const {
-    if (Status status = check_write(request.key); !status.ok()) return status;
-    // Otherwise a user could attach a key to a lease and be unable to revoke it.
-    if (Status status = check_lease(store_, caller_, Right::kWrite, LeaseId(request.lease), lease_keys_); !status.ok()) {
-      return status;
-    }
-    return request.prev_kv ? check_read(request.key) : Status();
+  template <class Request>
+  void add_encoded(std::string_view body) {
+    if (Request request; wire::parse(body, request)) add(request);
   }
-  Status operator()(const wire::DeleteRangeRequest& request) const {
-    if (Status status = check_write(request.key, request.range_end); !status.ok()) return status;
-    return request.prev_kv ? check_read(request.key, request.range_end) : Status();
+
+  void add_lease(Right right, base::LeaseId lease) {
+    if (!verdict_.ok() || lease == base::kNoLease || store_.check_admin(caller_).ok()) return;
+    lease_keys_(lease, [this, right](std::string_view key) {
+      add_keys(right, key);
+      return verdict_.ok();
+    });
   }
-  Status operator()(const std::unique_ptr<wire::TxnRequest>& request) const { return (*this)(*request); }
-  Status operator()(const wire::TxnRequest& request) const {
-    for (const wire::Compare& compare : request.compare) {
-      if (Status status = check_read(compare.key, compare.range_end); !status.ok()) return status;
-    }
-    for (const auto* branch : {&request.success, &request.failure}) {
-      for (const wire::RequestOp& op : *branch) {
-        if (Status allowed = std::visit(*this, op); !allowed.ok()) return allowed;
-      }
-    }
-    return {};
-  }
-  Status operator()(std::monostate) const { return {}; }
+
+  const base::Status& verdict() const { return verdict_; }
 
  private:
-  Status check_read(std::string_view key, std::string_view range_end = {}) const {
-    return store_.check_keys(caller_, Right::kRead, {key, range_end});
+  void add_keys(Right right, std::string_view key, std::string_view range_end = {}) {
+    if (verdict_.ok()) verdict_ = store_.check_keys(caller_, right, {key, range_end});
   }
-  Status check_write(std::string_view key, std::string_view range_end = {}) const {
-    return store_.check_keys(caller_, Right::kWrite, {key, range_end});
+
+  void add(std::monostate) {}
+  void add(const wire::RangeRequest& range) { add_keys(Right::kRead, range.key, range.range_end); }
+  void add(const wire::PutRequest& put) {
+    if (put.prev_kv) add_keys(Right::kRead, put.key);
+    add_keys(Right::kWrite, put.key);
+    add_lease(Right::kWrite, base::LeaseId(put.lease));
+  }
+  void add(const wire::DeleteRangeRequest& erase) {
+    if (erase.prev_kv) add_keys(Right::kRead, erase.key, erase.range_end);
+    add_keys(Right::kWrite, erase.key, erase.range_end);
+  }
+  void add(const std::unique_ptr<wire::TxnRequest>& nested) { add(*nested); }
+  void add(const wire::TxnRequest& txn) {
+    for (const wire::Compare& compare : txn.compare) add_keys(Right::kRead, compare.key, compare.range_end);
+    for (const auto* branch : {&txn.success, &txn.failure}) {
+      for (const wire::RequestOp& op : *branch) std::visit([this](const auto& request) { this->add(request); }, op);
+    }
   }
 
   const Store& store_;
   const Identity& caller_;
   const LeaseKeys& lease_keys_;
+  base::Status verdict_;
 };
-
-template <class Request>
-Status check_parsed(const PermissionCheck& check, std::string_view body) {
-  Request request;
-  return wire::parse(body, request) ? check(request) : Status();
-}
 
 }  // namespace
 
-Status check_lease(const Store& store, const Identity& caller, Right right, LeaseId lease, const LeaseKeys& lease_keys) {
-  if (lease == base::kNoLease || store.check_admin(caller).ok()) return {};
-  Status allowed;
-  lease_keys(lease, [&](std::string_view key) {
-    allowed = store.check_keys(caller, right, {key, {}});
-    return allowed.ok();
-  });
-  return allowed;
+base::Status check_request(const Store& store, const Identity& caller, wire::Op op, std::string_view body,
+                           const LeaseKeys& lease_keys) {
+  if (!store.enabled()) return {};
+  NeededRights needs(store, caller, lease_keys);
+  if (op == wire::Op::kRange) needs.add_encoded<wire::RangeRequest>(body);
+  if (op == wire::Op::kPut) needs.add_encoded<wire::PutRequest>(body);
+  if (op == wire::Op::kDeleteRange) needs.add_encoded<wire::DeleteRangeRequest>(body);
+  if (op == wire::Op::kTxn) needs.add_encoded<wire::TxnRequest>(body);
+  if (op == wire::Op::kLeaseRevoke) {
+    etcdserverpb::LeaseRevokeRequest revoke;
+    if (!revoke.ParseFromArray(body.data(), static_cast<int>(body.size()))) return {};
+    needs.add_lease(Right::kWrite, base::LeaseId(revoke.id()));
+  }
+  return needs.verdict();
 }
 
-Status check_request(const Store& store, const Identity& caller, Op op, std::string_view body, const LeaseKeys& lease_keys) {
-  if (!store.enabled()) return {};
-  const PermissionCheck check(store, caller, lease_keys);
-  switch (op) {
-    case Op::kRange:
-      return check_parsed<wire::RangeRequest>(check, body);
-    case Op::kPut:
-      return check_parsed<wire::PutRequest>(check, body);
-    case Op::kDeleteRange:
-      return check_parsed<wire::DeleteRangeRequest>(check, body);
-    case Op::kTxn:
-      return check_parsed<wire::TxnRequest>(check, body);
-    case Op::kLeaseRevoke: {
-      etcdserverpb::LeaseRevokeRequest request;
-      if (!request.ParseFromArray(body.data(), static_cast<int>(body.size()))) return {};
-      return check_lease(store, caller, Right::kWrite, LeaseId(request.id()), lease_keys);
-    }
-    default:
-      return {};
-  }
+base::Status check_lease(const Store& store, const Identity& caller, Right right, base::LeaseId lease,
+                         const LeaseKeys& lease_keys) {
+  NeededRights needs(store, caller, lease_keys);
+  needs.add_lease(right, lease);
+  return needs.verdict();
 }
 
 }  // namespace auth

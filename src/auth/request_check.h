@@ -1,6 +1,5 @@
 // Permission checks for requests on keys and leases, as every member makes them at apply. They cover both branches of nested
 // transactions, comparisons, prev_kv, and the keys of a lease that a put attaches to or a revoke deletes.
-// Source: etcd server/etcdserver/apply/auth.go.
 #pragma once
 
 #include <functional>
