@@ -76,80 +76,78 @@ class Session {
   int64_t lease_ = 0;
 };
 
-// A key under the name for each who wants the lock, in the order of their creation; one waits for those before it.
+// Contenders queue as keys under a prefix, ordered by create revision. `etcdctl lock` and the Lock service share the queue.
 class ClientLock final : public Locker {
  public:
   ClientLock(Load& load, rpc::Channel& channel) : session_(load, channel) {}
-
-  asio::awaitable<Status> open() override {
-    const Status opened = co_await session_.open();
-    key_ = kName + "/" + base::hex(static_cast<uint64_t>(session_.lease()));
-    co_return opened;
-  }
+  asio::awaitable<Status> open() override { return session_.open(); }
 
   asio::awaitable<Status> lock() override {
-    etcdserverpb::TxnResponse response;
-    std::string queue = client::queue_request(kName + "/", key_, "", session_.lease()).SerializeAsString();
-    Status status = co_await session_.call("/etcdserverpb.KV/Txn", std::move(queue), &response);
+    std::string request = client::queue_request(prefix_, key(), "", session_.lease()).SerializeAsString();
+    etcdserverpb::TxnResponse queued;
+    Status status = co_await session_.call("/etcdserverpb.KV/Txn", std::move(request), &queued);
     if (!status.ok()) co_return status;
-    if (response.responses_size() != 2) co_return Status(Code::kInternal, "malformed transaction response");
-    int64_t mine = response.header().revision();
-    if (!response.succeeded() && response.responses(0).response_range().kvs_size() > 0) {
-      mine = response.responses(0).response_range().kvs(0).create_revision();
+    if (queued.responses_size() != 2) co_return malformed();
+    if (starts_with_own_key(queued.responses(1).response_range())) co_return Status();
+    const etcdserverpb::RangeResponse& existing = queued.responses(0).response_range();
+    if (!queued.succeeded() && !starts_with_own_key(existing)) co_return malformed();
+
+    // Selects our key and the one just ahead of it.
+    etcdserverpb::RangeRequest look;
+    client::select_by_age(prefix_, etcdserverpb::RangeRequest::DESCEND, look);
+    look.set_max_create_revision(queued.succeeded() ? queued.header().revision() : existing.kvs(0).create_revision());
+    look.set_limit(2);
+    while (status.ok()) {
+      etcdserverpb::RangeResponse line;
+      status = co_await session_.call("/etcdserverpb.KV/Range", look.SerializeAsString(), &line);
+      if (!status.ok()) break;
+      if (!starts_with_own_key(line)) co_return Status(Code::kAborted, "the lock key was deleted during the wait");
+      if (line.kvs_size() == 1) break;
+      status = co_await await_change(line.kvs(1).key(), line.header().revision());
     }
-    const etcdserverpb::RangeResponse& owner = response.responses(1).response_range();
-    if (owner.kvs_size() == 0 || owner.kvs(0).create_revision() == mine) co_return Status();
-    status = co_await wait_for_those_before(mine);
     co_return status;
   }
 
   asio::awaitable<Status> unlock() override {
     etcdserverpb::DeleteRangeRequest request;
-    request.set_key(key_);
+    request.set_key(key());
     etcdserverpb::DeleteRangeResponse response;
     const Status status = co_await session_.call("/etcdserverpb.KV/DeleteRange", request.SerializeAsString(), &response);
     co_return status;
   }
 
  private:
-  asio::awaitable<Status> wait_for_those_before(int64_t mine) {
-    for (;;) {
-      etcdserverpb::RangeRequest request;
-      client::select_by_age(kName + "/", etcdserverpb::RangeRequest::DESCEND, request);
-      request.set_max_create_revision(mine - 1);
-      etcdserverpb::RangeResponse response;
-      Status status = co_await session_.call("/etcdserverpb.KV/Range", request.SerializeAsString(), &response);
-      if (!status.ok() || response.kvs_size() == 0) co_return status;
-      status = co_await wait_for_delete(response.kvs(0).key(), response.header().revision());
-      if (!status.ok()) co_return status;
-    }
+  static Status malformed() { return Status(Code::kInternal, "malformed response while acquiring the lock"); }
+  std::string key() const { return prefix_ + base::hex(static_cast<uint64_t>(session_.lease())); }
+  bool starts_with_own_key(const etcdserverpb::RangeResponse& range) const {
+    return !range.kvs().empty() && range.kvs(0).key() == key();
   }
 
-  asio::awaitable<Status> wait_for_delete(std::string key, int64_t revision) {
-    Result<std::unique_ptr<rpc::ClientStream>> stream =
-        co_await session_.channel().stream("/etcdserverpb.Watch/Watch", session_.load().call_options());
-    if (!stream.ok()) co_return stream.status();
+  // Returns once `contender` may have changed after `revision`.
+  asio::awaitable<Status> await_change(std::string contender, int64_t revision) {
     etcdserverpb::WatchRequest request;
-    request.mutable_create_request()->set_key(std::move(key));
-    request.mutable_create_request()->set_start_revision(revision);
-    std::string bytes = request.SerializeAsString();
-    Status status = co_await (*stream)->write(std::move(bytes));
-    while (status.ok()) {
-      Result<std::optional<std::string>> message = co_await (*stream)->read();
-      if (!message.ok()) co_return message.status();
-      etcdserverpb::WatchResponse response;
-      if (!message->has_value() || !response.ParseFromString(**message) || response.canceled()) {
-        status = Status(Code::kUnavailable, "lost watcher waiting for delete");
-      }
-      for (const mvccpb::Event& event : response.events()) {
-        if (event.type() == mvccpb::Event::DELETE) co_return Status();
+    request.mutable_create_request()->set_key(std::move(contender));
+    request.mutable_create_request()->set_start_revision(revision + 1);
+    rpc::CallOptions options = session_.load().call_options();
+    const auto stream = co_await session_.channel().stream("/etcdserverpb.Watch/Watch", std::move(options));
+    if (!stream.ok()) co_return stream.status();
+    Status status = co_await (*stream)->write(request.SerializeAsString());
+    etcdserverpb::WatchResponse response;
+    while (status.ok() && response.events().empty() && response.compact_revision() == 0) {
+      const Result<std::optional<std::string>> message = co_await (*stream)->read();
+      if (!message.ok()) {
+        status = message.status();
+      } else if (*message && !response.ParseFromString(**message)) {
+        status = malformed();
+      } else if (!*message || (response.canceled() && response.compact_revision() == 0)) {
+        status = Status(Code::kUnavailable, "the watch on the lock ended early");
       }
     }
     co_return status;
   }
 
+  const std::string prefix_ = kName + "/";
   Session session_;
-  std::string key_;
 };
 
 class ServiceLock final : public Locker {

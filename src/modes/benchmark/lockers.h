@@ -1,5 +1,5 @@
-// Locks around the transactions of `stm`: none, the mutex of etcd's client library, the server's Lock service. Owner: the loop
-// of the load. Source of behaviour: etcd client/v3/concurrency/{session,mutex}.go.
+// Locks around the transactions of `stm`: none, a queue of keys that the clients manage, or the server's Lock service.
+// Owner: the loop of the load.
 #pragma once
 
 #include <asio.hpp>
