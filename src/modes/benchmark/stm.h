@@ -1,12 +1,11 @@
-// Software transactions as etcd's client library has them: reads remember revisions, writes wait, and the commit is one Txn
-// that compares what was read. Pure: makes requests, takes answers.
-// Source of behaviour: etcd client/v3/concurrency/stm.go.
+// The requests of one optimistic transaction of `benchmark stm`: a read of each key, then a commit, until one succeeds. Pure.
 #pragma once
 
 #include <cstdint>
-#include <map>
-#include <optional>
 #include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
 
 #include "rpc.pb.h"
 
@@ -19,33 +18,29 @@ enum class Isolation {
   kSerializableSnapshot,  // ... and what is written was not written since
 };
 
-class StmAttempt {
+class OptimisticTxn {
  public:
-  explicit StmAttempt(Isolation isolation) : isolation_(isolation) {}
+  // Reads all `keys`, and puts `value`, which must outlive this, into the first `writes` of them.
+  OptimisticTxn(Isolation isolation, std::vector<std::string> keys, size_t writes, std::string_view value)
+      : isolation_(isolation), keys_(std::move(keys)), writes_(writes), value_(value) {}
 
-  // Forgets reads and writes, but for what a failed commit has brought along.
-  void begin();
-  // The request that reads `key`; nullopt: nothing has to be asked, the key was read or written before.
-  std::optional<etcdserverpb::TxnRequest> read(const std::string& key);
-  // The answer to it.
-  void take_read(const std::string& key, const etcdserverpb::TxnResponse& response);
-  void write(const std::string& key, std::string value) { writes_[key] = std::move(value); }
-  etcdserverpb::TxnRequest commit() const;
-  // Whether the commit went through; otherwise begin() again.
-  bool take_commit(const etcdserverpb::TxnResponse& response);
+  etcdserverpb::TxnRequest next_request() const { return is_reading() ? read_request() : commit_request(); }
+  // Takes the response to next_request(). True: the transaction is committed.
+  bool advance(const etcdserverpb::TxnResponse& response);
 
  private:
-  struct Read {
-    int64_t mod_revision = 0;    // 0: there was no such key
-    int64_t store_revision = 0;  // as of which it was read
-  };
-  bool keeps_revision() const { return isolation_ >= Isolation::kSerializable; }
-  void keep(const std::string& key, const Read& read);
+  bool is_reading() const { return mod_revisions_.size() < keys_.size(); }
+  bool pins_revision() const { return isolation_ >= Isolation::kSerializable; }
+  etcdserverpb::TxnRequest read_request() const;
+  etcdserverpb::TxnRequest commit_request() const;
+  void record_read(const etcdserverpb::TxnResponse& response, int position);
 
-  Isolation isolation_;
-  std::map<std::string, Read> reads_, prefetched_;
-  std::map<std::string, std::string> writes_;
-  int64_t revision_ = 0;  // of the first read of this attempt
+  const Isolation isolation_;
+  const std::vector<std::string> keys_;
+  const size_t writes_;
+  const std::string_view value_;
+  std::vector<int64_t> mod_revisions_;  // of the keys read so far in this attempt
+  int64_t revision_ = 0;                // at which the first key was read
 };
 
 }  // namespace cli::benchmark

@@ -73,26 +73,12 @@ class Transactions final : public Workload {
     std::set<std::string> keys;
     while (keys.size() < static_cast<size_t>(options_.keys_per_txn)) keys.insert(keys_.key(keys_.any()));
     const size_t writes_max = keys.size() * static_cast<size_t>(options_.write_percent) / kPercent;
-    StmAttempt attempt(isolation_);
+    OptimisticTxn txn(isolation_, std::vector<std::string>(keys.begin(), keys.end()), writes_max, keys_.value());
     for (;;) {
-      attempt.begin();
-      size_t writes = 0;
-      for (const std::string& key : keys) {
-        const std::optional<etcdserverpb::TxnRequest> request = attempt.read(key);
-        if (request) {
-          etcdserverpb::TxnResponse response;
-          const base::Status status = co_await call(channel, load, request->SerializeAsString(), &response);
-          if (!status.ok()) co_return status;
-          attempt.take_read(key, response);
-        }
-        if (writes < writes_max) {
-          attempt.write(key, keys_.value());
-          ++writes;
-        }
-      }
       etcdserverpb::TxnResponse response;
-      const base::Status status = co_await call(channel, load, attempt.commit().SerializeAsString(), &response);
-      if (!status.ok() || attempt.take_commit(response)) co_return status;
+      std::string request = txn.next_request().SerializeAsString();
+      const base::Status status = co_await call(channel, load, std::move(request), &response);
+      if (!status.ok() || txn.advance(response)) co_return status;
     }
   }
 

@@ -14,55 +14,57 @@ etcdserverpb::TxnResponse answer(const std::string& text) {
   return out;
 }
 
-TEST_CASE("stm: what each isolation compares") {
-  struct Row {
-    Isolation isolation;
-    int compares, failure_reads;
-    bool second_read_at_first_revision;
-  };
-  for (const Row& row : {Row{Isolation::kReadCommitted, 0, 0, false}, Row{Isolation::kRepeatableReads, 2, 0, false},
-                         Row{Isolation::kSerializable, 2, 2, true}, Row{Isolation::kSerializableSnapshot, 3, 2, true}}) {
-    CAPTURE(static_cast<int>(row.isolation));
-    StmAttempt attempt(row.isolation);
-    attempt.begin();
-    auto request = attempt.read("a");
-    REQUIRE(request);
-    CHECK(request->success(0).request_range().serializable() == !row.second_read_at_first_revision);
-    attempt.take_read("a", answer("header { revision: 9 } responses { response_range { header { revision: 8 } kvs { "
-                                  "mod_revision: 5 } } }"));
-    CHECK(!attempt.read("a"));
-    request = attempt.read("b");
-    REQUIRE(request);
-    CHECK(request->success(0).request_range().revision() == (row.second_read_at_first_revision ? 8 : 0));
-    attempt.take_read("b", answer("header { revision: 9 } responses { response_range { } }"));
-    attempt.write("a", "x");
-    const etcdserverpb::TxnRequest commit = attempt.commit();
-    CHECK(commit.compare_size() == row.compares);
-    CHECK(commit.failure_size() == row.failure_reads);
-    CHECK(commit.success_size() == 1);
-    if (row.compares > 0) {
-      CHECK(commit.compare(0).mod_revision() == 5);
-      CHECK(commit.compare(1).mod_revision() == 0);
-    }
-    if (row.compares > 2) {
-      CHECK(commit.compare(2).result() == etcdserverpb::Compare::LESS);
-      CHECK(commit.compare(2).mod_revision() == 9);
-    }
+// Checks the next request, and returns whether `response` commits the transaction.
+bool stm_step(OptimisticTxn& txn, const std::string& request, const std::string& response) {
+  etcdserverpb::TxnRequest expected;
+  REQUIRE(google::protobuf::TextFormat::ParseFromString(request, &expected));
+  CHECK(txn.next_request().ShortDebugString() == expected.ShortDebugString());
+  return txn.advance(answer(response));
+}
+
+std::string stm_get(const std::string& fields) { return "success { request_range {" + fields + "} }"; }
+std::string stm_found(const std::string& fields) { return "responses { response_range {" + fields + "} }"; }
+std::string stm_if(const std::string& key, const std::string& result, int revision) {
+  return "compare { target: MOD key: '" + key + "' result: " + result + " mod_revision: " + std::to_string(revision) + "}";
+}
+constexpr const char* kStmPut = "success { request_put { key: 'p' value: 'v' } }";
+
+TEST_CASE("stm: read committed compares nothing") {
+  OptimisticTxn txn(Isolation::kReadCommitted, {"p"}, 1, "v");
+  CHECK(!stm_step(txn, stm_get("key: 'p' serializable: true"), "succeeded: true"));
+  CHECK(stm_step(txn, kStmPut, "succeeded: true"));
+}
+
+TEST_CASE("stm: repeatable reads start over after a refused commit") {
+  OptimisticTxn txn(Isolation::kRepeatableReads, {"p", "q"}, 1, "v");
+  for (const int revision : {5, 8}) {
+    const std::string found = stm_found("header { revision: 9 } kvs { mod_revision: " + std::to_string(revision) + "}");
+    CHECK(!stm_step(txn, stm_get("key: 'p' serializable: true"), found));
+    CHECK(!stm_step(txn, stm_get("key: 'q' serializable: true"), stm_found("")));
+    CHECK(!stm_step(txn, stm_if("p", "EQUAL", revision) + stm_if("q", "EQUAL", 0) + kStmPut, ""));
   }
 }
 
-TEST_CASE("stm: a refused commit brings the next attempt's reads along") {
-  StmAttempt attempt(Isolation::kSerializable);
-  attempt.begin();
-  (void)attempt.read("a");
-  attempt.take_read("a", answer("header { revision: 4 } responses { response_range { kvs { mod_revision: 2 } } }"));
-  CHECK(
-      !attempt.take_commit(answer("header { revision: 7 } responses { response_range { header { revision: 7 } kvs { "
-                                  "mod_revision: 6 } } }")));
-  attempt.begin();
-  CHECK(!attempt.read("a"));
-  CHECK(attempt.commit().compare(0).mod_revision() == 6);
-  CHECK(attempt.take_commit(answer("succeeded: true")));
+TEST_CASE("stm: the serializable levels read at one revision, and retry with what the refused commit read") {
+  for (const Isolation isolation : {Isolation::kSerializable, Isolation::kSerializableSnapshot}) {
+    const auto commit = [isolation](int p, int q, int bound) {
+      return stm_if("p", "EQUAL", p) + stm_if("q", "EQUAL", q) +
+             (isolation == Isolation::kSerializable ? "" : stm_if("p", "LESS", bound)) + kStmPut +
+             "failure { request_range { key: 'p' } } failure { request_range { key: 'q' } }";
+    };
+    OptimisticTxn txn(isolation, {"p", "q"}, 1, "v");
+    CHECK(!stm_step(txn, stm_get("key: 'p'"), stm_found("header { revision: 40 } kvs { mod_revision: 31 }")));
+    CHECK(!stm_step(txn, stm_get("key: 'q' serializable: true revision: 40"), stm_found("header { revision: 42 }")));
+    const std::string both = stm_found("kvs { mod_revision: 43 }") + stm_found("kvs { mod_revision: 42 }");
+    CHECK(!stm_step(txn, commit(31, 0, 41), "header { revision: 44 }" + both));
+    CHECK(!stm_step(txn, commit(43, 42, 45), "header { revision: 50 }"));
+    CHECK(stm_step(txn, commit(0, 0, 51), "succeeded: true"));
+  }
+}
+
+TEST_CASE("stm: a transaction without keys is one empty commit") {
+  OptimisticTxn txn(Isolation::kSerializableSnapshot, {}, 0, "v");
+  CHECK(stm_step(txn, "", "succeeded: true"));
 }
 
 TEST_CASE("watch fleet: responses are counted without being decoded") {
