@@ -6,13 +6,13 @@
 #include <algorithm>
 #include <cstdlib>
 #include <iostream>
-#include <set>
+#include <map>
 
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/text/quote.h"
-#include "base/text/secrets.h"
 #include "base/text/trimmed.h"
+#include "cli/flag_variables.h"
 #include "cli/full_names.h"
 #include "cli/password.h"
 #include "cli/text.h"
@@ -50,44 +50,34 @@ bool says_where_or_who(std::string_view flag) {
   return std::find(std::begin(kFlags), std::end(kFlags), flag) != std::end(kFlags);
 }
 
-// Flags not given take their values from the environment. A value that does not parse is passed over, as in etcdctl, but for
-// those above.
+// Whether NAME=value has a meaning although it belongs to no flag.
+bool is_flagless_variable(std::string_view entry, const Command& command) {
+  if (entry.starts_with("ETCDCTL_WATCH_KEY=") || entry.starts_with("ETCDCTL_WATCH_RANGE_END=")) {
+    return command.name() == "watch";
+  }
+  return entry == "ETCDCTL_API=2" || entry == "ETCDCTL_API=3";
+}
+
 Exit read_environment(const Command& command) {
-  std::set<std::string, std::less<>> given, used;
-  if (command.name() == "watch") used = {"ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"};
-  for (const auto& [name, flag] : inherited_flags(command)) {
-    const std::string variable = base::flags::environment_name(kPrefix, name);
-    if (flag->changed) {
-      given.insert(variable);
-      continue;
-    }
-    const char* value = std::getenv(variable.c_str());
-    if (value == nullptr || *value == '\0') continue;
-    used.insert(variable);
-    const Status set = flag->set(value);
-    if (set.ok()) {
-      flag->changed = true;
-    } else if (says_where_or_who(name)) {
-      return fail(kExitError,
-                  "invalid value " + base::flags::quote(value) + " for " + variable + ": " + std::string(set.text()));
-    } else {
-      base::log::warn("invalid value of an environment variable is not used",
-                      {{"variable-name", variable}, {"variable-value", value}, {"error", set}});
-    }
-  }
+  std::vector<std::string> entries;
   for (char** entry = environ; *entry != nullptr; ++entry) {
-    const std::string_view text = *entry;
-    const std::string_view name = text.substr(0, text.find('='));
-    if (name.size() == text.size()) base::log::warn("found invalid environment variable", {{"environment-variable", text}});
-    if (used.contains(name)) continue;
-    if (given.contains(name)) {
-      base::log::warn("recognized environment variable, but unused: shadowed by corresponding flag",
-                      {{"environment-variable", name}});
-      continue;
-    }
-    if (text.starts_with("ETCDCTL_") && text != "ETCDCTL_API=2" && text != "ETCDCTL_API=3")
-      base::log::warn("unrecognized environment variable", {{"environment-variable", base::redacted_variable(text)}});
+    if (!is_flagless_variable(*entry, command)) entries.emplace_back(*entry);
   }
+  const std::map<std::string, Flag*> flags = inherited_flags(command);
+  std::map<std::string, bool> on_command_line;
+  for (const auto& [name, flag] : flags) on_command_line[name] = flag->changed;
+  const cli::FlagVariables found = cli::classify_variables(kPrefix, entries, on_command_line);
+
+  for (const cli::FlagVariable& variable : found.settings) {
+    Flag& flag = *flags.at(variable.flag);
+    const Status status = flag.set(variable.value);
+    flag.changed = status.ok();
+    if (status.ok()) continue;
+    if (says_where_or_who(variable.flag)) return fail(kExitError, variable.refusal(status));
+    base::log::warn("invalid value of an environment variable is not used",
+                    {{"variable-name", variable.name}, {"variable-value", variable.value}, {"error", status}});
+  }
+  for (const auto& [warning, variable] : found.unused) base::log::warn(warning, {{"environment-variable", variable}});
   return Exit();
 }
 

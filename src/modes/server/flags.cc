@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
 #include <utility>
 
 #include "base/flags.h"
 #include "base/text/quote.h"
 #include "base/text/secrets.h"
+#include "cli/flag_variables.h"
 #include "cli/go_flag_set.h"
 #include "cli/suggest.h"
 #include "cluster/leftover_settings.h"
@@ -231,62 +231,53 @@ class CommandLineReader {
     if (variable != variables_.end() && !variable->second.empty()) ignore(variable->first);
   }
 
-  // etcd sets the flags in the order of their names and reports the last that fails, after complaining about the others.
   CommandLine read_environment() {
     if (const auto version = variables_.find("ETCD_VERSION"); version != variables_.end() && !version->second.empty()) {
-      note(Level::kWarn, "cannot set special environment variable", {{"key", "ETCD_VERSION"}, {"value", version->second}});
+      note(Level::kWarn, "cannot set special environment variable", {{"key", version->first}, {"value", version->second}});
     }
-    const std::set<std::string, std::less<>> from_line = flags_.names_set();
-    std::set<std::string> used, shadowed;
-    std::string error;
+    std::vector<std::string> entries(environment_.begin(), environment_.end());
+    std::erase_if(entries, [](std::string_view entry) {
+      const std::string_view name = entry.substr(0, entry.find('='));
+      return name == "ETCD_VERSION" || name == datadir::kVolumeVariable;
+    });
+    std::map<std::string, bool> on_command_line;
+    for (const auto& [name, flag] : flags_.all()) on_command_line[name] = flags_.is_set(name);
+    FlagVariables found = classify_variables(kPrefix, entries, on_command_line);
+
     const std::vector<std::string> own = flags_that_go_lacks();
-    std::vector<std::string> names;
-    for (const auto& [name, flag] : flags_.all()) {
-      if (std::ranges::find(own, name) == own.end()) names.push_back(name);
+    const auto turn = [&own](const FlagVariable& variable) {
+      const auto at = std::ranges::find(own, variable.flag);
+      return at == own.end() ? 0 : 1 + (at - own.begin());
+    };
+    std::ranges::stable_sort(found.settings, {}, turn);
+    std::string error;
+    for (const FlagVariable& variable : found.settings) {
+      const Status status = turn(variable) == 0 ? use(variable) : use_if_it_fits(variable);
+      if (!status.ok()) error = variable.refusal(status);
     }
-    names.insert(names.end(), own.begin(), own.end());
-    for (const std::string& name : names) {
-      const std::string variable = environment_name(kPrefix, name);
-      if (from_line.contains(name)) {
-        shadowed.insert(variable);
-        continue;
-      }
-      const auto found = variables_.find(variable);
-      if (found == variables_.end() || found->second.empty() || variable == "ETCD_VERSION") continue;
-      used.insert(variable);
-      const bool is_own = std::ranges::find(own, name) != own.end();
-      const std::string_view unfit = is_own ? misfit(name, found->second, out_.config, flags_) : "";
-      const Status set =
-          unfit.empty() ? flags_.set(name, found->second) : Status(base::Code::kInvalidArgument, std::string(unfit));
-      // With a backup URL, the default retention could delete history that the user meant to keep.
-      if (!set.ok() && is_own && (!unfit.empty() || !is_backup_setting(name))) {
-        note(Level::kWarn, "ignored an environment variable that may be meant for another program",
-             {{"variable-name", variable}, {"reason", std::string(set.text())}});
-        continue;
-      }
-      if (!set.ok()) {
-        error = "invalid value " + quote(found->second) + " for " + variable + ": " + std::string(set.text());
-        continue;
-      }
-      const std::string_view value = found->second;
-      const bool has_password = name == "discovery-password" || value.find('@', value.find("://")) != std::string_view::npos;
-      note(Level::kInfo, "recognized and used environment variable",
-           {{"variable-name", variable}, {"variable-value", has_password ? base::kRedacted : value}});
+    for (const auto& [warning, variable] : found.unused) note(Level::kWarn, warning, {{"environment-variable", variable}});
+    return error.empty() ? finish_flags() : end(Outcome::kInvalid, std::move(error));
+  }
+
+  Status use(const FlagVariable& variable) {
+    const std::string_view value = variable.value;
+    if (Status status = flags_.set(variable.flag, value); !status.ok()) return status;
+    const bool secret = variable.flag == "discovery-password" || value.find('@', value.find("://")) != std::string_view::npos;
+    note(Level::kInfo, "recognized and used environment variable",
+         {{"variable-name", variable.name}, {"variable-value", secret ? base::kRedacted : value}});
+    return {};
+  }
+
+  Status use_if_it_fits(const FlagVariable& variable) {
+    std::string reason(misfit(variable.flag, variable.value, out_.config, flags_));
+    if (reason.empty()) {
+      Status status = use(variable);
+      if (status.ok() || is_backup_setting(variable.flag)) return status;
+      reason = status.text();
     }
-    for (const std::string& entry : environment_) {
-      const std::string variable = entry.substr(0, entry.find('='));
-      if (used.contains(variable) || variable == "ETCD_VERSION" || variable == datadir::kVolumeVariable) continue;
-      if (shadowed.contains(variable)) {
-        note(Level::kWarn, "recognized environment variable, but unused: shadowed by corresponding flag",
-             {{"environment-variable", variable}});
-        continue;
-      }
-      if (entry.starts_with("ETCD_")) {
-        note(Level::kWarn, "unrecognized environment variable", {{"environment-variable", base::redacted_variable(entry)}});
-      }
-    }
-    if (!error.empty()) return end(Outcome::kInvalid, std::move(error));
-    return finish_flags();
+    note(Level::kWarn, "ignored an environment variable that may be meant for another program",
+         {{"variable-name", variable.name}, {"reason", reason}});
+    return {};
   }
 
   CommandLine finish_flags() {
