@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "base/os/owner.h"
+#include "base/text/quote.h"
 #include "cli/flag_set.h"
 #include "cli/progress_line.h"
 #include "cluster/config.h"
@@ -37,127 +38,108 @@ struct MigrateFlags {
 
 std::string text_of(MinorVersion version) { return std::to_string(version.major) + "." + std::to_string(version.minor); }
 
-Result<MinorVersion> parse_target(const std::string& text) {
-  if (std::count(text.begin(), text.end(), '.') != 1) {
-    return Status(Code::kInvalidArgument, "wrong target version format, expected \"X.Y\", got \"" + text + "\"");
+Status cannot_migrate(const std::string& why) { return Status(Code::kFailedPrecondition, why); }
+
+Result<MinorVersion> parse_target(std::string_view text) {
+  if (std::ranges::count(text, '.') != 1) {
+    return cannot_migrate("wrong target version format, expected \"X.Y\", got " + base::flags::quote(text));
   }
+  MinorVersion target;
   const size_t dot = text.find('.');
-  MinorVersion version;
-  for (const auto& [part, into] :
-       {std::pair(text.substr(0, dot), &version.major), std::pair(text.substr(dot + 1), &version.minor)}) {
-    Result<int64_t> number = parse_int(part, 10);
-    if (!number.ok()) {
-      return Status(Code::kInvalidArgument, "failed to parse target version: " + std::string(number.status().text()));
-    }
+  for (const auto& [part, into] : {std::pair(text.substr(0, dot), &target.major), {text.substr(dot + 1), &target.minor}}) {
+    const Result<int64_t> number = parse_int(part, 10);
+    if (!number.ok()) return cannot_migrate("failed to parse target version: " + std::string(number.status().text()));
     *into = static_cast<int>(*number);
   }
-  if (version < kOldest) {
-    return Status(Code::kInvalidArgument, "target version \"" + text_of(version) + "\" not supported. Minimal \"3.5\"");
-  }
-  return version;
+  if (target >= kOldest) return target;
+  return cannot_migrate("target version \"" + text_of(target) + "\" not supported. Minimal \"" + text_of(kOldest) + "\"");
 }
 
-// The storage version that a store says, or the one that its rows tell.
-Result<MinorVersion> detect(const datadir::StoppedMember& member) {
-  Result<std::optional<std::string>> row = member.meta("storageVersion");
+Result<MinorVersion> version_of_store(const datadir::StoppedMember& member, const MigrateFlags& flags) {
+  const auto undetected = [](const std::string& why) {
+    base::log::error("failed to detect storage version. Please make sure you are using data dir from etcd v3.5 and older");
+    return cannot_migrate(why);
+  };
+  const auto row = member.meta("storageVersion");
   if (!row.ok()) return row.status();
-  if (row->has_value()) {
-    if (std::optional<MinorVersion> version = datadir::parse_minor_version(**row)) return *version;
-    return Status(Code::kDataLoss, "the storage version \"" + **row + "\" is not a version");
+  if (*row) {
+    if (const auto version = datadir::parse_minor_version(**row)) return *version;
+    return undetected("invalid storage version " + base::flags::quote(**row));
   }
-  Result<std::optional<std::string>> term = member.meta("term");
+  const auto term = member.meta("term");
   if (!term.ok()) return term.status();
-  if (!term->has_value() || **term == std::string(8, '\0')) return Status(Code::kNotFound, "missing term information");
-  return kOldest;
-}
-
-// The oldest etcd that understands what is in the log behind its newest snapshot. Of what etcd 3.5 does not know, the log can
-// only hold a test entry, which names a version.
-Result<MinorVersion> needed_by_log(io::Disk& disk, const std::string& wal_dir) {
-  Result<std::vector<storage::WalSnapshot>> snapshots = storage::Wal::valid_snapshots(disk, wal_dir);
-  if (!snapshots.ok()) {
-    return Status(snapshots.status().code(), "failed to get the lastest snapshot: " + std::string(snapshots.status().text()));
-  }
-  const storage::WalSnapshot newest = snapshots->empty() ? storage::WalSnapshot() : snapshots->back();
-  io::OverlayDisk unchanged(disk);
-  auto log = storage::Wal::open(unchanged, wal_dir, newest.index, newest.term);
-  if (!log.ok()) return Status(log.status().code(), "failed to open wal: " + std::string(log.status().text()));
-  MinorVersion needed = kOldest;
-  for (const storage::WalEntry& entry : log->second.entries) {
-    if (entry.type != storage::kEntryNormal || entry.data == nullptr) continue;
-    etcdserverpb::InternalRaftRequest request;
-    if (!request.ParseFromString(*entry.data) || !request.has_downgrade_version_test()) continue;
-    const auto named = datadir::parse_minor_version(request.downgrade_version_test().ver());
-    needed = std::max({needed, kVersionRowSince, named.value_or(kOldest)});
-  }
-  return needed;
-}
-
-Status check_plan(MinorVersion current, MinorVersion target, MinorVersion needed) {
-  const std::optional<MinorVersion> ours = datadir::parse_minor_version(cluster::kVersion);
-  if (current.major != target.major) {
-    base::log::error("Changing major storage version is not supported",
-                     {{"storage-version", text_of(current) + ".0"}, {"target-storage-version", text_of(target) + ".0"}});
-    return Status(Code::kInvalidArgument, "cannot create migration plan: changing major storage version is not supported");
-  }
-  if (ours.has_value() && *ours < std::max(current, target)) {
-    // The first step that nobody knows: up from what is known, or down from what is not.
-    const MinorVersion unknown = *ours < current ? current : MinorVersion{ours->major, ours->minor + 1};
-    return Status(Code::kInvalidArgument,
-                  "cannot create migration plan: version \"" + text_of(unknown) + ".0\" is not supported");
-  }
-  if (target < current && target < needed) {
-    return Status(Code::kFailedPrecondition, "cannot downgrade storage, WAL contains newer entries, as the target version (" +
-                                                 text_of(target) + ".0) is lower than the version (" + text_of(needed) +
-                                                 ".0) detected from WAL logs");
-  }
-  return {};
-}
-
-Status set_version(datadir::StoppedMember& member, MinorVersion version, const datadir::Progress& progress) {
-  return member.set_storage_version(version < kVersionRowSince ? "" : text_of(version) + ".0", progress);
-}
-
-Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target,
-               const datadir::Progress& progress) {
-  Result<MinorVersion> current = detect(member);
-  if (current.status().code() == Code::kNotFound && !member.is_database()) {
-    if (const auto unapplied = member.entries_not_applied(flags.wal_dir); unapplied.ok() && !unapplied->empty()) {
-      return Status(Code::kFailedPrecondition, "the data is only in the WAL: start the member again and stop it cleanly");
+  if (*term && **term != std::string(sizeof(uint64_t), '\0')) return kOldest;
+  if (!member.is_database()) {
+    if (const auto pending = member.entries_not_applied(flags.wal_dir); pending.ok() && !pending->empty()) {
+      return cannot_migrate("the data is only in the WAL: start the member again and stop it cleanly");
     }
   }
-  if (!current.ok()) {
-    base::log::error("failed to detect storage version. Please make sure you are using data dir from etcd v3.5 and older");
-    return current.status();
+  return undetected("missing term information");
+}
+
+// The oldest version that understands all entries after the last snapshot.
+Result<MinorVersion> oldest_wal_reader(io::Disk& disk, const std::string& dir) {
+  io::OverlayDisk overlay(disk);  // Opening a WAL may repair it.
+  const auto snapshots = storage::Wal::valid_snapshots(overlay, dir);
+  if (!snapshots.ok()) return snapshots.status();
+  const storage::WalSnapshot start = snapshots->empty() ? storage::WalSnapshot() : snapshots->back();
+  const auto wal = storage::Wal::open(overlay, dir, start.index, start.term);
+  if (!wal.ok()) return wal.status();
+  constexpr MinorVersion kVersionTestSince{3, 6};
+  MinorVersion oldest = kOldest;
+  etcdserverpb::InternalRaftRequest request;
+  for (const storage::WalEntry& entry : wal->second.entries) {
+    if (entry.type != storage::kEntryNormal || entry.data == nullptr) continue;
+    if (!request.ParseFromString(*entry.data) || !request.has_downgrade_version_test()) continue;
+    const auto named = datadir::parse_minor_version(request.downgrade_version_test().ver());
+    oldest = std::max({oldest, kVersionTestSince, named.value_or(kOldest)});
   }
-  if (*current == target) {
+  return oldest;
+}
+
+// Why the change needs --force; empty if it does not.
+std::string migration_obstacle(MinorVersion from, MinorVersion to, MinorVersion wal_reader) {
+  if (from.major != to.major) return "cannot create migration plan: changing major storage version is not supported";
+  const MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
+  if (std::max(from, to) > own) {
+    const MinorVersion unknown = std::max(from, MinorVersion{own.major, own.minor + 1});
+    return "cannot create migration plan: version \"" + unknown.text() + "\" is not supported";
+  }
+  if (to >= std::min(from, wal_reader)) return {};
+  return "cannot downgrade storage, WAL contains newer entries, as the target version (" + to.text() +
+         ") is lower than the version (" + wal_reader.text() + ") detected from WAL logs";
+}
+
+// The versions differ only in the version row, so one write covers any distance.
+Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target,
+               const datadir::Progress& progress) {
+  const Result<MinorVersion> stored = version_of_store(member, flags);
+  if (!stored.ok()) return stored.status();
+  if (*stored == target) {
     base::log::info("storage version up-to-date", {{"storage-version", text_of(target)}});
     return {};
   }
-  Result<MinorVersion> needed = needed_by_log(disk, flags.effective_wal_dir());
-  if (!needed.ok()) {
-    base::log::error("Failed to finalize config", {{"error", needed.status()}});
-    return needed.status();
+  const Result<MinorVersion> wal_reader = oldest_wal_reader(disk, flags.effective_wal_dir());
+  if (!wal_reader.ok()) return cannot_migrate("cannot read the WAL: " + std::string(wal_reader.status().text()));
+  const std::string obstacle = migration_obstacle(*stored, target, *wal_reader);
+  if (!obstacle.empty()) {
+    if (!flags.force) return cannot_migrate(obstacle);
+    base::log::info("--force overrides a failed check", {{"error", obstacle}});
   }
-  if (Status possible = check_plan(*current, target, *needed); !possible.ok()) {
-    if (!flags.force) return possible;
-    base::log::info("normal migrate failed, trying with force", {{"error", possible}});
-    Status done = set_version(member, target, progress);
-    if (!done.ok()) return done;
-    if (target < kVersionRowSince) {
-      base::log::warn("forcefully cleared storage version");
-    } else {
-      base::log::warn("forcefully set storage version", {{"storage-version", text_of(target)}});
+
+  const std::string row = target < kVersionRowSince ? "" : target.text();
+  if (Status status = member.set_storage_version(row, progress); !status.ok()) return status;
+  if (obstacle.empty()) {
+    for (MinorVersion passed = *stored; passed != target;) {
+      passed.minor += passed < target ? 1 : -1;
+      base::log::info("updated storage version", {{"new-storage-version", passed.text()}});
     }
-    return {};
+  } else if (row.empty()) {
+    base::log::warn("forcefully cleared storage version");
+  } else {
+    base::log::warn("forcefully set storage version", {{"storage-version", text_of(target)}});
   }
-  Status done = set_version(member, target, progress);
-  const int step = *current < target ? 1 : -1;
-  for (MinorVersion at = *current; done.ok() && at != target;) {
-    at.minor += step;
-    base::log::info("updated storage version", {{"new-storage-version", text_of(at) + ".0"}});
-  }
-  return done;
+  return {};
 }
 
 // An etcd that is older than the store's cluster version does not start. With the guard, a downgrade was enabled but the member
