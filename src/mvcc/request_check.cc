@@ -1,4 +1,4 @@
-// The checks of the API layer and the costs of requests. Source: etcd v3rpc/key.go, storage/quota.go.
+// The checks of the API layer and the costs of requests.
 #include <absl/container/btree_set.h>
 
 #include <algorithm>
@@ -6,6 +6,7 @@
 #include <list>
 #include <optional>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -33,48 +34,108 @@ constexpr int64_t kPutOverheadBytes = 256;
 constexpr int64_t kLeaseBytes = 64;
 constexpr std::string_view kUnboundedEnd("\0", 1);
 
-Status check(const RangeRequest& request) {
-  if (request.key.empty()) return errors::empty_key();
-  if (request.sort_order < SortOrder::kNone || request.sort_order > SortOrder::kDescend ||
-      request.sort_target < SortTarget::kKey || request.sort_target > SortTarget::kValue) {
-    return errors::invalid_sort_option();
-  }
-  return {};
-}
+// Finds the first fault of form in reading order. A visitor of RequestOp.
+struct FormCheck {
+  size_t width_max;  // what the enclosing transactions leave of --max-txn-ops
 
-Status check(const PutRequest& request) {
-  if (request.key.empty()) return errors::empty_key();
-  if (request.ignore_value && !request.value.empty()) return errors::value_provided();
-  if (request.ignore_lease && request.lease != 0) return errors::lease_provided();
-  return {};
-}
+  Status operator()(std::monostate) const { return errors::key_not_found(); }
+  Status operator()(const Nested& txn) const { return (*this)(*txn); }
 
-Status check(const DeleteRangeRequest& request) { return request.key.empty() ? errors::empty_key() : Status(); }
-
-Status check(const TxnRequest& request, size_t ops_max);
-
-Status check(const RequestOp& op, size_t ops_max) {
-  if (const auto* range = std::get_if<RangeRequest>(&op)) return check(*range);
-  if (const auto* put = std::get_if<PutRequest>(&op)) return check(*put);
-  if (const auto* remove = std::get_if<DeleteRangeRequest>(&op)) return check(*remove);
-  if (const auto* nested = std::get_if<Nested>(&op)) return check(**nested, ops_max);
-  return errors::key_not_found();
-}
-
-// As in etcd, the longest list of a transaction counts against `ops_max`, and each nested transaction gets all of the rest.
-Status check(const TxnRequest& request, size_t ops_max) {
-  const size_t ops = std::max({request.compare.size(), request.success.size(), request.failure.size()});
-  if (ops > ops_max) return errors::too_many_ops();
-  for (const wire::Compare& compare : request.compare) {
-    if (compare.key.empty()) return errors::empty_key();
-  }
-  for (const auto* branch : {&request.success, &request.failure}) {
-    for (const RequestOp& op : *branch) {
-      Status status = check(op, ops_max - ops);
-      if (!status.ok()) return status;
+  template <class Request>
+  Status operator()(const Request& request) const {
+    if (request.key.empty()) return errors::empty_key();
+    if constexpr (std::is_same_v<Request, RangeRequest>) {
+      if (request.sort_order < SortOrder::kNone || request.sort_order > SortOrder::kDescend ||
+          request.sort_target < SortTarget::kKey || request.sort_target > SortTarget::kValue) {
+        return errors::invalid_sort_option();
+      }
+    } else if constexpr (std::is_same_v<Request, PutRequest>) {
+      if (request.ignore_value && !request.value.empty()) return errors::value_provided();
+      if (request.ignore_lease && request.lease != 0) return errors::lease_provided();
     }
+    return {};
   }
-  return {};
+
+  Status operator()(const TxnRequest& txn) const {
+    const size_t width = std::max({txn.compare.size(), txn.success.size(), txn.failure.size()});
+    if (width > width_max) return errors::too_many_ops();
+    if (std::ranges::any_of(txn.compare, [](const wire::Compare& c) { return c.key.empty(); })) return errors::empty_key();
+    for (const auto* branch : {&txn.success, &txn.failure}) {
+      for (const RequestOp& op : *branch) {
+        if (Status fault = std::visit(FormCheck{width_max - width}, op); !fault.ok()) return fault;
+      }
+    }
+    return {};
+  }
+};
+
+// The keys that a branch may write. A put conflicts with any other write of its key, with two exceptions: the two lie in
+// opposite branches, or a nested transaction deletes what an earlier one of the same list puts (Dapr sends this).
+// Work on two footprints iterates over the smaller one, so deep nesting does not multiply the cost.
+class WriteFootprint {
+ public:
+  explicit WriteFootprint(std::list<std::string>* ends) : ends_(ends), deletes_(ends) {}
+
+  // False on a conflict. REQUIRES: called once.
+  bool collect(const std::vector<RequestOp>& branch) {
+    // Nested transactions go first, because the exceptions hold only among them.
+    for (const RequestOp& op : branch) {
+      const auto* txn = std::get_if<Nested>(&op);
+      if (txn == nullptr) continue;
+      WriteFootprint success(ends_), failure(ends_);
+      if (!success.collect((*txn)->success) || !failure.collect((*txn)->failure)) return false;
+      if (covers_put_of(success) || covers_put_of(failure)) return false;
+      absorb(std::move(success));
+      absorb(std::move(failure));
+    }
+    return std::ranges::all_of(branch, [this](const RequestOp& op) { return add_plain(op); });
+  }
+
+ private:
+  bool add_plain(const RequestOp& op) {
+    if (const auto* put = std::get_if<PutRequest>(&op)) return !deletes_.contains(put->key) && puts_.insert(put->key).second;
+    const auto* erase = std::get_if<DeleteRangeRequest>(&op);
+    if (erase == nullptr) return true;
+    if (erase->range_end.empty()) {
+      deletes_.add_key(erase->key);
+      return !puts_.contains(erase->key);
+    }
+    deletes_.add(erase->key, erase->range_end);  // As in etcd, kUnboundedEnd covers nothing here.
+    return !has_put_in(erase->key, erase->range_end);
+  }
+
+  bool has_put_in(std::string_view begin, std::string_view end) const {
+    const auto first = puts_.lower_bound(begin);
+    return first != puts_.end() && *first < end;
+  }
+
+  bool covers_put_of(const WriteFootprint& later) const {
+    if (later.puts_.size() <= puts_.size() + deletes_.size()) {
+      return std::ranges::any_of(later.puts_, [&](auto key) { return puts_.contains(key) || deletes_.contains(key); });
+    }
+    return std::ranges::any_of(puts_, [&](auto key) { return later.puts_.contains(key); }) ||
+           deletes_.any_of([&](auto begin, auto end) { return later.has_put_in(begin, end); });
+  }
+
+  void absorb(WriteFootprint&& other) {
+    if (other.puts_.size() > puts_.size()) puts_.swap(other.puts_);
+    puts_.insert(other.puts_.begin(), other.puts_.end());
+    deletes_.add_all(std::move(other.deletes_));
+  }
+
+  std::list<std::string>* ends_;
+  absl::btree_set<std::string_view> puts_;
+  KeyIntervals deletes_;
+};
+
+// Allocates only for a branch of several operations.
+bool has_write_conflict(const std::vector<RequestOp>& branch) {
+  if (branch.size() > 1) {
+    std::list<std::string> ends;
+    return !WriteFootprint(&ends).collect(branch);
+  }
+  const Nested* txn = branch.empty() ? nullptr : std::get_if<Nested>(&branch.front());
+  return txn != nullptr && (has_write_conflict((*txn)->success) || has_write_conflict((*txn)->failure));
 }
 
 // Whether a transaction that cannot be parsed is only nested deeper than this program reads: no --max-txn-ops allows for that.
@@ -99,73 +160,6 @@ bool nests_too_deep(std::string_view txn) {
   return false;
 }
 
-// What a list of operations puts and deletes, nested ones included.
-class Touched {
- public:
-  explicit Touched(std::list<std::string>* ends) : deletes_(ends) {}
-
-  // False: a key is put twice, or put and deleted (R3.43). Two branches of one transaction may put the same; deletes may
-  // overlap. As in etcd, a nested transaction may delete what an earlier one put; Dapr sends such requests.
-  bool add(const std::vector<RequestOp>& ops, std::list<std::string>* ends) {
-    for (const RequestOp& op : ops) {
-      const auto* remove = std::get_if<DeleteRangeRequest>(&op);
-      if (remove == nullptr) continue;
-      if (remove->range_end.empty()) {
-        deletes_.add_key(remove->key);
-      } else {
-        deletes_.add(remove->key,
-                     remove->range_end);  // Nothing for an open end: etcd forgets it here, see deleted_then_read().
-      }
-    }
-    for (const RequestOp& op : ops) {
-      const auto* nested = std::get_if<Nested>(&op);
-      if (nested == nullptr) continue;
-      Touched success(ends), failure(ends);
-      if (!success.add((*nested)->success, ends) || !failure.add((*nested)->failure, ends)) return false;
-      if (!puts_fit(success.puts_) || !puts_fit(failure.puts_)) return false;
-      add_puts(std::move(success.puts_));
-      add_puts(std::move(failure.puts_));
-      deletes_.add_all(std::move(success.deletes_));
-      deletes_.add_all(std::move(failure.deletes_));
-    }
-    for (const RequestOp& op : ops) {
-      const auto* put = std::get_if<PutRequest>(&op);
-      if (put == nullptr) continue;
-      if (deletes_.contains(put->key) || !puts_.insert(put->key).second) return false;
-    }
-    return true;
-  }
-
- private:
-  using Keys = absl::btree_set<std::string_view>;
-
-  // Always looks from the smaller set into the larger: nesting must not make this quadratic.
-  bool puts_fit(const Keys& puts) const {
-    const bool few = puts.size() < puts_.size();
-    for (std::string_view key : few ? puts : puts_) {
-      if ((few ? puts_ : puts).contains(key)) return false;
-    }
-    return !hits(deletes_, puts);
-  }
-  // Whether one of the puts is deleted.
-  static bool hits(const KeyIntervals& deletes, const Keys& puts) {
-    if (puts.size() < deletes.size()) {
-      return std::any_of(puts.begin(), puts.end(), [&](std::string_view key) { return deletes.contains(key); });
-    }
-    return deletes.any_of([&](std::string_view begin, std::string_view end) {
-      const auto first = puts.lower_bound(begin);
-      return first != puts.end() && (end.empty() || *first < end);
-    });
-  }
-  void add_puts(Keys more) {
-    if (more.size() > puts_.size()) std::swap(more, puts_);
-    puts_.insert(more.begin(), more.end());
-  }
-
-  KeyIntervals deletes_;
-  Keys puts_;
-};
-
 // Whether a put that needs the old pair may come behind a delete to the end of the keys that takes it away: etcd 3.7.1 lets
 // this through and dies of it at apply. `*deleted_from`: the lowest key such a delete began at, if any; of the operations
 // before.
@@ -182,19 +176,6 @@ bool deleted_then_read(const std::vector<RequestOp>& ops, std::optional<std::str
     }
   }
   return false;
-}
-
-Status check_overlaps(const TxnRequest& request) {
-  for (const auto* branch : {&request.success, &request.failure}) {
-    if (branch->empty() || (branch->size() == 1 && !std::holds_alternative<Nested>(branch->front()))) continue;
-    std::list<std::string> ends;
-    if (!Touched(&ends).add(*branch, &ends)) return errors::duplicate_key();
-  }
-  for (const auto* branch : {&request.success, &request.failure}) {
-    std::optional<std::string_view> deleted_from;
-    if (deleted_then_read(*branch, &deleted_from)) return errors::key_not_found();
-  }
-  return {};
 }
 
 void classify(const TxnRequest& request, Checked* checked) {
@@ -251,31 +232,38 @@ Status check_request(wire::Op op, std::string_view body, size_t txn_ops_max, Che
   Checked ignored;
   Checked& out = checked != nullptr ? *checked : ignored;
   out = {};
+  const FormCheck check_form{txn_ops_max};
   switch (op) {
     case wire::Op::kRange: {
       RangeRequest request;
       if (!wire::parse(body, request)) return errors::malformed();
       out.read_only = true;
       out.serializable = request.serializable;
-      return check(request);
+      return check_form(request);
     }
     case wire::Op::kPut: {
       PutRequest request;
       if (!wire::parse(body, request)) return errors::malformed();
       out.cost = cost(request);
-      return check(request);
+      return check_form(request);
     }
     case wire::Op::kDeleteRange: {
       DeleteRangeRequest request;
-      return wire::parse(body, request) ? check(request) : errors::malformed();
+      if (!wire::parse(body, request)) return errors::malformed();
+      return check_form(request);
     }
     case wire::Op::kTxn: {
       TxnRequest request;
       if (!wire::parse(body, request)) return nests_too_deep(body) ? errors::too_many_ops() : errors::malformed();
       classify(request, &out);
       out.cost = cost(request);
-      Status status = check(request, txn_ops_max);
-      return status.ok() ? check_overlaps(request) : status;
+      if (Status fault = check_form(request); !fault.ok()) return fault;
+      if (has_write_conflict(request.success) || has_write_conflict(request.failure)) return errors::duplicate_key();
+      for (const auto* branch : {&request.success, &request.failure}) {
+        std::optional<std::string_view> deleted_from;
+        if (deleted_then_read(*branch, &deleted_from)) return errors::key_not_found();
+      }
+      return {};
     }
     case wire::Op::kCompaction: {
       wire::CompactionRequest request;
