@@ -2,6 +2,8 @@
 
 #include <absl/container/btree_set.h>
 
+#include <algorithm>
+#include <compare>
 #include <list>
 #include <string>
 #include <utility>
@@ -27,25 +29,10 @@ using wire::RequestOp;
 using wire::TxnRequest;
 using Given = wire::Compare::Given;
 using Nested = std::unique_ptr<TxnRequest>;
+using NestedResponse = std::unique_ptr<wire::TxnResponse>;
 
 // In the units of Fiber::worked().
 constexpr size_t kCompareStep = 1000;
-
-int sign(int64_t a, int64_t b) { return a < b ? -1 : a > b ? 1 : 0; }
-
-bool accepts(CompareResult wanted, int order) {
-  switch (wanted) {
-    case CompareResult::kEqual:
-      return order == 0;
-    case CompareResult::kNotEqual:
-      return order != 0;
-    case CompareResult::kGreater:
-      return order > 0;
-    case CompareResult::kLess:
-      return order < 0;
-  }
-  return true;  // A number etcd does not know says yes.
-}
 
 // Reads what compares need beyond the index. It holds files of the engine, so it must not live across a pause, other
 // than its own pauses for the disk.
@@ -74,27 +61,25 @@ class ComparedRows {
 
 // `at` empty: a key that does not exist, all its numbers are 0.
 bool compare_record(ComparedRows& rows, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
-  int order = 0;
-  switch (compare.target) {
-    case CompareTarget::kVersion:
-      order = sign(at ? at->key_version : 0, compare.number_for(Given::kVersion));
-      break;
-    case CompareTarget::kCreate:
-      order = sign(at ? at->create_revision : 0, compare.number_for(Given::kCreateRevision));
-      break;
-    case CompareTarget::kMod:
-      order = sign(at ? at->version.main : 0, compare.number_for(Given::kModRevision));
-      break;
-    case CompareTarget::kLease:
-      order = sign(at ? rows.lease(*record, at->version) : 0, compare.number_for(Given::kLease));
-      break;
-    case CompareTarget::kValue: {
-      const std::string_view value = at ? rows.value(*record, at->version) : std::string_view();
-      order = value.compare(compare.given == Given::kValue ? compare.value : std::string_view());
-      break;
+  const std::strong_ordering order = [&] {
+    switch (compare.target) {
+      case CompareTarget::kMod:
+        return (at ? at->version.main : 0) <=> compare.number_for(Given::kModRevision);
+      case CompareTarget::kCreate:
+        return (at ? at->create_revision : 0) <=> compare.number_for(Given::kCreateRevision);
+      case CompareTarget::kVersion:
+        return (at ? at->key_version : 0) <=> compare.number_for(Given::kVersion);
+      case CompareTarget::kLease:
+        return (at ? rows.lease(*record, at->version) : 0) <=> compare.number_for(Given::kLease);
+      case CompareTarget::kValue:
+        return (at ? rows.value(*record, at->version) : "") <=> (compare.given == Given::kValue ? compare.value : "");
     }
-  }
-  return accepts(compare.result, order);
+    return std::strong_ordering::equal;
+  }();
+  // Each order rules out some results, so an unknown result holds.
+  using enum CompareResult;
+  if (std::is_eq(order)) return compare.result != kNotEqual && compare.result != kLess && compare.result != kGreater;
+  return compare.result != kEqual && compare.result != (std::is_lt(order) ? kGreater : kLess);
 }
 
 // The same for a single key. It may pause.
@@ -105,6 +90,24 @@ bool compare_record(const Store& store, const Compare& compare, const KeyRecord*
   rows.reset();
   Fiber::worked(units);
   return holds;
+}
+
+bool reuses_pair(const wire::PutRequest& put) { return put.ignore_value || put.ignore_lease; }
+
+// Calls visit(transaction, operation, response entry) for the operations of the chosen branches in reading order, up to the
+// first error. REQUIRES: `response` was laid out for `txn`.
+template <class Visit>
+Status for_each_chosen(const TxnRequest& txn, wire::TxnResponse& response, const Visit& visit) {
+  auto entry = response.responses.begin();
+  for (const RequestOp& op : response.succeeded ? txn.success : txn.failure) {
+    Status status = visit(txn, op, *entry);
+    if (const auto* nested = std::get_if<Nested>(&op); nested != nullptr && status.ok()) {
+      status = for_each_chosen(**nested, *std::get<NestedResponse>(*entry), visit);
+    }
+    if (!status.ok()) return status;
+    ++entry;
+  }
+  return {};
 }
 
 }  // namespace
@@ -176,83 +179,54 @@ bool Txn::holds(const Compare& compare) const {
   return compare.target != CompareTarget::kValue && compare_record(store_, compare, nullptr, std::nullopt);
 }
 
-void Txn::decide(const TxnRequest& request) {
-  bool yes = true;
-  for (const Compare& compare : request.compare) {
-    if (!(yes = holds(compare))) break;
+void Txn::lay_out(const TxnRequest& request, wire::TxnResponse& response) {
+  response.succeeded = std::ranges::all_of(request.compare, [this](const Compare& compare) { return holds(compare); });
+  branches_ = 3 * branches_ + (response.succeeded ? 1 : 2);
+  const std::vector<RequestOp>& chosen = response.succeeded ? request.success : request.failure;
+  response.responses.reserve(chosen.size());
+  for (const RequestOp& op : chosen) {
+    wire::ResponseOp& entry = response.responses.emplace_back();
+    if (const auto* put = std::get_if<wire::PutRequest>(&op)) reuses_any_pair_ |= reuses_pair(*put);
+    if (const auto* nested = std::get_if<Nested>(&op)) {
+      lay_out(**nested, *entry.emplace<NestedResponse>(std::make_unique<wire::TxnResponse>()));
+    }
   }
-  path_.push_back(yes);
-  for (const RequestOp& op : yes ? request.success : request.failure) {
-    if (const auto* nested = std::get_if<Nested>(&op)) decide(**nested);
-  }
-}
-
-const Txn::Ops& Txn::taken(const TxnRequest& request, size_t* at) const {
-  return path_[(*at)++] ? request.success : request.failure;
 }
 
 // --- checking ---
 
 Status Txn::check_put(const Store& store, const wire::PutRequest& request) {
   if (request.lease != 0 && !store.lease_exists(LeaseId(request.lease))) return errors::lease_not_found();
-  if (!request.ignore_value && !request.ignore_lease) return {};
+  if (!reuses_pair(request)) return {};
   const KeyRecord* record = store.index().find(request.key);
   return record != nullptr && record->live() ? Status() : errors::key_not_found();
 }
 
-bool Txn::needs_old_pair(const TxnRequest& request, size_t* at) const {
-  bool needs = false;
-  for (const RequestOp& op : taken(request, at)) {
-    if (const auto* put = std::get_if<wire::PutRequest>(&op)) needs |= put->ignore_value || put->ignore_lease;
-    if (const auto* nested = std::get_if<Nested>(&op)) needs |= needs_old_pair(**nested, at);
-  }
-  return needs;
-}
-
-Status Txn::check_revision(const wire::RangeRequest& request) const {
-  if (request.revision > revision_) return errors::future_revision();
-  if (request.revision != 0 && request.revision < store_.compact_revision()) return errors::compacted();
-  return {};
-}
-
-// `deleted` null: no put of the path needs the pair it replaces.
-Status Txn::check(const TxnRequest& request, size_t* at, Deleted* deleted) {
-  for (const RequestOp& op : taken(request, at)) {
-    Status status;
-    if (const auto* range = std::get_if<wire::RangeRequest>(&op)) {
-      status = check_revision(*range);
-      if (rules_ == Rules::kUpTo36 && &request == &request_) {
-        if (unread_.ok()) unread_ = std::move(status);
-        status = Status();
-      }
-    } else if (const auto* put = std::get_if<wire::PutRequest>(&op)) {
-      status = check_put(store_, *put);
-      if (put->ignore_value || put->ignore_lease || put->prev_kv) ++store_.counters().ranges;
-      if (deleted != nullptr && status.ok()) {
-        if ((put->ignore_value || put->ignore_lease) && deleted->contains(put->key)) return errors::key_not_found();
-        deleted->put(put->key);
-      }
-    } else if (const auto* remove = std::get_if<wire::DeleteRangeRequest>(&op)) {
-      if (deleted != nullptr) deleted->erase(remove->key, remove->range_end);
-    } else if (const auto* nested = std::get_if<Nested>(&op)) {
-      status = check(**nested, at, deleted);
-    }
-    if (!status.ok()) return status;
-  }
+Status Txn::admit_range(const wire::RangeRequest& request, bool is_top_level) {
+  const bool is_future = request.revision > revision_;
+  if (!is_future && (request.revision == 0 || request.revision >= store_.compact_revision())) return {};
+  Status error = is_future ? errors::future_revision() : errors::compacted();
+  if (rules_ != Rules::kUpTo36 || !is_top_level) return error;
+  if (unread_.ok()) unread_ = std::move(error);
+  answer_ = Answer::kUnread;
   return {};
 }
 
 Status Txn::prepare() {
-  decide(request_);
-  size_t at = 0;
-  const bool needs = needs_old_pair(request_, &at);
-  VERIFY(at == path_.size());
-  std::optional<Deleted> deleted;
-  if (needs) deleted.emplace();
-  at = 0;
-  Status status = check(request_, &at, deleted ? &*deleted : nullptr);
-  if (!unread_.ok()) answer_ = Answer::kUnread;
-  return status;
+  lay_out(request_, response_);
+  Deleted deleted;
+  return for_each_chosen(request_, response_, [&](const TxnRequest& txn, const RequestOp& op, wire::ResponseOp&) -> Status {
+    if (const auto* range = std::get_if<wire::RangeRequest>(&op)) return admit_range(*range, &txn == &request_);
+    if (const auto* put = std::get_if<wire::PutRequest>(&op)) {
+      if (reuses_pair(*put) || put->prev_kv) ++store_.counters().ranges;
+      if (Status status = check_put(store_, *put); !status.ok()) return status;
+      if (reuses_pair(*put) && deleted.contains(put->key)) return errors::key_not_found();
+      deleted.put(put->key);
+    } else if (const auto* erase = std::get_if<wire::DeleteRangeRequest>(&op); erase != nullptr && reuses_any_pair_) {
+      deleted.erase(erase->key, erase->range_end);
+    }
+    return {};
+  });
 }
 
 // --- running ---
@@ -351,7 +325,7 @@ Status Txn::answer_delete(const wire::DeleteRangeRequest& request, Store::WriteT
 
 PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRequest& request, Answer answer) {
   PutOutcome outcome;
-  const bool keep_old = request.ignore_value || request.ignore_lease;
+  const bool keep_old = reuses_pair(request);
   if (keep_old || request.prev_kv) ++store.counters().ranges;
   if (!keep_old && (!request.prev_kv || answer == Answer::kUnread)) {
     write.put(request.key, request.value, LeaseId(request.lease));
@@ -363,7 +337,7 @@ PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRe
     old = store.load_or_pause(*record, record->newest);
     pair = parse_stored_pair_or_stop(store, record->newest.main, *old);
   }
-  VERIFY(!keep_old || old != nullptr);  // check() found it, and that nothing on the way takes it.
+  VERIFY(!keep_old || old != nullptr);  // prepare() found it, and that nothing on the way takes it.
   write.put(request.key, request.ignore_value ? pair.value : request.value,
             LeaseId(request.ignore_lease ? pair.lease : request.lease));
   if (old != nullptr) outcome.bytes_read = old->size();
@@ -371,31 +345,20 @@ PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRe
   return outcome;
 }
 
-Status Txn::run(const TxnRequest& request, size_t* at, Store::WriteTxn* write, wire::TxnResponse* out) {
-  out->succeeded = path_[*at];
-  for (const RequestOp& op : taken(request, at)) {
-    wire::ResponseOp& answer = out->responses.emplace_back();
-    ++operations_;
-    Status status;
-    if (const auto* range_request = std::get_if<wire::RangeRequest>(&op)) {
-      status = answer_range(*range_request, write, &answer.emplace<wire::RangeResponse>());
-    } else if (const auto* put_request = std::get_if<wire::PutRequest>(&op)) {
-      status = answer_put(*put_request, *write, &answer.emplace<wire::PutResponse>());
-    } else if (const auto* delete_request = std::get_if<wire::DeleteRangeRequest>(&op)) {
-      status = answer_delete(*delete_request, *write, &answer.emplace<wire::DeleteRangeResponse>());
-    } else if (const auto* nested = std::get_if<Nested>(&op)) {
-      auto& response = answer.emplace<std::unique_ptr<wire::TxnResponse>>(std::make_unique<wire::TxnResponse>());
-      status = run(**nested, at, write, response.get());
-    }
-    if (!status.ok()) return status;
-  }
-  return {};
-}
-
 Result<Reply> Txn::run(Store::WriteTxn* write) {
-  wire::TxnResponse response;
-  size_t at = 0;
-  Status status = run(request_, &at, write, &response);
+  Status status = for_each_chosen(request_, response_, [&](const TxnRequest&, const RequestOp& op, wire::ResponseOp& out) {
+    ++operations_;
+    if (const auto* range = std::get_if<wire::RangeRequest>(&op)) {
+      return answer_range(*range, write, &out.emplace<wire::RangeResponse>());
+    }
+    if (const auto* put = std::get_if<wire::PutRequest>(&op)) {
+      return answer_put(*put, *write, &out.emplace<wire::PutResponse>());
+    }
+    if (const auto* erase = std::get_if<wire::DeleteRangeRequest>(&op)) {
+      return answer_delete(*erase, *write, &out.emplace<wire::DeleteRangeResponse>());
+    }
+    return Status();
+  });
   if (!status.ok()) {
     // Half of it may be done: to go on would make this member differ.
     if (write != nullptr) base::fatal("cannot read the store inside a transaction: " + status.to_string());
@@ -403,13 +366,13 @@ Result<Reply> Txn::run(Store::WriteTxn* write) {
   }
   if (!unread_.ok()) return unread_;
   Reply reply{now(write), {}};
-  for (const bool succeeded : path_) reply.branches = 3 * reply.branches + (succeeded ? 1 : 2);
+  reply.branches = branches_;
   if (!deferred_.empty()) {
     // Until here no compaction step could run: the write was open, or the caller has a Store::Hold.
     for (const auto& [position, reader] : deferred_) reader->retain();
-    reply.deferred = std::make_shared<DeferredReply>(response, std::move(deferred_));
+    reply.deferred = std::make_shared<DeferredReply>(response_, std::move(deferred_));
   } else if (answer_ != Answer::kUnread) {
-    reply.fields = fields_of(response);
+    reply.fields = fields_of(response_);
   }
   return reply;
 }

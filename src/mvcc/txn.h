@@ -66,15 +66,10 @@ class Txn {
   static base::Status check_put(const Store& store, const wire::PutRequest& request);
 
  private:
-  using Ops = std::vector<wire::RequestOp>;
-
   bool holds(const wire::Compare& compare) const;
-  void decide(const wire::TxnRequest& request);
-  const Ops& taken(const wire::TxnRequest& request, size_t* at) const;
-  base::Status check(const wire::TxnRequest& request, size_t* at, class Deleted* deleted);
-  base::Status check_revision(const wire::RangeRequest& request) const;
-  bool needs_old_pair(const wire::TxnRequest& request, size_t* at) const;
-  base::Status run(const wire::TxnRequest& request, size_t* at, Store::WriteTxn* write, wire::TxnResponse* out);
+  // Evaluates the compares, and gives `response` one entry for each operation of the chosen branch.
+  void lay_out(const wire::TxnRequest& request, wire::TxnResponse& response);
+  base::Status admit_range(const wire::RangeRequest& request, bool is_top_level);
   int64_t now(const Store::WriteTxn* write) const { return write != nullptr ? write->revision() : revision_; }
   base::Status answer_range(const wire::RangeRequest& request, const Store::WriteTxn* write, wire::RangeResponse* out);
   base::Status answer_put(const wire::PutRequest& request, Store::WriteTxn& write, wire::PutResponse* out);
@@ -86,8 +81,11 @@ class Txn {
   Answer answer_;
   const Rules rules_;
   const int64_t revision_;
-  base::Status unread_;              // why the ranges of kUpTo36 that would fail are not read
-  std::vector<bool> path_;           // which branch of each transaction on the path, in the order they are met
+  base::Status unread_;  // why the ranges of kUpTo36 that would fail are not read
+  // prepare() lays it out, which records the chosen branches; run() fills it in.
+  wire::TxnResponse response_;
+  uint64_t branches_ = 0;         // for Reply::branches
+  bool reuses_any_pair_ = false;  // a put in a chosen branch has ignore_value or ignore_lease
   ResponseReads reads_;
   DeferredReply::Readers deferred_;
   size_t operations_ = 0;  // begun so far, on all levels
