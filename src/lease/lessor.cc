@@ -264,18 +264,16 @@ std::vector<LeaseId> Lessor::expired(Instant now, size_t count_max) {
 
 std::vector<Checkpoint> Lessor::due_checkpoints(Instant now, size_t count_max) {
   std::vector<Checkpoint> due;
-  if (!primary_) return due;
   now = to_lease_time(now);
-  while (due.size() < count_max && !checkpoints_.empty() && checkpoints_.front().at <= now) {
+  while (primary_ && due.size() < count_max && !checkpoints_.empty() && checkpoints_.front().at <= now) {
     const Mark mark = pop(checkpoints_);
     const auto found = leases_.find(mark.id);
     if (found == leases_.end() || found->second->checkpoint_at != mark.at || found->second->expiry <= now) continue;
-    found->second->checkpoint_at = Instant::max();
-    const Duration remaining = found->second->expiry - now;
-    const int64_t remaining_s = (remaining.count() + 999'999'999) / 1'000'000'000;
-    if (remaining_s >= found->second->ttl_s) continue;
-    found->second->checkpoint_at = kTold;
-    due.push_back({mark.id, remaining_s});
+    Lease& lease = *found->second;
+    const int64_t left_s = std::chrono::ceil<std::chrono::seconds>(lease.expiry - now).count();
+    const bool shortens = left_s < lease.ttl_s;
+    lease.checkpoint_at = shortens ? kTold : Instant::max();
+    if (shortens) due.push_back({mark.id, left_s});
   }
   return due;
 }
