@@ -224,7 +224,7 @@ class Returns(unittest.TestCase):
 
     def test_a_defragmentation_that_fails_is_told_and_harms_nothing(self):
         with Points() as member:
-            for name, text in (("defragOpenFileError", "no space"), ("defragdbFail", "some random error")):
+            for name, text in (("defragOpenFileError", "injected open failure"), ("defragdbFail", "injected copy failure")):
                 member.point(name, f'return("{text}")')
                 done = member.ctl("defrag", check=False)
                 self.assertNotEqual(done.returncode, 0)

@@ -103,8 +103,7 @@ class V2Client {
       if (is_long_poll && fetched->body.empty()) return Exit();
       response->json = Json::parse(fetched->body, nullptr, false);
       if (!response->json.is_object()) {
-        return fail(kExitServerError,
-                    " client: response is invalid json. The endpoint is probably not valid etcd cluster endpoint.");
+        return fail(kExitServerError, " client: response is invalid json. Check that --endpoints names client URLs of etcd.");
       }
       if (!response->json.contains("errorCode")) return Exit();
       const Json& error = response->json;
