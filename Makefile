@@ -61,7 +61,7 @@ HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_A
 # Relocated counters live in the profile file, so that a member which is killed still leaves its coverage.
 INSTRUMENT := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all) \
   $(if $(COVERAGE),-fprofile-instr-generate -fcoverage-mapping -Xclang -mllvm -Xclang -runtime-counter-relocation)
-# packaging/asio_library.cc compiles Asio. Version 1.22 does not detect clang's C++20 coroutines by itself.
+# packaging/build/asio_library.cc compiles Asio. Version 1.22 does not detect clang's C++20 coroutines by itself.
 # fmt is used as headers, because Debian 12 has no archive of it for the static programs.
 DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -DFMT_HEADER_ONLY \
   -D_FILE_OFFSET_BITS=64 $(if $(USE_CLANG),-DASIO_HAS_CO_AWAIT) $(if $(SAN),-DETCD_DVERIFY) \
@@ -182,7 +182,7 @@ PROTOS := $(sort $(wildcard proto/*.proto))
 PB_CC := $(PROTOS:proto/%.proto=$(GEN)/%.pb.cc)
 OBJECTS_wire := $(PB_CC:$(GEN)/%.cc=$(OUT)/obj/gen/%.o)
 # Every unit refers to Asio, through the precompiled header.
-OBJECTS_base := $(OUT)/obj/packaging/asio_library.o
+OBJECTS_base := $(OUT)/obj/packaging/build/asio_library.o
 LEFT_OUT := $(if $(FAILPOINTS),,$(call objects,src/base/failpoint))
 $(foreach m,$(MODULES),$(eval OBJECTS_$(m) += $(filter-out $(LEFT_OUT),$(call objects,src/$(m)))))
 $(foreach m,$(MODULES),$(eval $(OUT)/lib/lib$(m).a: $(OBJECTS_$(m))))
@@ -205,7 +205,7 @@ PCH_USE = $(if $(USE_CLANG),-include-pch $(call pch_of,$(LEVEL)),-include $(base
 $(call pch_of,cold): private LEVEL := cold
 $(call pch_of,ship): private LEVEL := ship
 $(filter %-ship.o,$(OBJECTS)): $(call pch_of,ship)
-$(PCH) $(call pch_of,ship): packaging/pch.h $(GEN)/rpc.pb.h $(TOOLCHAIN)
+$(PCH) $(call pch_of,ship): packaging/build/pch.h $(GEN)/rpc.pb.h $(TOOLCHAIN)
 	$(call begin,PCH,$@)
 	$(Q)cp $< $(@D)/pch.h
 	$(Q)$(CXX) $(ALL_CXXFLAGS) $(if $(USE_CLANG),-fpch-instantiate-templates -Xclang -fno-pch-timestamp) -x c++-header -o $@ $<

@@ -113,10 +113,10 @@ $(OUT)/obj/mimalloc.o: $(MIMALLOC)/unpacked
 $(OUT)/static/linked-with: $(if $(COUNTING),,FORCE)
 	$(call update,echo $(call quoted,$(STATIC_LDFLAGS)); dpkg-query $(SYSROOT:%=--root=%) --show '*-dev')
 
-# The linker warns of each function that could load a library. packaging/static_libs.cc keeps them from doing so.
+# The linker warns of each function that could load a library. packaging/build/static_libs.cc keeps them from doing so.
 # The pkg-config file of Debian's libedit leaves out libmd. packaging/release/libraries reads the list of the linker's inputs.
 STATIC_LDLIBS = $(filter-out -lmimalloc,$(shell $(DEPS) libs --static)) -lmd
-$(STATIC): $(PROGRAM) $(OUT)/obj/packaging/static_libs.o $(OUT)/obj/mimalloc.o $(LINKED_AS) $(OUT)/static/linked-with
+$(STATIC): $(PROGRAM) $(OUT)/obj/packaging/build/static_libs.o $(OUT)/obj/mimalloc.o $(LINKED_AS) $(OUT)/static/linked-with
 	$(call begin,LINK,$@)
 	$(Q)said=$$($(CXX) -static-pie -pthread -Wl,--build-id=none,--wrap=dlopen,-z,relro,-z,now,-z,noexecstack -o $@ \
 	  $(SYSROOT:%=--sysroot=%) $(LDFLAGS) $(STATIC_LDFLAGS) \
