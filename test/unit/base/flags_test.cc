@@ -43,35 +43,40 @@ TEST_CASE("flags: numbers as strconv reads them") {
   CHECK(base::flags::parse_uint("4294967296", 32).status().text() == "value out of range");
 }
 
-TEST_CASE("flags: durations as time.ParseDuration reads them") {
-  struct Row {
-    const char* text;
-    int64_t ns;
-    const char* error;
+TEST_CASE("flags: durations") {
+  constexpr int64_t kSecond = 1'000'000'000;
+  const std::string longest = std::to_string(INT64_MAX) + "ns", most_negative = std::to_string(INT64_MIN) + "ns";
+  const std::pair<std::string, int64_t> rows[] = {
+      {"-0", 0},
+      {"83ns", 83},
+      {"2us4\u00b5s8\u03bcs", 14'000},
+      {"+0250ms", kSecond / 4},
+      {"7s2h6m7s", 7574 * kSecond},
+      {"-2m.25s", -120 * kSecond - kSecond / 4},
+      {"8.h", 8 * 3600 * kSecond},
+      {"0.9ns0.9ns", 0},
+      {"2.75" + std::string(40, '0') + "9m", 165 * kSecond},
+      {"." + std::string(400, '0') + "7h", 0},
+      {longest, INT64_MAX},
+      {most_negative, INT64_MIN},
   };
-  for (const Row& row : {Row{"0", 0, ""},
-                         Row{"5s", 5000000000, ""},
-                         Row{"-1.5h", -5400000000000, ""},
-                         Row{"1h15m30.918273645s", 4530918273645, ""},
-                         Row{".5ms", 500000, ""},
-                         Row{"1.s", 1000000000, ""},
-                         Row{"3us", 3000, ""},
-                         Row{"3µs", 3000, ""},
-                         Row{"2562047h47m16.854775807s", INT64_MAX, ""},
-                         Row{"-2562047h47m16.854775808s", INT64_MIN, ""},
-                         Row{"2562047h47m16.854775808s", 0, "time: invalid duration \"2562047h47m16.854775808s\""},
-                         Row{"", 0, "time: invalid duration \"\""},
-                         Row{"-", 0, "time: invalid duration \"-\""},
-                         Row{".s", 0, "time: invalid duration \".s\""},
-                         Row{"s", 0, "time: invalid duration \"s\""},
-                         Row{"5", 0, "time: missing unit in duration \"5\""},
-                         Row{"1h1", 0, "time: missing unit in duration \"1h1\""},
-                         Row{"5d", 0, "time: unknown unit \"d\" in duration \"5d\""},
-                         Row{"99999999999999999999s", 0, "time: invalid duration \"99999999999999999999s\""}}) {
-    CAPTURE(row.text);
-    const base::Result<int64_t> parsed = base::flags::parse_duration(row.text);
-    CHECK(std::string(parsed.status().text()) == row.error);
-    if (parsed.ok()) CHECK(*parsed == row.ns);
+  for (const auto& row : rows) {
+    CAPTURE(row.first);
+    const base::Result<int64_t> parsed = base::flags::parse_duration(row.first);
+    REQUIRE(parsed.ok());
+    CHECK(*parsed == row.second);
+  }
+  const std::pair<std::string, std::vector<std::string>> errors[] = {
+      {"invalid", {"", "+", "inf", "--4s", " 4s", "4s.m", "2562048h", "9" + longest, longest + "1ns", most_negative + ".5us"}},
+      {"invalid", {most_negative + most_negative.substr(1)}},
+      {"missing unit in", {"45", "00", "2m3", "2.4.6s"}},
+      {"unknown unit \"w\" in", {"2w"}},
+      {"unknown unit \"m-\" in", {"2m-4s"}},
+  };
+  for (const auto& row : errors) {
+    for (const std::string& text : row.second) {
+      CHECK(base::flags::parse_duration(text).status().text() == "time: " + row.first + " duration \"" + text + "\"");
+    }
   }
 }
 
