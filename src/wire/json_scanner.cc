@@ -1,48 +1,151 @@
+// The grammar is a table, which the compiler expands to one transition for each state and byte. Only nesting needs code.
+//
+// nlohmann-json cannot do this, even behind a framer that counts brackets. Its parser cannot be suspended, while the client of
+// a stream waits for the error in an unfinished document. It also stops at 1e999, which etcd accepts in an unknown field, and
+// at bad UTF-8 and lone surrogates, for which etcd has other errors.
 #include "wire/json_scanner.h"
 
+#include <algorithm>
+#include <array>
+
 #include "base/text/quote.h"
+#include "base/text/take.h"
+#include "base/text/utf8.h"
 
 namespace wire {
 namespace {
+namespace json_grammar {
 
-bool is_space(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
-bool is_decimal_digit(char c) { return c >= '0' && c <= '9'; }
-bool is_hex(char c) { return is_decimal_digit(c) || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F'); }
+// clang-format off
+enum Step : uint8_t {
+  // States
+  kValue, kFirstItem, kItemRead, kKey, kFirstKey, kKeyRead, kMemberRead,
+  kText, kEscape, kHex1, kHex2, kHex3, kHex4,
+  kMinus, kMantissa, kWhole, kWholeDigits, kPoint, kFraction, kExponentSign, kExponentMark, kExponent,
+  kT, kTr, kTru, kF, kFa, kFal, kFals, kN, kNu, kNul,
+  // Actions
+  kRefuse, kOpen, kClose, kStartKey, kLastByte, kPastNumber,
+};
+// clang-format on
+constexpr size_t kStates = kRefuse;
 
-// The byte as Go prints it: taken for a Latin-1 character, in single quotes.
-std::string quote_char(char c) {
-  if (c == '\'') return "'\\''";
-  if (c == '"') return "'\"'";
-  const auto byte = static_cast<uint8_t>(c);
-  std::string text;
-  if (byte < 0x80) {
-    text = c;
-  } else {
-    text = {static_cast<char>(0xc0 | byte >> 6), static_cast<char>(0x80 | (byte & 0x3f))};
+struct Edge {
+  std::string_view bytes = {};
+  Step to = kRefuse;
+};
+
+struct Rule {
+  Step state;
+  Edge edges[9];
+  std::string_view error;
+  Step otherwise = kRefuse;  // for other bytes; an earlier state lends its edges
+};
+
+constexpr std::string_view kSpace = " \t\r\n", kDigit = base::kDecimalDigits, kNonZero = kDigit.substr(1);
+constexpr std::string_view kHexDigit = "0123456789abcdefABCDEF";
+constexpr std::string_view kNoValue = "looking for beginning of value";
+constexpr std::string_view kNoKey = "looking for beginning of object key string";
+constexpr std::string_view kNoHex = "in \\u hexadecimal character escape";
+constexpr std::string_view kNoExponent = "in exponent of numeric literal";
+
+// clang-format off
+constexpr Rule kRules[kStates] = {
+    {kValue,        {{kSpace, kValue}, {"[{", kOpen}, {"\"", kText}, {"-", kMinus}, {"0", kWhole}, {kNonZero, kWholeDigits},
+                     {"t", kT}, {"f", kF}, {"n", kN}}, kNoValue},
+    {kFirstItem,    {{kSpace, kFirstItem}, {"]", kClose}}, kNoValue, kValue},
+    {kItemRead,     {{kSpace, kItemRead}, {",", kValue}, {"]", kClose}}, "after array element"},
+    {kKey,          {{kSpace, kKey}, {"\"", kStartKey}}, kNoKey},
+    {kFirstKey,     {{kSpace, kFirstKey}, {"}", kClose}}, kNoKey, kKey},
+    {kKeyRead,      {{kSpace, kKeyRead}, {":", kValue}}, "after object key"},
+    {kMemberRead,   {{kSpace, kMemberRead}, {",", kKey}, {"}", kClose}}, "after object key:value pair"},
+
+    {kText,         {{"\"", kLastByte}, {"\\", kEscape}}, "in string literal", kText},
+    {kEscape,       {{"\"\\/bfnrt", kText}, {"u", kHex1}}, "in string escape code"},
+    {kHex1,         {{kHexDigit, kHex2}}, kNoHex},
+    {kHex2,         {{kHexDigit, kHex3}}, kNoHex},
+    {kHex3,         {{kHexDigit, kHex4}}, kNoHex},
+    {kHex4,         {{kHexDigit, kText}}, kNoHex},
+
+    {kMinus,        {{"0", kWhole}, {kNonZero, kWholeDigits}}, "in numeric literal"},
+    {kMantissa,     {{"eE", kExponentMark}}, "", kPastNumber},
+    {kWhole,        {{".", kPoint}}, "", kMantissa},
+    {kWholeDigits,  {{kDigit, kWholeDigits}}, "", kWhole},
+    {kPoint,        {{kDigit, kFraction}}, "after decimal point in numeric literal"},
+    {kFraction,     {{kDigit, kFraction}}, "", kMantissa},
+    {kExponentSign, {{kDigit, kExponent}}, kNoExponent},
+    {kExponentMark, {{"+-", kExponentSign}}, kNoExponent, kExponentSign},
+    {kExponent,     {{kDigit, kExponent}}, "", kPastNumber},
+
+    {kT,            {{"r", kTr}},       "in literal true (expecting 'r')"},
+    {kTr,           {{"u", kTru}},      "in literal true (expecting 'u')"},
+    {kTru,          {{"e", kLastByte}}, "in literal true (expecting 'e')"},
+    {kF,            {{"a", kFa}},       "in literal false (expecting 'a')"},
+    {kFa,           {{"l", kFal}},      "in literal false (expecting 'l')"},
+    {kFal,          {{"s", kFals}},     "in literal false (expecting 's')"},
+    {kFals,         {{"e", kLastByte}}, "in literal false (expecting 'e')"},
+    {kN,            {{"u", kNu}},       "in literal null (expecting 'u')"},
+    {kNu,           {{"l", kNul}},      "in literal null (expecting 'l')"},
+    {kNul,          {{"l", kLastByte}}, "in literal null (expecting 'l')"},
+};
+// clang-format on
+static_assert(std::ranges::is_sorted(kRules, {}, &Rule::state));
+
+constexpr auto kTransitions = [] {
+  std::array<std::array<Step, 256>, kStates> table{};
+  for (const Rule& rule : kRules) {
+    auto& row = table[rule.state];
+    row.fill(rule.otherwise);
+    if (rule.otherwise < rule.state) row = table[rule.otherwise];
+    for (const Edge& edge : rule.edges) {
+      for (const char byte : edge.bytes) row[static_cast<uint8_t>(byte)] = edge.to;
+    }
   }
-  const std::string quoted = base::flags::quote(text);
-  return "'" + quoted.substr(1, quoted.size() - 2) + "'";
-}
+  std::fill_n(table[kText].begin(), 0x20, kRefuse);  // control characters
+  return table;
+}();
 
+}  // namespace json_grammar
 }  // namespace
 
 JsonScanner::Got JsonScanner::scan(std::string_view* input) {
-  if (step_ == Step::kFailed) return Got::kError;
-  const char* at = input->data();
-  const char* const end = at + input->size();
-  while (at != end) {
-    if (step_ == Step::kInString) {  // The long part of most documents.
-      while (at != end && *at != '"' && *at != '\\' && static_cast<uint8_t>(*at) >= ' ') ++at;
-      if (at == end) break;
-    }
-    const bool taken = take(*at);
-    if (taken) ++at;
-    if (!taken || complete_) {
-      input->remove_prefix(static_cast<size_t>(at - input->data()));
-      if (step_ == Step::kFailed) return Got::kError;
-      step_ = Step::kBeginValue;
-      inside_ = complete_ = false;
-      return Got::kDocument;
+  using enum json_grammar::Step;
+  if (!error_.empty()) return Got::kError;
+  const char* const end = input->data() + input->size();
+  for (const char* at = input->data();;) {
+    const auto& row = json_grammar::kTransitions[state_];
+    // Most bytes are in long strings, and leave the state as it is.
+    at = std::find_if(at, end, [&](char byte) { return row[static_cast<uint8_t>(byte)] != state_; });
+    if (at == end) break;
+    const char byte = *at;
+    const json_grammar::Step step = row[static_cast<uint8_t>(byte)];
+    if (step != kPastNumber) ++at;
+    switch (step) {
+      case kRefuse:
+        return refuse(byte, json_grammar::kRules[state_].error);
+      case kOpen:
+        if (containers_.size() == kJsonDepthMax) return refuse(byte, "exceeded max depth");
+        containers_ += byte;
+        state_ = byte == '[' ? kFirstItem : kFirstKey;
+        break;
+      case kStartKey:
+        in_key_ = true;
+        state_ = kText;
+        break;
+      case kClose:
+        containers_.pop_back();
+        [[fallthrough]];
+      case kLastByte:
+      case kPastNumber:
+        if (containers_.empty()) {
+          state_ = kValue;
+          *input = {at, end};
+          return Got::kDocument;
+        }
+        state_ = in_key_ ? kKeyRead : containers_.back() == '[' ? kItemRead : kMemberRead;
+        in_key_ = false;
+        break;
+      default:
+        state_ = step;
     }
   }
   input->remove_prefix(input->size());
@@ -50,185 +153,27 @@ JsonScanner::Got JsonScanner::scan(std::string_view* input) {
 }
 
 JsonScanner::Got JsonScanner::finish() {
-  if (step_ == Step::kFailed) return Got::kError;
-  if (!inside_) return Got::kMore;
-  if (!take(' ') && step_ != Step::kFailed) {
-    step_ = Step::kBeginValue;
-    inside_ = complete_ = false;
+  if (!error_.empty()) return Got::kError;
+  if (!inside()) return Got::kMore;
+  if (containers_.empty() && json_grammar::kTransitions[state_][' '] == json_grammar::kPastNumber) {
+    state_ = json_grammar::kValue;
     return Got::kDocument;
   }
-  step_ = Step::kFailed;
   error_ = "unexpected EOF";
   return Got::kError;
 }
 
-bool JsonScanner::fail(char c, std::string_view where) {
-  step_ = Step::kFailed;
-  error_ = "invalid character " + quote_char(c) + " ";
-  error_ += where;
-  return false;
-}
+bool JsonScanner::inside() const { return state_ != json_grammar::kValue || !containers_.empty(); }
 
-bool JsonScanner::open(Open what, Step step, char c) {
-  if (open_.size() >= kJsonDepthMax) return fail(c, "exceeded max depth");
-  open_.push_back(what);
-  step_ = step;
-  return true;
-}
+const std::string& JsonScanner::error() const { return error_; }
 
-bool JsonScanner::close() {
-  open_.pop_back();
-  step_ = Step::kEndValue;
-  complete_ = open_.empty();
-  return true;
-}
-
-bool JsonScanner::begin_value(char c) {
-  inside_ = true;
-  switch (c) {
-    case '{':
-      return open(kObjectKey, Step::kBeginStringOrEnd, c);
-    case '[':
-      return open(kArrayValue, Step::kBeginValueOrEnd, c);
-    case '"':
-      step_ = Step::kInString;
-      return true;
-    case '-':
-      step_ = Step::kMinus;
-      return true;
-    case '0':
-      step_ = Step::kZero;
-      return true;
-    case 't':
-      literal_name_ = "true";
-      break;
-    case 'f':
-      literal_name_ = "false";
-      break;
-    case 'n':
-      literal_name_ = "null";
-      break;
-    default:
-      if (!is_decimal_digit(c)) return fail(c, "looking for beginning of value");
-      step_ = Step::kDigits;
-      return true;
-  }
-  literal_ = literal_name_ + 1;
-  step_ = Step::kLiteral;
-  return true;
-}
-
-bool JsonScanner::end_value(char c) {
-  if (open_.empty()) return false;
-  step_ = Step::kEndValue;
-  if (is_space(c)) return true;
-  switch (open_.back()) {
-    case kObjectKey:
-      if (c != ':') return fail(c, "after object key");
-      open_.back() = kObjectValue;
-      step_ = Step::kBeginValue;
-      return true;
-    case kObjectValue:
-      if (c == '}') return close();
-      if (c != ',') return fail(c, "after object key:value pair");
-      open_.back() = kObjectKey;
-      step_ = Step::kBeginString;
-      return true;
-    default:
-      if (c == ']') return close();
-      if (c != ',') return fail(c, "after array element");
-      step_ = Step::kBeginValue;
-      return true;
-  }
-}
-
-bool JsonScanner::take(char c) {
-  switch (step_) {
-    case Step::kBeginValueOrEnd:
-      if (is_space(c)) return true;
-      return c == ']' ? end_value(c) : begin_value(c);
-    case Step::kBeginValue:
-      return is_space(c) || begin_value(c);
-    case Step::kBeginStringOrEnd:
-      if (is_space(c)) return true;
-      if (c == '}') return close();
-      [[fallthrough]];
-    case Step::kBeginString:
-      if (is_space(c)) return true;
-      if (c != '"') return fail(c, "looking for beginning of object key string");
-      step_ = Step::kInString;
-      return true;
-    case Step::kEndValue:
-      return end_value(c);
-    case Step::kInString:
-      if (c == '"') {
-        step_ = Step::kEndValue;
-      } else if (c == '\\') {
-        step_ = Step::kEscape;
-      } else if (static_cast<uint8_t>(c) < ' ') {
-        return fail(c, "in string literal");
-      }
-      return true;
-    case Step::kEscape:
-      if (c == 'u') {
-        hex_left_ = 4;
-        step_ = Step::kEscapeHex;
-        return true;
-      }
-      if (std::string_view("bfnrt\\/\"").find(c) == std::string_view::npos) return fail(c, "in string escape code");
-      step_ = Step::kInString;
-      return true;
-    case Step::kEscapeHex:
-      if (!is_hex(c)) return fail(c, "in \\u hexadecimal character escape");
-      if (--hex_left_ == 0) step_ = Step::kInString;
-      return true;
-    case Step::kMinus:
-      if (!is_decimal_digit(c)) return fail(c, "in numeric literal");
-      step_ = c == '0' ? Step::kZero : Step::kDigits;
-      return true;
-    case Step::kDigits:
-      if (is_decimal_digit(c)) return true;
-      [[fallthrough]];
-    case Step::kZero:
-      if (c == '.') {
-        step_ = Step::kPoint;
-      } else if (c == 'e' || c == 'E') {
-        step_ = Step::kExponent;
-      } else {
-        return end_value(c);
-      }
-      return true;
-    case Step::kPoint:
-      if (!is_decimal_digit(c)) return fail(c, "after decimal point in numeric literal");
-      step_ = Step::kFraction;
-      return true;
-    case Step::kFraction:
-      if (is_decimal_digit(c)) return true;
-      if (c != 'e' && c != 'E') return end_value(c);
-      step_ = Step::kExponent;
-      return true;
-    case Step::kExponent:
-      if (c == '+' || c == '-') {
-        step_ = Step::kExponentSign;
-        return true;
-      }
-      [[fallthrough]];
-    case Step::kExponentSign:
-      if (!is_decimal_digit(c)) return fail(c, "in exponent of numeric literal");
-      step_ = Step::kExponentDigits;
-      return true;
-    case Step::kExponentDigits:
-      return is_decimal_digit(c) || end_value(c);
-    case Step::kLiteral:
-      if (c != *literal_) {
-        return fail(c, "in literal " + std::string(literal_name_) + " (expecting '" + std::string(1, *literal_) + "')");
-      }
-      if (*++literal_ == '\0') step_ = Step::kEndValue;
-      return true;
-    case Step::kFailed:
-      return false;
-  }
-  return false;
+JsonScanner::Got JsonScanner::refuse(char byte, std::string_view why) {
+  std::string character;
+  base::append_utf8(character, static_cast<uint8_t>(byte));
+  const std::string quoted = base::flags::quote(character);
+  const std::string shown = byte == '"' ? "\"" : byte == '\'' ? "\\'" : quoted.substr(1, quoted.size() - 2);
+  error_ = "invalid character '" + shown + "' " + std::string(why);
+  return Got::kError;
 }
 
 }  // namespace wire
