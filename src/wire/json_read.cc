@@ -1,11 +1,15 @@
 // JSON as messages. A document is parsed once more after the scanner let it through: syntax is right here, so commas and
 // colons are stepped over like white space, and what can still be wrong is text, types and repetition. Nothing recurses.
+#include <absl/strings/ascii.h>
+
 #include <bitset>
 #include <charconv>
 #include <optional>
 
 #include "base/bytes.h"
 #include "base/text/quote.h"
+#include "base/text/take.h"
+#include "base/text/unicode_space.h"
 #include "base/text/utf8.h"
 #include "base/varint.h"
 #include "base/verify.h"
@@ -23,98 +27,53 @@ namespace {
 
 constexpr size_t kFieldsMax = 64;  // of a message; more are refused when the tables are used first
 
-bool is_digit(char c) { return c >= '0' && c <= '9'; }
-
-// What may not follow a number or a literal directly.
-bool is_word(char c) {
-  return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || c == '+' || c == '.' || c == '_';
+template <class Integer>
+bool read_decimal(std::string_view text, Integer* value) {
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), *value);
+  return error == std::errc() && end == text.data() + text.size();
 }
 
-// Bytes of the number that `text` begins with; 0 when it does not. As protobuf-go's, which takes "1e," too.
-size_t number_size(std::string_view text) {
-  size_t n = 0;
-  const auto at = [&](size_t i) { return i < text.size() ? text[i] : '\0'; };
-  if (at(n) == '-') ++n;
-  if (at(n) == '0') {
-    ++n;
-  } else if (is_digit(at(n))) {
-    while (is_digit(at(n))) ++n;
-  } else {
-    return 0;
-  }
-  if (at(n) == '.' && is_digit(at(n + 1))) {
-    n += 2;
-    while (is_digit(at(n))) ++n;
-  }
-  if ((at(n) == 'e' || at(n) == 'E') && n + 1 < text.size()) {
-    ++n;
-    if (at(n) == '+' || at(n) == '-') {
-      ++n;
-      if (n == text.size()) return 0;
-    }
-    while (is_digit(at(n))) ++n;
-  }
-  return n < text.size() && is_word(text[n]) ? 0 : n;
+// etcd ignores what follows a number in a string ("8 kg"), unless it is attached to the number or ends in white space.
+bool is_ignored_tail(std::string_view tail) {
+  if (absl::ascii_isalnum(static_cast<unsigned char>(tail.front())) || tail.find_first_of("_+-.") == 0) return false;
+  base::Rune last{};
+  for (; !tail.empty(); tail.remove_prefix(last.bytes)) last = base::decode_rune(tail);
+  return !base::is_unicode_space(last.value);
 }
 
-// The digits of a number that is whole, whatever its form ("12e1", "1.50e2"): false if it is not or has too many.
-bool whole_digits(std::string_view number, bool* negative, std::string* digits) {
-  constexpr size_t kDigitsMax = 20;
-  *negative = number.starts_with('-');
-  if (*negative) number.remove_prefix(1);
-  const size_t e = number.find_first_of("eE");
-  std::string_view exponent_text = e == std::string_view::npos ? std::string_view() : number.substr(e + 1);
-  number = number.substr(0, e);
-  const size_t point = number.find('.');
-  std::string_view whole = number.substr(0, point);
-  std::string_view fraction = point == std::string_view::npos ? std::string_view() : number.substr(point + 1);
-  if (whole == "0") whole = {};
-  while (fraction.ends_with('0')) fraction.remove_suffix(1);
-  if (whole.empty() && fraction.empty()) {
-    *negative = false;
-    *digits = "0";
-    return true;
+// Rewrites a JSON number without point and exponent: "-2.50e1" becomes "-25". Empty unless it is an integer. This works on the
+// text, because a double would lose digits.
+std::string as_plain_integer(std::string_view text) {
+  constexpr int kExponentMax = 20;  // as in etcd, even if the value would fit
+  const bool is_negative = base::take_prefix(text, "-");
+  std::string digits(base::take_while(text, base::kDecimalDigits));
+  const int64_t point = std::ssize(digits);
+  if (point == 0 || (point > 1 && digits.front() == '0')) return {};
+  if (base::take_prefix(text, ".")) {
+    digits += base::take_while(text, base::kDecimalDigits);
+    if (std::ssize(digits) == point) return {};
   }
-  int32_t exponent = 0;
-  if (exponent_text.starts_with('+')) exponent_text.remove_prefix(1);
-  if (!exponent_text.empty()) {
-    const auto read = std::from_chars(exponent_text.data(), exponent_text.data() + exponent_text.size(), exponent);
-    if (read.ec != std::errc() || read.ptr != exponent_text.data() + exponent_text.size()) return false;
+  std::string exponent;
+  if (base::take_prefix(text, "e") || base::take_prefix(text, "E")) {
+    if (!base::take_prefix(text, "+") && base::take_prefix(text, "-")) exponent = "-";
+    if (text.empty()) return {};
+    exponent += base::take_while(text, base::kDecimalDigits);
   }
-  if (exponent >= 0) {
-    const auto shift = static_cast<size_t>(exponent);
-    if (fraction.size() > shift || whole.size() + shift > kDigitsMax) return false;
-    digits->assign(whole).append(fraction).append(shift - fraction.size(), '0');
-    return true;
-  }
-  const auto shift = static_cast<size_t>(-static_cast<int64_t>(exponent));
-  if (!fraction.empty() || shift > whole.size()) return false;
-  if (whole.substr(whole.size() - shift).find_first_not_of('0') != std::string_view::npos) return false;
-  digits->assign(whole.substr(0, whole.size() - shift));
-  return true;
+  if (!text.empty() && !is_ignored_tail(text)) return {};
+
+  const size_t last_significant = digits.find_last_not_of('0');
+  if (last_significant == digits.npos) return "0";
+  int shift = 0;
+  if (!exponent.empty() && !read_decimal(exponent, &shift)) return {};
+  if (shift > kExponentMax || point + shift <= static_cast<int64_t>(last_significant)) return {};
+  digits.resize(static_cast<size_t>(point + shift), '0');
+  return is_negative ? "-" + digits : digits;
 }
 
 template <class Integer>
-bool to_integer(std::string_view number, Integer* value) {
-  bool negative = false;
-  std::string digits;
-  if (!whole_digits(number, &negative, &digits)) return false;
-  if (negative) digits.insert(digits.begin(), '-');
-  const char* const end = digits.data() + digits.size();
-  const auto read = std::from_chars(digits.data(), end, *value);
-  return read.ec == std::errc() && read.ptr == end;
-}
-
-// Unicode's White_Space at either end: Go's strings.TrimSpace would take something off.
-bool has_outer_space(std::string_view text) {
-  constexpr std::string_view kSpaces[] = {" ",      "\t",     "\n",     "\v",     "\f",     "\r",     "\u0085",
-                                          "\u00a0", "\u1680", "\u2000", "\u2001", "\u2002", "\u2003", "\u2004",
-                                          "\u2005", "\u2006", "\u2007", "\u2008", "\u2009", "\u200a", "\u2028",
-                                          "\u2029", "\u202f", "\u205f", "\u3000"};
-  for (const std::string_view space : kSpaces) {
-    if (text.starts_with(space) || text.ends_with(space)) return true;
-  }
-  return false;
+bool read_json_integer(std::string_view text, Integer* value) {
+  const bool has_leading_zero = text.starts_with('0') || text.starts_with("-0");
+  return (!has_leading_zero && read_decimal(text, value)) || read_decimal(as_plain_integer(text), value);
 }
 
 // Accepts what protojson does: either alphabet but no mixture, line ends anywhere, and padding if and only if the length,
@@ -212,7 +171,7 @@ class JsonParser {
         break;
       default:
         token->kind = Token::Kind::kNumber;
-        while (at_ + size < document_.size() && is_word(document_[at_ + size])) ++size;
+        size = std::min(document_.find_first_not_of("0123456789+-.eE", at_), document_.size()) - at_;
     }
     token->raw = document_.substr(at_, size);
     at_ += size;
@@ -465,15 +424,8 @@ class JsonParser {
 
   template <class Integer>
   bool put_integer(const JsonField& field, const Token& token) {
-    std::string_view number = token.raw;
-    if (token.kind == Token::Kind::kString) {  // What follows a number in quotes is not looked at, as in protobuf-go.
-      if (has_outer_space(token.text)) return false;
-      number = token.text.substr(0, number_size(token.text));
-    } else if (token.kind != Token::Kind::kNumber) {
-      return false;
-    }
     Integer value = 0;
-    if (number.empty() || !to_integer(number, &value)) return false;
+    if (!read_json_integer(token.kind == Token::Kind::kString ? token.text : token.raw, &value)) return false;
     using Wide = std::conditional_t<std::is_signed_v<Integer>, int64_t, uint64_t>;
     put_varint(field, static_cast<uint64_t>(static_cast<Wide>(value)));
     return true;
@@ -485,7 +437,7 @@ class JsonParser {
       const auto named = field.enumeration->numbers.find(token.text);
       if (named == field.enumeration->numbers.end()) return true;  // Ignored, like an unknown field.
       value = named->second;
-    } else if (token.kind != Token::Kind::kNumber || !to_integer(token.raw, &value)) {
+    } else if (!read_json_integer(token.raw, &value)) {
       return false;
     }
     put_varint(field, static_cast<uint64_t>(int64_t{value}));

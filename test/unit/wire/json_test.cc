@@ -138,6 +138,26 @@ TEST_CASE("json: what a request's fields may look like") {
   }
 }
 
+TEST_CASE("json: an integer may have any spelling whose value is exact and fits") {
+  const std::pair<std::string, std::vector<std::string>> rows[] = {
+      {"25", {"2.50e1", "2500E-2", "0.025e+0003", "0.00000000000000000025e20", R"("25 kg")", R"("25e;")", R"("25e+;")"}},
+      {"0", {"-0", "0.00e99999999999999999999", R"("0e-;")"}},
+      {std::to_string(INT64_MAX), {std::to_string(INT64_MAX) + "0e-1"}},
+      {std::to_string(INT64_MIN), {std::to_string(INT64_MIN) + ".0"}},
+      {"refused", {"7e-1", "7e-2147483648", "0.000000000000000000025e21", std::to_string(uint64_t{1} << 63), "true"}},
+      {"refused", {R"("")", R"(" 8")", R"("08")", R"("-08")", R"("+8")", R"("8.")", R"("8e")", R"("0e+")"}},
+      {"refused", {R"("8kg")", R"("8 ")", R"("8 kg\u2003")", R"("8e-;")"}},
+  };
+  for (const auto& row : rows) {
+    for (const std::string& number : row.second) {
+      CAPTURE(number);
+      etcdserverpb::RangeRequest request;
+      const bool ok = read("{\"limit\":" + number + "}", &request).ok();
+      CHECK((ok ? std::to_string(request.limit()) : "refused") == row.first);
+    }
+  }
+}
+
 TEST_CASE("json: nested messages, lists and oneofs") {
   etcdserverpb::TxnRequest txn;
   CHECK(read(R"({"compare":[{"key":"YQ==","version":"0"},{"key":"Yg==","target":"VALUE","value":""}],

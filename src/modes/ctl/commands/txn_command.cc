@@ -9,6 +9,7 @@
 #include "base/text/quote.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
+#include "base/text/unicode_space.h"
 #include "base/text/utf8.h"
 #include "cli/line_reader.h"
 #include "modes/ctl/commands/commands.h"
@@ -55,15 +56,10 @@ struct TxnOptions {
 
 // Trims like Go's strings.TrimSpace: a line copied from a web page may end with non-ASCII whitespace.
 std::string_view trim_unicode_space(std::string_view text) {
-  const auto is_blank = [](uint32_t rune) {
-    return (rune >= '\t' && rune <= '\r') || rune == ' ' || rune == 0x85 || rune == 0xa0 || rune == 0x1680 ||
-           (rune >= 0x2000 && rune <= 0x200a) || rune == 0x2028 || rune == 0x2029 || rune == 0x202f || rune == 0x205f ||
-           rune == 0x3000;
-  };
   size_t begin = text.size(), end = text.size();
   for (size_t at = 0; at < text.size();) {
     const base::Rune rune = base::decode_rune(text.substr(at));
-    if (!is_blank(rune.value)) {
+    if (!base::is_unicode_space(rune.value)) {
       begin = std::min(begin, at);
       end = at + rune.bytes;
     }
