@@ -1,6 +1,7 @@
 #include "net/url.h"
 
 #include <absl/strings/ascii.h>
+#include <absl/strings/str_join.h>
 #include <arpa/inet.h>
 #include <strings.h>
 
@@ -12,6 +13,7 @@
 #include "base/text/quote.h"
 #include "base/text/scheme.h"
 #include "base/text/split.h"
+#include "base/text/take.h"
 #include "base/text/trimmed.h"
 
 namespace net {
@@ -22,71 +24,7 @@ using base::Result;
 using base::Status;
 using base::flags::quote;
 
-// The part of a URL a byte stands in: what may stand there as it is differs.
-enum class Part { kHost, kZone, kPath, kUserPassword, kFragment };
-
 Status invalid(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
-
-bool is_one_of(char c, std::string_view set) { return set.find(c) != std::string_view::npos; }
-
-bool is_alphanumeric(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'); }
-
-// What needs no escape in `part`, besides letters, digits and "-_.~".
-std::string_view also_plain_in(Part part) {
-  switch (part) {
-    case Part::kHost:
-    case Part::kZone: return "!$&'()*+,;=:[]<>\"";
-    case Part::kPath: return "$&+,/:;=@";
-    case Part::kUserPassword: return "$&+,;=";
-    case Part::kFragment: return "$&+,/:;=?@!()*";
-  }
-  return {};
-}
-
-bool must_escape(char c, Part part) {
-  return !is_alphanumeric(c) && !is_one_of(c, "-_.~") && !is_one_of(c, also_plain_in(part));
-}
-
-Result<std::string> unescape(std::string_view text, Part part) {
-  std::string out;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    if (c != '%') {
-      const bool in_host = part == Part::kHost || part == Part::kZone;
-      if (in_host && static_cast<uint8_t>(c) < 0x80 && must_escape(c, part)) {
-        return invalid("invalid character " + quote(text.substr(i, 1)) + " in host name");
-      }
-      out += c;
-      continue;
-    }
-    const std::string_view escape = text.substr(i, 3);
-    const Status bad = invalid("invalid URL escape " + quote(escape));
-    if (escape.size() < 3 || base::hex_digit(escape[1]) < 0 || base::hex_digit(escape[2]) < 0) return bad;
-    const char value = static_cast<char>(base::hex_digit(escape[1]) << 4 | base::hex_digit(escape[2]));
-    // In a host only bytes that are not ASCII may be escaped; %25 stands before a zone (RFC 6874).
-    if (part == Part::kHost && base::hex_digit(escape[1]) < 8 && escape != "%25") return bad;
-    if (part == Part::kZone && escape != "%25" && value != ' ' && must_escape(value, Part::kHost)) return bad;
-    out += value;
-    i += 2;
-  }
-  return out;
-}
-
-std::string escape(std::string_view text, Part part) { return base::percent_encoded(text, also_plain_in(part)); }
-
-// The text as it was, where it is a legal spelling of what it means; else our own spelling.
-std::string canonical(std::string_view raw, std::string_view decoded, Part part) {
-  const bool legal = std::none_of(raw.begin(), raw.end(), [&](char c) {
-    return !is_one_of(c, "!$&'()*+,;=:@[]%") && must_escape(c, part);
-  });
-  if (legal) return std::string(raw);
-  return decoded == "*" ? "*" : escape(decoded, part);
-}
-
-bool is_optional_port(std::string_view text) {
-  if (text.empty()) return true;
-  return text[0] == ':' && text.find_first_not_of("0123456789", 1) == std::string_view::npos;
-}
 
 bool is_ipv6(std::string_view text) {
   const size_t zone = text.find('%');
@@ -108,157 +46,148 @@ std::optional<in6_addr> parse_as_ipv6(std::string_view text) {
   return address;
 }
 
-Result<std::string> parse_bracketed_host(std::string_view host) {
-  const size_t close = host.rfind(']');
-  if (close == std::string_view::npos) return invalid("missing ']' in host");
-  const std::string_view port = host.substr(close + 1);
-  if (!is_optional_port(port)) return invalid("invalid port " + quote(port) + " after host");
-  const std::string_view inner = host.substr(1, close - 1);
-  const size_t zone = inner.find("%25");
-  Result<std::string> name = unescape(inner.substr(0, zone), Part::kHost);
-  if (!name.ok()) return name.status();
-  if (zone != std::string_view::npos) {
-    Result<std::string> zone_name = unescape(inner.substr(zone), Part::kZone);
-    if (!zone_name.ok()) return zone_name.status();
-    *name += *zone_name;
-  }
-  if (is_ipv4(*name)) return invalid("invalid IP-literal");
-  if (!is_ipv6(*name)) return invalid("invalid host: ParseAddr(" + quote(*name) + "): unable to parse IP");
-  return "[" + *name + "]" + std::string(port);
+// --- the components of a URL (RFC 3986) ---
+
+constexpr std::string_view kHostMarks = "!$&'()*+,;=:[]<>\"";
+
+// Whether `c` is unreserved or one of `marks`.
+bool is_url_character(char c, std::string_view marks) {
+  return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '-' || c == '.' || c == '_' || c == '~' ||
+         marks.find(c) != marks.npos;
 }
 
-Result<std::string> parse_host(std::string_view scheme, std::string_view host) {
-  const size_t open = host.rfind('[');
-  if (open == 0) return parse_bracketed_host(host);
-  if (open != std::string_view::npos) return invalid("invalid IP-literal");
-  const bool strict = scheme == "http" || scheme == "https";
-  if (const size_t colon = strict ? host.find(':') : host.rfind(':'); colon != std::string_view::npos) {
-    const std::string_view port = host.substr(colon);
-    if (!is_optional_port(port)) return invalid("invalid port " + quote(port) + " after host");
-  }
-  return unescape(host, Part::kHost);
-}
+bool is_beyond_ascii(char c) { return static_cast<unsigned char>(c) >= 0x80; }
+bool is_any_byte(char) { return true; }
+bool is_host_byte(char c) { return is_beyond_ascii(c) || is_url_character(c, kHostMarks); }
 
-bool is_valid_userinfo(std::string_view text) {
-  return std::all_of(text.begin(), text.end(), [](char c) { return is_alphanumeric(c) || is_one_of(c, "-._:~!$&'()*+,;=%@"); });
-}
+// The bytes that a component may contain as they are, and as %XX.
+struct UrlAlphabet {
+  const char* component;
+  bool (*raw)(char) = is_any_byte;
+  bool (*escaped)(char) = is_any_byte;
 
-// As Go prints it: both halves decoded and escaped again.
-Result<std::string> parse_userinfo(std::string_view text) {
-  if (!is_valid_userinfo(text)) return invalid("net/url: invalid userinfo");
-  const size_t colon = text.find(':');
-  Result<std::string> name = unescape(text.substr(0, colon), Part::kUserPassword);
-  if (!name.ok()) return name.status();
-  std::string out = escape(*name, Part::kUserPassword);
-  if (colon == std::string_view::npos) return out;
-  Result<std::string> password = unescape(text.substr(colon + 1), Part::kUserPassword);
-  if (!password.ok()) return password.status();
-  return out + ":" + escape(*password, Part::kUserPassword);
-}
-
-// "" if there is none; nullopt-like error for ":...".
-Result<std::string> take_scheme(std::string_view& text) {
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')) continue;
-    if ((c >= '0' && c <= '9') || is_one_of(c, "+-.")) {
-      if (i == 0) return std::string();
-      continue;
+  Status check(std::string_view text) const {
+    while (!text.empty()) {
+      const bool is_escape = text.front() == '%';
+      const std::string_view written = text.substr(0, is_escape ? 3 : 1);
+      const std::string byte = base::percent_decoded(written);
+      if (is_escape ? written.size() != 3 || byte.size() != 1 || !escaped(byte[0]) : !raw(byte[0])) {
+        return invalid(quote(written) + " is not allowed in the " + component);
+      }
+      text.remove_prefix(written.size());
     }
-    if (c != ':') return std::string();
-    if (i == 0) return invalid("missing protocol scheme");
-    std::string scheme(text.substr(0, i));
-    absl::AsciiStrToLower(&scheme);
-    text.remove_prefix(i + 1);
-    return scheme;
+    return {};
   }
-  return std::string();
+};
+
+constexpr UrlAlphabet kUserAlphabet{"user information", [](char c) { return is_url_character(c, "!$&'()*+,;=:@"); }};
+constexpr UrlAlphabet kHostAlphabet{"host", is_host_byte, [](char c) { return c == '%' || is_beyond_ascii(c); }};
+constexpr UrlAlphabet kZoneAlphabet{"zone", is_host_byte,
+                                    [](char c) { return c == '%' || c == ' ' || is_url_character(c, kHostMarks); }};
+constexpr UrlAlphabet kPathAlphabet{"path"};
+constexpr UrlAlphabet kFragmentAlphabet{"fragment"};
+
+std::string recoded(std::string_view text, std::string_view marks) {
+  return base::percent_encoded(base::percent_decoded(text), marks);
 }
 
-// Splits "?query" off, with its mark: even a lone '?' at the end is printed again.
-std::string take_query(std::string_view& text) {
-  const size_t mark = text.find('?');
-  if (mark == std::string_view::npos) return {};
-  std::string query(text.substr(mark));
-  text = text.substr(0, mark);
-  return query;
+// A path or fragment keeps its spelling unless it has a byte that needs escaping.
+std::string recoded_if_needed(std::string_view text, std::string_view marks) {
+  const bool is_clean = std::ranges::all_of(text, [](char c) { return is_url_character(c, "!$&'()*+,;=:@[]%/?"); });
+  return is_clean ? std::string(text) : recoded(text, marks);
 }
 
-Result<Url> parse_without_fragment(std::string_view text, const std::string& fragment) {
-  for (const char c : text) {
-    if (static_cast<uint8_t>(c) < 0x20 || c == 0x7f) return invalid("net/url: invalid control character in URL");
-  }
-  Url url;
-  if (text == "*") {
-    url.path = url.text = "*";
-    url.text += fragment;
-    return url;
-  }
-  std::string_view rest = text;
-  Result<std::string> scheme = take_scheme(rest);
-  if (!scheme.ok()) return scheme.status();
-  url.scheme = *scheme;
-  const std::string query = take_query(rest);
-  const std::string prefix = url.scheme.empty() ? "" : url.scheme + ":";
-  if (!rest.starts_with('/')) {
-    if (!url.scheme.empty()) {
-      url.opaque = rest;
-      url.text = prefix + url.opaque + query + fragment;
-      return url;
-    }
-    if (rest.substr(0, rest.find('/')).find(':') != std::string_view::npos) {
-      return invalid("first path segment in URL cannot contain colon");
-    }
-  }
-  bool has_user = false, omit_host = false;
-  if ((!url.scheme.empty() || !rest.starts_with("///")) && rest.starts_with("//")) {
-    std::string_view authority = rest.substr(2);
-    const size_t slash = authority.find('/');
-    rest = slash == std::string_view::npos ? std::string_view{} : authority.substr(slash);
-    authority = authority.substr(0, slash);
-    const size_t at = authority.rfind('@');
-    Result<std::string> host = parse_host(url.scheme, at == std::string_view::npos ? authority : authority.substr(at + 1));
-    if (!host.ok()) return host.status();
-    url.host = *host;
-    if (at != std::string_view::npos) {
-      Result<std::string> user = parse_userinfo(authority.substr(0, at));
-      if (!user.ok()) return user.status();
-      url.userinfo = *user;
-      has_user = true;
-    }
-  } else {
-    omit_host = !url.scheme.empty() && rest.starts_with('/');
-  }
-  Result<std::string> path = unescape(rest, Part::kPath);
-  if (!path.ok()) return path.status();
-  url.path = *path;
+bool is_scheme_name(std::string_view text) {
+  const auto is_allowed = [](unsigned char c) { return absl::ascii_isalnum(c) || c == '+' || c == '-' || c == '.'; };
+  return !text.empty() && absl::ascii_isalpha(static_cast<unsigned char>(text[0])) && std::ranges::all_of(text, is_allowed);
+}
 
-  std::string printed = prefix;
-  const bool has_authority = !url.host.empty() || has_user;
-  if (has_authority || (!url.scheme.empty() && !omit_host && !url.path.empty())) printed += "//";
-  if (has_user) printed += url.userinfo + "@";
-  printed += escape(url.host, Part::kHost);
-  printed += canonical(rest, url.path, Part::kPath);
-  url.text = printed + query + fragment;
-  return url;
+// Removes a final colon with any number of digits.
+std::string_view without_port(std::string_view host) {
+  const size_t colon = host.find_last_not_of(base::kDecimalDigits);
+  return colon != host.npos && host[colon] == ':' ? host.substr(0, colon) : host;
+}
+
+std::string_view without_brackets(std::string_view name) {
+  return name.starts_with('[') && name.ends_with(']') ? name.substr(1, name.size() - 2) : name;
+}
+
+Status check_url_host(std::string_view host, std::string_view scheme) {
+  const std::string_view name = without_port(host);
+  if (name.find('[') == name.npos) {
+    const bool allows_colons = name != host && scheme != "http" && scheme != "https";
+    if (!allows_colons && name.find(':') != name.npos) return invalid("the port is not a number");
+    return kHostAlphabet.check(name);
+  }
+  std::string_view zone = without_brackets(name);
+  const std::string_view address = base::take_until(zone, "%");
+  const bool is_zone_valid = zone.empty() || (base::take_prefix(zone, "%25") && !zone.empty() && zone.find('[') == zone.npos);
+  if (!is_ipv6(address) || !is_zone_valid) return invalid("a host with brackets must be [IPv6] or [IPv6]:port");
+  return kZoneAlphabet.check(zone);
+}
+
+// The read_ functions set the members for their components, and append these to `url.text`.
+Status read_url_authority(std::string_view authority, Url& url) {
+  if (const size_t at = authority.rfind('@'); at != authority.npos) {
+    constexpr std::string_view kMarks = "$&+,;=";
+    std::string_view login = authority.substr(0, at);
+    // The detailed error would repeat a part of the password.
+    if (!kUserAlphabet.check(login).ok()) return invalid("the user name or password needs percent-encoding");
+    url.userinfo = recoded(base::take_until(login, ":"), kMarks);
+    if (base::take_prefix(login, ":")) url.userinfo += ":" + recoded(login, kMarks);
+    url.text += url.userinfo + "@";
+    authority.remove_prefix(at + 1);
+  }
+  url.host = base::percent_decoded(authority);
+  url.text += base::percent_encoded(url.host, kHostMarks);
+  return check_url_host(authority, url.scheme);
+}
+
+// [scheme:][//authority]path
+Status read_url_location(std::string_view text, Url& url) {
+  if (text.find(':') < text.find('/')) {
+    url.scheme = base::take_until(text, ":");
+    if (!is_scheme_name(url.scheme)) return invalid("the URL does not start with a scheme such as http://");
+    absl::AsciiStrToLower(&url.scheme);
+    url.text = url.scheme + ":";
+    text.remove_prefix(1);
+    if (!text.starts_with('/')) {
+      url.text += text;
+      return {};
+    }
+  }
+  const bool is_only_path = url.scheme.empty() && text.starts_with("///");
+  if (!is_only_path && base::take_prefix(text, "//") && !text.empty()) {
+    url.text += "//";
+    if (Status read = read_url_authority(base::take_until(text, "/"), url); !read.ok()) return read;
+  }
+  url.path = base::percent_decoded(text);
+  url.text += recoded_if_needed(text, "$&+,/:;=@");
+  return kPathAlphabet.check(text);
+}
+
+Status read_url(std::string_view text, Url& url) {
+  std::string_view request = base::take_until(text, "#");
+  if (std::ranges::any_of(request, absl::ascii_iscntrl)) return invalid("the URL contains a control character");
+  if (Status read = read_url_location(base::take_until(request, "?"), url); !read.ok()) return read;
+  url.text += request;  // the query
+  if (text.size() > 1) url.text += "#" + recoded_if_needed(text.substr(1), "$&+,/:;=@?!()*");
+  return kFragmentAlphabet.check(text);
+}
+
+// Why a member cannot listen on `url` or advertise it. Null if it can.
+const char* member_url_fault(const Url& url) {
+  if (url.is_unix()) return nullptr;
+  if (url.scheme != "http" && url.scheme != "https") return "URL scheme must be http, https, unix, or unixs: ";
+  if (!split_host_port(url.host).ok()) return "URL address does not have the form \"host:port\": ";
+  return url.path.empty() ? nullptr : "URL must not contain a path: ";
 }
 
 }  // namespace
 
-std::string Url::hostname() const {
-  std::string_view name = host;
-  if (const size_t colon = name.rfind(':'); colon != std::string_view::npos && is_optional_port(name.substr(colon))) {
-    name = name.substr(0, colon);
-  }
-  if (name.size() >= 2 && name.front() == '[' && name.back() == ']') name = name.substr(1, name.size() - 2);
-  return std::string(name);
-}
+std::string Url::hostname() const { return std::string(without_brackets(without_port(host))); }
 
-std::string Url::port() const {
-  const size_t colon = host.rfind(':');
-  if (colon == std::string::npos || !is_optional_port(std::string_view(host).substr(colon))) return {};
-  return host.substr(colon + 1);
-}
+std::string Url::port() const { return host.substr(std::min(without_port(host).size() + 1, host.size())); }
 
 Result<uint16_t> Url::port_number() const {
   const std::string digits = port();
@@ -268,71 +197,48 @@ Result<uint16_t> Url::port_number() const {
 }
 
 Result<Url> parse_url(std::string_view text) {
-  const size_t hash = text.find('#');
-  const std::string_view before = text.substr(0, hash);
-  std::string fragment;
-  if (hash != std::string_view::npos && hash + 1 < text.size()) {
-    const std::string_view raw = text.substr(hash + 1);
-    Result<std::string> decoded = unescape(raw, Part::kFragment);
-    // Go looks at what stands before the '#' first.
-    if (!decoded.ok() && parse_without_fragment(before, "").ok()) {
-      return invalid("parse " + quote(text) + ": " + std::string(decoded.status().text()));
-    }
-    if (decoded.ok()) fragment = "#" + canonical(raw, *decoded, Part::kFragment);
-  }
-  Result<Url> url = parse_without_fragment(before, fragment);
-  if (!url.ok()) return invalid("parse " + quote(before) + ": " + std::string(url.status().text()));
+  Url url;
+  const Status read = read_url(text, url);
+  if (!read.ok()) return invalid("parse " + quote(text) + ": " + std::string(read.text()));
   return url;
 }
 
-Result<Urls> parse_urls(const std::vector<std::string>& list) {
-  if (list.empty()) return invalid("no valid URLs given");
+Result<Urls> parse_urls(const std::vector<std::string>& texts) {
+  if (texts.empty()) return invalid("no valid URLs given");
   Urls urls;
-  for (std::string_view text : list) {
-    text = base::trimmed(text);
+  for (const std::string& untrimmed : texts) {
+    const std::string text(base::trimmed(untrimmed));
     Result<Url> url = parse_url(text);
     if (!url.ok()) return url.status();
-    const std::string shown(text);
-    if (url->scheme == "http" || url->scheme == "https") {
-      if (!split_host_port(url->host).ok()) return invalid("URL address does not have the form \"host:port\": " + shown);
-      if (!url->path.empty()) return invalid("URL must not contain a path: " + shown);
-    } else if (!url->is_unix()) {
-      return invalid("URL scheme must be http, https, unix, or unixs: " + shown);
-    }
-    urls.push_back(std::move(url).value());
+    if (const char* fault = member_url_fault(*url)) return invalid(fault + text);
+    urls.push_back(std::move(*url));
   }
-  std::sort(urls.begin(), urls.end());
+  std::ranges::sort(urls);
   return urls;
 }
 
 Result<Urls> parse_url_list(std::string_view text) { return parse_urls(base::split(text, ',')); }
 
-Result<UrlsMap> parse_urls_map(std::string_view text) {
-  std::map<std::string, std::vector<std::string>> named;
-  for (const std::string_view pair : base::split(text, ',')) {
-    if (pair.empty()) continue;
-    const size_t equals = pair.find('=');
-    const std::string_view value = equals == std::string_view::npos ? std::string_view{} : pair.substr(equals + 1);
-    named[std::string(pair.substr(0, equals))].emplace_back(value);
-  }
+Result<UrlsMap> parse_urls_map(std::string_view initial_cluster) {
   UrlsMap map;
-  for (const auto& [name, list] : named) {
-    Result<Urls> urls = parse_urls(list);
-    if (!urls.ok()) return urls.status();
-    map.emplace(name, std::move(urls).value());
+  for (std::string_view entry : base::split(initial_cluster, ',')) {
+    if (entry.empty()) continue;
+    Urls& urls = map[std::string(base::take_until(entry, "="))];
+    base::take_prefix(entry, "=");
+    const Result<Urls> one = parse_url_list(entry);
+    if (!one.ok()) return one.status();
+    urls.insert(std::ranges::upper_bound(urls, one->front()), one->front());
   }
   return map;
 }
 
 std::string urls_map_text(const UrlsMap& map) {
-  std::vector<std::string> pairs;
+  std::vector<std::string> entries;
   for (const auto& [name, urls] : map) {
-    for (const Url& url : urls) pairs.push_back(name + "=" + url.text);
+    for (const Url& url : urls) entries.push_back(name + "=" + url.text);
   }
-  std::sort(pairs.begin(), pairs.end());
-  std::string out;
-  for (const std::string& pair : pairs) out += (out.empty() ? "" : ",") + pair;
-  return out;
+  std::ranges::sort(entries);
+  return absl::StrJoin(entries, ",");
 }
 
 SchemeAndRest split_scheme(std::string_view endpoint) {
@@ -365,31 +271,17 @@ std::string joined(const Urls& urls) {
   return out;
 }
 
-Result<HostPort> split_host_port(std::string_view text) {
-  const auto bad = [&](std::string_view why) { return invalid("address " + std::string(text) + ": " + std::string(why)); };
-  constexpr std::string_view kMissingPort = "missing port in address", kTooManyColons = "too many colons in address";
-  const size_t colon = text.rfind(':');
-  // Go prints an address error without an address as the bare reason.
-  if (text.empty()) return invalid(std::string(kMissingPort));
-  if (colon == std::string_view::npos) return bad(kMissingPort);
-  HostPort out;
-  size_t open_from = 0, close_from = 0;
-  if (text[0] == '[') {
-    const size_t end = text.find(']');
-    if (end == std::string_view::npos) return bad("missing ']' in address");
-    if (end + 1 == text.size()) return bad(kMissingPort);
-    if (end + 1 != colon) return bad(text[end + 1] == ':' ? kTooManyColons : kMissingPort);
-    out.host = text.substr(1, end - 1);
-    open_from = 1;
-    close_from = end + 1;
-  } else {
-    out.host = text.substr(0, colon);
-    if (out.host.find(':') != std::string::npos) return bad(kTooManyColons);
-  }
-  if (text.find('[', open_from) != std::string_view::npos) return bad("unexpected '[' in address");
-  if (text.find(']', close_from) != std::string_view::npos) return bad("unexpected ']' in address");
-  out.port = text.substr(colon + 1);
-  return out;
+Result<HostPort> split_host_port(std::string_view host_port) {
+  const auto refuse = [host_port](const std::string& why) {
+    return invalid((host_port.empty() ? "" : "address " + std::string(host_port) + ": ") + why + " in address");
+  };
+  const size_t colon = host_port.rfind(':');
+  if (colon == host_port.npos || host_port.ends_with(']')) return refuse("missing port");
+  const std::string_view name = host_port.substr(0, colon);
+  HostPort parts{std::string(without_brackets(name)), std::string(host_port.substr(colon + 1))};
+  if ((parts.host + parts.port).find_first_of("[]") != std::string::npos) return refuse("misplaced bracket");
+  if (parts.host == name && name.find(':') != name.npos) return refuse("too many colons");
+  return parts;
 }
 
 std::optional<uint16_t> parse_port(std::string_view text) {

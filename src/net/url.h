@@ -15,7 +15,6 @@ namespace net {
 
 struct Url {
   std::string scheme;    // lower case: "http", "https", "unix", "unixs"
-  std::string opaque;    // "mailto:opaque" forms; empty otherwise
   std::string userinfo;  // as printed, without '@'; empty if none
   std::string host;      // authority without userinfo: "127.0.0.1:2379", "[::1]:2379", "localhost:0"; percent decoded
   std::string path;      // percent decoded
@@ -38,7 +37,7 @@ struct Url {
 using Urls = std::vector<Url>;
 using UrlsMap = std::map<std::string, Urls>;  // member name -> its peer URLs, sorted
 
-// Go's url.Parse; errors carry its text: `parse "http://%zz": invalid URL escape "%zz"`.
+// An error shows the input and the cause: `parse "http://%zz": "%zz" is not allowed in the host`.
 base::Result<Url> parse_url(std::string_view text);
 // etcd's list rules: each trimmed, known scheme, host:port, no path; the result is sorted by text, doubles kept.
 // kInvalidArgument with etcd's text (R4.211).

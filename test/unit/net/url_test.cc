@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "base/text/quote.h"
+
 using net::parse_url;
 using net::parse_urls;
 using net::Url;
@@ -31,6 +33,9 @@ TEST_CASE("url: printed as Go prints them") {
                          Row{"unix://a:b:1", "unix://a:b:1", "a:b:1", ""},
                          Row{"http:a", "http:a", "", ""},
                          Row{"http://b\xc3\xbc.de:1", "http://b%C3%BC.de:1", "b\xc3\xbc.de:1", ""},
+                         Row{"http://a@b:c:d@N:7/(x) y#", "http://a%40b:c%3Ad@N:7/%28x%29%20y", "N:7", "/(x) y"},
+                         Row{"http://@n:7?%#(x) y", "http://@n:7?%#(x)%20y", "n:7", ""},
+                         Row{"///s", "///s", "", "///s"},
                          Row{"foo", "foo", "", "foo"},
                          Row{"*", "*", "", "*"}}) {
     CAPTURE(row.in);
@@ -42,30 +47,25 @@ TEST_CASE("url: printed as Go prints them") {
   }
 }
 
-TEST_CASE("url: what Go refuses, in its words") {
-  struct Row {
-    const char* in;
-    const char* error;
+TEST_CASE("url: an error shows the input and the cause") {
+  const std::pair<std::string, std::vector<std::string>> rows[] = {
+      {"the URL does not start with a scheme such as http://", {":1", "127.0.0.1:2380", "a_b://c"}},
+      {"the URL contains a control character", {"http://a\n:1", "http://a?\x7f"}},
+      {"the user name or password needs percent-encoding", {"http://a\"@b:1", "http://a:5%@b:1"}},
+      {"the port is not a number", {"http://a:x", "http://1:2:3", "unix://a:1:x"}},
+      {"a host with brackets must be [IPv6] or [IPv6]:port",
+       {"http://[::1", "http://[::1]x", "http://[1.2.3.4]:1", "http://a[::1]:1", "http://[::1%25]", "http://[::1%lo]"}},
+      {R"("%zz" is not allowed in the host)", {"http://%zz"}},
+      {R"("%41" is not allowed in the host)", {"http://%41"}},
+      {R"(" " is not allowed in the host)", {"http://a b:1"}},
+      {R"("%2f" is not allowed in the zone)", {"http://[::1%25%2f]"}},
+      {R"("%" is not allowed in the path)", {"http://a/%"}},
+      {R"("%zz" is not allowed in the fragment)", {"http://a:1#%zz"}},
   };
-  for (const Row& row : {Row{":1", R"(parse ":1": missing protocol scheme)"},
-                         Row{"127.0.0.1:2380", R"(parse "127.0.0.1:2380": first path segment in URL cannot contain colon)"},
-                         Row{"http://%zz", R"(parse "http://%zz": invalid URL escape "%zz")"},
-                         Row{"http://%41", R"(parse "http://%41": invalid URL escape "%41")"},
-                         Row{"http://a b:1", R"(parse "http://a b:1": invalid character " " in host name)"},
-                         Row{"http://a:x", R"(parse "http://a:x": invalid port ":x" after host)"},
-                         Row{"http://1:2:3", R"(parse "http://1:2:3": invalid port ":2:3" after host)"},
-                         Row{"http://[::1", R"(parse "http://[::1": missing ']' in host)"},
-                         Row{"http://[::1]x", R"(parse "http://[::1]x": invalid port "x" after host)"},
-                         Row{"http://[1.2.3.4]:1", R"(parse "http://[1.2.3.4]:1": invalid IP-literal)"},
-                         Row{"http://a[::1]:1", R"(parse "http://a[::1]:1": invalid IP-literal)"},
-                         Row{"http://a\n:1", R"(parse "http://a\n:1": net/url: invalid control character in URL)"},
-                         Row{"http://a\"@b:1", R"(parse "http://a\"@b:1": net/url: invalid userinfo)"},
-                         Row{"http://a/%", R"(parse "http://a/%": invalid URL escape "%")"},
-                         Row{"http://a:1#%zz", R"(parse "http://a:1#%zz": invalid URL escape "%zz")"}}) {
-    CAPTURE(row.in);
-    const base::Result<Url> url = parse_url(row.in);
-    REQUIRE(!url.ok());
-    CHECK(url.status().text() == row.error);
+  for (const auto& row : rows) {
+    for (const std::string& in : row.second) {
+      CHECK(parse_url(in).status().text() == "parse " + base::flags::quote(in) + ": " + row.first);
+    }
   }
 }
 
@@ -125,11 +125,11 @@ TEST_CASE("host and port: as net.SplitHostPort") {
                          Row{"", "", "", "missing port in address"},
                          Row{"::1:1", "", "", "address ::1:1: too many colons in address"},
                          Row{"[::1]", "", "", "address [::1]: missing port in address"},
-                         Row{"[::1", "", "", "address [::1: missing ']' in address"},
-                         Row{"[::1]:1:2", "", "", "address [::1]:1:2: too many colons in address"},
-                         Row{"[::1]a:1", "", "", "address [::1]a:1: missing port in address"},
-                         Row{"a[:1", "", "", "address a[:1: unexpected '[' in address"},
-                         Row{"a]:1", "", "", "address a]:1: unexpected ']' in address"}}) {
+                         Row{"[::1", "", "", "address [::1: misplaced bracket in address"},
+                         Row{"[::1]:1:2", "", "", "address [::1]:1:2: misplaced bracket in address"},
+                         Row{"[::1]a:1", "", "", "address [::1]a:1: misplaced bracket in address"},
+                         Row{"a[:1", "", "", "address a[:1: misplaced bracket in address"},
+                         Row{"a]:1", "", "", "address a]:1: misplaced bracket in address"}}) {
     CAPTURE(row.in);
     const base::Result<net::HostPort> parts = net::split_host_port(row.in);
     CHECK(std::string(parts.status().text()) == row.error);
