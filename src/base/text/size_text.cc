@@ -2,18 +2,16 @@
 
 #include <fmt/format.h>
 
-#include <array>
-#include <cmath>
-
 namespace base {
 
 std::string size_text(uint64_t bytes) {
-  constexpr std::array kUnits{"B", "kB", "MB", "GB", "TB", "PB", "EB"};
-  if (bytes < 10) return std::to_string(bytes) + " B";
-  const auto size = static_cast<double>(bytes);
-  const double exponent = std::floor(std::log(size) / std::log(1000.0));
-  const double value = std::floor(size / std::pow(1000.0, exponent) * 10 + 0.5) / 10;
-  return fmt::format("{:.{}f} {}", value, value < 10 ? 1 : 0, kUnits[static_cast<size_t>(exponent)]);
+  uint64_t unit = 1000;
+  if (bytes < unit) return fmt::format("{} B", bytes);
+  const char* prefix = "kMGTPE";
+  for (; bytes / unit >= 1000; unit *= 1000) ++prefix;
+  // etcd's figures are rounded twice: to tenths, half up, and from 10 on to a whole number, half to even.
+  const uint64_t tenths = (bytes / (unit / 20) + 1) / 2;
+  return fmt::format("{:.{}f} {}B", static_cast<double>(tenths) / 10, tenths < 100 ? 1 : 0, *prefix);
 }
 
 }  // namespace base
