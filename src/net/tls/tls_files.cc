@@ -10,9 +10,11 @@
 
 #include "base/bytes.h"
 #include "base/key_file.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 #include "net/tls/certificate.h"
 #include "net/tls/openssl_types.h"
+#include "net/tls/pem.h"
 
 namespace net {
 
@@ -28,102 +30,33 @@ Status unusable(std::string text) { return Status(Code::kInvalidArgument, std::m
 
 // --- PEM --------------------------------------------------------------------------------------------------------------------
 
-struct PemBlock {
-  std::string type;  // "CERTIFICATE"
-  std::string bytes;
-  bool encrypted = false;
+bool holds_certificate(const PemBlock& block) { return block.label == "CERTIFICATE"; }
+bool holds_private_key(const PemBlock& block) { return (" " + block.label).ends_with(" PRIVATE KEY"); }
 
-  bool is_key() const { return type == "PRIVATE KEY" || type.ends_with(" PRIVATE KEY"); }
-};
-
-// Decodes the body of a PEM block; nullopt if it is not base64.
-std::optional<std::string> decode_base64(std::string_view text) {
-  std::string packed;
-  for (const char c : text) {
-    if (c != '\n' && c != '\r' && c != ' ' && c != '\t') packed += c;
+// The error for a "certificate" or "key" file that has none.
+Status missing_block(const std::string& wanted, std::string_view pem) {
+  std::vector<std::string> labels;
+  for (const PemBlock& block : pem_blocks(pem)) {
+    if (holds_certificate(block)) return unusable("tls: found a certificate rather than a key; are the files swapped?");
+    if (holds_private_key(block)) return unusable("tls: no certificate, but did find a private key; are the files swapped?");
+    labels.push_back(block.label);
   }
-  // PEM requires the padding and the standard alphabet.
-  if (packed.size() % 4 != 0 || packed.find_first_of("-_") != std::string::npos) return std::nullopt;
-  return base::base64_decode(packed);
+  if (labels.empty()) return unusable("tls: failed to find any PEM data in " + wanted + " input");
+  return unusable("tls: no " + wanted + " among the PEM blocks " + base::flags::quote_list(labels));
 }
 
-// Removes and returns the next well-formed block of any type, like Go's pem.Decode. Other text and malformed blocks are
-// skipped. nullopt at the end.
-std::optional<PemBlock> next_pem_block(std::string_view& pem) {
-  constexpr std::string_view kBegin = "-----BEGIN ", kEnd = "\n-----END ", kDashes = "-----";
-  const auto line_of = [](std::string_view text) { return text.substr(0, text.find('\n')); };
-  const auto trimmed = [](std::string_view line) { return line.substr(0, line.find_last_not_of(" \t\r") + 1); };
-  for (;;) {
-    const size_t end = pem.find(kEnd);
-    if (end == std::string_view::npos) return std::nullopt;
-    const std::string_view before = pem.substr(0, end + 1);
-    const std::string_view last = line_of(pem.substr(end + kEnd.size()));
-    const size_t begin = before.rfind(kBegin);
-    pem.remove_prefix(end + kEnd.size());
-    if (begin == std::string_view::npos || (begin > 0 && before[begin - 1] != '\n')) continue;
-    std::string_view body = before.substr(begin + kBegin.size());
-    const std::string_view kind = trimmed(line_of(body));  // with the dashes after it
-    if (!kind.ends_with(kDashes) || trimmed(last) != kind) continue;
-    PemBlock block;
-    block.type = kind.substr(0, kind.size() - kDashes.size());
-    block.encrypted = block.type == "ENCRYPTED PRIVATE KEY";
-    body.remove_prefix(std::min(line_of(body).size() + 1, body.size()));
-    while (!body.empty() && line_of(body).find(':') != std::string_view::npos) {
-      if (line_of(body).find("ENCRYPTED") != std::string_view::npos) block.encrypted = true;
-      body.remove_prefix(std::min(line_of(body).size() + 1, body.size()));
-    }
-    std::optional<std::string> bytes = decode_base64(body);
-    if (!bytes) continue;
-    block.bytes = std::move(*bytes);
-    return block;
-  }
-}
-
-// "[RSA PUBLIC KEY EC PARAMETERS]", as Go prints a list.
-std::string list_of(const std::vector<std::string>& types) {
-  std::string out = "[";
-  for (const std::string& type : types) out += (out.size() > 1 ? " " : "") + type;
-  return out + "]";
-}
-
-// The certificates of a file, in order.
 Result<std::vector<PemBlock>> certificate_blocks(std::string_view pem) {
-  std::vector<PemBlock> found;
-  std::vector<std::string> others;
-  while (std::optional<PemBlock> block = next_pem_block(pem)) {
-    if (block->type == "CERTIFICATE") {
-      found.push_back(std::move(*block));
-    } else {
-      others.push_back(std::move(block->type));
-    }
-  }
-  if (!found.empty()) return found;
-  if (others.empty()) return unusable("tls: failed to find any PEM data in certificate input");
-  if (others.size() == 1 && others[0].ends_with("PRIVATE KEY")) {
-    return unusable(
-        "tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been "
-        "switched");
-  }
-  return unusable(
-      "tls: failed to find \"CERTIFICATE\" PEM block in certificate input after skipping PEM blocks of the following "
-      "types: " +
-      list_of(others));
+  std::vector<PemBlock> blocks = pem_blocks(pem);
+  std::erase_if(blocks, [](const PemBlock& block) { return !holds_certificate(block); });
+  if (blocks.empty()) return missing_block("certificate", pem);
+  return blocks;
 }
 
 Result<PemBlock> key_block(std::string_view pem) {
-  std::vector<std::string> others;
-  while (std::optional<PemBlock> block = next_pem_block(pem)) {
-    if (block->is_key()) return std::move(*block);
-    others.push_back(std::move(block->type));
+  for (PemBlock& block : pem_blocks(pem)) {
+    if (holds_private_key(block)) return std::move(block);
   }
-  if (others.empty()) return unusable("tls: failed to find any PEM data in key input");
-  if (others.size() == 1 && others[0] == "CERTIFICATE") {
-    return unusable("tls: found a certificate rather than a key in the PEM for the private key");
-  }
-  return unusable(
-      "tls: failed to find PEM block with type ending in \"PRIVATE KEY\" in key input after skipping PEM blocks of "
-      "the following types: " +
-      list_of(others));
+  return missing_block("key", pem);
 }
 
 // --- certificates and keys --------------------------------------------------------------------------------------------------
@@ -225,9 +158,8 @@ Status load_trusted(asio::ssl::context& context, const std::string& ca_file) {
   const Result<std::string> bundle = base::read_key_file(ca_file);
   if (!bundle.ok()) return bundle.status();
   SSL_CTX* native = context.native_handle();
-  std::string_view remaining = *bundle;
-  while (const std::optional<PemBlock> block = next_pem_block(remaining)) {
-    const Result<Certificate> certificate = parse_certificate(block->bytes);
+  for (const PemBlock& block : pem_blocks(*bundle)) {
+    const Result<Certificate> certificate = parse_certificate(block.bytes);
     if (!certificate.ok()) return certificate.status();
     (void)X509_STORE_add_cert(SSL_CTX_get_cert_store(native), certificate->get());
     (void)SSL_CTX_add_client_CA(native, certificate->get());
