@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "base/log.h"
+#include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "http1/writer.h"
 #include "net/sys.h"
@@ -23,14 +24,6 @@ namespace {
 
 constexpr uint16_t kDefaultPort = 443;  // grpc-go's default for any proxy
 
-// The bytes of an address. An IPv4-mapped IPv6 address yields its IPv4 bytes.
-std::string bytes_of(const asio::ip::address& address) {
-  const auto text = [](const auto& bytes) { return std::string(bytes.begin(), bytes.end()); };
-  if (address.is_v4()) return text(address.to_v4().to_bytes());
-  const asio::ip::address_v6 v6 = address.to_v6();
-  return v6.is_v4_mapped() ? text(asio::ip::make_address_v4(asio::ip::v4_mapped, v6).to_bytes()) : text(v6.to_bytes());
-}
-
 const char* environment(const char* name, const char* other_name) {
   for (const char* variable : {name, other_name}) {
     const char* value = std::getenv(variable);
@@ -39,75 +32,56 @@ const char* environment(const char* name, const char* other_name) {
   return "";
 }
 
+// One spelling for each IP address: as IPv6, without a zone. Empty for a name.
+std::string canonical_address(const std::string& host) {
+  asio::error_code error;
+  const asio::ip::address address = asio::ip::make_address(host, error);
+  if (error) return {};
+  if (address.is_v4()) return asio::ip::make_address_v6(asio::ip::v4_mapped, address.to_v4()).to_string();
+  return asio::ip::address_v6(address.to_v6().to_bytes()).to_string();
+}
+
+bool matches_no_proxy_entry(std::string entry, const std::string& host, uint16_t port) {
+  if (entry == "*") return true;
+  const std::string address = canonical_address(host);
+  if (entry.find('/') != std::string::npos) return net::is_in_network(address, entry);
+  if (const Result<net::HostPort> parts = net::split_host_port(entry); parts.ok()) {
+    if (!parts->port.empty() && parts->port != std::to_string(port)) return false;
+    entry = parts->host;
+  }
+  if (entry.empty() || canonical_address(entry) != address) return false;
+  if (!address.empty()) return true;
+  if (entry.starts_with("*.")) entry.erase(0, 1);
+  return entry.starts_with('.') ? host.ends_with(entry) : ("." + host).ends_with("." + entry);
+}
+
 }  // namespace
 
-ProxyRules::ProxyRules(std::string_view https_proxy, std::string_view no_proxy) {
+ProxyRules::ProxyRules(std::string_view https_proxy, std::string_view no_proxy)
+    : exceptions_(base::split(absl::AsciiStrToLower(std::string(no_proxy)), ',')) {
   if (https_proxy.empty()) return;
   const Result<net::Url> url = net::parse_url(net::with_default_scheme(https_proxy));
-  const Result<uint16_t> port = url.ok() ? url->port_number() : Result<uint16_t>(url.status());
-  if (!port.ok() || url->hostname().empty()) {
-    base::log::warn("HTTPS_PROXY is not a valid URL; connecting without a proxy");  // The value may contain a password.
+  if (!url.ok() || !url->port_number().ok() || url->hostname().empty()) {
+    // The value may contain a password.
+    base::log::warn("HTTPS_PROXY is not a valid URL; connecting without a proxy");
     return;
   }
-  proxy_.host = url->hostname();
-  proxy_.port = *port == 0 ? kDefaultPort : *port;
-  proxy_.authorization = net::proxy_authorization(url->userinfo);
-  all_direct_ = false;
+  const uint16_t port = *url->port_number();
+  proxy_ = HttpProxy{url->hostname(), port == 0 ? kDefaultPort : port, net::proxy_authorization(url->userinfo)};
+}
 
-  while (!no_proxy.empty()) {
-    const size_t comma = std::min(no_proxy.find(','), no_proxy.size());
-    const std::string entry = absl::AsciiStrToLower(std::string(base::trimmed(no_proxy.substr(0, comma))));
-    no_proxy.remove_prefix(std::min(comma + 1, no_proxy.size()));
-    if (entry.empty()) continue;
-    if (entry == "*") {
-      all_direct_ = true;
-      return;
-    }
-    if (entry.find('/') != entry.npos) {
-      no_proxy_networks_.push_back(entry);
-      continue;
-    }
-    NoProxyRule rule;
-    asio::error_code parse_error;
-    std::string host = entry;
-    if (const Result<net::HostPort> parts = net::split_host_port(entry); parts.ok()) {
-      host = parts->host;
-      rule.port = parts->port;
-    }
-    rule.address = asio::ip::make_address(host, parse_error);
-    if (parse_error) {
-      if (host.starts_with("*.")) host.erase(0, 1);
-      if (host.empty()) continue;
-      rule.matches_domain = host.front() != '.';
-      rule.suffix = rule.matches_domain ? "." + host : host;
-    }
-    no_proxy_rules_.push_back(std::move(rule));
+const HttpProxy* ProxyRules::proxy_for(const std::string& host, uint16_t port) const {
+  const std::string name = absl::AsciiStrToLower(host), address = canonical_address(name);
+  if (!proxy_ || name == "localhost" || address == "::1" || net::is_in_network(address, "127.0.0.0/8")) return nullptr;
+  for (const std::string& entry : exceptions_) {
+    if (matches_no_proxy_entry(std::string(base::trimmed(entry)), name, port)) return nullptr;
   }
+  return &*proxy_;
 }
 
 std::shared_ptr<const ProxyRules> ProxyRules::from_environment() {
   const std::string_view proxy = environment("HTTPS_PROXY", "https_proxy");
   return proxy.empty() ? nullptr : std::make_shared<const ProxyRules>(proxy, environment("NO_PROXY", "no_proxy"));
-}
-
-const HttpProxy* ProxyRules::proxy_for(const std::string& host, uint16_t port) const {
-  return all_direct_ || bypasses_proxy(absl::AsciiStrToLower(std::string(host)), port) ? nullptr : &proxy_;
-}
-
-bool ProxyRules::bypasses_proxy(const std::string& host, uint16_t port) const {
-  if (host == "localhost") return true;
-  asio::error_code is_name;
-  const asio::ip::address address = asio::ip::make_address(host, is_name);
-  const std::string without_zone = host.substr(0, host.find('%'));
-  const auto contains_host = [&](std::string_view network) { return net::is_in_network(without_zone, network); };
-  if (!is_name && (address.is_loopback() || contains_host("127.0.0.0/8"))) return true;
-  if (!is_name && std::ranges::any_of(no_proxy_networks_, contains_host)) return true;
-  const std::string port_text = std::to_string(port);
-  return std::ranges::any_of(no_proxy_rules_, [&](const NoProxyRule& rule) {
-    if (!rule.port.empty() && rule.port != port_text) return false;
-    if (rule.suffix.empty()) return !is_name && bytes_of(address) == bytes_of(rule.address);
-    return is_name && (host.ends_with(rule.suffix) || (rule.matches_domain && host == std::string_view(rule.suffix).substr(1)));
-  });
 }
 
 namespace {

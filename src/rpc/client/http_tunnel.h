@@ -4,6 +4,7 @@
 
 #include <asio.hpp>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -32,18 +33,8 @@ class ProxyRules {
   const HttpProxy* proxy_for(const std::string& host, uint16_t port) const;
 
  private:
-  struct NoProxyRule {
-    std::string suffix;           // ".a.org"; empty: an address
-    bool matches_domain = false;  // also matches "a.org"
-    std::string port;             // empty: any
-    asio::ip::address address;
-  };
-  bool bypasses_proxy(const std::string& host, uint16_t port) const;
-
-  HttpProxy proxy_;
-  bool all_direct_ = true;
-  std::vector<NoProxyRule> no_proxy_rules_;
-  std::vector<std::string> no_proxy_networks_;
+  std::optional<HttpProxy> proxy_;
+  std::vector<std::string> exceptions_;  // the entries of `no_proxy`, in lower case
 };
 
 inline constexpr size_t kTunnelResponseBytesMax = 16 * 1024;
