@@ -1,6 +1,7 @@
 #include "base/log_sinks.h"
 
-#include <dirent.h>
+#include <absl/time/clock.h>
+#include <absl/time/time.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -15,6 +16,8 @@
 #include <cstring>
 #include <ctime>
 #include <filesystem>
+#include <fstream>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -31,10 +34,6 @@ int open_log_file(const std::string& path, int flags, mode_t mode) {
 }
 
 constexpr int kWriteWaitMs = 1000;
-constexpr int64_t kMegabyte = 1024 * 1024;
-constexpr int64_t kSizeMbDefault = 100;
-constexpr std::string_view kCompressedSuffix = ".gz";
-constexpr size_t kCopyBytes = 64 << 10;
 
 // Go's text of a failed system call on a path.
 std::string system_error(std::string_view call, std::string_view path) {
@@ -132,148 +131,110 @@ class PrivateFileSink final : public Sink {
   LineWriter writer_;
 };
 
-// Compresses beside the file and removes it; on any failure the file stays as it is.
-void compress(const std::string& path) {
-  const std::string target = path + std::string(kCompressedSuffix);
-  const int in = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (in < 0) return;
+// Replaces `path` with `path`.gz. After a failure only `path` remains.
+void gzip_log_file(const std::string& path) {
+  const std::string target = path + ".gz";
+  std::ifstream in(path, std::ios::binary);
   struct stat info {};
-  const int out = ::fstat(in, &info) == 0 ? ::open(target.c_str(), O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, info.st_mode) : -1;
-  gzFile zip = out >= 0 ? ::gzdopen(out, "wb") : nullptr;
-  bool ok = zip != nullptr;
-  std::vector<char> buffer(kCopyBytes);
-  ssize_t n = 0;
-  while (ok && (n = ::read(in, buffer.data(), buffer.size())) > 0) {
-    ok = ::gzwrite(zip, buffer.data(), static_cast<unsigned>(n)) == n;
+  if (!in || ::stat(path.c_str(), &info) != 0) return;
+  const int fd = open_for_owner(AT_FDCWD, target, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, info.st_mode & ALLPERMS);
+  if (fd < 0) return;
+  gzFile out = ::gzdopen(fd, "wb");
+  bool ok = out != nullptr;
+  for (std::vector<char> buffer(64 << 10); ok && in;) {
+    const std::streamsize bytes = in.read(buffer.data(), std::ssize(buffer)).gcount();
+    ok = !in.bad() && ::gzwrite(out, buffer.data(), static_cast<unsigned>(bytes)) == bytes;
   }
-  ok = ok && n == 0;
-  if (zip != nullptr) ok = ::gzclose(zip) == Z_OK && ok;
-  ::close(in);
-  ::unlink(ok ? path.c_str() : target.c_str());
+  const bool closed = (out != nullptr ? ::gzclose(out) : ::close(fd)) == 0;
+  ::unlink((ok && closed ? path : target).c_str());
 }
 
+// Keeps no state but the descriptor: the size and the backups are read from the file system.
 class RotatingSink final : public Sink {
  public:
-  RotatingSink(std::string path, Rotation rotation)
-      : path_(std::move(path)),
-        rotation_(rotation),
-        bytes_max_((rotation.size_mb == 0 ? kSizeMbDefault : rotation.size_mb) * kMegabyte) {
-    const std::filesystem::path file(path_);
-    folder_ = file.parent_path().empty() ? "." : file.parent_path().string();
-    extension_ = file.extension().string();
-    prefix_ = file.stem().string() + "-";
-  }
+  RotatingSink(std::string path, Rotation rotation) : path_(std::move(path)), rotation_(rotation) {}
   ~RotatingSink() override {
     if (fd_ >= 0) ::close(fd_);
   }
 
   Status write(Level, std::string_view line) override {
-    const auto bytes = static_cast<int64_t>(line.size());
-    if (bytes > bytes_max_) return Status(Code::kOutOfRange, "write " + path_ + ": the line is longer than maxsize");
-    if (fd_ >= 0 && !is_still_at(fd_, path_)) ::close(std::exchange(fd_, -1));
-    if (fd_ < 0 && !open_existing(bytes)) return sink_failure("open", path_);
-    if (bytes_ + bytes > bytes_max_ && !rotate()) return sink_failure("rotate", path_);
-    Status written = writer_.write(fd_, path_, line);
-    if (written.ok()) bytes_ += bytes;
-    return written;
+    constexpr int64_t kMiB = 1 << 20;
+    const int64_t limit_mb = rotation_.size_mb == 0 ? Rotation().size_mb : rotation_.size_mb;
+    const int64_t room = std::clamp<int64_t>(limit_mb, 0, INT64_MAX / kMiB) * kMiB - std::ssize(line);
+    if (room < 0) return Status(Code::kOutOfRange, "the line is longer than the size limit of " + path_.native());
+
+    struct stat info {};
+    const bool is_file = ::stat(path_.c_str(), &info) == 0 && S_ISREG(info.st_mode);
+    const bool reopens = !is_still_at(fd_, path_.native());
+    if (reopens) open(0600);
+    const bool rotates = is_file && (fd_ < 0 || info.st_size > room || (reopens && info.st_size == room));
+    if (rotates) {
+      const std::filesystem::path backup = folder() / backup_name(rotation_.local_time ? local_now() : absl::Now());
+      if (::rename(path_.c_str(), backup.c_str()) != 0) return sink_failure("rename", path_.native());
+      open(info.st_mode & ALLPERMS);
+    }
+    if (fd_ < 0) return sink_failure("open", path_.native());
+    if (reopens || rotates) apply_retention();
+    return writer_.write(fd_, path_.native(), line);
   }
 
  private:
-  bool open_existing(int64_t bytes) {
-    clean_up();
-    struct stat info {};
-    if (::stat(path_.c_str(), &info) != 0) return open_new();
-    if (info.st_size + bytes >= bytes_max_) return rotate();
-    fd_ = ::open(path_.c_str(), O_APPEND | O_WRONLY | O_CLOEXEC);
-    if (fd_ < 0) return open_new();
-    bytes_ = info.st_size;
-    return true;
+  static constexpr const char* kStampFormat = "-%E4Y-%m-%dT%H-%M-%E3S";
+  static constexpr size_t kStampBytes = std::string_view("-2027-03-09T17-45-08.021").size();
+
+  // The local time, as if it were UTC. absl::LocalTimeZone ignores a rule such as TZ=JST-9.
+  static absl::Time local_now() {
+    const time_t now = ::time(nullptr);
+    tm local{};
+    ::localtime_r(&now, &local);
+    return absl::Now() + absl::Seconds(local.tm_gmtoff);
   }
 
-  bool rotate() {
+  std::filesystem::path folder() const { return path_.has_parent_path() ? path_.parent_path() : "."; }
+
+  void open(mode_t mode) {
     if (fd_ >= 0) ::close(fd_);
-    fd_ = -1;
-    if (!open_new()) return false;
-    clean_up();
-    return true;
+    std::error_code reported_by_open;
+    std::filesystem::create_directories(folder(), reported_by_open);
+    fd_ = open_log_file(path_.native(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, mode);
   }
 
-  // What is there moves to a name with the time in it.
-  bool open_new() {
-    std::error_code ignored;
-    std::filesystem::create_directories(folder_, ignored);
-    mode_t mode = 0600;
-    struct stat info {};
-    if (::stat(path_.c_str(), &info) == 0) {
-      mode = info.st_mode & 07777;
-      if (::rename(path_.c_str(), backup_path().c_str()) != 0) return false;
+  std::string backup_name(absl::Time time) const {
+    return path_.stem().string() + absl::FormatTime(kStampFormat, time, absl::UTCTimeZone()) + path_.extension().string();
+  }
+
+  // Collects the times in the names of the backups. Only names that backup_name() reproduces count, with or without ".gz".
+  std::set<absl::Time> backup_times() const {
+    std::set<absl::Time> times;
+    std::error_code error;
+    for (std::filesystem::directory_iterator file(folder(), error), end; !error && file != end; file.increment(error)) {
+      const std::string name = file->path().filename(), stem = path_.stem();
+      absl::Time time;
+      if (name.size() < stem.size() + kStampBytes) continue;
+      if (!absl::ParseTime(kStampFormat, name.substr(stem.size(), kStampBytes), &time, nullptr)) continue;
+      if (name == backup_name(time) || name == backup_name(time) + ".gz") times.insert(time);
     }
-    fd_ = open_log_file(path_, O_CREAT | O_WRONLY | O_TRUNC | O_CLOEXEC, mode);
-    bytes_ = 0;
-    return fd_ >= 0;
+    return times;
   }
 
-  std::string backup_path() const {
-    timespec now{};
-    ::clock_gettime(CLOCK_REALTIME, &now);
-    std::tm parts{};
-    if (rotation_.local_time) ::localtime_r(&now.tv_sec, &parts);
-    else ::gmtime_r(&now.tv_sec, &parts);
-    char stamp[64];
-    const size_t n = std::strftime(stamp, sizeof stamp, "%Y-%m-%dT%H-%M-%S", &parts);
-    std::snprintf(stamp + n, sizeof stamp - n, ".%03ld", now.tv_nsec / 1000000);
-    return folder_ + "/" + prefix_ + stamp + extension_;
-  }
-
-  struct Backup {
-    std::string stamp;  // sorts by time
-    std::string name;
-    std::time_t time;
-  };
-
-  std::optional<Backup> parse_backup(const std::string& name) const {
-    std::string_view rest = name;
-    if (rest.ends_with(kCompressedSuffix)) rest.remove_suffix(kCompressedSuffix.size());
-    if (!rest.starts_with(prefix_) || !rest.ends_with(extension_) || rest.size() < prefix_.size() + extension_.size()) {
-      return std::nullopt;
-    }
-    const std::string stamp(rest.substr(prefix_.size(), rest.size() - prefix_.size() - extension_.size()));
-    std::tm parts{};
-    const char* end = ::strptime(stamp.c_str(), "%Y-%m-%dT%H-%M-%S", &parts);
-    if (end == nullptr || *end != '.' || std::strlen(end) != 4) return std::nullopt;
-    return Backup{stamp, name, ::timegm(&parts)};
-  }
-
-  // Removes and compresses what the rotation says. In the writing thread: the queue takes lines meanwhile.
-  void clean_up() const {
-    if (rotation_.backups == 0 && rotation_.age_days == 0 && !rotation_.compress) return;
-    std::vector<Backup> backups;
-    DIR* dir = ::opendir(folder_.c_str());
-    if (dir == nullptr) return;
-    while (const dirent* entry = ::readdir(dir)) {
-      if (std::optional<Backup> backup = parse_backup(entry->d_name)) backups.push_back(std::move(*backup));
-    }
-    ::closedir(dir);
-    std::sort(backups.begin(), backups.end(), [](const Backup& a, const Backup& b) { return a.stamp > b.stamp; });
-    const std::time_t oldest = std::time(nullptr) - rotation_.age_days * 24 * 3600;
-    int64_t kept = 0;
-    for (size_t i = 0; i < backups.size(); ++i) {
-      // A file and its half-made .gz count as one.
-      if (i == 0 || backups[i].stamp != backups[i - 1].stamp) ++kept;
-      const std::string path = folder_ + "/" + backups[i].name;
-      const bool too_many = rotation_.backups > 0 && kept > rotation_.backups;
-      const bool too_old = rotation_.age_days > 0 && backups[i].time < oldest;
-      if (too_many || too_old) ::unlink(path.c_str());
-      else if (rotation_.compress && !path.ends_with(kCompressedSuffix)) compress(path);
+  void apply_retention() const {
+    const std::set<absl::Time> times = backup_times();
+    int64_t surplus = rotation_.backups > 0 ? std::ssize(times) - rotation_.backups : 0;
+    for (const absl::Time time : times) {
+      const std::string backup = folder() / backup_name(time);
+      const bool is_expired = rotation_.age_days > 0 && absl::Now() - time > absl::Hours(24) * rotation_.age_days;
+      if (surplus-- > 0 || is_expired) {
+        ::unlink(backup.c_str());
+        ::unlink((backup + ".gz").c_str());
+      } else if (rotation_.compress) {
+        gzip_log_file(backup);
+      }
     }
   }
 
-  const std::string path_;
+  const std::filesystem::path path_;
   const Rotation rotation_;
-  const int64_t bytes_max_;
-  std::string folder_, prefix_, extension_;
   int fd_ = -1;
-  int64_t bytes_ = 0;
   LineWriter writer_;
 };
 

@@ -12,6 +12,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "base/flags.h"
 #include "base/log_sinks.h"
 #include "base/side_log.h"
 
@@ -116,16 +117,24 @@ TEST_CASE("log: numbers") {
   CHECK(Field("k", int64_t{INT64_MIN}).value_json() == "-9223372036854775808");
 }
 
-TEST_CASE("log: durations as Go's String()") {
-  struct Row {
-    int64_t ns;
-    const char* text;
+TEST_CASE("log: durations change their unit at the right places, and can be parsed again") {
+  const std::pair<int64_t, std::string> rows[] = {
+      {0, "0s"},
+      {999, "999ns"},
+      {1'000, "1\u00b5s"},
+      {999'999, "999.999\u00b5s"},
+      {1'000'000, "1ms"},
+      {999'999'999, "999.999999ms"},
+      {1'000'000'000, "1s"},
+      {59'999'999'999, "59.999999999s"},
+      {60'000'000'000, "1m0s"},
+      {3'599'999'999'999, "59m59.999999999s"},
+      {3'600'000'000'000, "1h0m0s"},
+      {-70'250'000, "-70.25ms"},
   };
-  for (const Row& row : {Row{0, "0s"}, Row{1, "1ns"}, Row{1100, "1.1µs"}, Row{2200000, "2.2ms"}, Row{3300000000, "3.3s"},
-                         Row{60000000000, "1m0s"}, Row{245000000000, "4m5s"}, Row{7200000000000, "2h0m0s"},
-                         Row{3600000000001, "1h0m0.000000001s"}, Row{-1500000000, "-1.5s"},
-                         Row{INT64_MIN, "-2562047h47m16.854775808s"}, Row{INT64_MAX, "2562047h47m16.854775807s"}}) {
-    CHECK(base::log::duration_text(row.ns) == row.text);
+  for (const auto& row : rows) CHECK(base::log::duration_text(row.first) == row.second);
+  for (int64_t ns : {INT64_MIN, INT64_MAX}) {
+    for (; ns != 0; ns /= 7) CHECK(*base::flags::parse_duration(base::log::duration_text(ns)) == ns);
   }
 }
 
@@ -317,6 +326,34 @@ TEST_CASE("log rotation: full files move aside, are compressed and removed") {
   std::filesystem::permissions(path, std::filesystem::perms(0640));
   CHECK(base::log::rotating_sink(path, rotation)->write(Level::kInfo, "end\n").ok());
   CHECK(std::filesystem::file_size(path) == 2 * line.size() + 4);
+}
+
+TEST_CASE("log rotation: old backups are removed, and other files stay") {
+  const Folder folder;
+  const std::pair<std::string, bool> stays[] = {
+      {"/e-2011-05-06T07-08-09.010.log", false},    {"/e-2012-05-06T07-08-09.010.log.gz", false},
+      {"/e-2911-05-06T07-08-09.010.log", true},     {"/f-2011-05-06T07-08-09.010.log", true},
+      {"/e-2011-05-06T07-08-09.010.log.bak", true}, {"/e-2011-05-06T07-08-09.log", true},
+      {"/e-2011-15-06T07-08-09.010.log", true},     {"/e-infinite-past.log", true},
+  };
+  for (const auto& row : stays) std::ofstream(folder.path + row.first) << "old";
+  CHECK(base::log::rotating_sink(folder.path + "/e.log", {.age_days = 30})->write(Level::kInfo, "new\n").ok());
+  for (const auto& row : stays) CHECK_MESSAGE(std::filesystem::exists(folder.path + row.first) == row.second, row.first);
+}
+
+TEST_CASE("log rotation: failures lose neither backups nor later lines") {
+  const Folder folder;
+  const std::string path = folder.path + "/e.log", backup = folder.path + "/e-2011-05-06T07-08-09.010.log";
+  std::ofstream(backup) << "old";
+  std::filesystem::create_directory(backup + ".gz");
+  std::filesystem::create_directory(path);
+  const auto sink = base::log::rotating_sink(path, {.size_mb = 1, .compress = true});
+  CHECK(sink->write(Level::kInfo, "first\n").code() == base::Code::kUnavailable);
+  std::filesystem::remove(path);
+  CHECK(sink->write(Level::kInfo, std::string((1 << 20) + 1, 'x')).code() == base::Code::kOutOfRange);
+  CHECK(sink->write(Level::kInfo, "third\n").ok());
+  CHECK(content(path) == "third\n");
+  CHECK(content(backup) == "old");
 }
 
 TEST_CASE("log: the systemd journal gets priority, identifier and the line") {
