@@ -79,15 +79,13 @@ struct Registry::State {
   // What gofail says of it; empty: done.
   static Answer enable(const std::shared_ptr<Point::State>& point, std::string_view text) {
     if (point == nullptr) return error(400, "fail to set failpoint: ", kNoExist);
-    ParsedTerms parsed = parse_terms(text);
-    if (parsed.beyond_end) return {200, "", false};
-    if (parsed.terms == nullptr) {
-      if (!parsed.complaint.empty()) say(parsed.complaint);
+    std::unique_ptr<Terms> terms = parse_terms(text);
+    if (terms == nullptr) {
       say("failed to enable \"" + point->name + "=" + std::string(text) + "\" (" + kBadTerms + ")");
       return error(400, "fail to set failpoint: ", kBadTerms);
     }
     const std::lock_guard lock(point->mutex);
-    point->terms = std::move(parsed.terms);
+    point->terms = std::move(terms);
     return {204, "", false};
   }
 
@@ -215,16 +213,13 @@ void Point::act(const Action& action) {
     case Act::kBreak:
       std::raise(SIGSTOP);  // For a debugger.
       return;
-    case Act::kMissing:
     case Act::kPanic:
       break;
   }
   // Held for ever: nobody else is to say anything more.
   std::unique_lock<std::mutex> held = state_->registry->hold_panics();
   const bool has_value = !std::holds_alternative<NoValue>(action.value);
-  const std::string why = action.act == Act::kMissing
-                              ? "panic: runtime error: invalid memory address or nil pointer dereference\n"
-                              : "panic: failpoint panic: " + (has_value ? to_text(action.value) : state_->name) + "\n";
+  const std::string why = "panic: failpoint panic: " + (has_value ? to_text(action.value) : state_->name) + "\n";
   (void)!::write(STDERR_FILENO, why.data(), why.size());
   ::_exit(2);
 }

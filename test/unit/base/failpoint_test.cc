@@ -7,7 +7,6 @@
 using base::failpoint::Act;
 using base::failpoint::Action;
 using base::failpoint::parse_terms;
-using base::failpoint::ParsedTerms;
 using base::failpoint::Registry;
 
 namespace {
@@ -15,7 +14,7 @@ namespace {
 double never() { return 1.0; }
 
 std::string shown(const Action& action) {
-  static constexpr std::string_view kNames[] = {"missing", "off", "return", "sleep", "panic", "break", "print"};
+  static constexpr std::string_view kNames[] = {"off", "return", "sleep", "panic", "break", "print"};
   return std::string(kNames[static_cast<size_t>(action.act)]) + " " + to_text(action.value) +
          (action.sleep > base::Duration(0) ? " " + std::to_string(action.sleep.count()) : "");
 }
@@ -38,8 +37,6 @@ TEST_CASE("failpoint: terms that gofail takes, and what comes first") {
                          Row{"return(-5)", "return -5"},
                          Row{"return(true)", "return true"},
                          Row{"return(false)", "return false"},
-                         Row{"return(5x", "return 5"},          // The last character is not looked at,
-                         Row{"return(abcde)", "return false"},  // and what is no number is false, five letters long.
                          Row{"sleep(10)", "sleep 10 10000000"},
                          Row{"sleep(\"1m2.5s\")", "sleep 1m2.5s 62500000000"},
                          Row{"sleep(\"soon\")", "sleep soon"},
@@ -52,63 +49,38 @@ TEST_CASE("failpoint: terms that gofail takes, and what comes first") {
                          Row{"50.0%panic->off", "off {}"},
                          Row{"50.%panic->off", "off {}"},
                          Row{"100.0%panic->off", "panic <nil>"},
-                         Row{"3*0.5%panic->print", "print {}"},
-                         Row{"(1)", "missing 1"},
-                         Row{"5*", "missing {}"}}) {
+                         Row{"3*0.5%panic->print", "print {}"}}) {
     CAPTURE(row.text);
-    const ParsedTerms parsed = parse_terms(row.text);
-    REQUIRE(parsed.terms != nullptr);
-    CHECK(shown(parsed.terms->evaluate(never)) == row.first);
-    CHECK(parsed.terms->text() == row.text);
-    CHECK(parsed.terms->count() == 1);
+    const auto parsed = parse_terms(row.text);
+    REQUIRE(parsed != nullptr);
+    CHECK(shown(parsed->evaluate(never)) == row.first);
+    CHECK(parsed->text() == row.text);
+    CHECK(parsed->count() == 1);
   }
 }
 
-TEST_CASE("failpoint: terms that gofail does not take, and its words") {
-  struct Row {
-    const char* text;
-    const char* complaint;
-  };
-  for (const Row& row :
-       {Row{"", ""}, Row{"bogus", R"~(failed to parse "bogus" past "bogus")~"},
-        Row{"50%off", R"~(failed to parse "50%off" past "50%off")~"},
-        Row{"1.5*off", R"~(failed to parse "1.5*off" past "1.5*off")~"},
-        Row{"99999999999999999999*off", R"~(failed to parse "99999999999999999999*off" past "99999999999999999999*off")~"},
-        Row{"off-", R"~(failed to parse "off-" past "-")~"}, Row{"off ", R"~(failed to parse "off " past " ")~"},
-        Row{" off", R"~(failed to parse " off" past " off")~"},
-        Row{"offpanic", R"~(failed to parse "offpanic" past "panic", expected "->")~"},
-        Row{"return(", R"~(failed to parse "return(" past "(")~"},
-        Row{"return( 5)", R"~(failed to parse "return( 5)" past ")")~"},
-        Row{"return(+5)", R"~(failed to parse "return(+5)" past ")")~"},
-        Row{"return(007)", R"~(failed to parse "return(007)" past "7)", expected "->")~"},
-        Row{"return(5.5)", R"~(failed to parse "return(5.5)" past "5)", expected "->")~"},
-        Row{"return(\"a\\\"b\")", R"~(failed to parse "return(\"a\\\"b\")" past ")")~"},
-        Row{"return(99999999999999999999)",
-            R"~(failed to parse "return(99999999999999999999)" past "99999999999999)", expected "->")~"}}) {
-    CAPTURE(row.text);
-    const ParsedTerms parsed = parse_terms(row.text);
-    CHECK(parsed.terms == nullptr);
-    CHECK(!parsed.beyond_end);
-    CHECK(parsed.complaint == row.complaint);
+TEST_CASE("failpoint: malformed terms are refused") {
+  for (const std::string text : {"", "bogus", "(1)", "5*", "50%off", "1.5*off", "1.2.3%off", "99999999999999999999*off", "off-",
+                                 "off ", " off", "offpanic", "->off", "off->->", "return(", "return(5", "return(5x"}) {
+    CHECK_MESSAGE(parse_terms(text) == nullptr, text);
   }
-  for (const char* text : {"return(5", "return(t)", "return(\"a)", "sleep(abc)"}) {
-    CAPTURE(text);
-    CHECK(parse_terms(text).beyond_end);
+  for (const std::string argument : {" 5", "+5", "007", "5.5", "99999999999999999999", "t", "abcde", "\"a", "\"a\\\"b\""}) {
+    CHECK_MESSAGE(parse_terms("return(" + argument + ")") == nullptr, argument);
   }
 }
 
 TEST_CASE("failpoint: counts run out, chances are drawn, only what acts is counted") {
-  const ParsedTerms counted = parse_terms("2*return(1)->1*return(2)");
+  const auto counted = parse_terms("2*return(1)->1*return(2)");
   std::string story;
-  for (int i = 0; i < 5; ++i) story += shown(counted.terms->evaluate(never)) + ";";
+  for (int i = 0; i < 5; ++i) story += shown(counted->evaluate(never)) + ";";
   CHECK(story == "return 1;return 1;return 2;off <nil>;off <nil>;");
-  CHECK(counted.terms->count() == 3);
+  CHECK(counted->count() == 3);
 
-  const ParsedTerms drawn = parse_terms("25.0%return(1)");
+  const auto drawn = parse_terms("25.0%return(1)");
   double next = 0;
   int acted = 0;
   for (int i = 0; i < 100; ++i, next += 0.01) {
-    if (drawn.terms->evaluate([&next] { return next; }).act == Act::kReturn) ++acted;
+    if (drawn->evaluate([&next] { return next; }).act == Act::kReturn) ++acted;
   }
   CHECK(acted >= 25);
   CHECK(acted <= 26);
@@ -136,7 +108,7 @@ TEST_CASE("failpoint: requests and their answers, as gofail's") {
            Row{"GET", "/first", "", 200, "return(\"x\")\n"},
            Row{"GET", "/first/count", "", 200, "0"},
            Row{"PUT", "/first", "bogus", 400, "fail to set failpoint: failpoint: could not parse terms\n"},
-           Row{"PUT", "/first", "return(5", 200, ""},
+           Row{"PUT", "/first", "return(5", 400, "fail to set failpoint: failpoint: could not parse terms\n"},
            Row{"GET", "/first", "", 200, "return(\"x\")\n"},
            Row{"PUT", "/nope", "off", 400, "fail to set failpoint: failpoint: failpoint does not exist\n"},
            Row{"GET", "/nope", "", 404, "failed to GET: failpoint: failpoint does not exist\n\n"},
