@@ -1,189 +1,171 @@
-// The order that Go's sort.Sort gives: clients of etcd see it where pairs compare equal. That is pattern-defeating quicksort
-// (arxiv.org/abs/2106.05123) with Go's constants; which of the equals comes first follows from which are compared and swapped
-// when, so each of these steps is part of what etcd answers. Stays in bounds whatever `less` says.
+// An unstable sort that leaves equal items in the same order as etcd. That order is replicated state, so the result must never
+// change. The steps are those of wire-and-disk 6.10: Orson Peters' pattern-defeating quicksort, in the variant that the Go
+// Authors chose for their package sort. The standard heap and partition functions would order equal items differently.
+// It works in place, with a logarithmic stack, and stays in bounds whatever `less` returns.
 #pragma once
 
 #include <algorithm>
 #include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <span>
 #include <utility>
 #include <vector>
 
 namespace base {
+namespace sort_steps {
+
+inline constexpr size_t kShortSpanMax = 12, kLongSpanMin = 50;
+inline constexpr int kInversionsMax = 12, kRepairsMax = 5;
+
+struct Task {
+  size_t start = 0, size = 0;
+  int budget = 0;
+  bool skewed = false, disturbed = false;
+};
+
+// The items of one task. Positions are offsets within it.
+template <class T, class Less>
+struct Span {
+  std::span<T> items;
+  Less& order;
+  int inversions = 0;      // seen by median()
+  bool disturbed = false;  // by gather_low()
+
+  bool less(size_t a, size_t b) { return order(items[a], items[b]); }
+  void exchange(size_t a, size_t b) { std::ranges::swap(items[a], items[b]); }
+
+  // Exchanges the item at `at` with its left neighbour, if that is greater.
+  bool fix_descent(size_t at) {
+    if (at == 0 || at == items.size() || !less(at, at - 1)) return false;
+    exchange(at, at - 1);
+    return true;
+  }
+
+  void move_left(size_t at) {
+    while (fix_descent(at)) --at;
+  }
+
+  // Step 1
+  void sort_stably() {
+    for (size_t at = 1; at < items.size(); ++at) move_left(at);
+  }
+
+  // Step 2
+  void sort_by_heap() {
+    size_t heap_size = items.size();
+    const auto sink = [&](size_t at) {
+      for (size_t left = 2 * at + 1; left < heap_size; left = 2 * at + 1) {
+        const size_t greater = left + 1 < heap_size && less(left, left + 1) ? left + 1 : left;
+        if (!less(at, greater)) return;
+        exchange(std::exchange(at, greater), greater);
+      }
+    };
+    for (size_t at = heap_size / 2; at-- > 0;) sink(at);
+    while (--heap_size > 0) {
+      exchange(0, heap_size);
+      sink(0);
+    }
+  }
+
+  // Step 3
+  void shuffle_middle() {
+    const size_t size = items.size(), middle = size / 4 * 2;
+    uint64_t x = size;
+    for (const size_t at : {middle - 1, middle, middle + 1}) {
+      x ^= x << 13;
+      x ^= x >> 7;
+      x ^= x << 17;
+      exchange(at, x % (2 * std::bit_floor(size)) % size);
+    }
+  }
+
+  size_t median(size_t a, size_t b, size_t c) {
+    const bool ba = less(b, a), cb = less(c, b), ca = ba == cb ? ba : less(c, a);
+    inversions += ba + cb + ca;
+    return ba == cb ? b : ba == ca ? c : a;
+  }
+
+  // Step 4
+  size_t find_pivot() {
+    const size_t quarter = items.size() / 4;
+    size_t samples[] = {quarter, 2 * quarter, 3 * quarter};
+    if (items.size() >= kLongSpanMin) {
+      for (size_t& at : samples) at = median(at - 1, at, at + 1);
+    }
+    const size_t pivot = median(samples[0], samples[1], samples[2]);
+    if (inversions != kInversionsMax) return pivot;
+    std::ranges::reverse(items);
+    return items.size() - 1 - pivot;
+  }
+
+  // Step 5. Returns whether the span is known to be sorted.
+  bool repair_descents() {
+    if (items.size() < kLongSpanMin) return std::is_sorted(items.begin(), items.end(), std::ref(order));
+    int repairs = 0;
+    for (size_t at = 1; at < items.size(); ++at) {
+      while (fix_descent(at)) {
+        move_left(at - 1);
+        for (size_t right = at + 1; fix_descent(right);) ++right;
+        if (++repairs == kRepairsMax) return false;
+      }
+    }
+    return true;
+  }
+
+  // Step 6, with the pivot at 0. Returns the number of low items, which then follow the pivot.
+  size_t gather_low(bool repeated) {
+    const auto is_low = [&](size_t at) { return repeated ? !less(0, at) : less(at, 0); };
+    size_t high = items.size();
+    for (size_t at = 1; at < high; ++at) {
+      if (is_low(at)) continue;
+      --high;
+      while (high > at && !is_low(high)) --high;
+      if (high == at) break;
+      exchange(at, high);
+      disturbed = true;
+    }
+    return high - 1;
+  }
+};
 
 template <class T, class Less>
-class GoSorter {
- public:
-  GoSorter(std::vector<T>& items, Less less, size_t wanted)
-      : v_(items), less_items_(std::move(less)), wanted_(static_cast<Place>(std::min(wanted, items.size()))) {}
-
-  void sort() {
-    if (v_.size() > 1) quicksort(0, size(), std::bit_width(v_.size()));
-  }
-
- private:
-  using Place = ptrdiff_t;
-  static constexpr Place kInsertionMax = 12;  // up to here by insertion
-  static constexpr Place kNintherMin = 50;    // from here on the pivot is a median of medians, and shifting is tried
-  static constexpr int kShiftsMax = 5;
-  static constexpr int kNintherComparisons = 12;
-
-  Place size() const { return static_cast<Place>(v_.size()); }
-  T& at(Place i) { return v_[static_cast<size_t>(i)]; }
-  bool less(Place i, Place j) { return less_items_(at(i), at(j)); }
-  void swap(Place i, Place j) { std::swap(at(i), at(j)); }
-
-  // [begin, end); after `bad_pivots_left` unbalanced splits it gives up and sorts by heap.
-  void quicksort(Place begin, Place end, int bad_pivots_left) {
-    bool balanced = true, in_order = true;
-    while (begin < wanted_) {  // A partition never affects the items before it.
-      const Place length = end - begin;
-      if (length <= kInsertionMax) return insert_all(begin, end);
-      if (bad_pivots_left == 0) return heap_sort(begin, length);
-      if (!balanced) {
-        scatter(begin, length);
-        --bad_pivots_left;
-      }
-      int exchanges = 0;
-      Place pivot = choose_pivot(begin, length, &exchanges);
-      bool looks_sorted = exchanges == 0;
-      if (exchanges == kNintherComparisons) {  // It runs backwards.
-        for (Place i = begin, j = end - 1; i < j; ++i, --j) swap(i, j);
-        pivot = end - 1 - (pivot - begin);
-        looks_sorted = true;
-      }
-      if (balanced && in_order && looks_sorted && mend(begin, end)) return;
-      // What lies before is not below the pivot: so many are equal to it.
-      if (begin > 0 && !less(begin - 1, pivot)) {
-        begin = split_equal(begin, end, pivot);
-        continue;
-      }
-      const Place middle = split(begin, end, pivot, &in_order);
-      const Place left = middle - begin, right = end - middle;
-      if (left < right) {
-        balanced = left >= length / 8;
-        quicksort(begin, middle, bad_pivots_left);
-        begin = middle + 1;
-      } else {
-        balanced = right >= length / 8;
-        quicksort(middle + 1, end, bad_pivots_left);
-        end = middle;
-      }
+void run(std::vector<T>& items, Less& less, size_t wanted, Task task) {
+  while (task.start < wanted) {
+    Span<T, Less> span{std::span(items).subspan(task.start, task.size), less};
+    if (task.size <= kShortSpanMax) return span.sort_stably();
+    if (task.budget == 0) return span.sort_by_heap();
+    if (task.skewed) {
+      --task.budget;
+      span.shuffle_middle();
     }
-  }
+    const size_t pivot = span.find_pivot();
+    if (!task.skewed && !task.disturbed && span.inversions % kInversionsMax == 0 && span.repair_descents()) return;
 
-  void insert_all(Place begin, Place end) {
-    for (Place i = begin + 1; i < end; ++i) {
-      for (Place j = i; j > begin && less(j, j - 1); --j) swap(j, j - 1);
+    span.exchange(0, pivot);
+    const bool repeated = task.start > 0 && !less(items[task.start - 1], items[task.start]);
+    const Task low{task.start, span.gather_low(repeated), task.budget};
+    const Task high{low.start + low.size + 1, task.size - low.size - 1, task.budget};
+    if (repeated) {  // Step 7
+      task.start = high.start;
+      task.size = high.size;
+      continue;
     }
+    // Step 8. Only the smaller task recurses.
+    span.exchange(0, low.size);
+    const auto [smaller, larger] = std::ranges::minmax(low, high, {}, &Task::size);
+    run(items, less, wanted, smaller);
+    task = {larger.start, larger.size, task.budget, std::min(low.size, high.size + 1) < task.size / 8, span.disturbed};
   }
+}
 
-  void sift_down(Place begin, Place root, Place length) {
-    for (Place child; (child = 2 * root + 1) < length; root = child) {
-      if (child + 1 < length && less(begin + child, begin + child + 1)) ++child;
-      if (!less(begin + root, begin + child)) return;
-      swap(begin + root, begin + child);
-    }
-  }
-  void heap_sort(Place begin, Place length) {
-    for (Place i = (length - 1) / 2; i >= 0; --i) sift_down(begin, i, length);
-    for (Place i = length - 1; i >= 0; --i) {
-      swap(begin, begin + i);
-      sift_down(begin, 0, i);
-    }
-  }
-
-  // Three exchanges with places that a fixed xorshift names.
-  void scatter(Place begin, Place length) {
-    uint64_t random = static_cast<uint64_t>(length);
-    const uint64_t mask = (uint64_t{1} << std::bit_width(random)) - 1;
-    const Place first = begin + length / 4 * 2 - 1;
-    for (Place i = first; i < first + 3; ++i) {
-      random ^= random << 13;
-      random ^= random >> 7;
-      random ^= random << 17;
-      Place other = static_cast<Place>(random & mask);
-      if (other >= length) other -= length;
-      swap(i, begin + other);
-    }
-  }
-
-  Place median(Place a, Place b, Place c, int* exchanges) {
-    const auto order = [&](Place& x, Place& y) {
-      if (!less(y, x)) return;
-      ++*exchanges;
-      std::swap(x, y);
-    };
-    order(a, b);
-    order(b, c);
-    order(a, b);
-    return b;
-  }
-  // REQUIRES: length > kInsertionMax.
-  Place choose_pivot(Place begin, Place length, int* exchanges) {
-    Place quarter[3];
-    for (Place i = 0; i < 3; ++i) {
-      const Place p = begin + length / 4 * (i + 1);
-      quarter[i] = length >= kNintherMin ? median(p - 1, p, p + 1, exchanges) : p;
-    }
-    return median(quarter[0], quarter[1], quarter[2], exchanges);
-  }
-
-  // Tries to finish what is nearly sorted. True: it is sorted.
-  bool mend(Place begin, Place end) {
-    Place i = begin + 1;
-    for (int shifts = 0; shifts < kShiftsMax; ++shifts) {
-      while (i < end && !less(i, i - 1)) ++i;
-      if (i == end) return true;
-      if (end - begin < kNintherMin) return false;
-      swap(i, i - 1);
-      if (i - begin >= 2) {
-        for (Place j = i - 1; j >= 1 && less(j, j - 1); --j) swap(j, j - 1);
-      }
-      if (end - i >= 2) {
-        for (Place j = i + 1; j < end && less(j, j - 1); ++j) swap(j, j - 1);
-      }
-    }
-    return false;
-  }
-
-  // Below the pivot to the left, the others to the right; the place of the pivot between them.
-  Place split(Place begin, Place end, Place pivot, bool* was_split) {
-    swap(begin, pivot);
-    Place i = begin + 1, j = end - 1;
-    *was_split = true;
-    for (;;) {
-      while (i <= j && less(i, begin)) ++i;
-      while (i <= j && !less(j, begin)) --j;
-      if (i > j) break;
-      *was_split = false;
-      swap(i++, j--);
-    }
-    swap(j, begin);
-    return j;
-  }
-  // Equal to the pivot to the left, above it to the right; where the right begins. REQUIRES: none below.
-  Place split_equal(Place begin, Place end, Place pivot) {
-    swap(begin, pivot);
-    Place i = begin + 1, j = end - 1;
-    for (;;) {
-      while (i <= j && !less(begin, i)) ++i;
-      while (i <= j && less(begin, j)) --j;
-      if (i > j) return i;
-      swap(i++, j--);
-    }
-  }
-
-  std::vector<T>& v_;
-  Less less_items_;
-  const Place wanted_;
-};
+}  // namespace sort_steps
 
 // Only the first `wanted` places are sorted. They get the same items as in a complete sort.
 template <class T, class Less>
 void sort_as_go(std::vector<T>& items, Less less, size_t wanted = SIZE_MAX) {
-  GoSorter<T, Less>(items, std::move(less), wanted).sort();
+  sort_steps::run(items, less, wanted, {.size = items.size(), .budget = static_cast<int>(std::bit_width(items.size()))});
 }
 
 }  // namespace base
