@@ -23,7 +23,7 @@ std::optional<PemBlock> decode_pem_block(const std::string& label, const std::ve
   std::erase_if(base64, [](char c) { return kPemBlanks.find(c) != kPemBlanks.npos; });
   std::optional<std::string> bytes = base::base64_decode(base64);
   if (!bytes || base64.size() % 4 != 0 || base64.find_first_of("-_") != base64.npos) return std::nullopt;
-  return PemBlock{label, std::move(*bytes), encrypted};
+  return PemBlock{label, std::move(*bytes), encrypted, !lines.empty() && lines[0].find(':') != std::string_view::npos};
 }
 
 }  // namespace

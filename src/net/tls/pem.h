@@ -13,7 +13,7 @@ namespace net {
 struct PemBlock {
   std::string label;  // "CERTIFICATE"
   std::string bytes;
-  bool encrypted = false;
+  bool encrypted = false, has_headers = false;
 };
 
 // Skips malformed blocks and all other text.

@@ -53,13 +53,12 @@ const X509* Revocations::find_revoked(const SSL* connection) const {
   }
   if (SSL_is_server(connection) != 1) return nullptr;
 
-  // Go's listeners also refuse a leaf of another issuer, and certificates that the chain does not need. They read one list.
-  const std::string serial = serial_of(leaf);
-  const STACK_OF(X509_REVOKED)* const entries =
-      serials_.contains(serial) ? X509_CRL_get_REVOKED(lists_.front().get()) : nullptr;
-  for (int i = 0; i < sk_X509_REVOKED_num(entries); ++i) {
-    if (serial_of(sk_X509_REVOKED_value(entries, i)) == serial) return leaf;
-  }
+  // Go's listeners also refuse a leaf of another issuer, and certificates that the chain does not need.
+  const auto is_of_its_issuer = [leaf](const RevocationList& list) {
+    return X509_NAME_cmp(X509_CRL_get_issuer(list.get()), X509_get_issuer_name(leaf)) == 0;
+  };
+  const bool has_own_list = lists_.size() > 1 && std::ranges::any_of(lists_, is_of_its_issuer);
+  if (!has_own_list && serials_.contains(serial_of(leaf))) return leaf;
   const STACK_OF(X509)* const presented = SSL_get_peer_cert_chain(connection);
   for (int i = 0; i < sk_X509_num(presented); ++i) {
     if (revokes(sk_X509_value(presented, i))) return sk_X509_value(presented, i);

@@ -1,7 +1,6 @@
 #include "net/tls/system_trust.h"
 
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/ssl.h>
 
 #include <cstdlib>
@@ -11,8 +10,8 @@
 #include <string>
 
 #include "base/key_file.h"
-#include "base/verify.h"
 #include "net/tls/openssl_types.h"
+#include "net/tls/pem.h"
 
 namespace net {
 namespace {
@@ -27,18 +26,8 @@ const char* location_from(const char* variable, const char* otherwise) {
 void collect_plain_certificates(const std::string& path, std::set<std::string>& out) {
   const base::Result<std::string> pem = base::read_key_bytes(path);
   if (!pem.ok()) return;
-  const Bio text(BIO_new_mem_buf(pem->data(), static_cast<int>(pem->size())));
-  VERIFY(text != nullptr);
-  for (size_t left = 0; left != BIO_ctrl_pending(text.get());) {
-    left = BIO_ctrl_pending(text.get());
-    char *type = nullptr, *headers = nullptr;
-    unsigned char* bytes = nullptr;
-    long size = 0;
-    if (PEM_read_bio(text.get(), &type, &headers, &bytes, &size) != 1) continue;
-    if (std::string_view(type) == PEM_STRING_X509 && *headers == '\0') out.emplace(bytes, bytes + size);
-    OPENSSL_free(type);
-    OPENSSL_free(headers);
-    OPENSSL_free(bytes);
+  for (PemBlock& block : pem_blocks(base::decode_key_text(*pem))) {
+    if (block.label == "CERTIFICATE" && !block.has_headers) out.insert(std::move(block.bytes));
   }
 }
 

@@ -1,7 +1,7 @@
 #include "net/tls/tls_files.h"
 
+#include <absl/strings/str_split.h>
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/ssl.h>
 
 #include <algorithm>
@@ -199,18 +199,29 @@ std::string serial_of(const X509_REVOKED* entry) { return bytes_of(X509_REVOKED_
 Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl_file) {
   const Result<std::string> bytes = base::read_key_bytes(crl_file);
   if (!bytes.ok()) return bytes.status();
-  const auto* at = reinterpret_cast<const unsigned char*>(bytes->data());
   std::vector<RevocationList> lists;
-  if (X509_CRL* const only = d2i_X509_CRL(nullptr, &at, static_cast<long>(bytes->size()))) {
-    lists.emplace_back(only);
-  } else {
-    const std::string pem = base::decode_key_text(*bytes);
-    const Bio text(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
-    VERIFY(text != nullptr);
-    while (X509_CRL* const next = PEM_read_bio_X509_CRL(text.get(), nullptr, nullptr, nullptr)) lists.emplace_back(next);
+  const auto take_list = [&lists](std::string_view& der) {
+    const auto *const begin = reinterpret_cast<const unsigned char*>(der.data()), *at = begin;
+    RevocationList list(d2i_X509_CRL(nullptr, &at, static_cast<long>(der.size())));
+    if (list == nullptr) return false;
+    lists.push_back(std::move(list));
+    der.remove_prefix(static_cast<size_t>(at - begin));
+    return true;
+  };
+  std::string_view rest = *bytes;
+  while (take_list(rest)) {
+  }
+  // A list that is skipped would undo its revocations. Each has a boundary in PEM, and the tag of an OID in DER.
+  const std::string text = base::decode_key_text(std::string(rest));
+  const std::vector<PemBlock> blocks = pem_blocks(text);
+  const std::vector<std::string> parts = absl::StrSplit(text, "-----B");
+  bool is_whole = parts.size() == blocks.size() + 1 && text.find(char{V_ASN1_OBJECT}) == text.npos;
+  for (const PemBlock& block : blocks) {
+    std::string_view der = block.bytes;
+    if (block.label == "X509 CRL" && !take_list(der)) is_whole = false;
   }
   ERR_clear_error();
-  if (lists.empty()) return unusable("x509: malformed crl (" + crl_file + ")");
+  if (lists.empty() || !is_whole) return unusable("x509: malformed crl (" + crl_file + ")");
   return lists;
 }
 

@@ -96,6 +96,27 @@ class Trust(unittest.TestCase):
         lists = self.join("lists", f"{self.root.revoke(self.server[0])}.pem", f"{self.middle.revoke(first[0])}.pem")
         self.assertEqual(admits(self.member(self.both, lists), self.server, first, second), [False, False, True])
 
+    @harness.only_ours("A revocation file")
+    def test_a_list_counts_for_its_own_ca_in_any_order_and_encoding(self):
+        innocent, revoked = (self.middle.sign(name, name) for name in ("innocent", "revoked"))
+        of_root, of_middle = self.root.revoke(self.root.intermediate("twin", serial=7001).file), self.middle.revoke(revoked[0])
+        self.middle.serial = 7000
+        namesake = self.middle.sign("namesake", "namesake")
+        for files in (f"{of_root}.pem", f"{of_middle}.pem"), (of_root, of_middle), (of_middle, f"{of_root}.pem"):
+            member = self.member(self.both, self.join("lists", *files))
+            self.assertEqual(admits(member, innocent, namesake, revoked), [True, True, False], files)
+
+    @harness.only_ours("A revocation file")
+    def test_an_incomplete_list_undoes_no_revocation(self):
+        leaf = self.middle.sign("leaf", "leaf")
+        first, last = self.root.revoke(), self.middle.revoke(leaf[0])
+        lists = self.join("lists", f"{first}.pem", f"{last}.pem")
+        member = self.member(self.both, lists)
+        for broken in (lists.read_bytes()[:-40], self.join("der", first, last).read_bytes()[:-40],
+                       self.join("mixed", f"{first}.pem", last).read_bytes()):
+            lists.write_bytes(broken)
+            self.assertEqual(admits(member, leaf, self.server), [False, True])
+
     def test_a_broken_ca_file_does_not_delay_a_revocation(self):
         leaf = self.root.sign("leaf", "leaf")
         member = self.member(self.both, self.root.revoke())
