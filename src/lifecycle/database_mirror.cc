@@ -73,9 +73,9 @@ void DatabaseMirror::begin() {
   if (parts_.consensus.stopping()) return;
   if (parts_.consensus.installing() || parts_.consensus.is_mid_entry()) return schedule(kCopyRetryPause);
   const base::Index index = parts_.consensus.applied_index();
-  const bool is_present = parts_.environment.files.stat(database_.path()).ok();
+  const bool is_current = index == written_ && database_.origin() == datadir::MemberDatabase::Origin::kCopy;
   // A new member has no data until it is ready.
-  const bool has_nothing_to_write = (is_present && index == written_) || index == base::Index(0) || parts_.is_new();
+  const bool has_nothing_to_write = is_current || index == base::Index(0) || parts_.is_new();
   if (!std::exchange(is_due_, false) && has_nothing_to_write) return finish(base::Status());
   if (!parts_.health.failure().ok()) return finish(parts_.health.failure());
   const base::Result<std::shared_ptr<member::DatabaseExport>> source = parts_.maintainer.open_export();
