@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "base/os/owner.h"
+#include "base/os/seccomp.h"
 #include "base/text/errno_text.h"
 
 namespace base::log {
@@ -131,13 +132,23 @@ class PrivateFileSink final : public Sink {
   LineWriter writer_;
 };
 
+// Creates the successor of a log file with the same mode and owner. -1 if it exists.
+int create_log_like(const struct stat& old, const std::string& path) {
+  const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, old.st_mode & ALLPERMS);
+  if (fd >= 0 && is_safe_system_call(SYS_fchown)) {
+    [[maybe_unused]] const int needs_root = ::fchown(fd, old.st_uid, old.st_gid);
+  }
+  return fd;
+}
+
 // Replaces `path` with `path`.gz. After a failure only `path` remains.
 void gzip_log_file(const std::string& path) {
   const std::string target = path + ".gz";
   std::ifstream in(path, std::ios::binary);
   struct stat info {};
   if (!in || ::stat(path.c_str(), &info) != 0) return;
-  const int fd = open_for_owner(AT_FDCWD, target, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, info.st_mode & ALLPERMS);
+  ::unlink(target.c_str());
+  const int fd = create_log_like(info, target);
   if (fd < 0) return;
   gzFile out = ::gzdopen(fd, "wb");
   bool ok = out != nullptr;
@@ -171,6 +182,7 @@ class RotatingSink final : public Sink {
     if (rotates) {
       const std::filesystem::path backup = folder() / backup_name(rotation_.local_time ? local_now() : absl::Now());
       if (::rename(path_.c_str(), backup.c_str()) != 0) return sink_failure("rename", path_.native());
+      if (const int created = create_log_like(info, path_.native()); created >= 0) ::close(created);
       open(info.st_mode & ALLPERMS);
     }
     if (fd_ < 0) return sink_failure("open", path_.native());

@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <cerrno>
+#include <filesystem>
 
 #include "base/os/seccomp.h"
 
@@ -55,11 +56,20 @@ class OwnedParent {
 void adopt_owner_of(const std::string& member_dir) {
   struct stat info{};
   if (::geteuid() != 0 || ::stat(member_dir.c_str(), &info) != 0 || !S_ISDIR(info.st_mode) || info.st_uid == 0) return;
-  if (is_safe_system_call(SYS_fchown)) g_adopted_owner = info.st_uid;
+  std::error_code unreadable;
+  if (!std::filesystem::is_empty(member_dir, unreadable) && is_safe_system_call(SYS_fchown)) g_adopted_owner = info.st_uid;
+}
+
+bool is_foreign_file(int directory, const std::string& path) {
+  struct stat info{};
+  return ::geteuid() == 0 && ::fstatat(directory, path.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(info.st_mode) &&
+         info.st_uid != 0 && info.st_uid != g_adopted_owner;
 }
 
 int open_for_owner(int directory, const std::string& path, int flags, mode_t mode) {
   if ((flags & O_CREAT) == 0) return ::openat(directory, path.c_str(), flags);
+  if ((flags & O_TRUNC) != 0 && is_foreign_file(directory, path) && ::unlinkat(directory, path.c_str(), 0) == 0)
+    flags |= O_EXCL;
   const OwnedParent parent(directory, path);
   if (!parent.is_owned()) return ::openat(directory, path.c_str(), flags, mode);
   // Only a new file changes its owner: an existing one may be a hard link to any other.

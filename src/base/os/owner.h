@@ -10,10 +10,13 @@
 namespace base {
 
 // Declares that this process runs or changes the member whose files are in `member_dir`, and writes no data but that member's.
-// No effect if the directory does not exist.
+// No effect if the directory is missing or empty.
 void adopt_owner_of(const std::string& member_dir);
 
-// Both work like the system calls: -1 and errno on failure.
+// Whether root would give data away by writing it into this existing file of another user.
+bool is_foreign_file(int directory, const std::string& path);
+
+// Both work like the system calls: -1 and errno on failure. O_TRUNC replaces a foreign file.
 int open_for_owner(int directory, const std::string& path, int flags, mode_t mode);
 int mkdir_for_owner(int directory, const std::string& path, mode_t mode);
 

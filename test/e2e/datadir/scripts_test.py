@@ -61,6 +61,29 @@ class AnotherUsersFolder(unittest.TestCase):
         self.succeeds("restore", config_file_flag(other, other.root), copies / "saved.db")
         self.assertEqual((owners(copies), owners(self.member.data_dir)), ({(0, 0)}, {(NOBODY, NOBODY)}))
 
+    @harness.only_ours("Files that root creates")
+    def test_what_that_user_has_prepared_gives_no_data_away(self):
+        (self.member.data_dir / "member").mkdir(parents=True)
+        for name in "online.db.part", "offline.db.part":
+            (self.folder / name).touch()
+        give_away(self.folder)
+        self.member.start().ctl("snapshot", "save", f"{self.folder}/online.db")
+        self.member.stop()
+        self.succeeds("snapshot", "save", self.folder / "offline.db", "--data-dir", self.member.data_dir)
+        self.assertEqual([path.stat().st_uid for path in self.folder.glob("*.db")], [0, 0])
+        self.assertEqual(owners(self.member.data_dir / "member"), {(0, 0)})
+
+    def test_a_rotated_log_keeps_its_owner(self):
+        logs = self.folder / "logs"
+        logs.mkdir()
+        (logs / "etcd.log").write_text("\n" * (1 << 20))
+        give_away(logs)
+        self.member.flags += [f"--log-outputs=stderr,{logs}/etcd.log", "--enable-log-rotation",
+                              '--log-rotation-config-json={"maxsize":1,"compress":true}']
+        self.member.start()
+        wait_until("the compressed log", lambda: sorted(path.suffix for path in logs.iterdir()) == [".gz", ".log"])
+        self.assertEqual(owners(logs), {(NOBODY, NOBODY)})
+
     def test_a_filter_that_kills_for_chown(self):
         self.member.start().stop()
         give_away(self.folder)
@@ -181,6 +204,9 @@ class DatabaseFile(unittest.TestCase):
         with Member("--db-file-interval=100ms") as member:
             self.assertTrue(put(member, b"key", b"value"))
             wait_until("the copy", lambda: copied_revision(member) == 2)
+            database = member.data_dir / "member/snap/db"
+            database.write_bytes(b"damaged")
+            wait_until("a new copy without a write", lambda: b"value" in database.read_bytes())
             self.assertNotIn("taking over", member.restart().log.text())
             self.assertEqual(contents(member), {b"key": b"value"})
             wipe(member)

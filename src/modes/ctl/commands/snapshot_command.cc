@@ -1,4 +1,5 @@
 #include <absl/strings/str_join.h>
+#include <fcntl.h>
 #include <openssl/evp.h>
 #include <unistd.h>
 
@@ -6,6 +7,7 @@
 #include <ostream>
 
 #include "base/log.h"
+#include "base/os/owner.h"
 #include "base/text/size_text.h"
 #include "cli/progress_line.h"
 #include "cli/stop_signal.h"
@@ -186,7 +188,8 @@ class Download {
 
 // Emptied, and ours alone: two that write one file would both say that it is saved. kAlreadyExists: another has it.
 Result<std::unique_ptr<io::File>> open_part(io::Disk& disk, const std::string& part) {
-  Result<std::unique_ptr<io::File>> file = disk.open(part, io::OpenMode::kCreate);
+  const io::OpenMode mode = base::is_foreign_file(AT_FDCWD, part) ? io::OpenMode::kTruncate : io::OpenMode::kCreate;
+  Result<std::unique_ptr<io::File>> file = disk.open(part, mode);
   if (!file.ok()) {
     return Status(Code::kInternal, "could not open " + part + " (" + std::string(file.status().text()) + ")");
   }
