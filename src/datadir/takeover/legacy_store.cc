@@ -122,16 +122,14 @@ Status check_v2_keys(const cluster::Config& config, const cluster::V2Store& keys
 }
 
 // --hold-cluster-version promises that the old etcd starts again with all its data.
-Status check_way_back(const StoreHead& head, const Replay& at_end_of_log) {
-  const std::optional<MinorVersion> version =
-      std::max(parse_minor_version(head.cluster_version), parse_minor_version(at_end_of_log.membership.cluster_version()));
+Status check_way_back(const cluster::Config& config, std::optional<MinorVersion> version, const cluster::V2Store* keys) {
   std::string obstacle;
-  if (at_end_of_log.keys.has_keys()) obstacle = "this member holds keys of the v2 API, which Go etcd would not get back";
-  if (at_end_of_log.keys.has_legacy_auth()) obstacle = "v2 authentication is enabled, which Go etcd would not get back";
+  if (keys != nullptr && keys->has_keys()) obstacle = "this member holds keys of the v2 API, which Go etcd would not get back";
+  if (keys != nullptr && keys->has_legacy_auth()) obstacle = "v2 authentication is enabled, which Go etcd would not get back";
   if (version && *version < kFirstLogCompatible) {
     obstacle = "the cluster version is " + version->text() + ", and only etcd 3.5 or later can read what this version writes";
   }
-  if (obstacle.empty()) return {};
+  if (obstacle.empty() || !config.hold_cluster_version) return {};
   return Status(Code::kFailedPrecondition,
                 "--hold-cluster-version cannot keep the way back: " + obstacle +
                     ". Nothing was changed. Resolve that with Go etcd first, or copy the data directory as your way back and "
@@ -244,7 +242,11 @@ Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const
   const storage::WalSnapshot& start = log.start;
   const bool is_empty = head.index == Index(0) && head.members.empty();
   is_3_4_ = !head.has_conf_state && !is_empty && (start.index == Index(0) || start.conf_state.voters.empty());
-  if (!is_3_4_ && store.kind != FoundStore::Kind::kDatabase) return {};
+  if (!is_3_4_ && store.kind != FoundStore::Kind::kDatabase) {
+    // A restored store has the version of its snapshot. 3.0 is that of a new cluster of ours.
+    const std::optional<MinorVersion> version = parse_minor_version(head.cluster_version);
+    return version > MinorVersion{3, 0} ? check_way_back(config, version, nullptr) : Status();
+  }
 
   // 1. The .snap file. Since 3.6 it holds no keys that are still served, so only unapplied entries are looked at.
   auto engine = std::make_unique<storage::MemoryEngine>();
@@ -273,8 +275,9 @@ Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const
 
   // 3. The rest of the log, only for the checks. These changes are never committed.
   Status done = replay.apply(log, head.index, log.entries.empty() ? start.index : log.entries.back().index);
-  if (done.ok() && config.hold_cluster_version && store.kind == FoundStore::Kind::kDatabase) {
-    done = check_way_back(head, replay);
+  if (done.ok() && store.kind == FoundStore::Kind::kDatabase) {
+    const std::optional<MinorVersion> logged = parse_minor_version(replay.membership.cluster_version());
+    done = check_way_back(config, std::max(parse_minor_version(head.cluster_version), logged), &replay.keys);
   }
   if (done.ok()) done = check_v2_keys(config, replay.keys);
   if (done.ok() && (is_3_4_ || replay.keys.has_keys())) {

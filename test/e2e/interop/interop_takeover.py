@@ -12,6 +12,7 @@ from pathlib import Path
 import harness
 from harness import wait_until
 from harness.etcdutl import utl
+from harness.lineages import restore, wipe
 from harness.store_damage import contents, put, wait_for_line
 
 REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference"))
@@ -148,6 +149,20 @@ class OldServers(unittest.TestCase):
                 second.get("/v2/keys/queue", "POST", "value=x", FORM)
                 for member in cluster.members:
                     self.assertEqual(v2_tree(member), v2_tree(second))
+
+    def test_a_restored_snapshot_is_held_or_refused(self):
+        for server in OLD_SERVERS:
+            with self.subTest(server), harness.Member(program=server) as member:
+                wait_until("a cluster version", lambda: b"not_decided" not in member.get("/version")[2])
+                self.assertTrue(put(member, b"old", b"value"))
+                member.ctl("snapshot", "save", member.root / "saved.db")
+                wipe(member)
+                restore(member, member.root / "saved.db")
+                member.program, member.environment = harness.SERVER, {"ETCD_HOLD_CLUSTER_VERSION": "true"}
+                member.launch().log.wait_for(harness.READY, harness.START_SECONDS_MAX)
+                member.stop()
+                member.program = server
+                self.assertEqual(contents(member.start()), {b"old": b"value"})
 
     def test_a_health_check_as_the_last_request(self):
         for server in OLD_SERVERS:
