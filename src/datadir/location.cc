@@ -1,13 +1,20 @@
 #include "datadir/location.h"
 
 #include <algorithm>
+#include <array>
+#include <cstdlib>
 #include <filesystem>
 
 namespace datadir {
 
 bool may_hold_member(io::Disk& disk, const std::string& dir) {
   const base::Result<io::FileInfo> member = disk.stat(io::join(dir, "member"));
-  return member.ok() ? member->is_dir : member.status().code() == base::Code::kPermissionDenied && disk.stat(dir).ok();
+  if (!member.ok()) return member.status().code() == base::Code::kPermissionDenied && disk.stat(dir).ok();
+  // A start that has failed leaves only empty directories.
+  return std::ranges::any_of(std::array{"member/wal", "member/snap", "member/store"}, [&](const char* part) {
+    const base::Result<std::vector<std::string>> names = disk.list(io::join(dir, part));
+    return names.ok() ? !names->empty() : names.status().code() == base::Code::kPermissionDenied;
+  });
 }
 
 std::string default_data_dir(io::Disk& disk, const std::string& volume, const std::string& name) {
@@ -15,24 +22,28 @@ std::string default_data_dir(io::Disk& disk, const std::string& volume, const st
   for (const std::string& dir : {name + ".etcd", io::join(volume, name + ".etcd")}) {
     if (disk.stat(dir).ok()) return dir;
   }
-  return volume;
+  // After a start with a wrong name, a member at the top would hide the right one for good.
+  const base::Result<std::vector<std::string>> names = disk.list(volume);
+  const auto is_named = [](const std::string& child) { return child.ends_with(".etcd"); };
+  return names.ok() && std::ranges::any_of(*names, is_named) ? io::join(volume, name + ".etcd") : volume;
 }
 
 std::vector<std::string> find_other_data(io::Disk& disk, const std::string& data_dir, const std::string& name) {
   namespace fs = std::filesystem;
   const std::string parent = io::parent(data_dir);
   std::vector<std::string> candidates = {parent, io::join(parent, name + ".etcd"), name + ".etcd"};
-  if (const base::Result<std::vector<std::string>> children = disk.list(data_dir); children.ok()) {
+  const char* const volume = std::getenv(kVolumeVariable);
+  for (const std::string& dir : {data_dir, std::string(volume != nullptr ? volume : "")}) {
+    const base::Result<std::vector<std::string>> children = dir.empty() ? std::vector<std::string>() : disk.list(dir);
+    if (!children.ok()) continue;
     for (const std::string& child : *children) {
       // Helm charts use "data", and Debian's package "default".
-      if (child.ends_with(".etcd") || child == "data" || child == "default") candidates.push_back(io::join(data_dir, child));
+      if (child.ends_with(".etcd") || child == "data" || child == "default") candidates.push_back(io::join(dir, child));
     }
   }
   std::vector<std::string> found;
   for (const std::string& dir : candidates) {
-    // Other things are named "member" too, such as the configuration in /etc/etcd.
-    if (!may_hold_member(disk, dir) || disk.stat(io::join(dir, "member/snap")).status().code() == base::Code::kNotFound)
-      continue;
+    if (!may_hold_member(disk, dir)) continue;
     std::error_code error;
     if (fs::equivalent(dir, data_dir, error)) continue;
     const std::string path = fs::canonical(dir, error).string();

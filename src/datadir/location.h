@@ -18,11 +18,11 @@ inline constexpr const char* kVolumeVariable = "ETCD_DEFAULT_DATA_DIR";
 bool may_hold_member(io::Disk& disk, const std::string& dir);
 
 // The data directory of the member `name` without --data-dir: `volume`, unless that holds no member and NAME.etcd exists in the
-// working directory or in `volume`.
+// working directory or in `volume`. Beside another member's NAME.etcd, it gets one too.
 std::string default_data_dir(io::Disk& disk, const std::string& volume, const std::string& name);
 
-// The absolute paths of other data directories that the operator may have meant: the parent of `data_dir`, its children with
-// customary names, and NAME.etcd beside it or in the working directory.
+// The absolute paths of other data directories that the operator may have meant: the parent of `data_dir`, children of it or
+// of the image's volume with customary names, and NAME.etcd beside it or in the working directory.
 std::vector<std::string> find_other_data(io::Disk& disk, const std::string& data_dir, const std::string& name);
 
 }  // namespace datadir

@@ -107,6 +107,14 @@ class Volumes(ContainerTest):
         self.start("--name=m1")
         self.check("old")
 
+    def test_a_mistaken_start_does_not_hide_the_data(self):
+        self.start("--data-dir=default.etcd").put("key", "old")
+        (self.volume / "member/snap").mkdir(parents=True)  # as a start that has failed leaves it
+        self.start("--name=wrong")
+        self.check("", unused=self.volume / "default.etcd")
+        self.start()
+        self.check("old", unused=self.volume / "wrong.etcd")
+
     def test_an_explicit_directory_wins_and_the_other_data_is_named(self):
         self.start("--data-dir=default.etcd").put("key", "old")
         self.start("--data-dir=/var/lib/etcd/new")
