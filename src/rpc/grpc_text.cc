@@ -50,7 +50,9 @@ Result<Duration> parse_timeout(std::string_view text) {
   const auto unit = std::ranges::find(kUnits, text.back(), &Unit::letter);
   if (unit == kUnits.end()) return invalid("unit is not recognized");
   uint32_t count = 0;
-  if (std::from_chars(text.data(), &text.back(), count).ptr != &text.back()) return invalid("is not an unsigned number");
+  if (std::from_chars(text.data(), &text.back(), count).ptr != &text.back()) {
+    return Status(Code::kInternal, "strconv.ParseUint: parsing " + quote(text.substr(0, text.size() - 1)) + ": invalid syntax");
+  }
   int64_t ns = 0;
   return __builtin_mul_overflow(unit->ns, int64_t{count}, &ns) ? Duration::max() : Duration(ns);
 }
