@@ -155,11 +155,12 @@ class OldServers(unittest.TestCase):
             with self.subTest(server), harness.Member(program=server) as member:
                 wait_until("a cluster version", lambda: b"not_decided" not in member.get("/version")[2])
                 self.assertTrue(put(member, b"old", b"value"))
+                is_3_4 = b'"etcdserver":"3.4' in member.get("/version")[2]
                 member.ctl("snapshot", "save", member.root / "saved.db")
                 wipe(member)
                 restore(member, member.root / "saved.db")
                 member.program, member.environment = harness.SERVER, {"ETCD_HOLD_CLUSTER_VERSION": "true"}
-                member.launch().log.wait_for(harness.READY, harness.START_SECONDS_MAX)
+                self.assertEqual(not member.launch().log.wait_for(harness.READY, harness.START_SECONDS_MAX), is_3_4)
                 member.stop()
                 member.program = server
                 self.assertEqual(contents(member.start()), {b"old": b"value"})
