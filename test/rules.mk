@@ -218,6 +218,11 @@ damage-files: all  ## damage files of real members: SECONDS=60 alone, then as on
 	@for how in $(or $(ARGS),"" --cluster); do \
 	  $(E2E_ENV) test/damage/files --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) $$how; done
 
+.PHONY: soak
+MINUTES ?= 60
+soak: all  ## check that a member under light churn stops growing: MINUTES=60
+	@$(E2E_ENV) test/soak/soak.py --minutes $(MINUTES) $(ARGS)
+
 # Fault injection in real processes. SECONDS and KILLS bound it, SEED=n repeats the order of the faults.
 .PHONY: torture torture-repair torture-mixed rewriting failpoints
 SECONDS ?= 60
