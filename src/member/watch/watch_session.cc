@@ -114,6 +114,7 @@ WatchSession::~WatchSession() { close(); }
 
 void WatchSession::close() {
   if (watch_stream_ == nullptr) return;
+  parts_.environment.loop.cancel(progress_timer_);
   on_change_ = {};
   parts_.watchers.remove(number_);
   parts_.watchers.hub().close(std::exchange(watch_stream_, nullptr));
@@ -393,14 +394,14 @@ void WatchSession::drained() {
 
 // The stream's progress timer runs while at least one watcher has asked for progress notifications.
 void WatchSession::arm_progress() {
-  if (std::exchange(ticking_, true)) return;
-  parts_.environment.loop.after(parts_.watchers.next_progress_interval(), [weak = weak_from_this()] {
+  if (progress_timer_ != base::kNoTimer) return;
+  progress_timer_ = parts_.environment.loop.after(parts_.watchers.next_progress_interval(), [weak = weak_from_this()] {
     if (const auto self = weak.lock()) self->tick_progress();
   });
 }
 
 void WatchSession::tick_progress() {
-  ticking_ = false;
+  progress_timer_ = base::kNoTimer;
   if (watch_stream_ == nullptr) return;
   const base::Clock& clock = parts_.environment.loop.clock();
   const base::Instant before = clock.now();

@@ -93,7 +93,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   std::vector<int64_t> denied_;      // watchers that missed an event; cancelled even if permission returns
   mvcc::WatchStream* watch_stream_;  // null: closed
   uint64_t number_ = 0;              // among the sessions
-  bool ticking_ = false;
+  base::TimerId progress_timer_ = base::kNoTimer;
   bool awaits_room_ = false;
   std::shared_ptr<const void> room_;  // an rpc::ResponseQueue::Grant for the next long body
   // Estimates for the stream's queue, as of when it had `queue_bytes_`. Own bytes are those outside of charged bodies.
