@@ -17,6 +17,7 @@
 #include "base/os/owner.h"
 #include "base/text/errno_text.h"
 #include "base/verify.h"
+#include "io/file_descriptors.h"
 #include "io/held_directories.h"
 #include "io/slow_read_detector.h"
 
@@ -253,14 +254,26 @@ int open_at(const Place& place, int flags) {
   return retry([&] { return ::openat(place.fd(), place.name(), flags | O_CLOEXEC); });
 }
 
+std::atomic<int> g_file_descriptors_from = 0;
+
+int move_descriptor_up(int fd) {
+  const int lowest = g_file_descriptors_from;
+  const int moved = fd < lowest ? ::fcntl(fd, F_DUPFD_CLOEXEC, lowest) : -1;
+  if (moved < 0) return fd;
+  ::close(fd);
+  return moved;
+}
+
 }  // namespace
+
+void place_file_descriptors_from(int lowest) { g_file_descriptors_from = lowest; }
 
 Result<std::unique_ptr<File>> RealDisk::open(const std::string& path, OpenMode how, uint32_t mode) {
   const Place place = locate(held_, path);
   const auto for_owner = [&] { return base::open_for_owner(place.fd(), place.name(), flags_of(how) | O_CLOEXEC, mode); };
   const int fd = retry(for_owner);
   if (fd < 0) return trouble("open", path, errno);
-  return std::unique_ptr<File>(std::make_unique<RealFile>(fd, path));
+  return std::unique_ptr<File>(std::make_unique<RealFile>(move_descriptor_up(fd), path));
 }
 
 Result<FileInfo> RealDisk::stat(const std::string& path) {

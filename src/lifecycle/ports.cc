@@ -10,6 +10,7 @@
 #include "cluster/descriptors.h"
 #include "cluster/transport_security.h"
 #include "cluster/v2_store.h"
+#include "io/file_descriptors.h"
 #include "net/sys.h"
 #include "web/http_access.h"
 #include "web/peer_port.h"
@@ -99,6 +100,11 @@ Status Ports::bind(const cluster::Config& config, web::Port kind, const net::Url
   if (urls.empty()) return {};
   Group group{kind, rpc_options(config, kind, grpc, http), {}};
   const cluster::DescriptorShares shares = cluster::share_descriptors(net::descriptor_limit());
+  // The kernel's table is as long as the highest descriptor. Under a higher limit, files matter little.
+  constexpr size_t kTightLimitMax = 16384;
+  if (const size_t limit = net::descriptor_limit(); limit <= kTightLimitMax) {
+    io::place_file_descriptors_from(static_cast<int>(limit - shares.reserved_from_peers));
+  }
   net::ListenOptions options;
   options.reuse_port = config.socket_reuse_port;
   options.descriptors_kept = kind == web::Port::kClient ? shares.reserved_from_clients : shares.reserved_from_peers;
