@@ -7,8 +7,8 @@
 namespace cluster {
 namespace {
 
-constexpr size_t kStoreFilesMin = 74;  // LevelDB's minimum
-constexpr size_t kStoreFilesMax = 500;
+constexpr size_t kStoreFilesMin = 74;    // LevelDB's minimum
+constexpr size_t kStoreFilesMax = 6000;  // enough for 8 GB of tables
 constexpr size_t kMembersMax = 64;
 
 }  // namespace

@@ -9,17 +9,13 @@ namespace mvcc {
 
 void ColdRows::read(const storage::View& from, std::span<Row> some) {
   PairReader pairs(from);
-  std::unique_ptr<storage::EngineIterator> outlines;
   for (Row& row : some) {
-    auto pair = std::make_shared<std::string>();
-    if (row.is_outline) {
-      if (outlines == nullptr) outlines = from.iterate_outlines();
-      if (!outlines->find(RowKey(row.version.revision(), false).view()) || outlines->value_bytes() != row.version.size) return;
-      *pair = outlines->value();
-    } else {
-      pair->resize(row.version.size);
-      const PairReader::Target target{row.version.revision(), pair->size(), pair->data()};
-      if (const base::Result<size_t> copied = pairs.copy({&target, 1}); !copied.ok() || *copied == 0) return;
+    const base::Result<bool> found = pairs.find(row.version.revision());
+    if (!found.ok() || !*found || pairs.size() != row.version.size) return;
+    auto pair = std::make_shared<std::string>(pairs.outline());
+    if (!row.is_outline && pair->size() != pairs.size()) {
+      pair->resize(pairs.size());
+      if (!pairs.copy(pair->data()).ok()) return;
     }
     row.pair = std::move(pair);
   }

@@ -22,31 +22,27 @@ constexpr size_t kRunPairs = 32;
 PairReader::PairReader(const storage::View& view) : view_(view) {}
 PairReader::~PairReader() = default;
 
-// True: the pair is far from the previous one.
-bool PairReader::move_to(Revision revision) {
-  const bool is_far = std::abs(revision.main - std::exchange(last_, revision).main) > kSameTableRevisions;
-  scattered_pairs_ += is_far;
-  return is_far;
+// Opened at the first read, which may be on another thread. A long value is read only when it is copied.
+storage::EngineIterator& PairReader::rows() {
+  if (rows_ == nullptr) rows_ = view_.iterate_outlines();
+  return *rows_;
+}
+
+void PairReader::move_to(Revision revision) {
+  scattered_pairs_ += std::abs(revision.main - std::exchange(last_, revision).main) > kSameTableRevisions;
 }
 
 Result<bool> PairReader::find(Revision revision) {
-  const RowKey key(revision, false);
-  is_point_read_ = move_to(revision);
-  if (is_point_read_) return view_.get(key.view(), &point_read_);
-  if (rows_ == nullptr) rows_ = view_.iterate_outlines();  // Skipped rows need no value.
-  if (rows_->find(key.view())) return true;
+  move_to(revision);
+  if (rows().find(RowKey(revision, false).view())) return true;
   return rows_->status().ok() ? Result<bool>(false) : rows_->status();
 }
 
-size_t PairReader::size() const { return is_point_read_ ? point_read_.size() : rows_->value_bytes(); }
+size_t PairReader::size() const { return rows_->value_bytes(); }
 
-std::string_view PairReader::outline() const { return is_point_read_ ? std::string_view(point_read_) : rows_->value(); }
+std::string_view PairReader::outline() const { return rows_->value(); }
 
-Status PairReader::copy(char* to) const {
-  if (!is_point_read_) return rows_->copy_value(to);
-  point_read_.copy(to, std::string::npos);
-  return {};
-}
+Status PairReader::copy(char* to) const { return rows_->copy_value(to); }
 
 Result<bool> PairReader::read(Revision revision, std::string* out) {
   const Result<bool> found = find(revision);
@@ -65,16 +61,16 @@ Result<bool> PairReader::read(Revision revision, std::string* out) {
 template <class TargetOf>
 size_t PairReader::copy_run(size_t from, size_t count, const TargetOf& target_of) {
   std::array<char, kRunPairs * RowKey::kPutBytes> keys;
-  std::array<storage::KnownRow, kRunPairs> rows;
+  std::array<storage::KnownRow, kRunPairs> batch;
   for (size_t run = kFirstRunPairs; from < count; from += run) {
     const size_t requested = std::min({count - from, 2 * run, kRunPairs});
     for (size_t i = 0; i < requested; ++i) {
       const Target pair = target_of(from + i);
       char* const key = keys.data() + i * RowKey::kPutBytes;
       RowKey::write(pair.revision, key);
-      rows[i] = {{key, RowKey::kPutBytes}, pair.bytes, pair.to};
+      batch[i] = {{key, RowKey::kPutBytes}, pair.bytes, pair.to};
     }
-    run = rows_->copy_next({rows.data(), requested});
+    run = rows().copy_next({batch.data(), requested});
     if (run < requested) return from + run;
   }
   return from;
@@ -83,9 +79,7 @@ size_t PairReader::copy_run(size_t from, size_t count, const TargetOf& target_of
 template <class TargetOf>
 Result<size_t> PairReader::copy_all(size_t count, const TargetOf& target_of) {
   for (size_t copied = 0;;) {
-    if (rows_ != nullptr) {
-      for (const size_t end = copy_run(copied, count, target_of); copied < end; ++copied) move_to(target_of(copied).revision);
-    }
+    for (const size_t end = copy_run(copied, count, target_of); copied < end; ++copied) move_to(target_of(copied).revision);
     if (copied == count) return copied;
     const Target pair = target_of(copied);
     const Result<bool> found = find(pair.revision);

@@ -1,5 +1,5 @@
-// Reads many stored key-value pairs from a view by revision. Nearby rows cost an iterator step instead of a seek; ascending
-// order is cheapest. Any thread, one at a time.
+// Reads many stored key-value pairs from a view by revision. In ascending order, each block of the engine is read
+// once. Any thread, one at a time.
 #pragma once
 
 #include <memory>
@@ -58,17 +58,17 @@ class PairReader {
   size_t scattered_pairs() const { return scattered_pairs_; }
 
  private:
-  bool move_to(Revision revision);
+  void move_to(Revision revision);
   template <class TargetOf>
   base::Result<size_t> copy_all(size_t count, const TargetOf& target_of);
   template <class TargetOf>
   size_t copy_run(size_t from, size_t count, const TargetOf& target_of);
 
+  storage::EngineIterator& rows();
+
   const storage::View& view_;
   std::unique_ptr<storage::EngineIterator> rows_;
   Revision last_;
-  bool is_point_read_ = false;  // the current pair is in point_read_
-  std::string point_read_;
   size_t scattered_pairs_ = 0;
 };
 

@@ -82,7 +82,7 @@ void Store::adopt(StoreImage& image) {
 
 PairBytes Store::load_pair(Revision revision) const {
   auto pair = std::make_shared<std::string>();
-  const Result<bool> found = backend_.get(RowKey(revision, false).view(), pair.get());
+  const Result<bool> found = backend_.find(RowKey(revision, false).view(), pair.get());
   if (base::NoWait::refused()) return nullptr;
   if (!found.ok()) base::fatal("cannot read the store: " + found.status().to_string());
   if (!*found) return nullptr;

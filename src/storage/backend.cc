@@ -225,7 +225,7 @@ void Backend::erase(std::string_view key) {
   row_bytes_ += kRowOverheadBytes + key.size();
 }
 
-Result<bool> Backend::get(std::string_view key, std::string* value) const {
+std::optional<bool> Backend::get_pending(std::string_view key, std::string* value) const {
   const Probe probe(key);
   if (const Row* row = batch_->find(probe)) return take(*row, value);
   for (auto it = sealed_.rbegin(); it != sealed_.rend(); ++it) {
@@ -234,7 +234,17 @@ Result<bool> Backend::get(std::string_view key, std::string* value) const {
   if (running_ != nullptr) {
     if (const Row* row = running_->rows_->find(probe)) return take(*row, value);
   }
-  return engine_.get(key, value, frozen_.get());
+  return std::nullopt;
+}
+
+Result<bool> Backend::get(std::string_view key, std::string* value) const {
+  const std::optional<bool> found = get_pending(key, value);
+  return found ? Result<bool>(*found) : engine_.get(key, value, frozen_.get());
+}
+
+Result<bool> Backend::find(std::string_view key, std::string* value) const {
+  const std::optional<bool> found = get_pending(key, value);
+  return found ? Result<bool>(*found) : engine_.find(key, value, frozen_.get());
 }
 
 // Small pieces are merged into the piece before them, so that however many views are taken, a piece is at least twice as long

@@ -97,6 +97,8 @@ class Backend {
   void erase(std::string_view key);
   // The row as of now. true: found, *value filled. kDataLoss from the engine.
   base::Result<bool> get(std::string_view key, std::string* value) const;
+  // As Engine::find.
+  base::Result<bool> find(std::string_view key, std::string* value) const;
   // As of now. Costs a copy of pointers to the rows put since the last view: for big reads and other threads, not for each get.
   std::shared_ptr<const View> view() const;
 
@@ -149,6 +151,8 @@ class Backend {
  private:
   // Moves the rows of batch_ to sealed_. Changes nothing a caller can see: hence const, and the two members mutable.
   void seal() const;
+  // nullopt: only the engine knows.
+  std::optional<bool> get_pending(std::string_view key, std::string* value) const;
   std::shared_ptr<const pending::Rows> take_rows();
   bool is_last(const pending::Rows& rows) const;
 

@@ -92,6 +92,10 @@ class Engine {
   virtual ~Engine() = default;
   // true: found, *value filled. kDataLoss as above. `snapshot` null: now.
   virtual base::Result<bool> get(std::string_view key, std::string* value, const EngineSnapshot* snapshot = nullptr) const = 0;
+  // As get(), for a row that never changes and is known to be there: like EngineIterator::find, it may find an erased one.
+  virtual base::Result<bool> find(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const {
+    return get(key, value, snapshot);
+  }
   virtual std::unique_ptr<EngineIterator> iterate(const EngineSnapshot* snapshot = nullptr) const = 0;
   // For who needs few of the long values or none: an engine that keeps them apart does not read them. value() is then the rest:
   // of a wire::KeyValue all fields but `value`.

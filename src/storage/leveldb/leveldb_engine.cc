@@ -42,12 +42,13 @@ namespace {
 constexpr int kBloomBitsPerKey = 10;
 // Its value is the highest revision of which the tables may hold different copies.
 constexpr std::string_view kRewrittenKey = "\xffrewritten";
-constexpr size_t kMarkTailBytes = 32;         // of the marker key at the end of a range that compact() rewrites
-constexpr size_t kGcStepsPerFile = 16;        // one GC step moves this fraction of a value file
-constexpr uint64_t kRunRows = 8;              // this many adjacent hits count as a run
-constexpr size_t kBatchKeptBytes = 4u << 20;  // a batch up to this size keeps its memory for the next write
-constexpr size_t kTablesTried = 2;            // recently read tables that are searched for a run
-constexpr size_t kTableBytes = 2u << 20;      // LevelDB's max_file_size
+constexpr size_t kMarkTailBytes = 32;                         // of the marker key at the end of a range that compact() rewrites
+constexpr size_t kGcStepsPerFile = 16;                        // one GC step moves this fraction of a value file
+constexpr uint64_t kNearRevisions = 64;                       // LevelDB steps to such a row faster than it looks it up
+constexpr size_t kBatchKeptBytes = 4u << 20;                  // a batch up to this size keeps its memory for the next write
+constexpr int kLevelDbFilesMin = 74, kLevelDbFilesMax = 375;  // it keeps the index and filter of each in memory
+constexpr int kDirectFilesMin = 8;
+constexpr size_t kTableBytes = 2u << 20;  // LevelDB's max_file_size
 
 std::function<void(LevelDbOptions&)> g_adjust_options;
 
@@ -72,6 +73,10 @@ class RowOrder final : public leveldb::Comparator {
   const std::string stored_name_;
   const leveldb::Comparator* const bytes_ = leveldb::BytewiseComparator();
 };
+
+// Of the descriptors, value files get a quarter, LevelDB about as many, and the TableDirectory the rest.
+int leveldb_files(int all) { return std::clamp(all / 4, kLevelDbFilesMin, kLevelDbFilesMax); }
+int direct_files(int all) { return std::max(all - all / 4 - leveldb_files(all), kDirectFilesMin); }
 
 // The main revision of a row of Bucket::kKey; 0 if the key is too short.
 uint64_t main_of(std::string_view key) { return key.size() < 9 ? 0 : base::load_be64(key.data() + 1); }
@@ -119,6 +124,7 @@ class Snapshot final : public EngineSnapshot {
 
 // False if `row` refers to a value file that is not in `files`.
 bool is_readable_with(const ValueFiles::Set& files, std::string_view row) {
+  if (!looks_like_reference(row)) return true;
   const std::optional<Reference> reference = parse_reference(row);
   return !reference || reference->location.bytes == 0 || files.contains(reference->location.file);
 }
@@ -173,20 +179,50 @@ std::string last_before(std::string_view begin, std::string_view limit) {
   return std::max(key, std::string(begin));
 }
 
+// Finds revisions of which every copy is right, whatever moment the reader sees: in the tables, or else in LevelDB's memory.
+class RevisionFinder {
+ public:
+  RevisionFinder(const TableDirectory& tables, const LevelDbHandle& db, const std::atomic<uint64_t>& rewritten_to)
+      : rows_(tables), db_(db), rewritten_to_(rewritten_to) {}
+
+  // Valid until the next call. nullopt: only a read of the reader's own moment can tell, and that also reports errors.
+  std::optional<std::string_view> find(std::string_view key, const ValueFiles::Set& files) {
+    if (!has_one_copy(key)) return std::nullopt;
+    std::optional<std::string_view> row;
+    // An old copy may refer to a file that GC has moved the value out of.
+    if (rows_.find(key) && is_readable_with(files, rows_.value())) {
+      row = rows_.value();
+    } else if (!base::NoWait::refused() && db_.get(key, &newest_).ok() && is_readable_with(files, newest_)) {
+      row = newest_;
+    }
+    // rewritten_to is raised before the write that rewrites a row, so it is checked again after the read.
+    return has_one_copy(key) ? row : std::nullopt;
+  }
+
+ private:
+  bool has_one_copy(std::string_view key) const { return is_revision_key(key) && main_of(key) > rewritten_to_; }
+
+  LevelDbRows rows_;
+  const LevelDbHandle& db_;
+  const std::atomic<uint64_t>& rewritten_to_;
+  std::string newest_;
+};
+
 class Iterator final : public EngineIterator {
  public:
   enum class ReadMode : uint8_t { kValues, kOutlines };
 
-  // `files` belongs to the same moment as `rows`.
+  // `files` and `view` belong to the same moment as `rows`.
   Iterator(std::unique_ptr<leveldb::Iterator> rows, io::Disk& disk, const ValueFiles& values, ValueFiles::SetPointer files,
-           ReadMode mode, const std::atomic<uint64_t>& rewritten_to, const DamageReporter& reporter)
+           ReadMode mode, RevisionFinder finder, std::optional<LevelDbView> view, const DamageReporter& reporter)
       : disk_(disk),
         reporter_(reporter),
         values_(values),
         files_(std::move(files)),
         mode_(mode),
         it_(std::move(rows)),
-        rewritten_to_(rewritten_to) {}
+        finder_(std::move(finder)),
+        view_(std::move(view)) {}
 
   void seek(std::string_view key) override {
     move([&] { it_->Seek(to_slice(key)); });
@@ -219,31 +255,23 @@ class Iterator final : public EngineIterator {
     return EngineIterator::copy_value(to);
   }
   bool find(std::string_view key) override {
-    const bool has_one_copy = main_of(key) > rewritten_to_.load(std::memory_order_relaxed);
-    if (!has_one_copy) table_.reset();
-    if (table_ != nullptr && !table_->find(key)) {
-      table_.reset();
-      table_threshold_ = hits_ >= kRunRows ? 1 : 2 * table_threshold_;
-      hits_ = 0;
-    }
-    // An old copy of the row may refer to a file that GC has moved the value out of.
-    if (table_ != nullptr) {
-      const std::string_view row = table_->value();
-      if (!looks_like_reference(row) || is_readable_with(*files_, row)) {
-        ++hits_;
-        valid_ = false;  // LevelDB's iterator is at another row
-        return load_row(row);
-      }
-    }
-    const uint64_t reads = LevelDbEnv::reads();
-    if (!EngineIterator::find(key)) return false;
-    if (table_ == nullptr && ++hits_ >= table_threshold_ && LevelDbEnv::reads() != reads && has_one_copy) open_table(key);
-    return true;
+    const bool is_near = main_of(key) - std::exchange(last_found_, main_of(key)) <= kNearRevisions;
+    std::optional<std::string_view> row = finder_.find(key, *files_);
+    if (!row && !is_near && view_ && view_->get(key, &looked_up_).ok()) row = looked_up_;
+    // After a refused read, LevelDB's iterator would try every further block.
+    if (!row && !base::NoWait::refused()) return EngineIterator::find(key);
+    valid_ = false;  // LevelDB's iterator is at another row
+    if (!row) damage_ = base::NoWait::error();
+    return row && load_row(*row);
   }
   size_t copy_next(std::span<const KnownRow> rows) override {
-    if (table_ == nullptr || main_of(rows.front().key) <= rewritten_to_.load(std::memory_order_relaxed)) return 0;
-    const size_t copied = table_->copy(rows);
-    hits_ += copied;
+    size_t copied = 0;
+    for (const KnownRow& wanted : rows) {
+      const std::optional<std::string_view> row = finder_.find(wanted.key, *files_);
+      if (!row || row->size() != wanted.bytes || looks_like_reference(*row)) break;
+      row->copy(wanted.to, wanted.bytes);
+      ++copied;
+    }
     return copied;
   }
   Status status() const override { return damage_; }
@@ -278,19 +306,6 @@ class Iterator final : public EngineIterator {
     return damage_.ok();
   }
 
-  // LevelDB has just read the row of `key`: the next ones are likely to follow it in its table.
-  void open_table(std::string_view key) {
-    hits_ = 0;
-    std::vector<std::string> paths = LevelDbEnv::recent_files();
-    paths.resize(std::min(paths.size(), kTablesTried));
-    for (const std::string& path : paths) {
-      table_ = path.ends_with(".ldb") ? LevelDbRows::open(disk_, path) : nullptr;
-      if (table_ != nullptr && table_->find(key)) return;
-    }
-    table_.reset();
-    table_threshold_ *= 2;
-  }
-
   io::Disk& disk_;
   const DamageReporter& reporter_;
   const ValueFiles& values_;
@@ -305,10 +320,10 @@ class Iterator final : public EngineIterator {
   Status damage_;
 
   // State of find().
-  const std::atomic<uint64_t>& rewritten_to_;
-  std::unique_ptr<LevelDbRows> table_;  // null: rows are looked up through LevelDB
-  uint64_t hits_ = 0;                   // rows found since table_ last changed
-  uint64_t table_threshold_ = 2;        // rows to find through LevelDB before opening a table
+  RevisionFinder finder_;
+  const std::optional<LevelDbView> view_;
+  uint64_t last_found_ = 0;
+  std::string looked_up_;
 };
 
 }  // namespace
@@ -318,7 +333,8 @@ struct LevelDbEngine::Impl {
       : disk(disk_in),
         dir(dir_in),
         options(options_in),
-        env(disk),
+        tables(disk, dir, direct_files(options.open_files_max)),
+        env(disk, [this](uint64_t offset, std::string_view bytes) { tables.follow_manifest(offset, bytes); }),
         order(env, std::move(order_found)),
         values(disk, dir, options),
         db(env, dir) {}
@@ -327,8 +343,10 @@ struct LevelDbEngine::Impl {
     const auto* const snapshot = static_cast<const Snapshot*>(at);
     std::unique_ptr<leveldb::Iterator> rows = snapshot != nullptr ? snapshot->rows().iterate() : nullptr;
     ValueFiles::SetPointer files = snapshot != nullptr ? snapshot->files() : values.pin([&] { rows = db.iterate(); });
-    return std::make_unique<Iterator>(std::move(rows), disk, values, std::move(files), mode, rewritten_to, reporter);
+    return std::make_unique<Iterator>(std::move(rows), disk, values, std::move(files), mode, finder(),
+                                      snapshot != nullptr ? std::optional(snapshot->rows()) : std::nullopt, reporter);
   }
+  RevisionFinder finder() const { return {tables, db, rewritten_to}; }
   // A revision that predates the snapshot and was never rewritten is the same now as it was then. Reading it from the current
   // state uses the Bloom filters and the block cache, which a view cannot.
   leveldb::Status get(const Snapshot& snapshot, std::string_view key, std::string* row) const {
@@ -369,6 +387,7 @@ struct LevelDbEngine::Impl {
   const std::string dir;
   const LevelDbOptions options;
   // LevelDB uses these, so they are declared before `db`.
+  TableDirectory tables;
   LevelDbEnv env;
   std::unique_ptr<leveldb::Logger> log;
   std::unique_ptr<leveldb::Cache> cache;
@@ -448,7 +467,7 @@ Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const
   options.write_buffer_size = effective.write_buffer_bytes;
   options.max_file_size = kTableBytes;
   options.comparator = &impl->order;
-  options.max_open_files = effective.open_files_max - effective.open_files_max / 4;
+  options.max_open_files = leveldb_files(effective.open_files_max);
   options.compression = effective.snappy ? leveldb::kSnappyCompression : leveldb::kNoCompression;
   impl->env.hold_back();
   if (const leveldb::Status opened = impl->db.open(options); !opened.ok()) return from_leveldb(opened);
@@ -544,6 +563,21 @@ Result<bool> LevelDbEngine::get(std::string_view key, std::string* value, const 
       return impl_->reporter.check_read(done);
     return true;
   }
+}
+
+Result<bool> LevelDbEngine::find(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const {
+  const ValueFiles::SetPointer files =
+      snapshot != nullptr ? static_cast<const Snapshot*>(snapshot)->files() : impl_->values.pin([] {});
+  RevisionFinder finder = impl_->finder();
+  const std::optional<std::string_view> row = finder.find(key, *files);
+  if (!row) return base::NoWait::refused() ? base::NoWait::error() : get(key, value, snapshot);
+  if (const std::optional<Reference> reference = parse_reference(*row)) {
+    const Status read = read_full_value(impl_->values, *files, *reference, value);
+    if (!read.ok()) return impl_->reporter.check_read(read);
+  } else {
+    value->assign(*row);
+  }
+  return true;
 }
 
 std::unique_ptr<EngineIterator> LevelDbEngine::iterate(const EngineSnapshot* snapshot) const {

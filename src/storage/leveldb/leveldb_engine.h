@@ -53,6 +53,7 @@ class LevelDbEngine final : public Engine {
   ~LevelDbEngine() override;
 
   base::Result<bool> get(std::string_view key, std::string* value, const EngineSnapshot* snapshot = nullptr) const override;
+  base::Result<bool> find(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const override;
   std::unique_ptr<EngineIterator> iterate(const EngineSnapshot* snapshot = nullptr) const override;
   std::unique_ptr<EngineIterator> iterate_outlines(const EngineSnapshot* snapshot = nullptr) const override;
   std::shared_ptr<const EngineSnapshot> snapshot() const override;

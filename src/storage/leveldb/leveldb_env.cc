@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/no_wait.h"
 #include "base/text/errno_text.h"
+#include "storage/leveldb/leveldb_block.h"
 #include "storage/leveldb/leveldb_records.h"
 
 namespace storage {
@@ -140,7 +141,19 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
  public:
   RandomAccessFile(std::unique_ptr<io::File> file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
 
+  // LevelDB reads either the footer or one whole block.
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result, char* scratch) const override {
+    if (leveldb::Status done = read_unchecked(offset, n, result, scratch); !done.ok()) return done;
+    const std::string_view bytes(result->data(), result->size());
+    if (bytes.size() != n) return leveldb::Status::Corruption("truncated block read");
+    if (!is_table_footer(bytes) && !has_valid_block_checksum(bytes)) {
+      return leveldb::Status::Corruption("block checksum mismatch");
+    }
+    return leveldb::Status::OK();
+  }
+
+ private:
+  leveldb::Status read_unchecked(uint64_t offset, size_t n, leveldb::Slice* result, char* scratch) const {
     t_last_read.set(path_, offset);
     if (t_background != nullptr) t_background->add(path_);
     const bool goes_on = next_.exchange(offset + n, std::memory_order_relaxed) == offset;
@@ -162,7 +175,6 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
     return leveldb::Status::OK();
   }
 
- private:
   const std::unique_ptr<io::File> file_;
   const std::string path_;
   const uint64_t number_ = ++g_files_opened;
@@ -182,13 +194,14 @@ class WritableFile final : public leveldb::WritableFile {
 
   leveldb::Status Append(const leveldb::Slice& data) override {
     buffer_.append(data.data(), data.size());
+    if (is_manifest_) unsynced_edits_.append(data.data(), data.size());
     return buffer_.size() < kBufferBytes ? leveldb::Status::OK() : write_buffer();
   }
   leveldb::Status Flush() override { return leveldb::Status::OK(); }
   leveldb::Status Sync() override {
     if (leveldb::Status done = write_buffer(); !done.ok()) return done;
     // bbolt's names. What its meta page is, the MANIFEST is here.
-    if (is_manifest(path_)) {
+    if (is_manifest_) {
       FAILPOINT(beforeSyncMetaPage);
     } else {
       FAILPOINT(beforeSyncDataPages);
@@ -198,7 +211,7 @@ class WritableFile final : public leveldb::WritableFile {
       if (base::Status done = disk_.sync_dir(io::parent(path_)); !done.ok()) return to_leveldb(done);
       name_is_durable_ = true;
     }
-    if (is_manifest(path_)) env_.note_manifest_synced(offset_);
+    if (is_manifest_) env_.note_manifest_synced(offset_, std::exchange(unsynced_edits_, {}));
     return leveldb::Status::OK();
   }
   leveldb::Status Close() override { return write_buffer(); }
@@ -224,6 +237,8 @@ class WritableFile final : public leveldb::WritableFile {
   io::Disk& disk_;
   const std::unique_ptr<io::File> file_;
   const std::string path_;
+  const bool is_manifest_ = is_manifest(path_);
+  std::string unsynced_edits_;
   uint64_t offset_;
   bool name_is_durable_;
   uint64_t unsynced_bytes_ = 0;
@@ -409,11 +424,13 @@ leveldb::Status LevelDbEnv::UnlockFile(leveldb::FileLock* lock) {
   return leveldb::Status::OK();
 }
 
-LevelDbEnv::LevelDbEnv(io::Disk& disk) : disk_(disk), background_reads_(std::make_shared<BackgroundReads>()) {}
+LevelDbEnv::LevelDbEnv(io::Disk& disk, ManifestObserver on_manifest)
+    : disk_(disk), on_manifest_(std::move(on_manifest)), background_reads_(std::make_shared<BackgroundReads>()) {}
 
 std::vector<std::string> LevelDbEnv::background_reads() const { return background_reads_->get(); }
 
-void LevelDbEnv::note_manifest_synced(uint64_t bytes) {
+void LevelDbEnv::note_manifest_synced(uint64_t bytes, std::string_view added) {
+  if (on_manifest_) on_manifest_(bytes - added.size(), added);
   if (manifest_initial_bytes_ == 0) manifest_initial_bytes_ = bytes;
   manifest_bytes_ = bytes;
 }

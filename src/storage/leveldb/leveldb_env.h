@@ -1,4 +1,5 @@
-// LevelDB's view of the machine, on our Disk. Beside passing calls on it does six things:
+// LevelDB's view of the machine, on our Disk. Beside passing calls on it does these things:
+// - It verifies the checksum of each block of a table. LevelDB, as Debian builds it, does that without the CPU's instructions.
 // - A file's name is made durable with its first sync, a log's name when it is made, a rename at once: LevelDB relies on the
 //   manifest, which may only name what is there.
 // - Flush keeps bytes in a buffer until a sync, a close or a full buffer, since every write of ours is synced anyway.
@@ -13,6 +14,7 @@
 #include <leveldb/env.h>
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -25,7 +27,9 @@ namespace storage {
 
 class LevelDbEnv final : public leveldb::Env {
  public:
-  explicit LevelDbEnv(io::Disk& disk);
+  // Sees the bytes that each sync has added to a manifest.
+  using ManifestObserver = std::function<void(uint64_t offset, std::string_view bytes)>;
+  explicit LevelDbEnv(io::Disk& disk, ManifestObserver on_manifest = nullptr);
 
   // Bytes in the files written or found so far, less those removed.
   uint64_t size_bytes() const { return size_bytes_.load(std::memory_order_relaxed); }
@@ -37,7 +41,7 @@ class LevelDbEnv final : public leveldb::Env {
     uint64_t initial, now;
   };
   ManifestSize manifest_size() const { return {manifest_initial_bytes_, manifest_bytes_}; }
-  void note_manifest_synced(uint64_t bytes);
+  void note_manifest_synced(uint64_t bytes, std::string_view added);
   // The next UnlockFile keeps the lock, and the LockFile after it takes that lock over.
   void keep_lock() { keeps_lock_ = true; }
   // Logs made from now on stay empty, whatever is written to them.
@@ -91,6 +95,7 @@ class LevelDbEnv final : public leveldb::Env {
   leveldb::Status new_writable(const std::string& path, io::OpenMode how, leveldb::WritableFile** result);
 
   io::Disk& disk_;
+  const ManifestObserver on_manifest_;
   bool keeps_lock_ = false;
   std::unique_ptr<leveldb::FileLock> kept_lock_;
   std::atomic<uint64_t> manifest_initial_bytes_{0}, manifest_bytes_{0};

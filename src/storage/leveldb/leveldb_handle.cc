@@ -10,9 +10,9 @@ namespace {
 
 leveldb::Status closed_error() { return leveldb::Status::IOError("the database is closed because it could not be reopened"); }
 
-leveldb::ReadOptions verified_reads(bool fill_cache) {
+// LevelDbEnv verifies the checksums.
+leveldb::ReadOptions read_options(bool fill_cache) {
   leveldb::ReadOptions options;
-  options.verify_checksums = true;
   options.fill_cache = fill_cache;
   return options;
 }
@@ -62,14 +62,14 @@ std::shared_ptr<leveldb::DB> LevelDbHandle::acquire() const {
 
 leveldb::Status LevelDbHandle::get(std::string_view key, std::string* value) const {
   const std::shared_ptr<leveldb::DB> db = acquire();
-  return db == nullptr ? closed_error() : db->Get(verified_reads(/*fill_cache=*/true), to_slice(key), value);
+  return db == nullptr ? closed_error() : db->Get(read_options(/*fill_cache=*/true), to_slice(key), value);
 }
 
 std::unique_ptr<leveldb::Iterator> LevelDbHandle::iterate() const {
   using SharedDb = std::shared_ptr<leveldb::DB>;
   SharedDb db = acquire();
   if (db == nullptr) return std::unique_ptr<leveldb::Iterator>(leveldb::NewErrorIterator(closed_error()));
-  std::unique_ptr<leveldb::Iterator> rows(db->NewIterator(verified_reads(/*fill_cache=*/false)));
+  std::unique_ptr<leveldb::Iterator> rows(db->NewIterator(read_options(/*fill_cache=*/false)));
   rows->RegisterCleanup([](void* reference, void*) { delete static_cast<SharedDb*>(reference); }, new SharedDb(std::move(db)),
                         nullptr);
   return rows;

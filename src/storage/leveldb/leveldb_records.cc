@@ -9,7 +9,6 @@
 namespace storage {
 namespace {
 
-constexpr size_t kBlockBytes = 32768;
 constexpr size_t kHeaderBytes = 7;  // u32 masked crc of type and data, u16 length, u8 type
 constexpr uint64_t kSearchChecksumBytesMax = 1ULL << 30;
 
@@ -23,7 +22,7 @@ struct Fragment {
 
 // The valid fragment at `at`, if there is one.
 std::optional<Fragment> fragment_at(std::string_view file, size_t at) {
-  const size_t block_left = kBlockBytes - at % kBlockBytes;
+  const size_t block_left = kRecordBlockBytes - at % kRecordBlockBytes;
   if (at + kHeaderBytes > file.size() || block_left < kHeaderBytes) return std::nullopt;
   const char* header = file.data() + at;
   const size_t length = static_cast<unsigned char>(header[4]) | static_cast<size_t>(static_cast<unsigned char>(header[5])) << 8;
@@ -35,7 +34,7 @@ std::optional<Fragment> fragment_at(std::string_view file, size_t at) {
 
 // Skips the padding of up to 6 bytes at the end of a block.
 size_t skip_trailer(size_t at) {
-  const size_t block_left = kBlockBytes - at % kBlockBytes;
+  const size_t block_left = kRecordBlockBytes - at % kRecordBlockBytes;
   return block_left < kHeaderBytes ? at + block_left : at;
 }
 
@@ -151,7 +150,7 @@ bool RecordReader::has_later_record(const std::function<bool(std::string_view)>&
     if (fragment.has_value()) {
       // A first fragment at the end of a block may be too short for `plausible` to judge.
       const bool is_start = fragment->type == kFull || fragment->type == kFirst;
-      const bool is_stub = fragment->data.size() < kBatchHeaderBytes && fragment->end % kBlockBytes == 0;
+      const bool is_stub = fragment->data.size() < kBatchHeaderBytes && fragment->end % kRecordBlockBytes == 0;
       if (is_start && (is_stub || plausible(fragment->data))) return true;
       at = skip_trailer(fragment->end);
       continue;

@@ -20,6 +20,7 @@ inline constexpr uint32_t kCrcOffset = 0xa282ead8u;
 constexpr uint32_t masked_crc(uint32_t crc) { return (crc >> 15 | crc << 17) + kCrcOffset; }
 constexpr uint32_t unmasked_crc(uint32_t masked) { return (masked - kCrcOffset) >> 17 | (masked - kCrcOffset) << 15; }
 
+inline constexpr size_t kRecordBlockBytes = 32768;
 inline constexpr uint64_t kLogFileBytesMax = 4ULL << 30;
 inline constexpr size_t kCurrentBytesMax = 256;
 inline constexpr size_t kBatchHeaderBytes = 12;  // header of a log record: u64 sequence, u32 count
@@ -27,7 +28,7 @@ inline constexpr size_t kBatchHeaderBytes = 12;  // header of a log record: u64 
 // The records of a log or manifest, joined from fragments.
 class RecordReader {
  public:
-  explicit RecordReader(std::string_view file) : file_(file) {}
+  explicit RecordReader(std::string_view file, size_t from = 0) : file_(file), at_(from) {}
 
   // False at the end or at a break.
   bool next();
@@ -39,7 +40,7 @@ class RecordReader {
 
  private:
   const std::string_view file_;
-  size_t at_ = 0;
+  size_t at_;
   size_t start_ = 0;
   bool broken_ = false;
   std::string joined_;

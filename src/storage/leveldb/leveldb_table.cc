@@ -3,13 +3,11 @@
 #include <leveldb/options.h>
 #include <leveldb/table.h>
 
-#include <algorithm>
 #include <memory>
 #include <optional>
 #include <utility>
 
 #include "storage/leveldb/leveldb_env.h"
-#include "storage/leveldb/leveldb_rows.h"
 
 namespace storage {
 
@@ -22,22 +20,17 @@ namespace {
 // Remembers the first block whose checksum is wrong: LevelDB's iterators report it only after they have read on.
 class CheckedFile final : public leveldb::RandomAccessFile {
  public:
-  CheckedFile(std::unique_ptr<leveldb::RandomAccessFile> file, uint64_t blocks_end)
-      : file_(std::move(file)), blocks_end_(blocks_end) {}
+  explicit CheckedFile(std::unique_ptr<leveldb::RandomAccessFile> file) : file_(std::move(file)) {}
 
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result, char* scratch) const override {
     leveldb::Status done = file_->Read(offset, n, result, scratch);
-    if (!damaged_at_ && done.ok() && offset < blocks_end_ &&
-        (result->size() != n || !has_valid_block_checksum({result->data(), n}))) {
-      damaged_at_ = offset;
-    }
+    if (!damaged_at_ && done.IsCorruption()) damaged_at_ = offset;
     return done;
   }
   const std::optional<uint64_t>& damaged_at() const { return damaged_at_; }
 
  private:
   const std::unique_ptr<leveldb::RandomAccessFile> file_;
-  const uint64_t blocks_end_;
   mutable std::optional<uint64_t> damaged_at_;
 };
 
@@ -56,9 +49,7 @@ Result<uint64_t> check_table(io::Disk& disk, const std::string& path) {
   leveldb::RandomAccessFile* opened = nullptr;
   if (const leveldb::Status status = env.NewRandomAccessFile(path, &opened); !status.ok())
     return table_status(status, path, {});
-  constexpr uint64_t kTableFooterBytes = 48;
-  const uint64_t blocks_end = info->size_bytes - std::min(info->size_bytes, kTableFooterBytes);
-  CheckedFile file(std::unique_ptr<leveldb::RandomAccessFile>(opened), blocks_end);
+  CheckedFile file{std::unique_ptr<leveldb::RandomAccessFile>(opened)};
   leveldb::Options options;  // the order of keys only matters to who seeks
   options.env = &env;
   options.paranoid_checks = true;
@@ -68,7 +59,6 @@ Result<uint64_t> check_table(io::Disk& disk, const std::string& path) {
   }
   const std::unique_ptr<leveldb::Table> table(found);
   leveldb::ReadOptions read;
-  read.verify_checksums = true;
   read.fill_cache = false;
   const std::unique_ptr<leveldb::Iterator> row(table->NewIterator(read));
   uint64_t rows = 0;

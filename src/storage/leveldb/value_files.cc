@@ -235,7 +235,7 @@ Status ValueFiles::read(const Set& set, const ValueLocation& location, char* int
     if (!opened.ok()) return opened.status();
     file = std::move(*opened);
     const auto open_max =
-        static_cast<size_t>(std::max(options_.open_files_max / 4, 1));  // LevelDB has the other three quarters
+        static_cast<size_t>(std::max(options_.open_files_max / 4, 1));  // tables have the other three quarters
     handles_->add(location.file, file, open_max);
   }
   const Result<size_t> got = file->read_at(location.offset, into, location.bytes);

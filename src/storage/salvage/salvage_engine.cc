@@ -12,8 +12,8 @@
 #include "base/verify.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/key_order.h"
+#include "storage/leveldb/leveldb_block.h"
 #include "storage/leveldb/leveldb_records.h"
-#include "storage/leveldb/leveldb_rows.h"
 #include "storage/leveldb/value_files.h"
 #include "storage/salvage/byte_repair.h"
 
@@ -40,7 +40,7 @@ class EmptySnapshot final : public EngineSnapshot {};
 
 // --- blocks of tables ---
 
-// Iterates over the entries of a block; leveldb_rows.h has the format.
+// Iterates over the entries of a block; leveldb_block.h has the format.
 class BlockEntries {
  public:
   explicit BlockEntries(std::string_view entries) : at_(entries.data()), end_(at_ + entries.size()) {}

@@ -51,6 +51,10 @@ int main(int argc, char** argv) {
   if (!row->status().ok()) return fail(row->status());
   if (*is_sealed && value.starts_with("--")) batch.put(storage::kSealKey, seal);
   if (base::Status written = (*engine)->write(batch, /*sync=*/true); !written.ok()) return fail(written);
+  if (value == "--erase") {  // Until the tables are merged, a read still finds the row in an older one.
+    const base::Status merged = (*engine)->compact(storage::row_key(storage::Bucket::kKey, ""), end);
+    if (!merged.ok()) return fail(merged);
+  }
   std::printf("%d\n", altered);
   return altered > 0 ? 0 : 1;
 }

@@ -26,7 +26,6 @@
 #include "storage/backend.h"
 #include "storage/leveldb/leveldb_env.h"
 #include "storage/leveldb/leveldb_log.h"
-#include "storage/leveldb/leveldb_rows.h"
 #include "storage/memory_engine.h"
 #include "storage/salvage/overlay_engine.h"
 #include "unit/quiet_log.h"
@@ -839,8 +838,9 @@ TEST_CASE("leveldb: the rows behind the revisions do not multiply the writes of 
   size_t with_revisions_only = 0, with_others = 0;
   const std::vector<std::string> names = *disk.list(kDir);
   for (const std::string& name : names) {
-    const auto rows = name.ends_with(".ldb") ? storage::LevelDbRows::open(disk, io::join(kDir, name)) : nullptr;
-    if (rows != nullptr) ++(rows->find("jcommit") ? with_others : with_revisions_only);
+    if (!name.ends_with(".ldb")) continue;
+    const bool has_other = io::read_file(disk, io::join(kDir, name), SIZE_MAX)->find("jcommit") != std::string::npos;
+    ++(has_other ? with_others : with_revisions_only);
   }
   CHECK(with_revisions_only > 0);
   CHECK(with_others == 1);
@@ -1284,6 +1284,44 @@ TEST_CASE("engine: rows that never change are found in any order, wherever they 
     CHECK_FALSE(it->find("f" + number(9999)));
     CHECK(it->status().ok());
     check_finds(*it, rows, {keys[1], keys[0], keys[0], keys[4005], keys[3999], keys[3]});
+  }
+}
+
+TEST_CASE("leveldb: scattered revisions are read without LevelDB, through merges, new manifests and a restart") {
+  io::MemDisk disk;
+  storage::LevelDbOptions options;
+  options.write_buffer_bytes = 64 << 10;
+  options.open_files_max = 8;
+  options.manifest_growth_bytes = 40 << 10;  // more than a block of records
+  auto engine = open(disk, options);
+  Rng rng(3);
+  std::vector<std::pair<std::string, std::string>> rows;
+  for (uint64_t round = 1; round <= 60; ++round) {
+    CAPTURE(round);
+    WriteBatch batch;
+    // Long keys of other buckets share the blocks, and make long manifest records.
+    for (const char bucket : {'a', 'j'}) batch.put(std::string(300, bucket), number(round));
+    for (uint64_t i = 0; i < 300; ++i) {
+      const uint64_t main = 100'000 * round + (round % 2 == 0 ? 300 * i : 0);
+      rows.emplace_back("f" + number(main) + "_" + number(round % 2 * 3 * i), long_value(rows.size(), 20 + rng.below(1200)));
+      batch.put(rows.back().first, rows.back().second);
+    }
+    REQUIRE(engine->write(batch, true).ok());
+    REQUIRE(engine->compact("", "").ok());
+    if (round == 50) {
+      engine.reset();
+      engine = open(disk, options);
+    }
+    wait_for_merges();
+    const auto it = engine->iterate_outlines();
+    const uint64_t reads = storage::LevelDbEnv::reads();
+    for (int i = 0; i < 100; ++i) {
+      const auto& [key, expected] = i == 0 ? rows.back() : rows[rng.below(rows.size())];
+      std::string alone, in_walk;
+      REQUIRE((*engine->find(key, &alone, nullptr) && it->find(key) && it->read_value(&in_walk).ok()));
+      REQUIRE((alone == expected && in_walk == expected));
+    }
+    CHECK(storage::LevelDbEnv::reads() == reads);
   }
 }
 
