@@ -62,7 +62,6 @@ bool is_host_byte(char c) { return is_beyond_ascii(c) || is_url_character(c, kHo
 
 // The bytes that a component may contain as they are, and as %XX.
 struct UrlAlphabet {
-  const char* component;
   bool (*raw)(char) = is_any_byte;
   bool (*escaped)(char) = is_any_byte;
 
@@ -72,7 +71,8 @@ struct UrlAlphabet {
       const std::string_view written = text.substr(0, is_escape ? 3 : 1);
       const std::string byte = base::percent_decoded(written);
       if (is_escape ? written.size() != 3 || byte.size() != 1 || !escaped(byte[0]) : !raw(byte[0])) {
-        return invalid(quote(written) + " is not allowed in the " + component);
+        return invalid(is_escape ? "invalid URL escape " + quote(written)
+                                 : "invalid character " + quote(written) + " in host name");
       }
       text.remove_prefix(written.size());
     }
@@ -80,12 +80,11 @@ struct UrlAlphabet {
   }
 };
 
-constexpr UrlAlphabet kUserAlphabet{"user information", [](char c) { return is_url_character(c, "!$&'()*+,;=:@"); }};
-constexpr UrlAlphabet kHostAlphabet{"host", is_host_byte, [](char c) { return c == '%' || is_beyond_ascii(c); }};
-constexpr UrlAlphabet kZoneAlphabet{"zone", is_host_byte,
+constexpr UrlAlphabet kUserAlphabet{[](char c) { return is_url_character(c, "!$&'()*+,;=:@"); }};
+constexpr UrlAlphabet kHostAlphabet{is_host_byte, [](char c) { return c == '%' || is_beyond_ascii(c); }};
+constexpr UrlAlphabet kZoneAlphabet{is_host_byte,
                                     [](char c) { return c == '%' || c == ' ' || is_url_character(c, kHostMarks); }};
-constexpr UrlAlphabet kPathAlphabet{"path"};
-constexpr UrlAlphabet kFragmentAlphabet{"fragment"};
+constexpr UrlAlphabet kPathAlphabet;  // also of a fragment
 
 std::string recoded(std::string_view text, std::string_view marks) {
   return base::percent_encoded(base::percent_decoded(text), marks);
@@ -116,9 +115,12 @@ Status check_url_host(std::string_view host, std::string_view scheme) {
   const std::string_view name = without_port(host);
   if (name.find('[') == name.npos) {
     const bool allows_colons = name != host && scheme != "http" && scheme != "https";
-    if (!allows_colons && name.find(':') != name.npos) return invalid("the port is not a number");
+    if (!allows_colons && name.find(':') != name.npos) {
+      return invalid("invalid port " + quote(host.substr(host.find(':'))) + " after host");
+    }
     return kHostAlphabet.check(name);
   }
+  if (name.find(']') == name.npos) return invalid("missing ']' in host");
   std::string_view zone = without_brackets(name);
   const std::string_view address = base::take_until(zone, "%");
   const bool is_zone_valid = zone.empty() || (base::take_prefix(zone, "%25") && !zone.empty() && zone.find('[') == zone.npos);
@@ -147,7 +149,8 @@ Status read_url_authority(std::string_view authority, Url& url) {
 Status read_url_location(std::string_view text, Url& url) {
   if (text.find(':') < text.find('/')) {
     url.scheme = base::take_until(text, ":");
-    if (!is_scheme_name(url.scheme)) return invalid("the URL does not start with a scheme such as http://");
+    if (url.scheme.empty()) return invalid("missing protocol scheme");
+    if (!is_scheme_name(url.scheme)) return invalid("first path segment in URL cannot contain colon");
     absl::AsciiStrToLower(&url.scheme);
     url.text = url.scheme + ":";
     text.remove_prefix(1);
@@ -168,11 +171,11 @@ Status read_url_location(std::string_view text, Url& url) {
 
 Status read_url(std::string_view text, Url& url) {
   std::string_view request = base::take_until(text, "#");
-  if (std::ranges::any_of(request, absl::ascii_iscntrl)) return invalid("the URL contains a control character");
+  if (std::ranges::any_of(request, absl::ascii_iscntrl)) return invalid("net/url: invalid control character in URL");
   if (Status read = read_url_location(base::take_until(request, "?"), url); !read.ok()) return read;
   url.text += request;  // the query
   if (text.size() > 1) url.text += "#" + recoded_if_needed(text.substr(1), "$&+,/:;=@?!()*");
-  return kFragmentAlphabet.check(text);
+  return kPathAlphabet.check(text);
 }
 
 // Why a member cannot listen on `url` or advertise it. Null if it can.

@@ -49,18 +49,22 @@ TEST_CASE("url: printed as Go prints them") {
 
 TEST_CASE("url: an error shows the input and the cause") {
   const std::pair<std::string, std::vector<std::string>> rows[] = {
-      {"the URL does not start with a scheme such as http://", {":1", "127.0.0.1:2380", "a_b://c"}},
-      {"the URL contains a control character", {"http://a\n:1", "http://a?\x7f"}},
+      {"missing protocol scheme", {":1"}},
+      {"first path segment in URL cannot contain colon", {"127.0.0.1:2380", "a_b://c"}},
+      {"net/url: invalid control character in URL", {"http://a\n:1", "http://a?\x7f"}},
       {"the user name or password needs percent-encoding", {"http://a\"@b:1", "http://a:5%@b:1"}},
-      {"the port is not a number", {"http://a:x", "http://1:2:3", "unix://a:1:x"}},
+      {R"(invalid port ":x" after host)", {"http://a:x"}},
+      {R"(invalid port ":2:3" after host)", {"http://1:2:3"}},
+      {R"(invalid port ":1:x" after host)", {"unix://a:1:x"}},
+      {"missing ']' in host", {"http://[::1"}},
       {"a host with brackets must be [IPv6] or [IPv6]:port",
-       {"http://[::1", "http://[::1]x", "http://[1.2.3.4]:1", "http://a[::1]:1", "http://[::1%25]", "http://[::1%lo]"}},
-      {R"("%zz" is not allowed in the host)", {"http://%zz"}},
-      {R"("%41" is not allowed in the host)", {"http://%41"}},
-      {R"(" " is not allowed in the host)", {"http://a b:1"}},
-      {R"("%2f" is not allowed in the zone)", {"http://[::1%25%2f]"}},
-      {R"("%" is not allowed in the path)", {"http://a/%"}},
-      {R"("%zz" is not allowed in the fragment)", {"http://a:1#%zz"}},
+       {"http://[::1]x", "http://[1.2.3.4]:1", "http://a[::1]:1", "http://[::1%25]", "http://[::1%lo]"}},
+      {R"(invalid URL escape "%zz")", {"http://%zz"}},
+      {R"(invalid URL escape "%41")", {"http://%41"}},
+      {R"(invalid character " " in host name)", {"http://a b:1"}},
+      {R"(invalid URL escape "%2f")", {"http://[::1%25%2f]"}},
+      {R"(invalid URL escape "%")", {"http://a/%"}},
+      {R"(invalid URL escape "%zz")", {"http://a:1#%zz"}},
   };
   for (const auto& row : rows) {
     for (const std::string& in : row.second) {
