@@ -13,7 +13,7 @@ from pathlib import Path
 
 import harness
 from harness.disk_figures import folder_bytes, store_bytes
-from harness.large_store import SMALL_CACHES, fill
+from harness.large_store import fill
 from harness.small_disk import small_disk
 
 SEGMENT_BYTES = 64_000_000  # a log segment is made at once at its full size
@@ -305,9 +305,10 @@ class Full(unittest.TestCase):
 
 
 class Descriptors(unittest.TestCase):
+    @harness.only_ours("Store")
     def test_open_tables_leave_the_clients_their_share(self):
-        with harness.Member(SMALL_CACHES, limits=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))) as member:
-            fill(member, 60_000, 900)
+        with harness.Member(limits=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))) as member:
+            fill(member, 80_000, 900)
             self.assertIsNotNone(member.hash())  # reads every table
             for _ in range(55):
                 client = harness.http_connection(member.client_url, 10 * harness.PATIENCE)
