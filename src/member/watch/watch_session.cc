@@ -110,11 +110,15 @@ WatchSession::WatchSession(Parts parts, std::shared_ptr<rpc::ServerStream> strea
   on_change_ = parts_.access.on_change([this] { return check_permissions(); });
 }
 
-WatchSession::~WatchSession() { close(); }
+// A session that nobody has closed goes down with its loop, whose timers must not be touched then.
+WatchSession::~WatchSession() {
+  progress_timer_ = base::kNoTimer;
+  close();
+}
 
 void WatchSession::close() {
   if (watch_stream_ == nullptr) return;
-  parts_.environment.loop.cancel(progress_timer_);
+  if (progress_timer_ != base::kNoTimer) parts_.environment.loop.cancel(progress_timer_);
   on_change_ = {};
   parts_.watchers.remove(number_);
   parts_.watchers.hub().close(std::exchange(watch_stream_, nullptr));
