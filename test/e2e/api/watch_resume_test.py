@@ -120,7 +120,8 @@ class ManyWatchers(unittest.TestCase):
             # Different ranges keep a proxy from sharing watches.
             watch.send_many(create(b"/p/", b"/p0%d" % start if reads_late else b"/p0", start) for start in starts)
             if reads_late:
-                harness.wait_until("the client is behind", lambda: events_sent(self.member) >= 5, SECONDS_MAX)
+                # Two events are more than the megabyte that a client may have unread, so the proxy need not fetch a third.
+                harness.wait_until("the client is behind", lambda: events_sent(self.member) >= 2, SECONDS_MAX)
                 self.assertEqual(harness.ctl("--command-timeout=60s", "get", "other", endpoint=url).stdout, "other\nv\n")
             while len(served) < count:
                 response = watch.next(SECONDS_MAX)
@@ -147,7 +148,8 @@ class ManyWatchers(unittest.TestCase):
             # The proxy opens watches faster than their events arrive, so a few come first and put the client behind.
             for numbers in (range(10), range(10, 100)):
                 watch.send_many(create(b"/p/", b"/p0%d" % i, revision) for i in numbers)
-                harness.wait_until("the client is behind", lambda: events_sent(self.member) >= 5, SECONDS_MAX)
+                # Two events are more than the megabyte that a client may have unread, so the proxy need not fetch a third.
+                harness.wait_until("the client is behind", lambda: events_sent(self.member) >= 2, SECONDS_MAX)
                 for _ in range(60):  # Each takes as many round trips as one of the watches would.
                     with Watch(proxy.url, create(b"/p/", b"/p0")) as other:
                         self.assertTrue(other.next(SECONDS_MAX).created)
