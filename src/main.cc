@@ -18,6 +18,7 @@
 #include "base/os/signals.h"
 #include "base/text/split.h"
 #include "cli/completion.h"
+#include "cli/invocation.h"
 #include "cli/suggest.h"
 #include "modes/benchmark/benchmark_main.h"
 #include "modes/ctl/commands/commands.h"
@@ -201,6 +202,7 @@ int main(int argc, char** argv) {
   }
   const std::string first = argc > 1 ? argv[1] : "";
   if (const Mode* mode = find_mode(first)) {
+    if (mode->run != cli::grpc_proxy_main) cli::set_typed_mode(first);  // The proxy has only Go's formats.
     return mode->link != nullptr ? run_without(mode->run, {mode->link}, argc, argv, 1) : mode->run(argc, argv);
   }
   if (first == "completion") return describe_modes(argc, argv);

@@ -1,0 +1,20 @@
+// How the program was called, and so whether it prints for a person or in Go etcd's formats.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace cli {
+
+// Records the word after `etcd`, such as "ctl". main() calls it at most once, before any thread starts.
+void set_typed_mode(std::string_view mode);
+
+// Returns `command` in the spelling that the user chose. After `etcd MODE`, "etcdctl get" becomes "etcd ctl get", and likewise
+// for etcdutl and benchmark. After `etcd snapshot`, "etcdutl snapshot status" becomes "etcd snapshot status".
+std::string as_typed(std::string_view command);
+
+// True if the program was called as `etcd MODE` and `descriptor` is a terminal. An explicit format takes precedence, so callers
+// check their own flag and its variable first.
+bool prints_for_reading(int descriptor);
+
+}  // namespace cli
