@@ -184,6 +184,7 @@ void log_start(const Config& c, bool member_initialized, const net::UrlsMap& mem
   std::string endpoints;
   for (const std::string& endpoint : c.discovery.endpoints) endpoints += (endpoints.empty() ? "" : ",") + endpoint;
   base::log::info("starting an etcd server", {{"etcd-version", kVersion},
+                                              {"release", kRelease},
                                               {"git-sha", git_sha()},
                                               {"go-version", compiler_text()},
                                               {"go-os", os_name()},

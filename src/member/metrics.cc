@@ -98,6 +98,7 @@ Metrics::Metrics(const cluster::Config& config) {
     feature_enabled.with({beta ? "AllBeta" : "AllAlpha", beta ? "BETA" : "ALPHA"}).set(config.feature_gates.all(beta) ? 1 : 0);
   }
   server_version.with({std::string(cluster::kVersion)}).set(1);
+  server_release.with({std::to_string(cluster::kRelease)}).set(1);
   server_go_version.with({cluster::compiler_text()}).set(1);
   const int64_t quota = config.quota_backend_bytes == 0 ? cluster::kQuotaBytesDefault : config.quota_backend_bytes;
   quota_backend_bytes.set(static_cast<double>(quota));

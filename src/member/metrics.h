@@ -106,6 +106,7 @@ struct Metrics {
                                    "1 while a received snapshot is applied."};
   Gauges server_id{registry, "etcd_server_id", "1, labelled with this member's id.", {"server_id"}};
   Gauges server_version{registry, "etcd_server_version", "1, labelled with the server version.", {"server_version"}};
+  Gauges server_release{registry, "etcd_server_release", "1, labelled with the release of this program.", {"release"}};
   Gauges server_go_version{registry, "etcd_server_go_version", "1, labelled with the compiler (this is not a Go program).",
                            {"server_go_version"}};
   Gauges cluster_version{registry, "etcd_cluster_version", "1, labelled with the cluster version.", {"cluster_version"}};

@@ -17,6 +17,7 @@
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
 #include "cluster/memory_plan.h"
+#include "cluster/version.h"
 #include "datadir/location.h"
 #include "member/access/access.h"
 #include "member/alarms.h"
@@ -180,6 +181,7 @@ void fill_full_quotas(const QuotaTable& table, MemberState& state) {
 MemberState state_in_memory(const Components& parts) {
   MemberState state;
   *state.mutable_status() = status_of(parts);
+  state.set_release(cluster::kRelease);
   state.set_unix_ms(unix_ms_of(parts));
   if (const peer::Transport* peers = parts.environment.peers) {
     state.set_peers_known(true);

@@ -9,7 +9,7 @@ function certificate_line({ name, use, not_after }) {
   return el('div', '', `${name || 'unnamed'} for ${use}: ${date}, ${days < 0 ? 'expired' : count(days, 'day') + ' left'}`);
 }
 
-function member_card({ member, status, certificates, error }, { members, header, health }) {
+function member_card({ member, status, release, certificates, error }, { members, header, health }) {
   const name = member.name || id_text(member.ID), tag = (text, kind = '') => el('span', 'tag ' + kind, text);
   return el('article', 'card',
     el('h2', '', name, members.some((state) => state.status?.leader === member.ID) && tag('leader', 'good'),
@@ -18,6 +18,7 @@ function member_card({ member, status, certificates, error }, { members, header,
     (health.findings || []).filter((one) => one.where === name).map((one) => el('p', 'warning ' + one.severity, one.what)),
     el('dl', 'facts', fact('ID', el('code', '', id_text(member.ID))),
       status && fact('Version', status.version, status.storageVersion && `, storage ${status.storageVersion}`),
+      release && fact('C++ release', String(release)),
       status?.raftAppliedIndex && fact('Applied index', number(status.raftAppliedIndex)),
       status?.dbSize && fact('Space', `${size(status.dbSizeInUse)} in use, ${size(status.dbSize)} on disk`),
       fact('Client URLs', (member.clientURLs || []).map((url) => el('div', 'code', url))),
