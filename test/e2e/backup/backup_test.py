@@ -204,6 +204,23 @@ class Backup(AnyStorage):
                 self.assertIn("there is no backup of cluster", other.ctl(*command, check=False).stderr)
                 self.assertIn("changed 3 keys", other.ctl(*command, "--cluster-id", cluster).stdout)
 
+    def test_restore_one_key(self):
+        with harness.Member(f"--backup-url={self.url}") as member:
+            def restore(*arguments):
+                return member.ctl("restore", "--from", self.url, "--revision=2", *arguments, check=False)
+
+            member.ctl("txn", stdin="\nput deleted old\nput deleted2 old\nput changed old\nput changed2 old\n\n\n")
+            harness.wait_until("it is in the backup", lambda: restore("--prefix=", "--dry-run").returncode == 0)
+            member.ctl("del", "deleted", "--prefix")
+            member.ctl("txn", stdin="\nput changed new\nput changed2 new\nput created new\nput created2 new\n\n\n")
+            for key in ("deleted", "changed", "created"):
+                self.assertIn("changed 1 keys", restore(key).stdout)
+            self.assertIn('no key is named "change"', restore("change").stderr)
+            for refused in ([], [""], ["a", "z"], ["changed", "--prefix="], ["changed", "--prefix", "--dry-run"]):
+                self.assertEqual(restore(*refused).returncode, 128, refused)
+            self.assertEqual(member.ctl("get", "", "--prefix").stdout.split(),
+                             ["changed", "old", "changed2", "new", "created2", "new", "deleted", "old"])
+
     def test_two_clusters_at_one_url(self):
         with harness.Member(f"--backup-url={self.url}") as first:
             harness.wait_until("it is in the backup", lambda: backup_lag(first) == 0)

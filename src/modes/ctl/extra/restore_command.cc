@@ -36,7 +36,7 @@ using cli::ProgressLine;
 using client::set_prefix;
 
 constexpr const char* kRestoreDetails =
-    R"(Reverts the keys that begin with --prefix to a moment in the backup that members keep with --backup-url.
+    R"(Reverts one key, or all that begin with --prefix, to a moment in the backup that members keep with --backup-url.
 Changed and deleted keys come back, and keys created since are deleted. A moment that the backup does not cover is refused.
 Changes are printed and then applied in transactions. One fails if a client has changed one of its keys meanwhile; run the
 command again in that case. --dry-run only prints. Keys that had or have a lease are skipped, because the lease's holder is gone
@@ -46,6 +46,7 @@ struct RestoreOptions {
   std::string from, prefix, key_file, cluster_id;
   backup::MomentFlags moment;
   bool dry_run = false, leased = false;
+  bool is_one_key = false;  // `prefix` is the whole key
   uint64_t txn_ops_max = 128;
 };
 
@@ -67,6 +68,10 @@ class Restore {
   Status run(const backup::RestoredStore& restored) {
     etcdserverpb::RangeRequest range;
     set_prefix(options_.prefix, range);
+    if (options_.is_one_key) {
+      range.clear_range_end();
+      pages_.exclude_longer_keys();
+    }
     Status status = next_page();
     if (status.ok()) {
       status = restored.store().read(range.key(), range.range_end(), [this](std::string_view bytes) {
@@ -208,10 +213,11 @@ std::string similar_prefix(const backup::RestoredStore& restored, std::string_vi
   return found;
 }
 
-void warn_of_no_match(const backup::RestoredStore& restored, const std::string& prefix, Terminal& terminal) {
-  const std::string similar = similar_prefix(restored, prefix);
-  terminal.err << "warning: no key starts with \"" << escape_name(prefix) << "\", either now or at revision "
-               << restored.reached().revision << "; "
+void warn_of_no_match(const backup::RestoredStore& restored, const RestoreOptions& options, Terminal& terminal) {
+  // A prefix is no advice for one key: it would revert the keys with longer names instead.
+  const std::string similar = options.is_one_key ? "" : similar_prefix(restored, options.prefix);
+  terminal.err << "warning: no key " << (options.is_one_key ? "is named" : "starts with") << " \""
+               << escape_name(options.prefix) << "\", either now or at revision " << restored.reached().revision << "; "
                << (similar.empty() ? "if the keys were already deleted by then, choose an earlier moment"
                                    : "did you mean --prefix \"" + escape_name(similar) + "\"?")
                << "\n";
@@ -269,10 +275,12 @@ Result<std::unique_ptr<backup::RestoredStore>> open_restored(const Invocation& i
 }
 
 Exit run_restore(const Invocation& invocation, RestoreOptions options) {
-  if (!invocation.arguments.empty()) return fail(kExitBadArguments, "restore takes no arguments, only flags");
-  if (!invocation.command.flags().changed("prefix")) {
-    return fail(kExitBadArguments, "restore needs --prefix, which keys to put back; --prefix '' takes all");
+  options.is_one_key = !invocation.command.flags().changed("prefix");
+  if (invocation.arguments.size() != (options.is_one_key ? 1U : 0U) ||
+      (options.is_one_key && invocation.arguments[0].empty())) {
+    return fail(kExitBadArguments, "restore needs either one key or --prefix PREFIX; --prefix '' takes all keys");
   }
+  if (options.is_one_key) options.prefix = invocation.arguments[0];
   const Result<backup::Moment> moment = backup::Moment::parse(options.moment, backup::unix_ms(base::RealClock()));
   if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
   if (!moment->revision && !moment->unix_ms) return fail(kExitBadArguments, "restore needs --at or --revision");
@@ -302,14 +310,14 @@ Exit run_restore(const Invocation& invocation, RestoreOptions options) {
     return fail(interruption.interrupted() ? kExitInterrupted : kExitError, std::string(status.text()) + so_far);
   }
   restore.report((*restored)->reached());
-  if (restore.matched_nothing()) warn_of_no_match(**restored, options.prefix, invocation.terminal);
+  if (restore.matched_nothing()) warn_of_no_match(**restored, options, invocation.terminal);
   return exit;
 }
 
 }  // namespace
 
 std::unique_ptr<Command> make_restore_command() {
-  auto command = std::make_unique<Command>("restore --at {time} --prefix {prefix} [options]",
+  auto command = std::make_unique<Command>("restore --at {time} {key | --prefix prefix} [options]",
                                            "Reverts keys to their values at a moment in the backup");
   RestoreOptions& options = command->run_with(run_restore);
   FlagSet& flags = command->flags();
