@@ -191,6 +191,20 @@ class Mirrors(unittest.TestCase):
         self.assertEqual(mirror[1].text().count(f"source {url}: "), 1)
         self.stop(mirror)
 
+    @harness.only_ours("etcdctl make-mirror after an error")
+    def test_an_error_names_its_cluster(self):
+        def error():
+            done = self.source.ctl("make-mirror", self.destination.client_url, check=False)
+            self.assertEqual(done.returncode, 1, done.stderr)
+            return done.stderr
+
+        self.destination.flags.append("--quota-backend-bytes=100000")
+        self.destination.restart()
+        self.source.ctl("put", "large", stdin="x" * 200000)
+        self.assertIn(f"Error: destination {self.destination.client_url}: etcdserver: mvcc: database space exceeded", error())
+        enable(self.source)
+        self.assertIn(f"Error: source {self.source.client_url}: etcdserver: user name is empty", error())
+
     def restore(self, member, snapshot, *flags):
         member.kill()
         shutil.rmtree(member.data_dir)

@@ -200,10 +200,12 @@ void Mirror::pause() {
   net::run_until(loop_, [this] { return interrupts_.interrupted(); }, kOutageRetryPause);
 }
 
-// Retries for as long as the cluster is unavailable.
+// With Retry::kRead, retries for as long as the cluster is unavailable.
 Status Mirror::call(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
-                    google::protobuf::MessageLite& response) {
-  return call_interruptible(loop_, cluster, interrupts_, method, request, Retry::kRead, response);
+                    google::protobuf::MessageLite& response, Retry retry) {
+  Status status = call_interruptible(loop_, cluster, interrupts_, method, request, retry, response);
+  failed_cluster_ = status.ok() ? nullptr : &cluster;
+  return status;
 }
 
 Status Mirror::read_source_revision(etcdserverpb::RangeResponse& response) {
@@ -347,7 +349,9 @@ Status Mirror::read_resume_file() {
     return Status(Code::kInvalidArgument, options_.resume_file + " is not a make-mirror resume file; remove it to start over");
   }
   if (source->cluster != cluster_id_) {
-    return Status(Code::kInvalidArgument, options_.resume_file + " belongs to another source cluster; remove it to start over");
+    return Status(Code::kInvalidArgument, options_.resume_file +
+                                              " belongs to another source cluster. If the source was restored, the destination "
+                                              "may hold newer data. To overwrite it, remove that file");
   }
   const std::optional<Position> destination = lines.size() > 1 ? parse_position(lines[1]) : std::nullopt;
   if (const std::vector<std::string> fields = base::split(lines.size() > 3 ? lines[3] : "", ' '); fields.size() == 2) {
@@ -565,7 +569,10 @@ Status Mirror::handle_update(const WatchUpdate& update) {
                   << std::flush;
     return Status();
   }
-  if (!update.error.empty()) return Status(Code::kUnknown, update.error);
+  if (!update.error.empty()) {
+    failed_cluster_ = &source_;
+    return Status(Code::kUnknown, update.error);
+  }
   if (events.empty()) {  // a progress notification
     copied_revision_ = std::max(copied_revision_, update.response.header().revision());
     return Status();
@@ -628,7 +635,7 @@ Status Mirror::send() {
       fence_.guard(request);
     }
     etcdserverpb::TxnResponse response;
-    const Status status = call_interruptible(loop_, destination_, interrupts_, kTxnMethod, request, Retry::kWrite, response);
+    const Status status = call(destination_, kTxnMethod, request, response, Retry::kWrite);
     if (is_outage(status) && !interrupts_.interrupted()) {
       pause();
       if (Status invalidated = invalidate(request); !invalidated.ok()) return invalidated;

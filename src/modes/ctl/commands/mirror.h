@@ -99,6 +99,8 @@ class Mirror {
 
   // Runs until an interrupt (ok) or a permanent error.
   base::Status run();
+  // After run() has failed: the cluster that returned the error, or null if the error is the mirror's own.
+  const client::Client* failed_cluster() const { return history_changed_ ? nullptr : failed_cluster_; }
 
  private:
   // The newest put that was copied. A source that was restored, and has since passed copied_revision_ again, lacks it.
@@ -123,7 +125,7 @@ class Mirror {
 
   void pause();
   base::Status call(client::Client& cluster, std::string_view method, const google::protobuf::MessageLite& request,
-                    google::protobuf::MessageLite& response);
+                    google::protobuf::MessageLite& response, client::Retry retry = client::Retry::kRead);
   base::Status read_source_revision(etcdserverpb::RangeResponse& response);
   base::Status inspect_source();
   base::Status inspect_destination();
@@ -164,6 +166,7 @@ class Mirror {
   asio::steady_timer report_timer_;
   net::Lifetime lifetime_;
   net::Wake update_handled_;
+  const client::Client* failed_cluster_ = nullptr;  // null if the last call succeeded
 
   absl::flat_hash_set<uint64_t> copied_;          // hashes of the source keys that we have copied
   absl::flat_hash_set<std::string> copied_keys_;  // the keys themselves, only if the destination cannot be listed

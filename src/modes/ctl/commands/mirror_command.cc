@@ -1,3 +1,5 @@
+#include <absl/strings/str_join.h>
+
 #include <ostream>
 #include <set>
 
@@ -70,7 +72,14 @@ Exit run_mirror(const Invocation& invocation, const MirrorCommandOptions& option
   Interrupts interrupts(connection.loop);
   Mirror mirror(connection.loop, *connection.client, **opened, options.mirror, interrupts, invocation.terminal);
   const Status status = mirror.run();
-  leave(invocation, status.ok() ? Exit() : failed(status));
+  if (status.ok()) leave(invocation, Exit());
+  exit = failed(status);
+  if (mirror.failed_cluster() == opened->get()) {
+    exit.error.insert(0, "destination " + invocation.arguments[0] + ": ");
+  } else if (mirror.failed_cluster() != nullptr) {
+    exit.error.insert(0, "source " + absl::StrJoin(setup.config.endpoints, ",") + ": ");
+  }
+  leave(invocation, exit);
 }
 
 }  // namespace
