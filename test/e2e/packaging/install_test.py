@@ -88,6 +88,7 @@ class Install(unittest.TestCase):
         for path in ("./usr/bin/etcd", "./usr/bin/etcdctl -> etcd", "./usr/share/man/man1/etcd.1.gz",
                      "./lib/systemd/system/etcd.service", "./usr/share/bash-completion/completions/etcdctl",
                      "./usr/share/zsh/vendor-completions/_etcdctl", "./usr/share/fish/vendor_completions.d/etcdutl.fish",
+                     "./usr/share/etcd/prometheus.yml", "./usr/share/etcd/alerts.yml", "./usr/share/etcd/dashboard.json",
                      "./etc/etcd/etcd.conf.yml", "./usr/share/doc/etcd-cpp/operations.md", "./usr/share/doc/etcd-cpp/NOTICE"):
             self.assertIn(path, listed)
         needs = subprocess.run(["dpkg-deb", "--field", packages[0], "Depends"], capture_output=True, text=True,
