@@ -18,7 +18,7 @@ deps-lint: deps-test  ## ... and what lint needs
 deps-clang: deps-test  ## ... and what DEV=1, sanitize and fuzz need
 	@$(DEPS) apt clang-19 libclang-rt-19-dev llvm-19 mold
 deps-fuzz: deps-clang
-deps-chart: deps-test  ## ... and what test-chart needs (Helm, promtool, Compose and Kubernetes are not installed)
+deps-chart: deps-test  ## ... and what test-chart needs (Helm, Prometheus, Compose and Kubernetes are not installed)
 	@$(DEPS) apt python3-yaml iproute2 skopeo umoci procps
 deps-browser: deps-test  ## ... and what test-browser needs
 	@$(DEPS) apt chromium chromium-driver python3-selenium libnss3-tools fonts-dejavu-core
@@ -155,6 +155,6 @@ test-guest: deps-guest  ## make a release and run it on Debian's kernel under qe
 
 # --- the Helm chart ---
 .PHONY: test-chart
-test-chart: deps-chart  ## lint and render the Helm chart, then run it on a real API server; needs root, see test/chart/README.md
+test-chart: deps-chart  ## the Helm chart on a real API server, and the dashboard on a real Prometheus; needs root, see test/chart/README.md
 	@$(MAKE) --no-print-directory all
-	@$(E2E_ENV) test/run -t 3600 test/chart/render_test.py test/chart/play_test.py
+	@$(E2E_ENV) test/run -t 3600 $(patsubst %,test/chart/%_test.py,render monitoring split play)

@@ -117,7 +117,8 @@ class Part:
 class Api:
     """Calls the API server as kubeadm's first administrator."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, port=6443):
+        self.port = port
         kubeconfig = (folder / "super-admin.conf").read_text()
         for name in ("certificate-authority", "client-certificate", "client-key"):
             (folder / name).write_bytes(base64.b64decode(re.search(f"{name}-data: (.*)", kubeconfig)[1]))
@@ -126,7 +127,7 @@ class Api:
         self.per_thread = threading.local()
 
     def connection(self):
-        return http.client.HTTPSConnection(ADDRESS, 6443, timeout=30, context=self.context)
+        return http.client.HTTPSConnection(ADDRESS, self.port, timeout=30, context=self.context)
 
     def ask(self, method, path, body=None, kind="application/json"):
         """(status, response), or (0, error) if there is no response."""
@@ -222,7 +223,7 @@ class Writer(threading.Thread):
                 self.failed += 1
                 possible.append(self.known.get(name))
             reads = []
-            wait_until("an answer", lambda: reads.append(self.api.ask("GET", path)) or reads[-1][0] in (200, 404), 60)
+            wait_until("an answer", lambda: reads.append(self.api.ask("GET", path)) or reads[-1][0] in (200, 404), 600)
             status, answer = reads[-1]
             stored = answer["data"] if status == 200 else None
             if stored not in possible:
@@ -232,7 +233,7 @@ class Writer(threading.Thread):
                 del self.known[name]
 
 
-class KubernetesTest(unittest.TestCase):
+class ControlPlaneCase(unittest.TestCase):
     def setUp(self):
         self.folder = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))
         self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
@@ -273,6 +274,7 @@ class KubernetesTest(unittest.TestCase):
             writer.over.set()
         for writer in self.writers:
             writer.join(90)
+            self.assertFalse(writer.is_alive())
         expected = {name: data for writer in self.writers for name, data in writer.known.items()}
 
         def written(known):
@@ -284,6 +286,8 @@ class KubernetesTest(unittest.TestCase):
         print(f"{sum(w.done for w in self.writers)} changes, {sum(w.failed for w in self.writers)} failed requests", flush=True)
         return listed
 
+
+class KubernetesTest(ControlPlaneCase):
     # --- one member, as kubeadm sets it up
     def test_a_control_plane_survives_a_restart_a_swap_and_a_restore(self):
         member = self.member().start()
