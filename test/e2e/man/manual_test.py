@@ -358,30 +358,14 @@ class Manual(unittest.TestCase):
         self.shell(f"etcdctl put {key} < object")
         self.wait_for_backup()
         self.set_example_time()
-        preview = "\n".join(block("undelete-preview"))
-
-        self.put("/registry/configmaps/default/other", "new")
-        expected = exported()
-        self.shell(f"etcdctl del {key}")
-        self.wait_for_backup()
-        self.check_output("undelete-preview", self.shell(preview))
-        self.assertEqual(self.get(key), "")
-        self.shell(preview.removesuffix("--dry-run"))
-        self.assertEqual(exported(), expected)
 
         # Objects with longer names keep their later changes.
         self.put(f"{key}-2", "new")
         self.put(f"{key}-3", "new")
         expected = exported()
         self.shell(f"etcdctl del {key}")
-        self.assertIn(f"- {key}-3\n", self.shell(preview))
-        undelete_one = "\n".join([block("undelete-preview")[0], *block("undelete-one")])
-        self.check_output("undelete-one", self.shell(undelete_one))
-        self.assertEqual(exported(), expected)
-
-        # An object that is only marked for deletion still has its key.
-        self.shell(f"""etcdctl put {key} '{{"deletionTimestamp":1,"after":2}},'""")
-        self.check_output("undelete-one", self.shell(undelete_one))
+        self.wait_for_backup()
+        self.run_shown("undelete")
         self.assertEqual(exported(), expected)
 
     def test_keep_a_standby_and_fail_over(self):
@@ -399,12 +383,14 @@ class Manual(unittest.TestCase):
             self.assertEqual(mirror.wait(harness.STOP_SECONDS_MAX), 0)
 
         self.start_cluster()
-        self.start([4], re.sub(r"m1=\S+", "m4=http://10.0.0.4:2380", *block("start")))
+        self.start([4], re.sub(r"m1=\S+", "m4=http://10.0.0.4:2380", *block("start")),
+                   [line.replace("=1h", "=1s") for line in block("standby-settings")])
         self.put("deleted")
         self.put("before")
         mirror = mirror_until("before")
         self.shell("etcdctl put leased value --lease=$(etcdctl lease grant 600 | cut -d' ' -f2)")
         wait_until("the standby has the change", lambda: self.get("leased", 4))
+        wait_until("the standby compacts", lambda: "compacted" in self.attempt("etcdctl get before --rev 1", 4).stderr)
         stop(mirror)
 
         self.shell("etcdctl del deleted")
@@ -529,6 +515,8 @@ class Manual(unittest.TestCase):
     def test_rest_commands_and_monitoring(self):
         self.start_alone()
         self.assertIn("etcd_server_has_leader 1", self.run_all(block("health"))[1])
+        self.run_all(block("gateway"))
+        self.assertIn("/v3/kv/range", json.loads((self.scratch / "rpc.swagger.json").read_text())["paths"])
         _, value, listing, *_ = self.run_all(block("rest"))
         self.assertEqual(value, "hello")
         self.assertIn("app/greeting", listing)

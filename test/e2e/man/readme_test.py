@@ -59,10 +59,9 @@ class Readme(unittest.TestCase):
                 folders = (harness.TOP / "src", harness.TOP, page.parent)
                 self.assertTrue(any((folder / path).exists() for folder in folders), f"{page}: {path}")
 
-    def test_both_indexes_list_every_page_of_the_manual(self):
+    def test_the_index_lists_every_page_of_the_manual(self):
         for page in MAN.glob("*.md"):
             if page.name != "README.md":
-                self.assertIn(f"](man/{page.name})", README)
                 self.assertIn(f"]({page.name})", PAGES[MAN / "README.md"])
 
     def test_the_readme_of_a_folder_links_to_its_other_pages(self):
