@@ -123,6 +123,7 @@ rpc::ChannelOptions channel_options(const ClientConfig& config, std::shared_ptr<
   if (config.send_bytes_max > 0) options.send_bytes_max = config.send_bytes_max;
   options.tls = std::move(tls);
   options.on_dialed = config.on_dialed;
+  options.on_waiting = config.on_waiting;
   options.dialer = config.dialer;
   options.tls_server_name = config.tls.server_name;
   return options;

@@ -37,6 +37,7 @@ struct ClientConfig {
   bool quiet = false;  // no log lines about failed attempts
   // Told the outcome of each attempt to connect. May be null.
   std::function<void(const std::string& endpoint, const base::Status& outcome)> on_dialed;
+  std::function<void(const std::string& endpoint, const base::Status& why)> on_waiting = nullptr;  // see rpc::ChannelOptions
   rpc::Dialer dialer = nullptr;  // null: sockets
 };
 

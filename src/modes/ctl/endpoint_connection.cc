@@ -17,6 +17,7 @@ Exit EndpointConnection::open(const Setup& setup, const std::string& url, const 
   timeout_ = setup.command_timeout;
   client::ClientConfig config = config_for(setup, url);
   config.quiet = true;
+  config.on_waiting = nullptr;
   config.on_dialed = [this, next_handler = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
     dial_status_ = outcome;
     if (next_handler) next_handler(endpoint, outcome);

@@ -186,15 +186,13 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   config.send_bytes_max = flags.request_bytes_max > 0 ? static_cast<size_t>(flags.request_bytes_max) : 0;
   config.receive_bytes_max = flags.receive_bytes_max > 0 ? static_cast<size_t>(flags.receive_bytes_max) : 0;
   if (Exit exit = check_files(invocation.command, flags); exit.code != kExitOk) return exit;
-  config.on_dialed = [&flags](const std::string& endpoint, const Status& outcome) {
-    flags.dial_advice.record_attempt(endpoint, outcome, !flags.certificate.empty() && !endpoint.starts_with("http:"));
-  };
   config.tls.certificate = flags.certificate;
   config.tls.key = flags.key;
   config.tls.trusted_ca = flags.trusted_ca;
   config.tls.insecure_transport = flags.insecure_transport;
   config.tls.insecure_skip_verify = flags.insecure_skip_verify;
   if (!flags.insecure_discovery) config.tls.server_name = flags.discovery_domain;
+  flags.dial_advice.observe(config);
   config.token = flags.token;
   if (flags.token.empty() && !flags.user.empty()) {
     set_user(flags.user, flags.password, "", invocation.terminal, config);

@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 #include "cli/command.h"
+#include "cli/dial_advice.h"
 #include "client/client.h"
-#include "modes/ctl/dial_advice.h"
 #include "modes/ctl/print/printer.h"
 
 namespace ctl {
@@ -39,7 +39,7 @@ struct GlobalFlags {
   std::string discovery_domain, discovery_service;
 
   std::function<cli::Exit()> as_version_3;  // with ETCDCTL_API=2: the same command line without it
-  DialAdvice dial_advice;                   // what was found out about the endpoints
+  cli::DialAdvice dial_advice;              // what was found out about the endpoints
 };
 
 void add_global_flags(FlagSet& flags, GlobalFlags& values);

@@ -26,6 +26,7 @@ namespace {
 
 constexpr size_t kPendingCallsMax = 65536;
 constexpr base::Duration kWantedPollInterval = std::chrono::milliseconds(250);
+constexpr base::Duration kWaitReportDelay = std::chrono::seconds(3);
 
 bool is_unwanted(const ClientCall& call) { return call.options().is_wanted != nullptr && !call.options().is_wanted(); }
 
@@ -39,7 +40,8 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
       : shared_(std::make_shared<ClientShared>(loop, clock, std::move(options))),
         rng_(static_cast<uint64_t>(clock.unix_ns())),
         keepalive_time_(shared_->options.keepalive_time),
-        wanted_poll_([](void* self) { static_cast<Impl*>(self)->retry_pending(); }, this) {
+        wanted_poll_([](void* self) { static_cast<Impl*>(self)->retry_pending(); }, this),
+        wait_report_([](void* self) { static_cast<Impl*>(self)->report_wait(); }, this) {
     set_endpoints(shared_->options.endpoints);
   }
 
@@ -98,6 +100,8 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
   void start(std::shared_ptr<ClientCall> call);
   void start_again(std::shared_ptr<ClientCall> call);
   void fail_later(std::shared_ptr<ClientCall> call, Status why);
+  void schedule_wait_report(const ClientCall& call);
+  void report_wait();
   void dial_idle();
   void dial(Slot& slot);
   void slot_ended(Slot& slot, const Status& why);
@@ -119,6 +123,7 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
   std::list<std::shared_ptr<ClientCall>> pending_;
   std::vector<std::shared_ptr<ConnectWait>> connect_waiters_;
   net::Timer wanted_poll_;  // armed while a pending call has CallOptions::is_wanted
+  net::Timer wait_report_;  // for ChannelOptions::on_waiting
   bool closed_ = false;
 };
 
@@ -159,6 +164,7 @@ void Channel::Impl::start(std::shared_ptr<ClientCall> call) {
     if (connection->start_call(call)) return;
   }
   dial_idle();  // A connection may just have run out of stream IDs.
+  schedule_wait_report(*call);
   if (!any_dialing()) {
     Status why = why_failed();
     if (!call->options().wait_for_ready) return fail_later(std::move(call), std::move(why));
@@ -172,6 +178,18 @@ void Channel::Impl::start(std::shared_ptr<ClientCall> call) {
   }
   call->set_place(this);
   pending_.push_back(std::move(call));
+}
+
+void Channel::Impl::schedule_wait_report(const ClientCall& call) {
+  if (!shared_->options.on_waiting || wait_report_.armed()) return;
+  const base::Instant due = shared_->clock.now() + kWaitReportDelay;
+  const bool fails_soon = call.options().deadline && *call.options().deadline < due + kWaitReportDelay;
+  if (!fails_soon) shared_->timers->arm(wait_report_, due);
+}
+
+void Channel::Impl::report_wait() {
+  const Status silent(Code::kUnavailable, "no response");
+  for (const auto& slot : slots_) shared_->options.on_waiting(slot->text, slot->last_error.ok() ? silent : slot->last_error);
 }
 
 void Channel::Impl::start_again(std::shared_ptr<ClientCall> call) {
@@ -225,6 +243,7 @@ void Channel::Impl::set_endpoints(std::vector<std::string> endpoints) {
     } else {
       slot->connectivity = Connectivity(State::kTransientFailure);  // for good: no attempt is scheduled
       slot->last_error = connection_error(parsed.status().with_context("transport: Error while dialing: dial tcp"));
+      if (shared_->options.on_dialed) shared_->options.on_dialed(slot->text, slot->last_error);
     }
     slots_.push_back(std::move(slot));
   }
@@ -301,14 +320,18 @@ void Channel::Impl::connection_ready(ClientConnection& connection) {
   Slot* slot = slot_of(connection);
   if (slot == nullptr) return;
   slot->connectivity.on_ready();
+  slot->last_error = Status();
+  shared_->timers->disarm(wait_report_);
   if (shared_->options.on_dialed) shared_->options.on_dialed(slot->text, Status());
   wake_connect_waiters();
   retry_pending();
 }
 
 void Channel::Impl::connection_slow(ClientConnection& connection, const Status& why) {
-  const Slot* slot = slot_of(connection);
-  if (slot != nullptr && shared_->options.on_dialed) shared_->options.on_dialed(slot->text, why);
+  Slot* slot = slot_of(connection);
+  if (slot == nullptr) return;
+  slot->last_error = why;
+  if (shared_->options.on_dialed) shared_->options.on_dialed(slot->text, why);
 }
 
 void Channel::Impl::connection_draining(ClientConnection& connection) {
@@ -364,6 +387,7 @@ void Channel::Impl::close() {
   if (std::exchange(closed_, true)) return;
   wake_connect_waiters();
   shared_->timers->disarm(wanted_poll_);
+  shared_->timers->disarm(wait_report_);
   std::vector<std::shared_ptr<ClientConnection>> connections = std::move(draining_);
   draining_.clear();
   for (const std::unique_ptr<Slot>& slot : slots_) {

@@ -48,6 +48,8 @@ struct ChannelOptions {
   // Told the outcome of each attempt to connect, and of a slow one also its state so far, with
   // the endpoint as it was given. May be null.
   std::function<void(const std::string& endpoint, const base::Status& outcome)> on_dialed;
+  // Called for each endpoint, repeatedly, once a call without a near deadline has found no connection for a few seconds.
+  std::function<void(const std::string& endpoint, const base::Status& why)> on_waiting = nullptr;
   Dialer dialer = nullptr;  // null: sockets
 };
 

@@ -98,6 +98,7 @@ using Members = std::vector<std::unique_ptr<Member>>;
 Exit connect_to(const Setup& setup, Connection& connection, Member& member) {
   client::ClientConfig config = config_for(setup, member.endpoint);
   config.quiet = true;  // Failures are shown on the screen.
+  config.on_waiting = nullptr;
   config.on_dialed = [&member, next_handler = setup.config.on_dialed](const std::string& endpoint, const Status& outcome) {
     member.dial_error = outcome.text();
     next_handler(endpoint, outcome);

@@ -1,8 +1,8 @@
-#include "modes/ctl/dial_advice.h"
+#include "cli/dial_advice.h"
 
 #include <doctest/doctest.h>
 
-namespace ctl {
+namespace cli {
 
 TEST_CASE("dial advice: endpoints are grouped by cause, until one is reached") {
   DialAdvice advice;
@@ -21,4 +21,4 @@ TEST_CASE("dial advice: endpoints are grouped by cause, until one is reached") {
   CHECK(advice.text().empty());
 }
 
-}  // namespace ctl
+}  // namespace cli
