@@ -1,5 +1,7 @@
 #include "proxy/gateway/discovery.h"
 
+#include <algorithm>
+
 #include "base/log.h"
 #include "base/text/quote.h"
 #include "net/sys.h"
@@ -52,8 +54,14 @@ asio::awaitable<Result<std::vector<Backend>>> discover(net::Dns& dns, DiscoveryO
       base::log::info("using validated discovered SRV endpoints",
                       {{"srv-server", options.domain}, {"endpoints", urls_of(good)}});
     } else {
-      base::log::warn("failed to validate discovered endpoints",
-                      {{"srv-server", options.domain}, {"endpoints", urls_of(good)}, {"error", complaints}});
+      std::vector<base::log::Field> fields;
+      fields.emplace_back("srv-server", options.domain);
+      fields.emplace_back("endpoints", urls_of(good));
+      fields.emplace_back("error", complaints);
+      if (!std::ranges::all_of(found, &client::SrvEndpoint::tls)) {
+        fields.emplace_back("remedy", "to use members without TLS, add --insecure-discovery");
+      }
+      base::log::write_fields(base::log::Level::kWarn, "failed to validate discovered endpoints", fields);
     }
   }
   std::vector<Backend> backends;
