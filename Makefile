@@ -126,11 +126,14 @@ NAMES := $(shell sed -n 's/^ *{"[a-z]*", "\([a-z]*\)", .*_main},$$/\1/p' src/mai
 all: $(OUT)/bin/etcd $(OUT)/compile_commands.json  ## build the programs into build/bin
 run: deps  ## install dependencies, build, and run a member on the default ports with its data in ./default.etcd
 	@$(MAKE) --no-print-directory all
-	@exec packaging/run $(OUT)/bin/etcd $(ARGS)
+	@exec $(OUT)/bin/etcd server start \
+	  $(if $(ETCD_LOG_FORMAT)$(ETCD_CONFIG_FILE)$(findstring -config-file,$(ARGS)),,--log-format=brief) $(ARGS)
 cluster: deps  ## like run, for the three members of the Procfile: clients at 127.0.0.1:2379, 22379, 32379
 	@$(MAKE) --no-print-directory all
 	@trap 'kill $$(jobs -p) 2>/dev/null; wait' EXIT; trap exit INT TERM; \
-	  while IFS=: read -r name line; do sh -c "exec$$line" & done < <(grep -v '^#' Procfile); wait
+	  while IFS=: read -r name line; do \
+	    sh -c "exec$$line" 2> >(trap '' INT TERM; exec sed -u "s/^/$$name | /" >&2) & \
+	  done < <(grep -v '^#' Procfile); wait
 clean:  ## remove build/
 	rm -rf build
 COMMON_TARGETS := run test all cluster check install deb dist release clean

@@ -221,7 +221,7 @@
 # Minimum level to log: debug, info, warn, error, panic or fatal.
 #log-level: info
 
-# Log format: json or console.
+# Log format: json, console or brief. On a terminal, 'etcd server start' defaults to brief.
 #log-format: json
 
 # Rotate the log file. --log-outputs must name exactly one file.

@@ -18,6 +18,7 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
+#include "base/brief_log.h"
 #include "base/json/writer.h"
 #include "base/log_handler.h"
 #include "base/log_sinks.h"
@@ -138,10 +139,6 @@ struct MainWriter : Writer {
 // The main log. Each output has its own writer, so one that blocks does not silence the others. Never destroyed: other threads
 // may log while the process ends.
 struct Pipeline {
-  std::string format(const Line& line, const Field* fields, size_t count) const {
-    return console ? console_line(line, fields, count) : json_line(line, fields, count);
-  }
-
   std::vector<std::unique_ptr<MainWriter>> writers;
   Pipeline* before = nullptr;
   bool console = false;
@@ -164,17 +161,24 @@ int64_t now_ns() {
   return std::chrono::duration_cast<std::chrono::nanoseconds>(std::chrono::system_clock::now().time_since_epoch()).count();
 }
 
+// Empty: the format leaves the line out.
+std::string format_line(const Pipeline* pipeline, const Line& line, const Field* fields, size_t count) {
+  if (BriefFormat* const brief = brief_format()) return brief->format(line, {fields, count});
+  return pipeline != nullptr && pipeline->console ? console_line(line, fields, count) : json_line(line, fields, count);
+}
+
 void emit(Pipeline* pipeline, Level level, std::string_view logger, std::string_view msg, const Field* fields, size_t count,
           const std::source_location& where, int64_t at_ns) {
   const std::string caller = caller_text(where);
   const Line line{level, at_ns, logger, caller, msg};
+  std::string text = format_line(pipeline, line, fields, count);
+  if (text.empty()) return;
   if (pipeline == nullptr) {
-    if (host_handler()) return host_handler()(json_line(line, fields, count));
-    const std::string text = json_line(line, fields, count) + "\n";
+    if (host_handler()) return host_handler()(text);
+    text += '\n';
     (void)!::write(STDERR_FILENO, text.data(), text.size());
     return;
   }
-  const std::string text = pipeline->format(line, fields, count);
   for (const auto& writer : pipeline->writers) writer->write(level, text);
 }
 
@@ -189,7 +193,7 @@ void tell_drops(const Pipeline& pipeline, MainWriter& writer, int64_t at_ns) {
   const Field fields[] = {{"lines-dropped", dropped - told}, {"lines-dropped-total", dropped}};
   const std::string caller = caller_text(std::source_location::current());
   const Line line{Level::kWarn, at_ns, {}, caller, "log lines were dropped; the log outputs were too slow"};
-  writer.write(Level::kWarn, pipeline.format(line, fields, 2));
+  if (const std::string text = format_line(&pipeline, line, fields, 2); !text.empty()) writer.write(Level::kWarn, text);
 }
 
 void write_line(Level level, std::string_view logger, std::string_view msg, const Field* fields, size_t count,

@@ -296,8 +296,8 @@ Status set_up_log(const LogConfig& log) {
                 "override 'default' value with something else",
                 quote_list(outputs)),
       level.status(),
-      refuse_if(!is_one_of(log.format, {"", "json", "console"}), "unknown log format: {}, supported values json, console",
-                log.format),
+      refuse_if(!is_one_of(log.format, {"", "json", "console", "brief"}),
+                "unknown log format: {}, supported values json, console", log.format),
   });
   if (!status.ok()) return status;
   return base::log::configure({.level = *level,

@@ -16,6 +16,7 @@
 #include "cluster/memory_plan.h"
 #include "datadir/force_new_cluster.h"
 #include "lifecycle/probes.h"
+#include "lifecycle/ready_notice.h"
 #include "lifecycle/tracing.h"
 #include "lifecycle/wiring.h"
 #include "member/access/access.h"
@@ -315,6 +316,7 @@ void Service::become_ready() {
   schedule_memory_release();
   context_.probes.release(web::Port::kClient);
   for (Frontend& frontend : frontends_) serve_ports(frontend);
+  log_ready_notice(node_->components(), context_.ports.urls());
   on_ready_();
 }
 

@@ -6,6 +6,7 @@
 #include <numeric>
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/debug/process_metrics.h"
 #include "base/verify.h"
 #include "cluster/config.h"
@@ -72,9 +73,10 @@ void HistoryRecorder::start() {
 void HistoryRecorder::on_ready() {
   view_ = current_view();
   // The first leader counts as an election.
-  view_->leader = base::kNoNode;
-  view_->term = 0;
-  record_changes();
+  ClusterView before = *view_;
+  before.leader = base::kNoNode;
+  before.term = 0;
+  for (History::Event& event : events_between(before, *view_)) history_.add(now(), std::move(event));
 }
 
 void HistoryRecorder::stop(const std::string& damage) {
@@ -123,7 +125,10 @@ void HistoryRecorder::record_repairs() {
 void HistoryRecorder::record_changes() {
   if (!view_) return;
   ClusterView view = current_view();
-  for (History::Event& event : events_between(*view_, view)) history_.add(now(), std::move(event));
+  for (History::Event& event : events_between(*view_, view)) {
+    base::log::notice(event.text);
+    history_.add(now(), std::move(event));
+  }
   view_ = std::move(view);
 }
 

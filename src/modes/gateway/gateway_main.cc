@@ -1,11 +1,15 @@
 #include "modes/gateway/gateway_main.h"
 
+#include <unistd.h>
+
 #include <csignal>
 #include <iostream>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 #include "cli/command.h"
 #include "cli/completion.h"
+#include "cli/invocation.h"
 #include "net/sys.h"
 
 namespace cli {
@@ -24,9 +28,20 @@ std::unique_ptr<Command> make_commands(gateway::Options& options, const std::vec
             "CA certificates (PEM); members from SRV records are used only while their certificates verify for the domain");
   flags.add("endpoints", &options.endpoints, "endpoints to forward connections to if SRV discovery finds none");
   flags.add("retry-delay", &options.retry_delay, "delay before retrying an unreachable member");
-  start->run = [&options, &command_line](const Invocation& invocation) {
+  const auto format = std::make_shared<std::string>();
+  flags.add("log-format", format.get(), "json, console or brief; without it, brief on a terminal and otherwise json");
+  start->run = [&options, &command_line, format](const Invocation& invocation) {
     options.endpoints_given = invocation.command.flags().changed("endpoints");
-    (void)base::log::configure({});
+    if (format->empty()) *format = prints_for_reading(STDERR_FILENO) ? "brief" : "json";
+    if (*format == "brief") {
+      base::log::use_brief_format();
+    } else if (*format != "json" && *format != "console") {
+      std::cerr << "--log-format must be json, console or brief\n";
+      return Exit{1, ""};
+    }
+    base::log::Options log;
+    log.console = *format == "console";
+    (void)base::log::configure(log);
     base::log::info("Running: ", {{"args", command_line}});
     return Exit{gateway::run(options), ""};
   };

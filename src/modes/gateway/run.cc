@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <random>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 #include "cli/notify.h"
 #include "cli/stop_signal.h"
@@ -194,6 +195,7 @@ asio::awaitable<int> Gateway::open() {
   }
   if (wrong.empty()) wrong = co_await check_addresses();
   if (!wrong.empty()) {
+    base::log::flush();
     (void)std::fputs(wrong.c_str(), stdout);
     (void)std::fflush(stdout);
     co_return 1;
@@ -202,6 +204,7 @@ asio::awaitable<int> Gateway::open() {
   for (const std::string& address : options_.listen_addrs) {
     Result<std::unique_ptr<net::Listener>> listener = listen(address);
     if (!listener.ok()) co_return fail(listener.status().text());
+    base::log::notice("the gateway listens on " + (*listener)->address());
     listeners.push_back(std::move(*listener));
   }
   proxy_ = std::make_unique<Proxy>(loop_, clock_, *dns_, *verifier_, backends_, options_.retry_delay, seed_);

@@ -185,7 +185,14 @@ class CommandLineReader {
   CommandLine end(Outcome outcome, std::string error = {}) {
     out_.outcome = outcome;
     out_.error = std::move(error);
+    out_.chooses_log = is_given("log-format") || is_given("log-outputs") || is_given("log-output");
     return std::move(out_);
+  }
+
+  bool is_given(const std::string& name) const {
+    const auto variable = variables_.find(environment_name(kPrefix, name));
+    if (variable != variables_.end() && !variable->second.empty()) return true;
+    return flags_.is_set(name) || out_.config.set_explicitly.contains(name);
   }
 
   CommandLine read_file() {

@@ -38,6 +38,7 @@ struct CommandLine {
   cluster::Config config = cluster::Config::defaults();
   ProxyFlags proxy;
   std::string config_file;       // the path, if one was used
+  bool chooses_log = false;      // a flag, a variable or the file names a log format or output
   std::string ready_file;        // see ready_file.h
   std::vector<Note> notes;       // in order: what was used, ignored, not known
 };

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <csignal>
 
+#include "base/brief_log.h"
 #include "base/debug/heap_profile.h"
 #include "base/log.h"
 #include "cli/notify.h"
@@ -21,6 +22,7 @@ using lifecycle::State;
 
 constexpr const char* kReadyFileFailed = "cannot write --ready-file";
 constexpr auto kReadyFileRetry = std::chrono::milliseconds(50);
+constexpr auto kSlowStart = std::chrono::seconds(3);
 constexpr auto kExtensionInterval = std::chrono::seconds(1);
 // What is left after the last one is for the member to find its quorum.
 constexpr std::string_view kExtension = "EXTEND_TIMEOUT_USEC=90000000";
@@ -38,6 +40,7 @@ class Process {
 
   void write_ready_file(const lifecycle::BoundUrls& urls);
   void extend_start_timeout();
+  void explain_slow_start(std::string_view last_reason);
   void on_signal(int signal);
   void report_failure() const;
 
@@ -45,7 +48,7 @@ class Process {
   ReadyFile& ready_file_;
   asio::io_context loop_;
   asio::signal_set signals_{loop_, SIGINT, SIGTERM};
-  asio::steady_timer extension_timer_{loop_}, ready_file_timer_{loop_};
+  asio::steady_timer extension_timer_{loop_}, ready_file_timer_{loop_}, slow_start_timer_{loop_};
   std::atomic<State> state_{State::kInspecting};
   std::atomic<bool> was_ready_{false};
   lifecycle::Failure failure_;  // read after the member's thread has ended
@@ -95,6 +98,20 @@ void Process::extend_start_timeout() {
   });
 }
 
+// In the other states, the member logs what it waits for.
+void Process::explain_slow_start(std::string_view last_reason) {
+  slow_start_timer_.expires_after(kSlowStart);
+  slow_start_timer_.async_wait([this, last_reason](const asio::error_code& error) {
+    if (error || was_ready_) return;
+    const State state = state_;
+    std::string_view reason = last_reason;
+    if (state == State::kInspecting || state == State::kOpening) reason = "still opening the data directory";
+    if (state == State::kServing) reason = "waiting for a majority of the members, or catching up with them";
+    if (reason != last_reason) base::log::notice(reason);
+    explain_slow_start(reason);
+  });
+}
+
 void Process::on_signal(int signal) {
   stop_signal_ = signal;
   base::log::info("received signal; shutting down", {{"signal", signal == SIGINT ? "interrupt" : "terminated"}});
@@ -130,6 +147,7 @@ void Process::run() {
   };
   etcd::Server server(settings);
   extend_start_timeout();
+  explain_slow_start({});
   loop_.run();
   server.stop();
 

@@ -1,5 +1,6 @@
 #include "modes/server/server_main.h"
 
+#include <fmt/format.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <unistd.h>
@@ -15,12 +16,14 @@
 #include <string>
 #include <vector>
 
+#include "base/brief_log.h"
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/os/cgroup.h"
 #include "base/os/owner.h"
 #include "base/os/seccomp.h"
 #include "base/text/errno_text.h"
+#include "cli/invocation.h"
 #include "cluster/config.h"
 #include "cluster/version.h"
 #include "datadir/location.h"
@@ -173,6 +176,7 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   if (!command_hint.empty()) line.hint = command_hint;
   // A pipe without a reader only fails the write, except for output such as --help.
   if (line.outcome == Outcome::kRun) std::signal(SIGPIPE, SIG_IGN);
+  if (line.chooses_log ? line.config.log.format == "brief" : prints_for_reading(STDERR_FILENO)) base::log::use_brief_format();
   write_notes(line.notes);
   leave_unless_run(line, usage_text() + modes_help);
   cluster::Config& config = line.config;
@@ -199,6 +203,8 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   const std::string type = data_dir_type(config.data_dir);
   base::log::info(type == "member" ? "server has already been initialized" : "Initialize and start etcd server",
                   {{"data-dir", config.data_dir}, {"dir-type", type}});
+  base::log::notice(fmt::format("starting {}: etcd {}, C++ release {}, {} data directory {}", config.name, cluster::kVersion,
+                                cluster::kRelease, type == "member" ? "existing" : "new", config.data_dir));
   log_other_data(config);
   // One that fell back to a proxy stays one.
   std::error_code absent;

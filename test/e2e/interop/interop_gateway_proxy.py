@@ -30,6 +30,8 @@ def without_words(text):
     """Without what is said in words of one's own: briefs of commands and what flags are for."""
     lines = []
     for line in text.splitlines():
+        if "--log-format" in line:  # Go's gateway lacks it.
+            continue
         flag = re.match(r"(\s+(?:-\w, )?--[\w-]+(?: \w+)?)\s", line)
         if flag:
             default = re.search(r"\(default .*\)$", line)

@@ -103,14 +103,17 @@ class Readme(unittest.TestCase):
         with harness.Member(data_dir=member.root / "restored.etcd") as restored:
             self.assertEqual(restored.ctl("get", "greeting").stdout, "greeting\nhello\n")
 
-    def test_make_run_has_a_readable_log_and_ends_with_a_first_command(self):
-        member = harness.Member()
-        self.addCleanup(member.remove)
-        output = self.start([harness.TOP / "packaging/run", *member.command()], env=harness.clean_environment())
-        line = output.wait_for("Try it", harness.START_SECONDS_MAX)
-        self.assertRegex(output.text(), rf"\tinfo\t.*{harness.READY}")
-        self.assertIn(f"Console   {member.client_url}/ui/", output.text())
-        self.assertEqual(subprocess.check_output(line.split()[2:], text=True, env=harness.clean_environment()), "OK\n")
+    def test_make_run_asks_for_the_brief_log_unless_a_format_is_set(self):
+        """Runs the last command of the recipe, without the build."""
+        for variables, expected in (({}, f"is the leader and {harness.READY}"), ({"ETCD_LOG_FORMAT": "json"}, '"msg":')):
+            member = harness.Member()
+            self.addCleanup(member.remove)
+            environment = harness.clean_environment({"MAKEFLAGS": "", **variables})
+            recipe = subprocess.check_output(["make", "-sn", "-o", "deps", "run", "MAKE=true"], cwd=harness.TOP,
+                                             env=environment, text=True)
+            words = recipe.split("/bin/etcd ")[-1].replace("\\\n", "").split()
+            output = self.start([harness.SERVER, *words, *member.command()[1:]], env=environment)
+            self.assertIn(expected, output.wait_for(harness.READY, harness.START_SECONDS_MAX))
 
 
 if __name__ == "__main__":

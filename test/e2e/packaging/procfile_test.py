@@ -81,6 +81,8 @@ class ProcfileTest(unittest.TestCase):
                 procfile.start(name)
             for name in procfile.members:
                 procfile.wait_ready(name)
+            for _, log in procfile.processes.values():
+                self.assertRegex(log.wait_for("ready to ", harness.START_SECONDS_MAX), r"^\d\d:\d\d:\d\d ")
 
             def put(key):
                 wait_until("put through the gateway", lambda: harness.ctl(

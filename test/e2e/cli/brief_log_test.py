@@ -1,0 +1,140 @@
+#!/usr/bin/env python3
+"""What `etcd server start` and `etcd gateway start` print on a terminal, and when they keep etcd's formats."""
+
+import json
+import re
+import shlex
+import signal
+import socket
+import subprocess
+import unittest
+
+import harness
+from harness import certificates, dns_server
+from harness.terminal import Terminal, run_on_terminal
+
+START = [harness.SERVER, "server", "start"]
+GATEWAY = [harness.SERVER, "gateway", "start"]
+LAST_LINE = "put greeting hello\n"
+
+
+def release():
+    return subprocess.check_output([harness.SERVER, "--version"], text=True).split()[-1]
+
+
+class Server(unittest.TestCase):
+    def member(self, *flags, **options):
+        member = harness.Member(*flags, **options)
+        self.addCleanup(member.remove)
+        return member
+
+    def start(self, member, **options):
+        return self.enterContext(Terminal(*START, *member.command()[1:], cwd=member.root, **options))
+
+    def try_first_command(self, member, terminal, **files):
+        words = shlex.split(re.search("Try it (.*)", terminal.read_until(LAST_LINE))[1])
+        command = [files.get(word, word) for word in words]
+        self.assertEqual(subprocess.check_output(command, cwd=member.root, env=harness.clean_environment()), b"OK\n")
+
+    def test_start_stop_and_restart(self):
+        member = self.member()
+        for state in ("new", "existing"):
+            terminal = self.start(member)
+            self.try_first_command(member, terminal)
+            terminal.process.send_signal(signal.SIGINT)
+            text = terminal.read_until()
+            terminal.process.wait()
+            for part in (f"release {release()}, {state} data directory {member.data_dir}\n", f"{member.client_url}/ui/",
+                         f"default is the leader and {harness.READY}\n", member.peer_url, "shutting down"):
+                self.assertIn(part, text)
+            self.assertNotIn("recommended", text)
+            self.assertLess(len(text.splitlines()), 24, text)
+
+    def test_the_first_command_fits_the_listener(self):
+        for url, flags in (("unix://socket:1", []), ("http://127.0.0.1:0", []), ("https://127.0.0.1:0", ["--auto-tls"])):
+            with self.subTest(url):
+                member = self.member(*flags, client_url=url)
+                self.try_first_command(member, self.start(member))
+
+    def test_the_first_command_names_the_host_of_the_certificate(self):
+        port = harness.free_port()
+        member = self.member(f"--advertise-client-urls=https://localhost:{port}", client_url=f"https://127.0.0.1:{port}")
+        authority = certificates.Authority(member.root)
+        cert, key = authority.sign("member", "member", "DNS:localhost")
+        member.flags += [f"--cert-file={cert}", f"--key-file={key}", f"--trusted-ca-file={authority.file}"]
+        self.try_first_command(member, self.start(member), CA_FILE=authority.file, CERT_FILE=cert, KEY_FILE=key)
+
+    def test_explicit_settings_and_the_old_spelling_keep_json(self):
+        file, invalid = self.member().root / "etcd.yml", "--heartbeat-interval=0"
+        file.write_text("log-format: json\nheartbeat-interval: 0\n")
+        for command, environment in (([harness.SERVER, invalid], {}), ([*START, invalid, "--log-format=json"], {}),
+                                     ([*START, invalid, "--log-outputs=stderr"], {}), ([*START, f"--config-file={file}"], {}),
+                                     ([*START, invalid], {"ETCD_LOG_FORMAT": "json"})):
+            with self.subTest(command):
+                lines = run_on_terminal(*command, environment=environment).stdout.splitlines()
+                self.assertEqual([json.loads(line) for line in lines][-1]["msg"], "failed to verify flags")
+        self.assertRegex(run_on_terminal(*START, invalid).stdout, r"\A\S+ warning: failed to verify flags: --heartbeat.*\n\Z")
+
+    def test_a_failed_start_names_the_cause(self):
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            terminal = self.start(self.member(client_url=f"http://127.0.0.1:{taken.getsockname()[1]}"))
+            self.assertRegex(terminal.read_until(), r"error: .*address already in use\n\Z")
+        self.assertEqual(terminal.process.wait(), 1)
+
+    def test_control_characters_do_not_reach_the_terminal(self):
+        text = self.start(self.member(name="a\x1b[2Jb"), environment={"ETCD_TYPO": "\x1b[2J"}).read_until(LAST_LINE)
+        self.assertIn(r"a\x1b[2Jb is the leader", text)
+        self.assertRegex(text, "warning: .*ETCD_TYPO")
+        self.assertNotIn("\x1b", text)
+
+    def test_a_member_waits_for_its_peer_and_loses_it(self):
+        cluster = harness.Cluster(size=2)
+        self.addCleanup(cluster.__exit__)
+        terminal = self.start(cluster.members[0])
+        terminal.read_until("waiting for a majority")
+        cluster.members[1].start()
+        terminal.read_until(LAST_LINE)
+        cluster.members[1].kill()
+        terminal.read_until("No leader")
+        cluster.members[1].start()
+        self.assertNotIn("TCP streaming", terminal.read_until(" is the leader in term "))
+
+    def test_an_automatic_start_says_what_it_waits_for(self):
+        cluster = harness.Cluster("--initial-cluster-state=auto")
+        self.addCleanup(cluster.__exit__)
+        self.start(cluster.members[0]).read_until("waiting to start: ")
+
+    def test_the_release_in_the_json_log_the_metrics_and_the_state_of_each_member(self):
+        with harness.Cluster(size=2) as cluster:
+            member, number = cluster.members[0], int(release())
+            self.assertEqual([line["release"] for line in member.log_objects() if "etcd-version" in line], [number])
+            self.assertIn(f'\netcd_server_release{{release="{number}"}} 1\n', member.get("/metrics")[2].decode())
+            harness.wait_until("both releases", lambda: [number, number] == [
+                state.get("release") for state in json.loads(member.get("/v3/browse/members", "POST", "{}")[2])["members"]])
+
+
+class Gateway(unittest.TestCase):
+    def test_addresses_and_a_lost_member(self):
+        port, absent = harness.free_port(), f"127.0.0.1:{harness.free_port()}"
+        with Terminal(*GATEWAY, f"--listen-addr=127.0.0.1:{port}", f"--endpoints={absent}") as terminal:
+            self.assertRegex(terminal.read_until(f"ready to proxy client requests (endpoints={absent})\n"),
+                             rf"\A.*listens on 127.0.0.1:{port}\n.*\n\Z")
+            with socket.create_connection(("127.0.0.1", port)):
+                terminal.read_until("warning: deactivated endpoint: ")
+
+    def test_an_explicit_format(self):
+        for name, expected in (("json", '"level":"info"'), ("console", "\tinfo\t"), ("x", "must be json, console or brief")):
+            self.assertIn(expected, run_on_terminal(*GATEWAY, "--endpoints=", f"--log-format={name}").stdout)
+
+    def test_discovery_of_members_without_tls_names_the_flag(self):
+        records = {"_etcd-client._tcp.example.test": [(1, 1, harness.free_port(), "host.test")]}
+        with dns_server.DnsServer(records, {"host.test": ["127.0.0.1"]}) as dns:
+            for flags in ([], ["--log-format=json"]):
+                done = run_on_terminal(*GATEWAY, "--discovery-srv=example.test", *flags,
+                                       environment={"ETCD_DNS_SERVERS": dns.address})
+                self.assertEqual(done.returncode, 1)
+                self.assertRegex(done.stdout, r"add --insecure-discovery.*\nno endpoints found\n\Z")
+
+
+if __name__ == "__main__":
+    harness.main(only_ours="Brief log format")
