@@ -73,7 +73,7 @@ Exit run_lease_keepalive(const Invocation& invocation, const LoadFlags& flags) {
   KeepAlives keep_alives(std::move(requests));
   load.run(keep_alives, {&report});
   print_report(invocation, load, report, "lease-keepalive", false);
-  return Exit();
+  return exit_for({&report});
 }
 
 }  // namespace

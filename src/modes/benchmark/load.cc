@@ -1,6 +1,8 @@
 #include "modes/benchmark/load.h"
 
+#include <absl/strings/str_replace.h>
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -9,12 +11,15 @@
 #include <fstream>
 #include <ostream>
 
+#include "base/text/split.h"
 #include "base/text/trimmed.h"
+#include "cli/invocation.h"
 #include "cli/password.h"
 #include "cli/text.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
 #include "net/timer_wait.h"
+#include "net/url.h"
 #include "rpc.pb.h"
 #include "rpc/client/channel.h"
 
@@ -25,7 +30,20 @@ constexpr size_t kConnsMax = 100'000;
 constexpr size_t kClientsMax = 10'000'000;
 constexpr base::Duration kSyncTimeout = std::chrono::seconds(5);
 
+bool has_go_name() { return as_typed("benchmark") == "benchmark"; }
+
+std::string etcdctl_variable(const std::string& name) {
+  const char* const value = std::getenv(("ETCDCTL_" + name).c_str());
+  return value == nullptr ? "" : value;
+}
+
+std::string comparable_address(std::string_view endpoint) {
+  return absl::StrReplaceAll(std::string(net::split_scheme(base::trimmed(endpoint)).rest), {{"localhost:", "127.0.0.1:"}});
+}
+
 }  // namespace
+
+ReportOptions GlobalFlags::report_options() const { return {precise, sample, !precise && prints_for_reading(STDOUT_FILENO)}; }
 
 void add_global_flags(FlagSet& flags, GlobalFlags& values) {
   flags.add("endpoints", &values.endpoints, "comma-separated endpoints");
@@ -49,6 +67,7 @@ const GlobalFlags& global_flags(const Command& command) { return *static_cast<Gl
 Load::Load(const Invocation& invocation, LoadFlags flags)
     : terminal_(invocation.terminal),
       flags_(global_flags(invocation.command)),
+      has_endpoints_flag_(find_flag(invocation.command.visible_flags(), "endpoints")->changed),
       total_(static_cast<uint64_t>(std::max<int64_t>(flags.total, 0))),
       has_bar_(flags.has_bar),
       call_options_(std::make_unique<rpc::CallOptions>()),
@@ -66,12 +85,14 @@ Exit Load::connect() {
     return fail(kExitError, fmt::format("expected --clients from 1 to {}", kClientsMax));
   }
   if (flags_.endpoints.empty()) return fail(kExitError, "dial error: etcdclient: no available endpoints");
+  if (Exit exit = read_environment(); exit.code != kExitOk) return exit;
   client::ClientConfig& config = config_;
   for (const std::string& endpoint : flags_.endpoints) config.endpoints.emplace_back(base::trimmed(endpoint));
   config.dial_timeout = flags_.dial_timeout;
   config.tls = flags_.tls;
   config.tls.insecure_skip_verify &= !(flags_.tls.certificate.empty() && flags_.tls.trusted_ca.empty());
   config.quiet = true;
+  dial_advice_.observe(config, ::isatty(STDERR_FILENO) == 1 ? "\r\x1b[K" : "");  // The label erases the progress bar.
   if (!flags_.user.empty()) {
     const size_t colon = flags_.user.find(':');
     config.user = flags_.user.substr(0, colon);
@@ -90,6 +111,47 @@ Exit Load::connect() {
   }
   set_token();
   return Exit();
+}
+
+// `etcd benchmark` defaults to the cluster of `etcd ctl`. Go's tool ignores the variables, so under its name they never choose
+// where the load goes. They only supply the certificates for the TLS endpoints that they list.
+Exit Load::read_environment() {
+  const std::string listed = etcdctl_variable("ENDPOINTS");
+  if (listed.empty()) return Exit();
+  const std::vector<std::string> cluster = base::split(listed, ',');
+  const bool follows = !has_endpoints_flag_ && !has_go_name();
+  if (follows) {
+    flags_.endpoints = cluster;
+    terminal_.err << "sending load to " << listed << " (from ETCDCTL_ENDPOINTS)\n";
+  }
+  client::TlsFiles& tls = flags_.tls;
+  if (!tls.trusted_ca.empty() || !tls.certificate.empty()) return Exit();
+  const auto is_listed = [&](const std::string& endpoint) {
+    return std::ranges::any_of(cluster, [&](const std::string& url) {
+      return net::split_scheme(base::trimmed(url)).is_tls() && comparable_address(url) == comparable_address(endpoint);
+    });
+  };
+  if (follows || std::ranges::all_of(flags_.endpoints, is_listed)) {
+    tls.trusted_ca = etcdctl_variable("CACERT");
+    tls.certificate = etcdctl_variable("CERT");
+    tls.key = etcdctl_variable("KEY");
+    return Exit();
+  }
+  if (has_endpoints_flag_ || etcdctl_variable("CACERT").empty() || is_served(flags_.endpoints[0])) return Exit();
+  return fail(kExitError, fmt::format("no answer from {}; to send the load to {}, add --endpoints=\"$ETCDCTL_ENDPOINTS\"",
+                                      flags_.endpoints[0], listed));
+}
+
+// Whether a server without TLS answers within a few seconds.
+bool Load::is_served(const std::string& endpoint) {
+  client::ClientConfig config;
+  config.endpoints = {endpoint};
+  config.quiet = true;
+  const base::Result<std::unique_ptr<client::Client>> client = client::Client::open(loop_, clock_, config);
+  if (!client.ok()) return false;
+  const base::Result<std::string> answer =
+      (*client)->call("/etcdserverpb.Maintenance/Status", "", client::Retry::kRead, clock_.now() + kSyncTimeout);
+  return answer.status().code() != base::Code::kDeadlineExceeded;
 }
 
 base::Status Load::choose_leader() {
@@ -278,6 +340,16 @@ void print_report(const Invocation& invocation, const Load& load, Report& report
     }
   }
   out << title << text << std::flush;
+}
+
+Exit exit_for(std::initializer_list<const Report*> reports, bool is_go_command) {
+  Exit exit;
+  if (is_go_command && has_go_name()) return exit;
+  for (const Report* report : reports) {
+    if (report->count() > 0) return Exit();
+    if (!report->errors().empty()) exit = fail(kExitError, "all requests failed: " + report->errors().begin()->first);
+  }
+  return exit;
 }
 
 }  // namespace cli::benchmark

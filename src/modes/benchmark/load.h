@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "cli/command.h"
+#include "cli/dial_advice.h"
 #include "client/client.h"
 #include "modes/benchmark/progress_bar.h"
 #include "modes/benchmark/report.h"
@@ -41,6 +42,8 @@ struct GlobalFlags {
   std::string user;
   base::Duration dial_timeout{0}, auto_sync_interval{0};
   bool report_perfdash = false;
+
+  ReportOptions report_options() const;
 };
 void add_global_flags(FlagSet& flags, GlobalFlags& values);
 const GlobalFlags& global_flags(const Command& command);
@@ -67,7 +70,7 @@ class Load {
   // What calls need: the token, if any.
   const rpc::CallOptions& call_options() const { return *call_options_; }
   rpc::CallOptions read_options() const;  // The call is sent again if its connection breaks.
-  ReportOptions report_options() const { return {flags_.precise, flags_.sample}; }
+  ReportOptions report_options() const { return flags_.report_options(); }
   asio::io_context& loop() { return loop_; }
   const base::Clock& clock() const { return clock_; }
   client::Client& first_client() { return *clients_.front(); }
@@ -85,16 +88,20 @@ class Load {
   void arm_slot_timer();
   void redraw();
   void set_token();
+  Exit read_environment();
+  bool is_served(const std::string& endpoint);
   base::Status choose_leader();
   asio::awaitable<void> renew_token();
   void sync_endpoints();
   void take_endpoints(const std::string& answer);
 
   Terminal& terminal_;
-  const GlobalFlags& flags_;
+  GlobalFlags flags_;
+  const bool has_endpoints_flag_;
   uint64_t total_;
   bool has_bar_;
   base::Duration slot_{0};  // between two requests; 0: no limit
+  DialAdvice dial_advice_;
   asio::io_context loop_{1};
   base::RealClock clock_;
   client::ClientConfig config_;
@@ -127,5 +134,7 @@ void print_report(const Invocation& invocation, const Load& load, Report& report
                   base::Duration elapsed, const char* title);
 // Of the load itself.
 void print_report(const Invocation& invocation, const Load& load, Report& report, const std::string& operation, bool newline);
+// An error if the reports have only errors. Under the name `benchmark`, the commands of Go's tool succeed even then.
+Exit exit_for(std::initializer_list<const Report*> reports, bool is_go_command = true);
 
 }  // namespace cli::benchmark

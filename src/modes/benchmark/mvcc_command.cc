@@ -87,7 +87,7 @@ Exit run(const Invocation& invocation, const BatchFlags& batch, const PutFlags& 
     return fail(kExitBadFeature, "--cpuprofile and --memprofile are only for Go programs; use perf");
   }
   const GlobalFlags& global = global_flags(invocation.command);
-  Report report({global.precise, global.sample}, static_cast<size_t>(put.total));
+  Report report(global.report_options(), static_cast<size_t>(put.total));
   io::RealDisk disk;
   base::Duration took{0};
   base::Status done = io::remove_tree(disk, kStoreDir);

@@ -108,6 +108,7 @@ Exit run_put(const Invocation& invocation, const PutOptions& options) {
   if (options.compact_interval.count() > 0) compactor.emplace(load, options.compact_interval, options.compact_delta);
   load.run(puts, {&report});
   print_report(invocation, load, report, "put", true);
+  if (Exit exit = exit_for({&report}); exit.code != kExitOk) return exit;
   return options.check_hash ? print_hash(invocation, load) : Exit();
 }
 

@@ -131,7 +131,7 @@ Exit run_range(const Invocation& invocation, const RangeOptions& options) {
   }
   load.run(*workload, {&report});
   print_report(invocation, load, report, "range", false);
-  return Exit();
+  return exit_for({&report});
 }
 
 }  // namespace

@@ -38,6 +38,17 @@ std::string perfdash_ms(double seconds) { return base::metrics::number_text(std:
 
 }  // namespace
 
+std::string time_with_unit(double seconds) {
+  const char* unit = "s";
+  double value = seconds;
+  for (const char* smaller : {"ms", "µs", "ns"}) {
+    if (value == 0 || value >= 0.99995) break;  // It rounds to 1.000 or more.
+    value *= 1000;
+    unit = smaller;
+  }
+  return fmt::format("{:.{}f} {}", value, value == 0 ? 0 : value < 9.9995 ? 3 : value < 99.995 ? 2 : 1, unit);
+}
+
 Report::Report(ReportOptions options, size_t expected) : options_(options) {
   took_ns_.reserve(std::min(expected, kReserveMax));
 }
@@ -56,7 +67,7 @@ void Report::sort() {
 }
 
 std::string Report::number(double value) const {
-  return options_.precise ? base::metrics::number_text(value) : fmt::format("{:4.4f}", value);
+  return options_.precise ? base::metrics::number_text(value) : fmt::format("{:.{}f}", value, options_.units ? 1 : 4);
 }
 
 base::Duration Report::percentile(double percent) {
@@ -83,9 +94,12 @@ std::string Report::summary(double total) const {
   for (size_t i = 0; i < took_ns_.size(); ++i) squares += (at(i) - average) * (at(i) - average);
   const double deviation = std::sqrt(squares / static_cast<double>(took_ns_.size()));
   const double slowest = at(took_ns_.size() - 1), fastest = at(0);
-  return "\nSummary:\n  Total:\t" + seconds(total) + ".\n  Slowest:\t" + seconds(slowest) + ".\n  Fastest:\t" +
-         seconds(fastest) + ".\n  Average:\t" + seconds(average) + ".\n  Stddev:\t" + seconds(deviation) +
-         ".\n  Requests/sec:\t" + number(static_cast<double>(took_ns_.size()) / total) + "\n";
+  std::string out = "\nSummary:\n  Total:\t" + seconds(total) + ".\n";
+  if (shows_latency()) {
+    out += fmt::format("  Slowest:\t{}.\n  Fastest:\t{}.\n  Average:\t{}.\n  Stddev:\t{}.\n", seconds(slowest), seconds(fastest),
+                       seconds(average), seconds(deviation));
+  }
+  return out + "  Requests/sec:\t" + number(static_cast<double>(took_ns_.size()) / total) + "\n";
 }
 
 std::string Report::histogram() const {
@@ -102,7 +116,8 @@ std::string Report::histogram() const {
   const uint64_t most = *std::max_element(counts.begin(), counts.end());
   std::string out = "\nResponse time histogram:\n";
   for (size_t i = 0; i < limits.size(); ++i) {
-    out += "  " + number(limits[i]) + " [" + std::to_string(counts[i]) + "]\t|";
+    out += options_.units ? fmt::format("  {:<8} [{:>{}}] |", seconds(limits[i]), counts[i], std::to_string(most).size())
+                          : fmt::format("  {} [{}]\t|", number(limits[i]), counts[i]);
     for (uint64_t cell = counts[i] * kBarCells / most; cell > 0; --cell) out += "∎";
     out += "\n";
   }
@@ -138,7 +153,8 @@ std::string Report::text(base::Duration total) {
   sort();
   std::string out;
   if (!took_ns_.empty()) {
-    out = summary(std::chrono::duration<double>(total).count()) + histogram() + percentiles();
+    out = summary(std::chrono::duration<double>(total).count());
+    if (shows_latency()) out += histogram() + percentiles();
     if (options_.sample) out += time_series() + "\n";
   }
   if (!errors_.empty()) out += "\nError distribution:\n";

@@ -16,7 +16,11 @@ namespace cli::benchmark {
 struct ReportOptions {
   bool precise = false;  // all digits
   bool sample = false;   // a line a second
+  bool units = false;    // times as by time_with_unit()
 };
+
+// Four significant digits in the unit that suits them: "87.25 µs", "1.204 ms".
+std::string time_with_unit(double seconds);
 
 class Report {
  public:
@@ -54,7 +58,9 @@ class Report {
   void add_to_second(int64_t second, base::Duration took);
   void sort();
   std::string number(double value) const;
-  std::string seconds(double value) const { return number(value) + " secs"; }
+  std::string seconds(double value) const { return options_.units ? time_with_unit(value) : number(value) + " secs"; }
+  // Results that are only counted have a latency of 0, which Go's format prints too.
+  bool shows_latency() const { return !options_.units || took_ns_.back() > 0; }
   std::string summary(double total) const;
   std::string histogram() const;
   std::string percentiles() const;

@@ -140,7 +140,7 @@ Exit run_stm(const Invocation& invocation, const StmOptions& options) {
   }
   load.run(transactions, {&report});
   print_report(invocation, load, report, "stm", false);
-  return Exit();
+  return exit_for({&report});
 }
 
 }  // namespace

@@ -87,7 +87,7 @@ Exit run_txn_mixed(const Invocation& invocation, const TxnMixedOptions& options)
   print_report(invocation, load, reads, "txn-mixed-read", true);
   out << "Total Write Ops: " << txns.count(kWrites) << "\nDetails:";
   print_report(invocation, load, writes, "txn-mixed-write", true);
-  return Exit();
+  return exit_for({&reads, &writes});
 }
 
 }  // namespace

@@ -52,7 +52,7 @@ Exit run_txn_put(const Invocation& invocation, const TxnPutOptions& options) {
   TxnPuts puts(options, static_cast<uint64_t>(load.clock().unix_ns()));
   load.run(puts, {&report});
   print_report(invocation, load, report, "txn-put", true);
-  return Exit();
+  return exit_for({&report});
 }
 
 }  // namespace

@@ -120,7 +120,7 @@ Exit run_watch_get(const Invocation& invocation, const WatchGetOptions& options)
   getter.stop();
   if (!status.ok()) return fail(kExitError, std::string(status.text()));
   print_report(invocation, load, report, "watch-get", phase.elapsed(), "Get during watch summary:\n");
-  return Exit();
+  return exit_for({&report});
 }
 
 }  // namespace

@@ -75,6 +75,7 @@ class Benchmark {
   // Runs until every request has been answered and every event has arrived, or has timed out.
   void finish();
   void print(const Invocation& invocation);
+  Exit outcome() const { return exit_for({&run_.writes}, /*is_go_command=*/false); }
 
  private:
   base::Status refuse_real_cluster();
@@ -176,12 +177,16 @@ void Benchmark::print(const Invocation& invocation) {
   rows.insert(rows.end(), std::begin(periodic), std::end(periodic));
 
   std::ostream& out = invocation.terminal.out;
-  const auto ms = [](base::Duration time) { return std::chrono::duration<double, std::milli>(time).count(); };
-  out << fmt::format("\n{:<14} {:>10} {:>10} {:>10} {:>10} {:>10}\n", "Operation", "Count", "Errors", "p50 ms", "p99 ms",
-                     "Max ms");
+  const bool units = load_.report_options().units;
+  const auto cell = [units](std::chrono::duration<double, std::milli> time) {
+    return units ? time_with_unit(time.count() / 1000) : fmt::format("{:.2f}", time.count());
+  };
+  static constexpr std::string_view kRow = "{:<14} {:>10} {:>10} {:>10} {:>10} {:>10}\n";
+  const std::string unit = units ? "" : " ms";
+  out << "\n" << fmt::format(kRow, "Operation", "Count", "Errors", "p50" + unit, "p99" + unit, "Max" + unit);
   for (const auto& [name, report] : rows) {
-    out << fmt::format("{:<14} {:>10} {:>10} {:10.2f} {:10.2f} {:10.2f}\n", name, report->count(), error_count(*report),
-                       ms(report->percentile(50)), ms(report->percentile(99)), ms(report->percentile(100)));
+    out << fmt::format(kRow, name, report->count(), error_count(*report), cell(report->percentile(50)),
+                       cell(report->percentile(99)), cell(report->percentile(100)));
   }
   for (const auto& [name, report] : periodic) {
     for (const auto& [text, count] : report->errors()) out << "  [" << count << "]\t" << name << ": " << text << "\n";
@@ -214,7 +219,7 @@ Exit run_kubernetes(const Invocation& invocation, Options options) {
       << std::flush;
   benchmark.finish();
   benchmark.print(invocation);
-  return Exit();
+  return benchmark.outcome();
 }
 
 }  // namespace
