@@ -29,6 +29,23 @@ std::string byte_list(std::string_view bytes) {
   return out + "]";
 }
 
+// The keys that exist after a sequence of revisions.
+class LiveKeySet {
+ public:
+  void apply(std::string_view revision_key, std::string_view key) {
+    const std::pair<uint64_t, uint64_t> name(absl::HashOf(1, key), absl::HashOf(2, key));
+    if (revision_key.size() == kRevisionKeyBytes) {
+      names_.insert(name);
+    } else {
+      names_.erase(name);
+    }
+  }
+  size_t size() const { return names_.size(); }
+
+ private:
+  absl::flat_hash_set<std::pair<uint64_t, uint64_t>> names_;  // two hashes of each key: two keys never share both
+};
+
 }  // namespace
 
 Status check_digest(io::File& file, uint64_t size, bool skip, const Progress& progress) {
@@ -67,7 +84,7 @@ Result<SnapshotFileStatus> snapshot_file_status(io::Disk& disk, const std::strin
   SnapshotFileStatus out;
   out.size_bytes = rows.size_bytes();
   storage::bolt::DatabaseHash hash(rows.buckets());
-  absl::flat_hash_set<std::pair<uint64_t, uint64_t>> live;  // two hashes of each key: two keys never share both
+  LiveKeySet live;
   while (rows.next()) {
     hash.add(rows.bucket(), rows.key(), rows.value());
     if (rows.bucket() == bucket_name(Bucket::kMeta) && rows.key() == "storageVersion") out.version = rows.value();
@@ -80,15 +97,37 @@ Result<SnapshotFileStatus> snapshot_file_status(io::Disk& disk, const std::strin
     if (!wire::parse(rows.value(), pair)) {
       return Status(Code::kDataLoss, "cannot unmarshal value at revision " + std::to_string(out.revision));
     }
-    const std::pair<uint64_t, uint64_t> name(absl::HashOf(1, pair.key), absl::HashOf(2, pair.key));
-    if (rows.key().size() == kRevisionKeyBytes)
-      live.insert(name);
-    else
-      live.erase(name);
+    live.apply(rows.key(), pair.key);
   }
   if (!rows.status().ok()) return damaged(rows.status());
   out.keys = live.size();
   out.hash = hash.finish();
+  return out;
+}
+
+Result<StoreSummary> summarize_store(const storage::Engine& engine) {
+  StoreSummary out;
+  const auto raise_revision = [&out](std::string_view revision_key) {
+    if (revision_key.size() < kRevisionKeyBytes) return;
+    out.revision = std::max(out.revision, static_cast<int64_t>(base::load_be64(revision_key.data())));
+  };
+  LiveKeySet live;
+  const std::string prefix = storage::row_key(Bucket::kKey, "");
+  const std::unique_ptr<storage::EngineIterator> row = engine.iterate_outlines();
+  for (row->seek(prefix); row->valid() && row->key().starts_with(prefix); row->next()) {
+    const std::string_view revision_key = row->key().substr(prefix.size());
+    raise_revision(revision_key);
+    wire::KeyValue pair;
+    // The row of a raised revision has no key.
+    if (wire::parse(row->value(), pair) && !pair.key.empty()) live.apply(revision_key, pair.key);
+  }
+  if (!row->status().ok()) return row->status();
+  // A compaction may have removed the newest revision, if that was a deletion.
+  std::string compacted;
+  const Result<bool> found = engine.get(storage::row_key(Bucket::kMeta, "scheduledCompactRev"), &compacted);
+  if (!found.ok()) return found.status();
+  raise_revision(compacted);
+  out.keys = live.size();
   return out;
 }
 

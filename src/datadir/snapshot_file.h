@@ -7,6 +7,7 @@
 #include "datadir/locked_file.h"
 #include "datadir/progress.h"
 #include "io/disk.h"
+#include "storage/engine.h"
 
 namespace datadir {
 
@@ -29,5 +30,13 @@ struct SnapshotFileStatus {
 // `snapshot file integrity check failed. ...`.
 base::Result<SnapshotFileStatus> snapshot_file_status(io::Disk& disk, const std::string& path,
                                                       const WaitForLock& wait = nullptr);
+
+// What clients will find in a restored store.
+struct StoreSummary {
+  int64_t revision = 1;
+  uint64_t keys = 0;
+};
+// Reads all revisions, without long values. Memory: as above.
+base::Result<StoreSummary> summarize_store(const storage::Engine& engine);
 
 }  // namespace datadir

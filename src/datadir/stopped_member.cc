@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/text/size_text.h"
 #include "base/verify.h"
 #include "datadir/directory_state.h"
 #include "datadir/found_store.h"
@@ -226,6 +228,7 @@ Status StoppedMember::defragment(const Progress& progress) {
                   {{"path", path},
                    {"current-db-size-bytes-diff", static_cast<int64_t>(after) - static_cast<int64_t>(before)},
                    {"current-db-size-bytes", after}});
+  base::log::notice("defragmented " + path + " from " + base::size_text(before) + " to " + base::size_text(after));
   return done;
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/conf_state_json.h"
@@ -310,6 +311,7 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
     const int64_t bumped = latest + static_cast<int64_t>(bump);
     base::log::info("bumping latest revision",
                     {{"latest-revision", latest}, {"bump-amount", bump}, {"new-latest-revision", bumped}});
+    base::log::notice("raising the revision from " + std::to_string(latest) + " to " + std::to_string(bumped));
     storage::put_row(backend, Bucket::kKey, revision_key(bumped), "");
     base::log::info("marking revision compacted", {{"revision", bumped}});
     storage::put_row(backend, Bucket::kMeta, "scheduledCompactRev", revision_key(bumped));
@@ -325,8 +327,12 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
   storage::put_row(backend, Bucket::kMeta, "confState", cluster::conf_state_json(conf_state));
   // Before the cluster version is read: Go's etcdutl leaves it out too, and etcd 3.5 would refuse a later one.
   *v2_json = cluster::v2_store_json(membership);
-  const Status status = membership.recover();
-  return status.ok() ? backend.commit_now(cluster.members.size()) : status;
+  Status status = membership.recover();
+  if (status.ok()) status = backend.commit_now(cluster.members.size());
+  if (!status.ok() || options.summary == nullptr) return status;
+  const Result<datadir::StoreSummary> summary = datadir::summarize_store(**engine);
+  if (summary.ok()) *options.summary = *summary;
+  return summary.status();
 }
 
 // Writes a log whose first entries add the founders, all committed and followed by a snapshot. The entries equal those of Go's

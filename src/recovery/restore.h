@@ -13,6 +13,7 @@
 #include "datadir/markers.h"
 #include "datadir/progress.h"
 #include "datadir/restore_placeholder.h"
+#include "datadir/snapshot_file.h"
 #include "io/disk.h"
 
 namespace recovery {
@@ -46,6 +47,8 @@ struct RestoreOptions {
   bool leaves_database = false;  // also writes member/snap/db, if there is room, so that Go etcd can start on the result
   datadir::WaitForLock wait;     // the file may be the database of a running member
   datadir::Exchange exchange;    // if set, a RestorePlaceholder holds the name of the member directory meanwhile
+  // If set, it receives the summary of the new store, which costs memory for each key.
+  datadir::StoreSummary* summary = nullptr;
 };
 
 // Errors have etcdutl's texts; a corrupt file gives kDataLoss with the position. The file is read twice: for its digest, then

@@ -20,6 +20,8 @@ const GlobalFlags& global_flags(const Command& command);
 base::Duration lock_timeout(Command& command);
 // What --write-out says; for commands that etcdctl has, too, whose global flags are others.
 std::string write_out(Command& command);
+// prints_for_reading(), unless --write-out is given.
+bool is_for_reading(Command& command, int descriptor);
 // Fails if `path` leads to the database of a member (DIR/member/snap/db) that has newer data in member/store, or has no such
 // database. The text says how to make a snapshot of the store.
 base::Status refuse_outdated_database(const std::string& path);

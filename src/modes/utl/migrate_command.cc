@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 #include "base/os/owner.h"
 #include "base/text/quote.h"
@@ -125,6 +126,7 @@ Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlag
   if (!obstacle.empty()) {
     if (!flags.force) return cannot_migrate(obstacle);
     base::log::info("--force overrides a failed check", {{"error", obstacle}});
+    base::log::notice("--force overrides a failed check: " + obstacle);
   }
 
   const std::string row = target < kVersionRowSince ? "" : target.text();
@@ -170,6 +172,7 @@ Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
   Status done = member.ok() ? check_cluster_version(**member, disk, flags, *target) : member.status();
   if (done.ok()) done = migrate(**member, disk, flags, *target, line.progress());
   if (done.ok()) done = (*member)->leave_database(line.progress(), flags.effective_wal_dir());
+  if (done.ok()) base::log::notice(flags.data_dir + " has storage version " + text_of(*target) + " and a database for Go etcd");
   return done.ok() ? Exit() : fail(kExitError, std::string(done.text()));
 }
 

@@ -1,7 +1,10 @@
 #include "modes/utl/restore.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdlib>
+#include <filesystem>
 #include <functional>
 #include <optional>
 #include <ostream>
@@ -9,8 +12,10 @@
 #include "backup/coverage.h"
 #include "backup/restore/replay.h"
 #include "backup/time_text.h"
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/text/shell_word.h"
 #include "base/text/split.h"
 #include "cli/progress_line.h"
 #include "datadir/location.h"
@@ -20,6 +25,7 @@
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
 #include "net/interruption.h"
+#include "net/url.h"
 #include "recovery/restore.h"
 
 namespace cli::utl {
@@ -74,6 +80,7 @@ base::Result<FromBackup> replay(const Terminal& terminal, const RestoreFlags& fl
                                           {"entries-applied", done->entries},
                                           {"cluster-id", base::hex(cluster->id)},
                                           {"timeline", backup::timeline_text(done->timeline)}});
+  base::log::notice(fmt::format("replayed the backup to revision {} of {}", done->revision, backup::time_text(done->unix_ms)));
   return FromBackup{*done, highest->last_revision, cluster->timelines.size() > 1, archive.cluster("").ok() ? 0 : cluster->id};
 }
 
@@ -150,6 +157,41 @@ Exit restore_from_backup(const Terminal& terminal, const RestoreFlags& flags, co
   return !done.ok() && interruption.interrupted() ? fail(kExitInterrupted, "interrupted") : exit_for(done);
 }
 
+Exit restore_from_file(const Terminal& terminal, const recovery::RestoreOptions& options, io::StoppableDisk& disk) {
+  const net::Interruption interruption([&] { disk.stop(); });
+  return exit_for(restore_with_progress(terminal, options, disk));
+}
+
+// With a relative path, a start from another directory would create an empty member.
+std::string absolute_word(const std::string& path) {
+  std::error_code error;
+  const std::string absolute = std::filesystem::absolute(path, error);
+  return base::shell_word(error ? path : absolute);
+}
+
+std::string restore_summary(const RestoreFlags& flags, const recovery::RestoreOptions& options) {
+  const std::string data_dir = absolute_word(options.data_dir);
+  std::string command = "etcd server start --data-dir " + data_dir;
+  if (!flags.wal_dir.empty()) command += " --wal-dir " + absolute_word(options.wal_dir);
+  const RestoreFlags defaults;
+  if (flags.name != defaults.name) command += " --name " + base::shell_word(flags.name);
+  if (flags.peer_urls != defaults.peer_urls) {
+    command += fmt::format(" --listen-peer-urls {0} --initial-advertise-peer-urls {0}", base::shell_word(flags.peer_urls));
+  }
+  if (flags.initial_cluster != defaults.initial_cluster) {
+    command += " --initial-cluster " + base::shell_word(flags.initial_cluster);
+  }
+  std::string notes = "Clients connect to localhost:2379, unless you add --listen-client-urls and --advertise-client-urls.\n";
+  if (const auto urls = net::parse_urls(options.peer_urls); urls.ok() && std::ranges::any_of(*urls, &net::Url::is_tls)) {
+    command += R"( --peer-cert-file "${PEER_CERT:?}" --peer-key-file "${PEER_KEY:?}" --peer-trusted-ca-file "${PEER_CA:?}")";
+    notes += "First set PEER_CERT, PEER_KEY and PEER_CA to the files of its peer certificate, key and CA.\n";
+  }
+  if (recovery::has_several_members(options)) notes += "It serves once a majority of the members are restored and running.\n";
+  const auto [revision, keys] = *options.summary;
+  return fmt::format("Restored revision {} with {} {} into {}\nStart the member with:\n  {}\n{}", revision, keys,
+                     keys == 1 ? "key" : "keys", data_dir, command, notes);
+}
+
 }  // namespace
 
 Exit restore(const RestoreFlags& flags, const Terminal& terminal) {
@@ -193,9 +235,12 @@ Exit restore(const RestoreFlags& flags, const Terminal& terminal) {
   if (const base::Status current = refuse_outdated_database(options.snapshot_path); !current.ok()) return exit_for(current);
   // Before the replay, during which another restored member may start.
   options.replaced = list_replaced_clusters(flags.member_backup_url);
-  if (from_backup) return restore_from_backup(terminal, flags, options, disk);
-  const net::Interruption interruption([&] { disk.stop(); });
-  return exit_for(restore_with_progress(terminal, options, disk));
+  datadir::StoreSummary summary;
+  if (flags.prints_summary) options.summary = &summary;
+  Exit exit = from_backup ? restore_from_backup(terminal, flags, options, disk) : restore_from_file(terminal, options, disk);
+  base::log::flush();
+  if (exit.code == kExitOk && flags.prints_summary) terminal.out << restore_summary(flags, options);
+  return exit;
 }
 
 }  // namespace cli::utl

@@ -1,3 +1,5 @@
+#include <unistd.h>
+
 #include "modes/utl/commands.h"
 #include "modes/utl/restore.h"
 
@@ -14,6 +16,7 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& give
   flags.lock_timeout = lock_timeout(invocation.command);
   FlagSet& set = invocation.command.flags();
   flags.is_bump_given = set.changed("bump-revision") || set.changed("mark-compacted");
+  flags.prints_summary = is_for_reading(invocation.command, STDOUT_FILENO) && flags.output.empty();
   return restore(flags, invocation.terminal);
 }
 

@@ -1,11 +1,15 @@
 #include "modes/utl/utl_main.h"
 
+#include <unistd.h>
+
 #include <filesystem>
 #include <iostream>
 
+#include "base/brief_log.h"
 #include "base/flags.h"
 #include "base/log.h"
 #include "cli/completion.h"
+#include "cli/invocation.h"
 #include "datadir/found_store.h"
 #include "datadir/member_database.h"
 #include "io/real_disk.h"
@@ -13,6 +17,19 @@
 
 namespace cli {
 namespace utl {
+namespace {
+
+// Makes each command choose the log format once its flags are parsed.
+void add_log_choice(Command& command) {
+  for (const auto& child : command.children()) add_log_choice(*child);
+  if (!command.run) return;
+  command.run = [run = command.run](const Invocation& invocation) {
+    if (is_for_reading(invocation.command, STDERR_FILENO)) base::log::use_brief_format();
+    return run(invocation);
+  };
+}
+
+}  // namespace
 
 const GlobalFlags& global_flags(const Command& command) { return *static_cast<const GlobalFlags*>(command.root().state.get()); }
 
@@ -23,6 +40,10 @@ base::Duration lock_timeout(Command& command) {
 }
 
 std::string write_out(Command& command) { return find_flag(command.visible_flags(), "write-out")->text(); }
+
+bool is_for_reading(Command& command, int descriptor) {
+  return prints_for_reading(descriptor) && !find_flag(command.visible_flags(), "write-out")->changed;
+}
 
 base::Status refuse_outdated_database(const std::string& path) {
   std::error_code failed;
@@ -73,6 +94,7 @@ std::unique_ptr<Command> make_utl_commands() {
   root->add(make_cluster_restore_command());
   root->add(make_salvage_command());
   root->add(make_version_command());
+  add_log_choice(*root);
   add_complete_commands(*root);
   return root;
 }
