@@ -132,26 +132,31 @@ Exit Load::read_environment() {
     });
   };
   if (follows || std::ranges::all_of(flags_.endpoints, is_listed)) {
+    if (!follows && works_without_certificates(/*waits=*/false)) return Exit();
     tls.trusted_ca = etcdctl_variable("CACERT");
     tls.certificate = etcdctl_variable("CERT");
     tls.key = etcdctl_variable("KEY");
     return Exit();
   }
-  if (has_endpoints_flag_ || etcdctl_variable("CACERT").empty() || is_served(flags_.endpoints[0])) return Exit();
+  if (has_endpoints_flag_ || etcdctl_variable("CACERT").empty() || works_without_certificates(/*waits=*/true)) return Exit();
   return fail(kExitError, fmt::format("no answer from {}; to send the load to {}, add --endpoints=\"$ETCDCTL_ENDPOINTS\"",
                                       flags_.endpoints[0], listed));
 }
 
-// Whether a server without TLS answers within a few seconds.
-bool Load::is_served(const std::string& endpoint) {
+// `waits`: a failed connection is retried for a few seconds.
+bool Load::works_without_certificates(bool waits) {
   client::ClientConfig config;
-  config.endpoints = {endpoint};
-  config.quiet = true;
+  config.endpoints = flags_.endpoints;
   const base::Result<std::unique_ptr<client::Client>> client = client::Client::open(loop_, clock_, config);
   if (!client.ok()) return false;
-  const base::Result<std::string> answer =
-      (*client)->call("/etcdserverpb.Maintenance/Status", "", client::Retry::kRead, clock_.now() + kSyncTimeout);
-  return answer.status().code() != base::Code::kDeadlineExceeded;
+  rpc::CallOptions options;
+  options.wait_for_ready = waits;
+  options.deadline = clock_.now() + kSyncTimeout;
+  std::optional<base::Code> code;
+  (*client)->channel().unary("/etcdserverpb.Maintenance/Status", "", options,
+                             [&code](const base::Result<std::string>& answer) { code = answer.status().code(); });
+  net::run_until(loop_, [&code] { return code.has_value(); });
+  return code != base::Code::kDeadlineExceeded && code != base::Code::kUnavailable;
 }
 
 base::Status Load::choose_leader() {

@@ -89,7 +89,7 @@ class Load {
   void redraw();
   void set_token();
   Exit read_environment();
-  bool is_served(const std::string& endpoint);
+  bool works_without_certificates(bool waits);
   base::Status choose_leader();
   asio::awaitable<void> renew_token();
   void sync_endpoints();

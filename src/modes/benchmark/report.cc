@@ -96,8 +96,8 @@ std::string Report::summary(double total) const {
   const double slowest = at(took_ns_.size() - 1), fastest = at(0);
   std::string out = "\nSummary:\n  Total:\t" + seconds(total) + ".\n";
   if (shows_latency()) {
-    out += fmt::format("  Slowest:\t{}.\n  Fastest:\t{}.\n  Average:\t{}.\n  Stddev:\t{}.\n", seconds(slowest), seconds(fastest),
-                       seconds(average), seconds(deviation));
+    out += fmt::format("  Slowest:\t{}.\n  Fastest:\t{}.\n  Average:\t{}.\n  Stddev:\t{}.\n", seconds(slowest),
+                       seconds(fastest), seconds(average), seconds(deviation));
   }
   return out + "  Requests/sec:\t" + number(static_cast<double>(took_ns_.size()) / total) + "\n";
 }
