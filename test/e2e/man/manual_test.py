@@ -504,6 +504,14 @@ class Manual(unittest.TestCase):
             finally:
                 watch.kill()
 
+    def test_benchmarking(self):
+        self.values = {"127.0.0.1:24379": self.hosts[1].client, "127.0.0.1:24380": self.hosts[1].peer,
+                       "--total 100000": "--total 200", "--total 300": "--total 2"}
+        before = [f"SERVER={shlex.quote(harness.SERVER)}", "trap 'jobs -p | xargs -r kill' EXIT"]
+        printed = self.shell("\n".join([*before, *block("bench-start"), *block("bench-speed"), *block("bench-memory"),
+                                        *block("bench-stop")]))
+        self.assertEqual([printed.count(text) for text in ("Requests/sec", "VmHWM", "Error distribution")], [4, 2, 0], printed)
+
     def test_users_and_audit_log(self):
         self.start_alone([*block("audit-settings"), "ETCD_BCRYPT_COST=4"])
         for command in block("users"):

@@ -46,6 +46,14 @@ TEST_CASE("report: a percentile of few results is the next higher one") {
   CHECK(report.percentile(99) == milliseconds(10));
 }
 
+TEST_CASE("report: a time has four digits in its unit") {
+  CHECK(time_with_unit(0) == "0 s");
+  CHECK(time_with_unit(250e-9) == "250.0 ns");
+  CHECK(time_with_unit(87.25e-6) == "87.25 µs");
+  CHECK(time_with_unit(999.99e-6) == "1.000 ms");
+  CHECK(time_with_unit(9.9999) == "10.00 s");
+}
+
 TEST_CASE("report: nothing, results, errors") {
   Report report(ReportOptions{}, 0);
   CHECK(report.text(seconds(1)) == "");
