@@ -22,6 +22,8 @@ base::Duration lock_timeout(Command& command);
 std::string write_out(Command& command);
 // prints_for_reading(), unless --write-out is given.
 bool is_for_reading(Command& command, int descriptor);
+// Runs before every command of etcdutl. Those that etcdctl shares call it themselves.
+void choose_log_format(Command& command);
 // Fails if `path` leads to the database of a member (DIR/member/snap/db) that has newer data in member/store, or has no such
 // database. The text says how to make a snapshot of the store.
 base::Status refuse_outdated_database(const std::string& path);

@@ -8,6 +8,7 @@
 namespace cli::utl {
 
 Exit defragment_directory(const Invocation& invocation, const std::string& data_dir) {
+  choose_log_format(invocation.command);
   base::adopt_owner_of(data_dir + "/member");
   io::RealDisk disk;
   ProgressLine line(invocation.terminal.err, "defragmenting");

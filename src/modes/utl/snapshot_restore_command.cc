@@ -11,6 +11,7 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& give
     return fail(kExitBadArguments, given.from.empty() ? "snapshot restore requires exactly one argument"
                                                       : "snapshot restore takes a file or --from, not both");
   }
+  choose_log_format(invocation.command);
   RestoreFlags flags = given;
   if (flags.from.empty()) flags.file = invocation.arguments[0];
   flags.lock_timeout = lock_timeout(invocation.command);

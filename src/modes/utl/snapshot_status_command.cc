@@ -46,6 +46,7 @@ Exit show_status(const datadir::SnapshotFileStatus& status, const std::string& f
 
 Exit run_status(const Invocation& invocation) {
   if (invocation.arguments.size() != 1) return fail(kExitBadArguments, "snapshot status requires exactly one argument");
+  choose_log_format(invocation.command);
   const std::string& path = invocation.arguments[0];
   const std::string format = is_for_reading(invocation.command, STDOUT_FILENO) ? "table" : write_out(invocation.command);
   if (const base::Status current = refuse_outdated_database(path); !current.ok()) {

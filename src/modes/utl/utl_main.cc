@@ -24,7 +24,7 @@ void add_log_choice(Command& command) {
   for (const auto& child : command.children()) add_log_choice(*child);
   if (!command.run) return;
   command.run = [run = command.run](const Invocation& invocation) {
-    if (is_for_reading(invocation.command, STDERR_FILENO)) base::log::use_brief_format();
+    choose_log_format(invocation.command);
     return run(invocation);
   };
 }
@@ -43,6 +43,10 @@ std::string write_out(Command& command) { return find_flag(command.visible_flags
 
 bool is_for_reading(Command& command, int descriptor) {
   return prints_for_reading(descriptor) && !find_flag(command.visible_flags(), "write-out")->changed;
+}
+
+void choose_log_format(Command& command) {
+  if (is_for_reading(command, STDERR_FILENO)) base::log::use_brief_format();
 }
 
 base::Status refuse_outdated_database(const std::string& path) {

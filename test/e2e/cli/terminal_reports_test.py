@@ -150,7 +150,9 @@ class Snapshot(Case):
     def test_results_and_warnings_are_plain_lines(self):
         self.assertIn("TOTAL KEYS", self.etcd("snapshot", "status", "saved.db"))
         self.assertIn(f"into {self.folder}/data\n", self.restore("--data-dir=data"))
-        self.assertIn("defragmented data/", self.etcd("utl", "defrag", "--data-dir=data"))
+        for mode in "utl", "ctl":
+            self.assertIn("with 2 keys", self.etcd(mode, "snapshot", "restore", "saved.db", "--data-dir", mode))
+            self.assertIn("defragmented data/", self.etcd(mode, "defrag", "--data-dir=data"))
         self.assertRegex(self.etcd("utl", "migrate", "--data-dir=data", "--target-version=3.9", "--force"),
                          r"(?s)warning: forcefully set storage version.*data has storage version 3\.9")
 
