@@ -1,6 +1,7 @@
 #include <absl/strings/str_join.h>
 
 #include <ostream>
+#include <set>
 
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
@@ -25,6 +26,20 @@ or, without --resync, if the source has compacted changes that were not copied y
 Every 30 seconds it prints the number of changes copied and, to standard error, how many revisions the
 destination is behind.)";
 
+using OnDialed = std::function<void(const std::string& endpoint, const Status& outcome)>;
+
+// Reports each outage of an endpoint once, so that a waiting mirror is not silent.
+OnDialed report_outages(const char* side, std::ostream& err, OnDialed next_handler) {
+  return [side, &err, next_handler = std::move(next_handler), unreachable = std::set<std::string>()](
+             const std::string& endpoint, const Status& outcome) mutable {
+    next_handler(endpoint, outcome);
+    if (outcome.ok())
+      unreachable.erase(endpoint);
+    else if (unreachable.insert(endpoint).second)
+      err << side << " " << endpoint << ": " << outcome.text() << "; still trying\n" << std::flush;
+  };
+}
+
 struct MirrorCommandOptions {
   MirrorOptions mirror;
   client::TlsFiles tls;
@@ -40,6 +55,7 @@ Exit run_mirror(const Invocation& invocation, const MirrorCommandOptions& option
   Connection connection;
   Exit exit = prepare(invocation, setup);
   if (exit.code != kExitOk) return exit;
+  setup.config.on_waiting = nullptr;  // report_outages() also names a member whose cluster still serves.
   client::ClientConfig config = setup.config;
   config.endpoints.clear();
   for (const std::string& endpoint : base::split(invocation.arguments[0], ','))
@@ -47,9 +63,8 @@ Exit run_mirror(const Invocation& invocation, const MirrorCommandOptions& option
   config.tls = options.tls;
   config.token.clear();
   config.quiet = true;  // the mirror expects some refusals, and reports the others itself
-  cli::DialAdvice& advice = global_flags(invocation.command).dial_advice;
-  advice.observe(config, "destination: ");
-  advice.observe(setup.config, "source: ");
+  config.on_dialed = report_outages("destination", invocation.terminal.err, setup.config.on_dialed);
+  setup.config.on_dialed = report_outages("source", invocation.terminal.err, setup.config.on_dialed);
   set_user(options.user, options.password, "Destination ", invocation.terminal, config);
   auto opened = client::Client::open(connection.loop, connection.clock, config);
   if (!opened.ok()) return fail(kExitBadConnection, "destination: " + std::string(opened.status().text()));
