@@ -159,13 +159,28 @@ std::vector<Observation> check_observer(const std::vector<browsepb::Certificate>
   std::vector<Observation> out;
   for (const browsepb::Certificate& certificate : certificates) {
     const int64_t left = certificate.not_after() - unix_s - 1;
-    if (left >= renewal_notice_s(certificate)) continue;
     const std::string subject = "its certificate" + (certificate.name().empty() ? "" : " \"" + certificate.name() + "\"");
+    if (certificate.not_before() > unix_s + kIssuerClockLeadSecondsMax) {
+      out.push_back({"certificate_expired", "this client", subject + " is not valid yet",
+                     "check the clocks here and at its issuer, or replace the file that --cert names"});
+    }
+    if (left >= renewal_notice_s(certificate)) continue;
     out.push_back({left < 0 ? "certificate_expired" : "certificate_expiring", "this client",
                    subject + (left < 0 ? " has expired" : " ends in " + days_text(left)),
                    "replace the file that --cert names; `etcdutl init renew` renews the certificates that it has issued"});
   }
   return out;
+}
+
+std::optional<Observation> check_handshake(const std::string& where, const std::string& url, std::string_view error) {
+  if (error.find("certificate has expired") != std::string_view::npos) {
+    return Observation{
+        "certificate_expired", where, "the certificate at " + url + ", or its CA, has expired or is not valid yet",
+        "if the clocks are right, replace the member's certificate files (`etcdutl init renew`); it needs no restart"};
+  }
+  if (error.find(" revoked") == std::string_view::npos) return std::nullopt;
+  return Observation{"certificate_expired", where, "a certificate for " + url + " has been revoked",
+                     "issue a new certificate and key, and replace the files; a member needs no restart"};
 }
 
 }  // namespace member

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,5 +20,7 @@ struct Observation {
 std::vector<Observation> check_configuration(const std::vector<browsepb::MemberState>& members, int64_t unix_s);
 // The client certificate of the program that collected the facts.
 std::vector<Observation> check_observer(const std::vector<browsepb::Certificate>& certificates, int64_t unix_s);
+// The finding behind a failed connection, if its error blames a certificate that is outdated or revoked.
+std::optional<Observation> check_handshake(const std::string& where, const std::string& url, std::string_view error);
 
 }  // namespace member

@@ -179,7 +179,10 @@ class Assessment {
   explicit Assessment(const ClusterFacts& facts) : facts_(facts), members_(facts.members) {}
 
   browsepb::HealthReport run() {
-    // No member answers, but one that waits has said why.
+    for (const Observation& one : check_observer(facts_.observer_certificates, facts_.unix_s)) {
+      add(one.check, one.where, one.what, one.advice);
+    }
+    // No member answers, but the reason is known.
     if (members_.empty() && !facts_.addresses.empty()) {
       for (const AddressProblem& problem : facts_.addresses) check_address(problem);
       report_.set_summary("no member at these endpoints serves");
@@ -198,9 +201,6 @@ class Assessment {
     for (const MemberState& state : members_) check_member(state);
     check_prefix_quotas();
     for (const Observation& one : check_configuration(members_, facts_.unix_s)) add(one.check, one.where, one.what, one.advice);
-    for (const Observation& one : check_observer(facts_.observer_certificates, facts_.unix_s)) {
-      add(one.check, one.where, one.what, one.advice);
-    }
     for (const AddressProblem& problem : facts_.addresses) check_address(problem);
     for (browsepb::Finding& warning : warnings_) *report_.add_findings() = std::move(warning);
     return std::move(report_);
@@ -605,10 +605,12 @@ class Assessment {
         return add("member_not_started", name, "was added and has never started",
                    listed.islearner() ? "start it, or remove it" : "start it, or remove it: it counts toward the quorum");
       }
+      const std::optional<Observation> refused = check_handshake(name, state.endpoint(), state.error());
       return add(
           "member_down", name,
           "does not answer" + (state.endpoint().empty() ? "" : " at " + state.endpoint()) + ": " + state.error(),
-          rivals_.contains(name)
+          refused ? refused->advice
+          : rivals_.contains(name)
               ? kHistoriesAdvice
               : "check that it runs and is reachable, and read its log; if its data is lost, start it with an empty data "
                 "directory, and unless it has --initial-cluster-state auto, remove it and add it again first");
@@ -752,6 +754,10 @@ class Assessment {
   void check_address(const AddressProblem& problem) {
     const std::string name = name_by_id(problem.member_id),
                       no_response = "does not answer at " + problem.url + ": " + problem.error;
+    if (const std::optional<Observation> refused = check_handshake(name, problem.url, problem.error)) {
+      add(refused->check, refused->where, refused->what, refused->advice);
+      if (problem.kind != AddressProblem::Kind::kPeer) return;
+    }
     switch (problem.kind) {
       case AddressProblem::Kind::kAdvertised:
         if (is_split()) return;  // The members of a minority serve no clients.

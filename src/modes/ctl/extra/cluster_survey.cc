@@ -70,6 +70,7 @@ class MemberProbe {
   // The member has no leader, so a login is impossible; only its public pages were read.
   bool is_anonymous() const { return responds() && failure_.code != cli::kExitOk; }
   const Exit& failure() const { return failure_; }
+  const std::string& compiler() const { return metrics_.compiler; }
   const MemberState& state() const { return state_; }
   const etcdserverpb::StatusResponse& status() const { return state_.status(); }
   uint64_t id() const { return status().header().member_id(); }
@@ -193,7 +194,7 @@ class MemberProbe {
 
 class ClusterSurvey {
  public:
-  ClusterSurvey(const Setup& setup, member::ClusterFacts& facts) : setup_(setup), facts_(facts) {}
+  ClusterSurvey(const Setup& setup, SurveyFacts& facts) : setup_(setup), facts_(facts) {}
 
   Exit run(bool compare_data) {
     for (const std::string& url : setup_.config.endpoints) probes_.emplace_back(setup_, url, true);
@@ -202,7 +203,12 @@ class ClusterSurvey {
       if (!probe.failure().error.starts_with(kWaitingPrefix)) continue;
       facts_.addresses.push_back({AddressProblem::Kind::kOtherHistory, 0, probe.url(), probe.failure().error});
     }
-    if (Exit exit = list_members(); exit.code != cli::kExitOk) return facts_.addresses.empty() ? exit : Exit();
+    facts_.observer_certificates = read_own_certificate(setup_.config.tls.certificate);
+    facts_.unix_s = wall_clock_ms() / 1000;
+    if (Exit exit = list_members(); exit.code != cli::kExitOk) {
+      blame_certificates();
+      return facts_.addresses.empty() ? exit : Exit();
+    }
     find_strangers();
     for (const MemberState& state : view_) probe_advertised_urls(state.member());
     MemberProbe& best = *ranked().front();
@@ -218,12 +224,24 @@ class ClusterSurvey {
     for (const MemberState& state : facts_.members) check_advertised_urls(state);
     check_endpoints();
     if (compare_data) collect_hashes(best);
-    facts_.observer_certificates = read_own_certificate(setup_.config.tls.certificate);
     facts_.unix_s = wall_clock_ms() / 1000;
     return {};
   }
 
  private:
+  // An outdated certificate on either side is a finding, although no member could be asked.
+  void blame_certificates() {
+    const bool is_own_outdated = std::ranges::any_of(facts_.observer_certificates, [this](const browsepb::Certificate& own) {
+      return facts_.unix_s < own.not_before() || facts_.unix_s >= own.not_after();
+    });
+    for (const MemberProbe& probe : probes_) {
+      const std::string& error = probe.failure().error;
+      if (is_own_outdated || error.find("certificate has expired") != std::string::npos) {
+        facts_.addresses.push_back({AddressProblem::Kind::kEndpoint, 0, probe.url(), error});
+      }
+    }
+  }
+
   bool is_foreign(const MemberProbe& probe) const {
     const uint64_t cluster = probe.status().header().cluster_id();
     return (cluster != 0 && cluster_id_ != 0 && cluster != cluster_id_) || std::ranges::count(strangers_, &probe) > 0;
@@ -307,6 +325,7 @@ class ClusterSurvey {
     if (!seen.has_status() && !seen.error().empty() && best.status().leader() != 0 && probe->status().leader() != 0) {
       facts_.addresses.push_back({AddressProblem::Kind::kPeer, seen.member().id(), seen.endpoint(), seen.error()});
     }
+    facts_.compilers[probe->id()] = probe->compiler();
     MemberState state = seen;
     if (!seen.has_status()) {
       const std::vector<MemberState> own_view = probe->view();
@@ -410,7 +429,7 @@ class ClusterSurvey {
   }
 
   const Setup& setup_;
-  member::ClusterFacts& facts_;
+  SurveyFacts& facts_;
   std::list<MemberProbe> probes_;
   uint64_t cluster_id_ = 0;
   std::vector<const MemberProbe*> strangers_;
@@ -419,7 +438,7 @@ class ClusterSurvey {
 
 }  // namespace
 
-Exit survey_cluster(const Setup& setup, bool compare_data, member::ClusterFacts& facts) {
+Exit survey_cluster(const Setup& setup, bool compare_data, SurveyFacts& facts) {
   return ClusterSurvey(setup, facts).run(compare_data);
 }
 

@@ -7,7 +7,11 @@
 
 namespace ctl {
 
-// Fails only if no endpoint yields a member list.
-Exit survey_cluster(const Setup& setup, bool compare_data, member::ClusterFacts& facts);
+struct SurveyFacts : member::ClusterFacts {
+  std::map<uint64_t, std::string> compilers;  // by member id, from the metrics
+};
+
+// Fails only if no endpoint yields a member list, and the facts do not say why.
+Exit survey_cluster(const Setup& setup, bool compare_data, SurveyFacts& facts);
 
 }  // namespace ctl

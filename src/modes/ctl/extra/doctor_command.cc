@@ -1,7 +1,11 @@
+#include <absl/strings/str_join.h>
+
 #include <algorithm>
+#include <map>
 #include <ostream>
 
 #include "base/json/writer.h"
+#include "cli/invocation.h"
 #include "member/operations/quorum_check.h"
 #include "modes/ctl/extra/cluster_survey.h"
 #include "modes/ctl/extra/metrics_facts.h"
@@ -46,6 +50,7 @@ void write_member(base::JsonWriter& json, const browsepb::MemberState& state, in
   json.bytes_field("endpoint", state.endpoint());
   if (!state.has_status() && !state.error().empty()) json.bytes_field("error", state.error());
   if (!state.status().version().empty()) json.bytes_field("version", state.status().version());
+  if (state.release() != 0) json.field("release", uint64_t{state.release()});
   if (state.member().islearner()) json.field("learner", true);
   const auto add = [&json](const char* name, const std::optional<double>& value) {
     if (value) json.key(name).raw(std::to_string(*value));
@@ -74,23 +79,35 @@ void print_report_json(const member::ClusterFacts& facts, const browsepb::Health
   out << json.end_object().take() << "\n";
 }
 
-void print_report(size_t members, const browsepb::HealthReport& report, std::ostream& out) {
+void print_releases(const SurveyFacts& facts, std::ostream& out) {
+  std::map<std::string, std::vector<std::string>> by_release;
+  for (const browsepb::MemberState& state : facts.members) {
+    const auto compiler = facts.compilers.find(state.member().id());
+    const std::string release = release_text(state, compiler == facts.compilers.end() ? "" : compiler->second);
+    by_release[release].push_back(escape_name(member::display_name(state.member())));
+  }
+  for (const auto& [release, names] : by_release) out << "release " << release << ": " << absl::StrJoin(names, ", ") << "\n";
+}
+
+void print_report(const SurveyFacts& facts, const browsepb::HealthReport& report, std::ostream& out) {
+  const size_t members = facts.members.size();
   const auto print_all = [&out](const auto& findings, const char* label) {
     for (const browsepb::Finding& finding : findings) {
-      out << label << escape_name(finding.where()) << ": " << escape_name(finding.what()) << "\n    " << finding.advice()
-          << "\n";
+      out << label << escape_name(finding.where()) << ": " << escape_name(finding.what()) << "\n    "
+          << cli::as_typed(finding.advice()) << "\n";
     }
   };
   if (report.findings().empty()) out << members << (members == 1 ? " member" : " members") << ": nothing to be done\n";
   print_all(report.findings(), "");
   print_all(report.notes(), "note: ");
+  print_releases(facts, out);
   out << report.summary() << "\n";
 }
 
 Exit run_doctor(const Invocation& invocation, const DoctorOptions& options) {
   if (!invocation.arguments.empty()) return fail(kExitBadArguments, "doctor takes no arguments");
   Setup setup;
-  member::ClusterFacts facts;
+  SurveyFacts facts;
   Exit exit = prepare(invocation, setup, {Format::kSimple, Format::kJson});
   if (exit.code == kExitOk) exit = survey_cluster(setup, !options.skip_hash, facts);
   if (exit.code != kExitOk) return exit;
@@ -98,7 +115,7 @@ Exit run_doctor(const Invocation& invocation, const DoctorOptions& options) {
   if (setup.printer->format() == Format::kJson) {
     print_report_json(facts, report, invocation.terminal.out);
   } else {
-    print_report(facts.members.size(), report, invocation.terminal.out);
+    print_report(facts, report, invocation.terminal.out);
   }
   return report.findings().empty() ? exit : fail(kExitError, "");
 }

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/bytes.h"
+#include "modes/ctl/extra/readable.h"
 
 namespace ctl {
 namespace {
@@ -41,6 +42,10 @@ void add_sample(const MetricSample& sample, MetricsFacts& facts) {
   browsepb::MemberState& state = facts.state;
   const bool is_set = sample.value > 0;
   if (sample.name == "etcd_server_id" && is_set) facts.member_id = sample.id("server_id");
+  if (sample.name == "etcd_server_go_version") facts.compiler = sample.label("server_go_version");
+  if (sample.name == "etcd_server_release") {
+    state.set_release(static_cast<uint32_t>(std::strtoul(sample.label("release").c_str(), nullptr, 10)));
+  }
   if (sample.name == "process_start_time_seconds") facts.started_at = sample.value;
   if (sample.name == "etcd_server_has_leader") facts.has_leader = is_set;
   if (sample.name == "etcd_server_is_learner") facts.is_learner = is_set;
@@ -69,6 +74,14 @@ MetricsFacts parse_metrics_facts(std::string_view page) {
     add_sample({line.substr(0, name_end), line.substr(name_end, value_at - name_end), value}, facts);
   }
   return facts;
+}
+
+std::string release_text(const browsepb::MemberState& state, std::string_view compiler) {
+  if (state.release() != 0) return "C++ " + std::to_string(state.release());
+  const std::string version = escape_name(state.status().version());
+  if (compiler.starts_with("go")) return version.empty() ? "Go" : "Go " + version;
+  if (!compiler.empty() || state.unix_ms() != 0) return "C++ <6";  // These do not report their number.
+  return version.empty() ? "unknown" : version;
 }
 
 std::optional<double> quantile(const browsepb::Latencies& latencies, double fraction) {

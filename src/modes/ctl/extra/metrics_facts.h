@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -16,10 +17,14 @@ struct MetricsFacts {
   bool has_leader = false, is_learner = false;
   int64_t quota_bytes = 0;
   double started_at = 0;  // of the process, in seconds since 1970
+  std::string compiler;
   std::vector<uint64_t> known_members;
-  browsepb::MemberState state;  // connections, disk latencies and file descriptors
+  browsepb::MemberState state;  // release, connections, disk latencies and file descriptors
 };
 MetricsFacts parse_metrics_facts(std::string_view page);
+
+// "C++ 6", "C++ <6" or "Go 3.6.5"; only the version if the implementation is unknown. `compiler` may be empty.
+std::string release_text(const browsepb::MemberState& state, std::string_view compiler);
 
 // The upper bound, in seconds, of the bucket that holds the quantile; nullopt without observations.
 std::optional<double> quantile(const browsepb::Latencies& latencies, double fraction);
