@@ -93,6 +93,7 @@ int describe_modes(int argc, char** argv) {
     cli::Command& command = root.add(std::make_unique<cli::Command>(mode.word, mode.what));
     if (mode.link == nullptr) command.valid_arguments = base::split(mode.commands, '|');
   }
+  root.add(std::make_unique<cli::Command>("version", "print the version and the release"));
   root.add(cli::make_completion_command("etcd"));
   cli::add_complete_commands(root);
   return cli::run_program(root, argc, argv);
@@ -105,13 +106,15 @@ std::string modes_help() {
     const std::string alias = mode.link != nullptr ? std::string("; the same as ") + mode.link : "";
     text += fmt::format("  etcd {:<30}{}{}\n", use, mode.what, alias);
   }
+  text += fmt::format("  etcd {:<30}print the version and the release\n", "version");
   return text + fmt::format("  etcd {:<30}print a script for completion in that shell\n\n", "completion SHELL");
 }
 
+int run_server(int argc, char** argv) { return cli::server_main(argc, argv, modes_help()); }
+
 int start_main(int argc, char** argv) {
   if (argc > 2 && std::string_view(argv[2]) == "start") {
-    const Program server = [](int count, char** words) { return cli::server_main(count, words, modes_help()); };
-    return run_without(server, {"etcd"}, argc, argv, 2);
+    return run_without(run_server, {"etcd"}, argc, argv, 2);
   }
   if (argc > 2 && (std::string_view(argv[2]) == "--help" || std::string_view(argv[2]) == "-h")) {
     return cli::server_main(argc - 1, argv + 1, modes_help());
@@ -152,7 +155,7 @@ Words command_names(const cli::Command& tool) {
 
 // A line with the commands that may have been meant by a first word that names no mode. Empty: there are none.
 std::string command_hint(const std::string& word) {
-  if (word.empty() || word.starts_with('-') || word == "version") return {};
+  if (word.empty() || word.starts_with('-')) return {};
   std::map<std::string, Words> meanings;
   const auto add_commands = [&meanings](const std::string& mode, const Words& commands) {
     for (const std::string& command : commands) meanings[command].push_back(fmt::format("{} {}", mode, command));
@@ -164,8 +167,7 @@ std::string command_hint(const std::string& word) {
     if (mode.link != nullptr) meanings[mode.link] = {mode.word};
     if (mode.link == nullptr) add_commands(mode.word, base::split(mode.commands, '|'));
   }
-  for (const char* own : {"help", "completion"}) meanings[own] = {own};
-  meanings["version"] = {"--version"};
+  for (const char* own : {"help", "completion", "version"}) meanings[own] = {own};
   meanings["proxy"] = {"grpc-proxy"};
   const auto words = std::views::keys(meanings);
   const std::string meant = cli::closest_match(word, Words(words.begin(), words.end()));
@@ -207,7 +209,12 @@ int main(int argc, char** argv) {
   }
   if (first == "completion") return describe_modes(argc, argv);
   if (first.starts_with("__complete")) return complete_main(argc, argv);
+  if (first == "version") return run_without(run_server, {"etcd", "--version"}, argc, argv, argc - 1);
   if (first == "help") {
+    if (const std::string topic = argc > 2 ? argv[2] : "help"; topic != "help" && topic != "version" && topic[0] != '-') {
+      std::fprintf(stderr, "Error: unknown help topic \"%s\"\n%s", topic.c_str(), command_hint(topic).c_str());
+      return 1;
+    }
     std::printf("usage: etcd [flags]    run a member; etcd --help lists the flags\n\n%s", modes_help().c_str());
     return 0;
   }

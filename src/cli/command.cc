@@ -1,6 +1,7 @@
 #include "cli/command.h"
 
 #include <absl/strings/ascii.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <iostream>
@@ -12,6 +13,7 @@
 #include "base/verify.h"
 #include "cli/arguments.h"
 #include "cli/full_names.h"
+#include "cli/invocation.h"
 #include "cli/suggest.h"
 
 namespace cli {
@@ -90,6 +92,18 @@ std::string suggestions(const Command& command, std::string_view word) {
   return out.empty() ? out : "\n\nDid you mean this?\n" + out;
 }
 
+// Below the help that cobra shows when a word names no subcommand: the one that was probably meant.
+std::string subcommand_hint(const Command& command, const std::vector<std::string>& arguments) {
+  if (arguments.empty()) return {};
+  std::vector<std::string> names;
+  for (const auto& child : command.children()) names.push_back(child->name());
+  const std::string meant = closest_match(arguments[0], names);
+  return meant.empty() ? meant : "Did you mean \"" + command.path() + " " + meant + "\"?\n";
+}
+
+// Whether the command line begins with `etcd ctl` or the like, which Go etcd does not have.
+bool is_own_spelling(const Command& root) { return root.path() != root.name(); }
+
 std::string padded(std::string text, size_t width) {
   if (text.size() < width) text.append(width - text.size(), ' ');
   return text;
@@ -133,14 +147,14 @@ void append_children(const Command& command, std::string& out) {
 std::unique_ptr<Command> make_help_command(Command& root) {
   auto help = std::make_unique<Command>("help [command]", "Show how to use a command");
   help->details =
-      "Shows the help of any command of the program.\nType " + root.name() + " help [path to command] for details.";
+      "Shows the help of any command of the program.\nType " + root.path() + " help [path to command] for details.";
   help->run = [&root](const Invocation& invocation) {
     const Result<Found> found = find_command(root, invocation.arguments);
     if (!found.ok()) {
       std::string topics;
       for (const std::string& topic : invocation.arguments) topics += (topics.empty() ? "`" : " `") + topic + "`";
       invocation.terminal.err << "Unknown help topic [" << topics << "]\n" << usage_text(root);
-      return Exit();
+      return Exit{is_own_spelling(root) ? kExitError : kExitOk, ""};
     }
     CommandTree::add_help_flag(*found->command);
     invocation.terminal.out << help_text(*found->command);
@@ -155,6 +169,8 @@ Executed usage_error(Exit exit) { return Executed{std::move(exit), true}; }
 
 Exit fail(int code, std::string error) { return Exit{code, std::move(error)}; }
 
+std::string error_line(const std::string& error) { return error.empty() ? error : "Error: " + as_typed(error) + "\n"; }
+
 Command& Command::add(std::unique_ptr<Command> child) {
   child->parent_ = this;
   children_.push_back(std::move(child));
@@ -163,7 +179,11 @@ Command& Command::add(std::unique_ptr<Command> child) {
 
 std::string Command::name() const { return use_.substr(0, use_.find(' ')); }
 
-std::string Command::path() const { return parent_ == nullptr ? name() : parent_->path() + " " + name(); }
+std::string Command::path() const {
+  std::string words = name();
+  for (const Command* above = parent_; above != nullptr; above = above->parent_) words = above->name() + " " + words;
+  return as_typed(words);
+}
 
 const Command& Command::root() const { return parent_ == nullptr ? *this : parent_->root(); }
 
@@ -187,9 +207,12 @@ Result<Found> find_command(Command& root, const std::vector<std::string>& argume
     const std::string& word = found.arguments[at];
     Command* child = child_named(*found.command, word);
     if (child == nullptr) {
-      if (found.command != &root) return found;
+      const Command& group = *found.command;
+      const bool is_mistake = !group.run && word != "help" && (group.is_strict || is_own_spelling(root));
+      if (&group != &root && !is_mistake) return found;
+      const std::string hint = &group == &root ? suggestions(root, word) : trim_end("\n" + subcommand_hint(group, {word}));
       return Status(base::Code::kInvalidArgument, "unknown command " + base::flags::quote(word) + " for " +
-                                                      base::flags::quote(root.path()) + suggestions(root, word));
+                                                      base::flags::quote(group.path()) + hint);
     }
     found.arguments.erase(found.arguments.begin() + static_cast<ptrdiff_t>(at));
     found.command = child;
@@ -224,14 +247,14 @@ std::string usage_text(Command& command) {
   if (!command.children().empty()) {
     out += "\n\nUse \"" + command.path() + " [command] --help\" for more information about a command.";
   }
-  return out + "\n";
+  return as_typed(out) + "\n";
 }
 
 std::string help_text(Command& command) {
   const std::string text = trim_end(command.details.empty() ? command.brief() : command.details);
   std::string out = text.empty() ? text : text + "\n\n";
   if (command.run || !command.children().empty()) out += usage_text(command);
-  return out + command.root().help_footer;
+  return as_typed(out + command.root().help_footer);
 }
 
 namespace {
@@ -245,17 +268,6 @@ std::string flag_hint(Command& command, std::string_view unknown) {
   }
   const std::string meant = closest_match(unknown.substr(0, unknown.find('=')).substr(2), names);
   return meant.empty() ? meant : "Did you mean --" + meant + "?\n";
-}
-
-// Below the help that cobra shows when a word names no subcommand: the one that was probably meant.
-std::string subcommand_hint(const Command& command, const std::vector<std::string>& arguments) {
-  if (arguments.empty()) return {};
-  std::vector<std::string> names;
-  for (const auto& child : command.children()) {
-    if (!child->hidden) names.push_back(child->name());
-  }
-  const std::string meant = closest_match(arguments[0], names);
-  return meant.empty() ? meant : "Did you mean \"" + command.path() + " " + meant + "\"?\n";
 }
 
 std::string missing_flags(const FlagSet& flags) {
@@ -277,7 +289,9 @@ Executed execute(Command& root, const std::vector<std::string>& arguments, Termi
   Result<Found> found = find_command(root, arguments);
   if (!found.ok()) {
     if (!root.silent_errors) {
-      terminal.err << "Error: " << found.status().text() << "\nRun '" << root.path() << " --help' for usage.\n";
+      const Command* const first = child_named(root, arguments.front());
+      const std::string path = (first != nullptr ? *first : root).path();
+      terminal.err << "Error: " << found.status().text() << "\nRun '" << path << " --help' for usage.\n";
     }
     return usage_error(fail(kExitError, std::string(found.status().text())));
   }
@@ -319,9 +333,9 @@ int run_program(Command& root, int argc, char** argv, bool repeats_usage_errors)
   const Executed executed = execute(root, std::vector<std::string>(argv + 1, argv + argc), terminal);
   std::cout.flush();
   base::log::flush();
-  const bool told = executed.usage_error && !repeats_usage_errors;
-  if (!told && !executed.exit.error.empty()) std::cerr << "Error: " << executed.exit.error << "\n";
-  if (!executed.usage_error && executed.exit.code != kExitOk && root.explain_failure) std::cerr << root.explain_failure();
+  const bool told = executed.usage_error && (!repeats_usage_errors || prints_for_reading(STDERR_FILENO));
+  const bool is_explained = !executed.usage_error && executed.exit.code != kExitOk && root.explain_failure;
+  if (!told) std::cerr << (is_explained ? root.explain_failure(executed.exit.error) : error_line(executed.exit.error));
   return executed.exit.code;
 }
 

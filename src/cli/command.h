@@ -33,6 +33,8 @@ struct Exit {
   std::string error;
 };
 Exit fail(int code, std::string error);
+// "Error: text" and a newline; empty without a text.
+std::string error_line(const std::string& error);
 
 // Where a command reads and writes; the tests put strings here.
 struct Terminal {
@@ -59,7 +61,7 @@ class Command {
 
   Command& add(std::unique_ptr<Command> child);
   std::string name() const;   // first word of `use`
-  std::string path() const;   // "etcdctl endpoint health"
+  std::string path() const;   // "etcdctl endpoint health", as it was typed
   const Command& root() const;
   Command* parent() const { return parent_; }
   const std::string& use() const { return use_; }
@@ -94,6 +96,8 @@ class Command {
 
   // Reads its flags itself: all that follows its name are arguments.
   bool takes_all = false;
+  // An unknown subcommand is an error under any spelling. cobra prints the help and succeeds.
+  bool is_strict = false;
 
   // Of the root only.
   bool prefix_matching = false;          // a unique prefix names a command
@@ -101,8 +105,10 @@ class Command {
   std::vector<std::string> group_titles;  // in the order of the help
   std::string help_footer;               // after each help text
   bool hide_help_flag = false;
-  // Lines that run_program() adds below the error of a command that failed.
-  std::function<std::string()> explain_failure;
+  // What run_program() prints for a command that failed, instead of error_line().
+  std::function<std::string(const std::string& error)> explain_failure;
+  // The keys and folders that begin with `typed`. The flags of `command` have been read.
+  std::function<std::vector<std::string>(Command& command, const std::string& typed)> complete_key;
 
  private:
   friend struct CommandTree;

@@ -2,55 +2,99 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <ostream>
 
 #include "base/text/quote.h"
+#include "cli/invocation.h"
 
 namespace cli {
 namespace {
 
 // cobra's directives; others are not used here.
-constexpr int kDefaultDirective = 0, kNoFilesDirective = 4;
+constexpr int kDefaultDirective = 0, kNoSpaceDirective = 2, kNoFilesDirective = 4;
 
 constexpr std::array<std::string_view, 4> kShells{"bash", "zsh", "fish", "powershell"};
 
 // Each script has PROGRAM where the program's name belongs.
-constexpr std::string_view kBash = R"(# bash completion for PROGRAM
+constexpr std::string_view kBash = R"sh(# bash completion for PROGRAM
+# Sets `escaped` to $1, with $3 and $4 around each character that matches $2.
+__PROGRAM_escape() {
+  local rest=$1 plain
+  escaped=
+  while [[ $rest == *$2* ]]; do
+    plain=${rest%%$2*}
+    escaped+=$plain$3${rest:${#plain}:1}${4-}
+    rest=${rest:${#plain}+1}
+  done
+  escaped+=$rest
+}
 __PROGRAM_candidates() {
-  local line=${COMP_LINE:0:COMP_POINT} words answer directive current candidate
-  read -ra words <<< "$line"
-  [[ $line == *[[:space:]] ]] && words+=("")
-  answer=$("${words[0]}" __complete "${words[@]:1}" 2>/dev/null) || return
+  local line=${COMP_LINE:0:COMP_POINT} typed=${2-${COMP_WORDS[COMP_CWORD]}} words=() word= quote= begun=
+  local char name escaped answer directive candidate
+  # Splits the line into words, and resolves quotes, variables and ~. Nothing in it is run.
+  while [[ -n $line ]]; do
+    char=${line:0:1} line=${line:1}
+    if [[ $char == "$quote" ]]; then quote=
+    elif [[ $quote == \' ]]; then word+=$char
+    elif [[ $char == \\ && -z $line ]]; then typed=${typed%\\}
+    elif [[ $char == \\ && ( -z $quote || $line == [\$\`\"\\]* ) ]]; then word+=${line:0:1} line=${line:1}
+    elif [[ $char == \$ && $line =~ ^\{?([A-Za-z_][A-Za-z_0-9]*)\}? ]]; then
+      name=${BASH_REMATCH[1]}
+      __PROGRAM_escape "${!name-}" '[$"\\]' \\
+      line=$escaped${line:${#BASH_REMATCH[0]}}
+      continue
+    elif [[ -n $quote ]]; then word+=$char
+    elif [[ $char == [\'\"] ]]; then quote=$char
+    elif [[ $char == \~ && -z $begun && $line == /* ]]; then word=$HOME
+    elif [[ $char != [[:space:]] ]]; then word+=$char
+    else
+      [[ -n $begun ]] && words+=("$word")
+      word= begun=
+      continue
+    fi
+    begun=1
+  done
+  answer=$(COMPLETION_IS_QUOTED=1 "${words[0]}" __complete "${words[@]:1}" "$word" 2>/dev/null) || return
   directive=${answer##*:}
-  answer=${answer%:*}
-  current=${words[${#words[@]}-1]}
-  [[ $current == -*=* ]] && current=${current#*=}
-  # bash splits words at = and : too; what it has split off must not come again.
-  local split_off=${current%"${COMP_WORDS[COMP_CWORD]}"}
-  [[ ${COMP_WORDS[COMP_CWORD]} == [=:] ]] && split_off=$current
+  [[ $word == -*=* ]] && word=${word#*=}
   COMPREPLY=()
   while IFS=$'\t' read -r candidate _; do
-    [[ -n $candidate && $candidate == "$current"* ]] && COMPREPLY+=("${candidate#"$split_off"}")
-  done <<< "$answer"
+    [[ -n $candidate && $candidate == "$word"* ]] || continue
+    case $quote in
+      \') __PROGRAM_escape "${candidate#"$word"}" "'" "'\\" "'" ;;
+      \") __PROGRAM_escape "${candidate#"$word"}" '[$`"\\!]' '"\' '"' ;;
+      *) __PROGRAM_escape "${candidate#"$word"}" '[][ !"#$&()*;<>?\\^`{|}~'\'] \\ ;;
+    esac
+    COMPREPLY+=("$typed$escaped")
+  done <<< "${answer%:*}"
+  if ((directive & 2)); then compopt -o nospace; fi
   if [[ ${#COMPREPLY[@]} -eq 0 ]] && ! ((directive & 4)); then compopt -o default; fi
 }
 complete -F __PROGRAM_candidates PROGRAM
-)";
+)sh";
 
 constexpr std::string_view kZsh = R"(#compdef PROGRAM
 _PROGRAM() {
-  local -a answer shown
-  local directive line
-  answer=("${(@f)$("${words[1]}" __complete "${(@)words[2,CURRENT]}" 2>/dev/null)}")
+  local -a answer shown given suffix
+  local directive line word
+  for word in "${(@)words[1,CURRENT-1]}"; do
+    # Only plain variables are expanded; nothing in the line is run.
+    [[ $word == *[\(\[\`\'\\]* ]] || word=${(e)word}
+    given+=("${(Q)${word/#\~\//$HOME/}}")
+  done
+  word=$compstate[quote]$PREFIX$compstate[quote]
+  answer=("${(@f)$(COMPLETION_IS_QUOTED=1 "${given[1]}" __complete "${(@)given[2,-1]}" "${(Q)word}" 2>/dev/null)}")
   (( $#answer )) || return 1
   directive=${answer[-1]#:}
   answer[-1]=()
   for line in "${answer[@]}"; do
-    [[ -n $line ]] && shown+=("${${line%%$'\t'*}//:/\\:}:${line#*$'\t'}")
+    [[ -n $line ]] && shown+=("${${${line//\\/\\\\}//:/\\:}/$'\t'/:}")
   done
   if (( $#shown )); then
-    [[ ${words[CURRENT]} == -*=* ]] && compset -P '*='
-    _describe PROGRAM shown
+    [[ ${words[CURRENT]} == -*=* ]] && compset -P 1 '*='
+    (( directive & 2 )) && suffix=(-S '')
+    _describe PROGRAM shown "${suffix[@]}"
   elif ! (( directive & 4 )); then
     _files
   fi
@@ -64,20 +108,18 @@ fi
 
 constexpr std::string_view kFish = R"(# fish completion for PROGRAM
 function __PROGRAM_candidates
-  set -l words (commandline -opc) (commandline -ct)
-  set -l before (string match -r -- '^-[^=]*=' "$words[-1]")
-  for line in ($words[1] __complete $words[2..-1] 2>/dev/null)
-    string match -q ':*' -- $line; or echo "$before$line"
-  end
-end
-function __PROGRAM_no_files
-  set -l words (commandline -opc) (commandline -ct)
-  set -l answer ($words[1] __complete $words[2..-1] 2>/dev/null)
-  test (count $answer) -gt 0; and string match -q ':4' -- $answer[-1]
+  set -l words (commandline -opc)
+  set -l word (commandline -ct | string unescape)
+  set -l before (string match -r -- '^-[^=]*=' "$word")
+  set -lx COMPLETION_IS_QUOTED 1
+  set -l answer ($words[1] __complete $words[2..-1] "$word" 2>/dev/null)
+  set -l directive $answer[-1]
+  set -e answer[-1]
+  set -g __PROGRAM_found "$before"$answer
+  contains -- "$directive" :4 :6; or set -q answer[1]
 end
 complete -c PROGRAM -e
-complete -c PROGRAM -n __PROGRAM_no_files -f
-complete -c PROGRAM -a '(__PROGRAM_candidates)'
+complete -c PROGRAM -n __PROGRAM_candidates -f -a '$__PROGRAM_found'
 )";
 
 constexpr std::string_view kPowershell = R"(# powershell completion for PROGRAM
@@ -92,6 +134,7 @@ Register-ArgumentCompleter -Native -CommandName 'PROGRAM' -ScriptBlock {
   & $program __complete @rest 2>$null | Where-Object { $_ -and -not $_.StartsWith(':') } | ForEach-Object {
     $text, $tip = $_ -split "`t", 2
     if (-not $tip) { $tip = $text }
+    if ($text -match '[^\w/.:=-]') { $text = "'" + ($text -replace '[\u2018-\u201b]', '$0$0') + "'" }
     [System.Management.Automation.CompletionResult]::new("$before$text", $text, 'ParameterValue', $tip)
   }
 }
@@ -142,6 +185,32 @@ void add_flags(const FlagSets& flags, const FlagSet& global, std::string_view ty
   }
 }
 
+// Whether the usage line allows a key as the argument at `position`: "get [options] <key> [range_end]".
+bool takes_key_at(std::string_view use, size_t position) {
+  constexpr std::string_view kKeyNames[] = {"key", "prefix", "key or prefix", "range_end", "endkey"};
+  size_t required = 0, all = 0;  // arguments before this one
+  for (size_t at = use.find_first_of("<["); at != use.npos; at = use.find_first_of("<[", at + 1)) {
+    const std::string_view name = use.substr(at + 1, use.find_first_of(">]", at) - at - 1);
+    if (name == "options") continue;
+    if (std::ranges::count(kKeyNames, name) > 0 && required <= position && position <= all) return true;
+    ++all;
+    if (use[at] == '<') ++required;
+  }
+  return position == 0 && use.find("{key ") != use.npos;
+}
+
+Completions key_candidates(Command& command, const std::string& typed) {
+  // cobra's scripts and those of earlier releases expand a candidate, or insert it without quotes.
+  const bool is_quoted = std::getenv("COMPLETION_IS_QUOTED") != nullptr;
+  Completions out{{}, /*files_too=*/false};
+  for (const std::string& key : command.root().complete_key(command, typed)) {
+    if (!is_quoted && key.find_first_of("$`;&|<>()!'\"\\") != key.npos) continue;
+    out.candidates.push_back({key, ""});
+    out.continues |= key.ends_with('/');
+  }
+  return out;
+}
+
 Exit print_completions(const Invocation& invocation, Command& root, bool described) {
   if (invocation.arguments.empty()) return fail(kExitError, "no word to complete");
   const Completions found = complete(root, invocation.arguments);
@@ -150,7 +219,8 @@ Exit print_completions(const Invocation& invocation, Command& root, bool describ
     if (described && !candidate.description.empty()) invocation.terminal.out << "\t" << candidate.description;
     invocation.terminal.out << "\n";
   }
-  invocation.terminal.out << ":" << (found.files_too ? kDefaultDirective : kNoFilesDirective) << "\n";
+  const int directive = (found.files_too ? kDefaultDirective : kNoFilesDirective) | (found.continues ? kNoSpaceDirective : 0);
+  invocation.terminal.out << ":" << directive << "\n";
   invocation.terminal.err << "Completion ended with directive: "
                           << (found.files_too ? "ShellCompDirectiveDefault" : "ShellCompDirectiveNoFileComp") << "\n";
   return Exit();
@@ -174,7 +244,13 @@ Completions complete(Command& root, const std::vector<std::string>& words) {
   Command& command = *found->command;
   const FlagSets flags = command.visible_flags();
   std::string typed;
-  if (const Flag* flag = flag_of_value(flags, words, typed)) {
+  const Flag* const flag = flag_of_value(flags, words, typed);
+  std::vector<std::string> given = found->arguments, arguments;
+  if (flag != nullptr) given.push_back(words.back());
+  // A line that is not understood may mean another cluster.
+  const bool has_keys = parse_flags(flags, given, arguments).ok() && root.complete_key;
+  if (flag != nullptr) {
+    if (has_keys && flag->name == "prefix" && !flag->is_boolean) return key_candidates(command, typed);
     for (const std::string& value : flag->values) {
       if (value.starts_with(typed)) out.candidates.push_back({value, ""});
     }
@@ -190,8 +266,8 @@ Completions complete(Command& root, const std::vector<std::string>& words) {
     out.files_too = false;
     return out;
   }
-  std::vector<std::string> arguments;
-  (void)parse_flags(flags, found->arguments, arguments);
+  const bool is_program = !arguments.empty() && std::ranges::count(given, "--") > 0;  // `watch key -- program`
+  if (has_keys && !is_program && takes_key_at(command.use(), arguments.size())) return key_candidates(command, last);
   if (!arguments.empty()) return out;
   for (const auto& child : command.children()) {
     if (!child->hidden && child->name().starts_with(last)) out.candidates.push_back({child->name(), child->brief()});
@@ -229,6 +305,7 @@ std::unique_ptr<Command> make_completion_command(std::string_view program) {
   command->check_arguments = wrong_arguments;
   command->run = [](const Invocation& invocation) {
     invocation.terminal.out << completion_script(invocation.arguments[0], invocation.command.root().name());
+    if (is_mode_typed()) invocation.terminal.out << completion_script(invocation.arguments[0], "etcd");
     return Exit();
   };
   return command;

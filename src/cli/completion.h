@@ -18,6 +18,7 @@ struct Candidate {
 struct Completions {
   std::vector<Candidate> candidates;
   bool files_too = true;  // the shell may offer file names when there is nothing else
+  bool continues = false;  // the shell adds no space, as after a folder
 };
 
 // What may stand for the last of `words`, the one being typed; those before it are finished.

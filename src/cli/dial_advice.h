@@ -27,6 +27,7 @@ class DialAdvice {
   }
   // `has_certificate`: the client was given one.
   void record_attempt(const std::string& endpoint, const base::Status& outcome, bool has_certificate = false);
+  bool has_connected() const { return connected_; }
 
   // What follows Go's error text: one line per cause, with its endpoints. Empty if an endpoint was reached or no cause is
   // known.

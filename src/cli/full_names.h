@@ -5,7 +5,7 @@
 
 namespace cli {
 
-inline constexpr const char* kFullNamesGroup = "Commands that only this etcdctl has";
+inline constexpr const char* kFullNamesGroup = "Commands that only this program has";
 
 // Whether the command is in that group, or is a subcommand of one that is.
 inline bool is_own_command(const Command& command) {

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "cli/completion.h"
+#include "cli/invocation.h"
 #include "modes/benchmark/commands.h"
 #include "modes/benchmark/load.h"
 
@@ -43,7 +44,8 @@ int benchmark_main(int argc, char** argv) {
   const Executed executed = execute(*root, arguments, terminal);
   std::cout.flush();
   base::log::flush();
-  if (!executed.exit.error.empty()) std::cerr << executed.exit.error << "\n";
+  const bool is_printed = executed.usage_error && is_mode_typed();  // Go's benchmark prints it twice.
+  if (!is_printed && !executed.exit.error.empty()) std::cerr << executed.exit.error << "\n";
   return executed.usage_error ? kExitUsage : executed.exit.code;
 }
 

@@ -8,6 +8,7 @@
 #include "modes/ctl/commands/old_flags.h"
 #include "modes/ctl/extra/checked_output.h"
 #include "modes/ctl/extra/own_commands.h"
+#include "modes/ctl/key_completion.h"
 #include "modes/ctl/session.h"
 
 namespace ctl {
@@ -23,7 +24,10 @@ std::unique_ptr<Command> make_ctl_commands(Api api) {
   add_global_flags(root->handed_down(), *flags);
   for (auto& [name, flag] : root->handed_down().all()) flag.hidden = true;  // `etcdctl options` lists them
   root->state = flags;
-  root->explain_failure = [flags] { return flags->dial_advice.text(); };
+  root->explain_failure = [flags](const std::string& error) {
+    if (flags->explains_errors) return cli::error_line(flags->dial_advice.one_line(error, flags->endpoints));
+    return cli::error_line(error) + flags->dial_advice.text();
+  };
   root->prefix_matching = true;
   root->hide_help_flag = true;
   root->help_footer = "Run \"etcdctl options\" to see the flags that every command accepts.\n";
@@ -98,6 +102,7 @@ int ctl_main(int argc, char** argv) {
     add_old_flags(*current);
     return cli::execute(*current, std::vector<std::string>(argv + 1, argv + argc), terminal).exit;
   };
+  root->complete_key = complete_key;
   return run_program(*root, argc, argv);
 }
 

@@ -8,12 +8,14 @@
 #include <iostream>
 #include <map>
 
+#include "base/brief_log.h"
 #include "base/flags.h"
 #include "base/log.h"
 #include "base/text/quote.h"
 #include "base/text/trimmed.h"
 #include "cli/flag_variables.h"
 #include "cli/full_names.h"
+#include "cli/invocation.h"
 #include "cli/password.h"
 #include "cli/text.h"
 #include "client/srv_endpoints.h"
@@ -167,9 +169,17 @@ void add_global_flags(FlagSet& flags, GlobalFlags& values) {
 
 GlobalFlags& global_flags(const Command& command) { return *static_cast<GlobalFlags*>(command.root().state.get()); }
 
+bool is_for_reading(const Command& command, int descriptor) {
+  const char* const variable = std::getenv("ETCDCTL_WRITE_OUT");
+  const bool has_format = inherited_flags(command).at("write-out")->changed || (variable != nullptr && *variable != 0);
+  return !has_format && cli::prints_for_reading(descriptor);
+}
+
 Exit prepare(const Invocation& invocation, Setup& setup) {
-  if (Exit exit = read_environment(invocation.command); exit.code != kExitOk) return exit;
   GlobalFlags& flags = global_flags(invocation.command);
+  flags.explains_errors = is_for_reading(invocation.command, STDERR_FILENO);
+  if (flags.explains_errors) base::log::use_brief_format();
+  if (Exit exit = read_environment(invocation.command); exit.code != kExitOk) return exit;
   if (flags.debug) {
     for (const auto& [name, flag] : inherited_flags(invocation.command)) {
       invocation.terminal.err << base::flags::environment_name(kPrefix, name) << "=" << flag->text() << "\n";
@@ -179,7 +189,7 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   client::ClientConfig& config = setup.config;
   for (const std::string& endpoint : flags.endpoints) config.endpoints.emplace_back(base::trimmed(endpoint));
   // etcd's commands log each failed attempt, as its etcdctl does. Our own commands print only their error.
-  config.quiet = cli::is_own_command(invocation.command) && !flags.debug;
+  config.quiet = (cli::is_own_command(invocation.command) || flags.explains_errors) && !flags.debug;
   config.dial_timeout = flags.dial_timeout;
   config.keepalive_time = flags.keepalive_time;
   config.keepalive_timeout = flags.keepalive_timeout;
@@ -195,6 +205,8 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   flags.dial_advice.observe(config);
   config.token = flags.token;
   if (flags.token.empty() && !flags.user.empty()) {
+    const bool has_password = !flags.password.empty() || flags.user.find(':') != std::string::npos;
+    if (!has_password && !flags.may_prompt) return fail(kExitBadArguments, "--user has no password");
     set_user(flags.user, flags.password, "", invocation.terminal, config);
   }
   setup.command_timeout = flags.command_timeout;
@@ -292,8 +304,7 @@ Exit failed(const Status& status) { return fail(kExitError, std::string(status.t
 
 void leave(const Invocation& invocation, const Exit& end) {
   const Exit exit = check_output_written(invocation, end);
-  if (!exit.error.empty()) invocation.terminal.err << "Error: " << exit.error << "\n";
-  if (exit.code != kExitOk) invocation.terminal.err << invocation.command.root().explain_failure();
+  if (exit.code != kExitOk) invocation.terminal.err << invocation.command.root().explain_failure(exit.error);
   invocation.terminal.err << std::flush;
   base::log::flush_and_exit(exit.code);
 }

@@ -40,12 +40,17 @@ struct GlobalFlags {
 
   std::function<cli::Exit()> as_version_3;  // with ETCDCTL_API=2: the same command line without it
   cli::DialAdvice dial_advice;              // what was found out about the endpoints
+  bool explains_errors = false;             // stderr is for reading; set by prepare()
+  bool may_prompt = true;                   // for a missing password
 };
 
 void add_global_flags(FlagSet& flags, GlobalFlags& values);
 
 // The global flags of the root above `command`.
 GlobalFlags& global_flags(const Command& command);
+
+// Whether that stream gets output for reading (cli/invocation.h). An explicit format prevents it.
+bool is_for_reading(const Command& command, int descriptor);
 
 // What the flags of one run mean.
 struct Setup {

@@ -851,6 +851,7 @@ std::string usage_text() {
   return R"(Usage:
 
   etcd [flags]
+  etcd server start [flags]
     Run a member.
 
   etcd --version

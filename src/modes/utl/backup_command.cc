@@ -213,6 +213,7 @@ std::unique_ptr<Command> make_backup_subcommand(const char* usage, const char* s
 
 std::unique_ptr<Command> make_backup_command() {
   auto command = std::make_unique<Command>("backup <subcommand>", "Backups that members keep with --backup-url");
+  command->is_strict = true;
   command->add(make_backup_subcommand("list <url>", "Shows which revisions and times can be restored", list));
   command->add(
       make_backup_subcommand("verify <url>", "Replays a whole backup and reports damaged, missing or foreign files", verify));

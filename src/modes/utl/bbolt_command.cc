@@ -243,6 +243,7 @@ Command& add(Command& parent, const char* use, const char* brief, size_t count_m
 
 std::unique_ptr<Command> make_bbolt_command() {
   auto bbolt = std::make_unique<Command>("bbolt <subcommand>", "Inspects snapshot files and the databases of Go members");
+  bbolt->is_strict = true;
   add(*bbolt, "check <bbolt-file>", "Checks the whole file for corruption", 1, 1).run = check;
   add(*bbolt, "buckets <bbolt-file>", "Lists the buckets", 1, 1).run = list_buckets;
   Command& keys = add(*bbolt, "keys <bbolt-file> <bucket>", "Lists the keys of a bucket", 2, SIZE_MAX);

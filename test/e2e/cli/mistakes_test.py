@@ -44,6 +44,27 @@ class Mistakes(unittest.TestCase):
                 self.assertEqual(harness.run_server("__completeNoDesc", *line.split(" ")).stdout.split()[:-1], expected.split())
 
     @harness.only_ours("A mistyped flag")
+    def test_help_uses_the_typed_name(self) -> None:
+        for line in "snapshot save", "snapshot restore", "ctl", "ctl txn", "ctl import", "utl salvage", "benchmark put":
+            shown = harness.run_server(*line.split(), "--help").stdout
+            self.assertIn(f"Usage:\n  etcd {line} ", shown)
+            self.assertNotRegex(shown, "etcd[cu]tl")
+        self.assertIn("Usage:\n  etcdctl get ", harness.ctl("get", "--help", endpoint="unix://none").stdout)
+        self.assertEqual(harness.run_server("version").stdout, harness.run_server("--version").stdout)
+
+    @harness.only_ours("A mistyped flag")
+    def test_a_mistyped_subcommand_fails_unless_go_accepts_it(self) -> None:
+        def succeeds(line: str) -> bool:
+            program, *words = line.split()
+            return subprocess.run([harness.BIN / program, *words], capture_output=True).returncode == 0
+        for line in ("etcd snapshot resotre", "etcd utl backup verfy", "etcd ctl member lsit", "etcd benchmark mvcc ptu",
+                     "etcd ctl help gte", "etcd help crtl", "etcdutl backup verfy", "etcdutl bbolt chekc", "etcdctl quota ste"):
+            self.assertFalse(succeeds(line), line)
+        for line in "etcdctl member lsit", "etcdutl snapshot resotre", "etcd gateway strat", "etcd ctl member":
+            self.assertTrue(succeeds(line), line)
+        self.assertIn('Did you mean "etcd snapshot restore"?', harness.run_server("snapshot", "resotre", "--name=a").stderr)
+
+    @harness.only_ours("A mistyped flag")
     def test_the_api_variable_of_tutorials_causes_no_warning(self) -> None:
         with harness.Member() as member:
             self.assertEqual(member.ctl("get", "a", environment={"ETCDCTL_API": "3"}).stderr, "")

@@ -21,4 +21,15 @@ TEST_CASE("dial advice: endpoints are grouped by cause, until one is reached") {
   CHECK(advice.text().empty());
 }
 
+TEST_CASE("dial advice: one line has the cause and the endpoint") {
+  DialAdvice advice;
+  CHECK(advice.one_line("bad argument", {"a:1"}) == "bad argument");
+  CHECK(advice.one_line("context deadline exceeded", {"a:1"}) == "no response in time from a:1");
+  advice.record_attempt("a:1", base::Status(base::Code::kUnavailable, "connection error: desc = \"transport: no route\""));
+  CHECK(advice.one_line("context deadline exceeded", {"a:1"}) == "no route: cannot connect to a:1");
+  advice.record_attempt("a:1", base::Status());
+  CHECK(advice.one_line("denied", {"a:1"}) == "denied (connected to a:1)");
+  CHECK(advice.one_line("", {"a:1"}).empty());
+}
+
 }  // namespace cli

@@ -1,3 +1,5 @@
+#include <unistd.h>
+
 #include <optional>
 #include <ostream>
 
@@ -5,6 +7,7 @@
 #include "cli/progress_line.h"
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/session.h"
+#include "modes/ctl/status_summary.h"
 #include "net/run_until.h"
 #include "wire/etcd_errors.h"
 
@@ -21,7 +24,8 @@ using cli::kExitOk;
 constexpr const char* kStatusDetails =
     "Shows the status of the --endpoints. With --write-out=simple each line has these comma-separated fields: endpoint, ID,\n"
     "version, storage version, database size, size in use, percentage not in use, quota, whether it leads, whether it is a\n"
-    "learner, raft term, raft index, applied index, errors, downgrade target, whether a downgrade is enabled.\n";
+    "learner, raft term, raft index, applied index, errors, downgrade target, whether a downgrade is enabled.\n"
+    "On a terminal and without --write-out, `etcd ctl` shows a summary: name, role, release, size, lag in entries, alarms.\n";
 
 struct EndpointOptions {
   bool cluster = false;
@@ -32,6 +36,11 @@ struct HashOptions {
 
 const EndpointOptions& endpoint_options(const Invocation& invocation) {
   return *static_cast<EndpointOptions*>(invocation.command.parent()->state.get());
+}
+
+Exit prepare_endpoints(const Invocation& invocation, Setup& setup, std::vector<std::string>& endpoints) {
+  const Exit exit = prepare(invocation, setup);
+  return exit.code == kExitOk ? list_endpoints(setup, endpoint_options(invocation).cluster, endpoints) : exit;
 }
 
 // One endpoint's health: a linearizable read of any key, then its alarms. All endpoints at once, each on its own client.
@@ -92,8 +101,7 @@ class HealthCheck {
 Exit run_health(const Invocation& invocation) {
   Setup setup;
   std::vector<std::string> endpoints;
-  Exit exit = prepare(invocation, setup);
-  if (exit.code == kExitOk) exit = list_endpoints(setup, endpoint_options(invocation).cluster, endpoints);
+  Exit exit = prepare_endpoints(invocation, setup, endpoints);
   if (exit.code != kExitOk) return exit;
   asio::io_context loop{1};
   const base::RealClock clock;
@@ -129,8 +137,7 @@ Exit ask_each(const Invocation& invocation, Setup& setup, const char* what, std:
               const google::protobuf::MessageLite& request, std::vector<std::pair<std::string, Answer>>& answers,
               Status& last) {
   std::vector<std::string> endpoints;
-  Exit exit = prepare(invocation, setup);
-  if (exit.code == kExitOk) exit = list_endpoints(setup, endpoint_options(invocation).cluster, endpoints);
+  Exit exit = prepare_endpoints(invocation, setup, endpoints);
   if (exit.code != kExitOk) return exit;
   for (const std::string& endpoint : endpoints) {
     Connection connection;
@@ -153,6 +160,11 @@ Exit ask_each(const Invocation& invocation, Setup& setup, const char* what, std:
 
 Exit run_endpoint_status(const Invocation& invocation) {
   Setup setup;
+  if (is_for_reading(invocation.command, STDOUT_FILENO)) {
+    std::vector<std::string> endpoints;
+    const Exit exit = prepare_endpoints(invocation, setup, endpoints);
+    return exit.code == kExitOk ? print_status_summary(setup, endpoints, invocation.terminal.out) : exit;
+  }
   Status last;
   std::vector<std::pair<std::string, etcdserverpb::StatusResponse>> answers;
   const etcdserverpb::StatusRequest request;

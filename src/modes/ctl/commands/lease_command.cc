@@ -1,5 +1,7 @@
 #include <ostream>
 
+#include "base/log.h"
+#include "cli/invocation.h"
 #include "client/lease_keeper.h"
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/session.h"
@@ -165,6 +167,7 @@ Exit run_keep_alive(const Invocation& invocation, const KeepAliveOptions& option
     if (answer.response.ttl() <= 0) return fail(kExitBadConnection, "etcdserver: requested lease not found");
     return setup.printer->lease_keep_alive(answer.response);
   }
+  if (setup.config.quiet) base::log::set_level(base::log::Level::kError);  // The keeper logs each failed attempt.
   const base::Duration dial = setup.config.dial_timeout;
   client::LeaseKeeper keeper(*connection.client, connection.loop, connection.clock, id);
   keeper.start(dial.count() == 0 ? kFirstAnswerDefault : dial + kBesideDialTimeout,
@@ -174,6 +177,11 @@ Exit run_keep_alive(const Invocation& invocation, const KeepAliveOptions& option
                  return exit.code == kExitOk;
                });
   net::run_until(connection.loop, [&keeper] { return keeper.stopped(); });
+  // Go's etcdctl reports an expiry, and succeeds, even if it has never reached a server.
+  if (const cli::DialAdvice& advice = global_flags(invocation.command).dial_advice; !advice.has_connected()) {
+    if (cli::is_mode_typed()) leave(invocation, fail(kExitBadConnection, "context deadline exceeded"));
+    invocation.terminal.err << advice.text();
+  }
   if (exit.code == kExitOk && setup.printer->format() == Format::kSimple) {
     invocation.terminal.out << "lease " << lease_text(id) << " expired or revoked.\n" << std::flush;
   }

@@ -27,7 +27,7 @@ The command gets the lock's key in ETCD_LOCK_KEY and a fencing token in ETCD_LOC
 holder. A service that rejects tokens lower than the highest it has seen is safe from a holder that has lost the lock.
 
 The exit code is the command's. If the lock is lost or cannot be renewed, the command and its subprocesses get SIGTERM, and
-SIGKILL after at most 10 seconds and before the lock can expire; the exit code is then never 0. They are killed if etcdctl dies.
+SIGKILL after at most 10 seconds and before the lock can expire; the exit code is then never 0. They are killed if `lock` dies.
 
 $ etcdctl lock backup -- sh -c 'upload --fence $ETCD_LOCK_REV')";
 

@@ -328,6 +328,7 @@ Exit run_save(const Invocation& invocation) {
                    invocation.terminal.err};
   Exit exit = prepare({invocation.command, invocation.arguments, prompts, invocation.raw}, setup);
   if (exit.code != kExitOk) return exit;
+  if (setup.config.quiet) base::log::set_level(base::log::Level::kFatal);  // The log would only repeat the error.
   // Without --command-timeout there is no limit: a snapshot may be large.
   const FlagSet& global = const_cast<Command&>(invocation.command.root()).handed_down();
   client::Client::Deadline deadline;

@@ -44,7 +44,7 @@ get job/owner
 
 END
 
-With -i, etcdctl prompts for each part.
+With -i, it prompts for each part.
 
 Compares are create, mod, version, value or lease of a key, then one of = != < > and a number or text in quotes.)";
 

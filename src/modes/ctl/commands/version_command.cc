@@ -7,7 +7,7 @@
 namespace ctl {
 
 std::unique_ptr<Command> make_version_command() {
-  auto command = std::make_unique<Command>("version", "Shows the version of etcdctl");
+  auto command = std::make_unique<Command>("version", "Shows the version of this program");
   command->run = [](const Invocation& invocation) {
     invocation.terminal.out << "etcdctl version: " << cluster::kVersion << "\nAPI version: " << cluster::kMinorVersion << "\n"
                             << cluster::release_line();

@@ -8,6 +8,7 @@
 #include "base/json/writer.h"
 #include "base/text/size_text.h"
 #include "browse.pb.h"
+#include "cli/invocation.h"
 #include "member/errors.h"
 #include "modes/ctl/extra/folder_walk.h"
 #include "modes/ctl/extra/key_pages.h"
@@ -47,7 +48,7 @@ void print_quotas(const DuQuotas& quotas, Format format, std::ostream& out) {
   if (quotas.count == 0) return;
   out << "\nQUOTAS\n" << quotas_text(quotas.fullest, format);
   const uint64_t omitted = quotas.count - static_cast<uint64_t>(quotas.fullest.size());
-  if (omitted > 0) out << "and " << omitted << " more; see etcdctl quota list\n";
+  if (omitted > 0) out << "and " << omitted << " more; see " << cli::as_typed("etcdctl quota list\n");
 }
 
 // History and quotas appear only where there are any.

@@ -161,6 +161,7 @@ std::unique_ptr<Command> make_quota_command() {
   remove->run = run_quota_remove;
 
   auto command = std::make_unique<Command>("quota <subcommand>", "Limits the size, keys and write rate of key prefixes");
+  command->is_strict = true;
   command->add(std::move(set));
   command->add(std::move(list));
   command->add(std::move(remove));

@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""What the client shows a person: errors, waits, the status summary, doctor's releases and certificates, and keys after Tab."""
+
+import contextlib
+import json
+import os
+import re
+import subprocess
+import tempfile
+import unittest
+
+import harness
+from harness.certificates import Authority
+from harness.terminal import Terminal, run_on_terminal
+
+PATIENT = "--command-timeout=60s"
+
+
+def shown(endpoint, *arguments, **options):
+    return run_on_terminal(harness.SERVER, "ctl", f"--endpoints={endpoint}", "--dial-timeout=30s", *arguments, **options)
+
+
+def without_progress(text):
+    return re.sub(r"\r\x1b\[K(.*?\r(?=\r))?", "", text)
+
+
+def release():
+    return re.search(r"C\+\+ release: (\d+)", harness.run_server("--version").stdout)[1]
+
+
+class Errors(unittest.TestCase):
+    def test_no_server(self):
+        endpoint = f"127.0.0.1:{harness.free_port()}"
+        for line in "get a", "endpoint status", "doctor":
+            done = shown(endpoint, *line.split())
+            self.assertEqual((done.returncode, done.stdout), (1, f"Error: nothing listens at {endpoint}\n"))
+
+    def test_a_refusal_is_one_line_unless_a_format_is_chosen(self):
+        with harness.Member() as member:
+            url, line = member.client_url, ("lease", "revoke", "1", PATIENT)
+            self.assertRegex(shown(url, *line).stdout, rf"\AError: .*lease not found.* \(connected to {url}\)\n\Z")
+            for text in (shown(url, *line, "-w", "simple").stdout,
+                         shown(url, *line, environment={"ETCDCTL_WRITE_OUT": "json"}).stdout,
+                         run_on_terminal(harness.CTL, f"--endpoints={url}", *line).stdout,
+                         harness.run_server("ctl", f"--endpoints={url}", *line).stderr):
+                self.assertIn('{"level":"warn"', text)
+
+    def test_no_json_log(self):
+        with harness.Member() as member:
+            saved = shown(member.client_url, "snapshot", "save", member.root / "db", environment={"ETCDCTL_NOPE": "1"}).stdout
+            self.assertRegex(without_progress(saved), r"\A[^{\n]*warning: .*ETCDCTL_NOPE.*\nSnapshot saved at ")
+
+    def test_waiting_commands_name_the_endpoint_in_a_pipe(self):
+        with harness.Member() as member, contextlib.ExitStack() as stack:
+            def start(line):
+                process = subprocess.Popen([harness.CTL, f"--endpoints={member.client_url}", *line.split()], cwd=member.root,
+                                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=harness.clean_environment())
+                stack.callback(process.wait)
+                stack.callback(process.kill)
+                return harness.Output(process.stdout)
+            member.ctl("put", "a", "1")
+            connected = start("watch a --rev=1")
+            self.assertTrue(connected.wait_for("PUT", harness.COMMAND_SECONDS_MAX))
+            member.kill()
+            lines = "watch a", "lock a", "elect a b", "elect -l a", "snapshot save db", "lease keep-alive --once 1", "user list"
+            for output in connected, *map(start, lines):
+                self.assertTrue(output.wait_for(f"{member.client_url}; still trying", harness.COMMAND_SECONDS_MAX))
+
+    def test_a_lease_is_not_called_expired_without_a_server(self):
+        done = shown(f"127.0.0.1:{harness.free_port()}", "lease", "keep-alive", "1", "--dial-timeout=1s")
+        self.assertEqual(done.returncode, 2)
+        self.assertNotIn("expired", done.stdout)
+
+
+class Members(unittest.TestCase):
+    def test_status_summary(self):
+        with harness.Cluster(harness.STEADY_3S) as cluster:
+            endpoints, ours = cluster.endpoints(), rf"C\+\+ {release()}"
+            self.assertRegex(cluster.ctl("doctor", check=False).stdout, f"release {ours}: m., m., m.\n")
+            self.assertIn("RAFT APPLIED INDEX", shown(endpoints, "endpoint", "status", "-w", "table").stdout)
+            full, down = cluster.followers()
+            alarm = {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": full.status()["header"]["member_id"]}
+            self.assertEqual(full.get("/v3/maintenance/alarm", "POST", json.dumps(alarm))[0], 200)
+            down.kill()
+            done = shown(endpoints, "endpoint", "status", PATIENT)
+            *rows, error = done.stdout.splitlines()
+            self.assertEqual(done.returncode, 1)
+            self.assertLessEqual(max(map(len, rows)), 80)
+            self.assertRegex(done.stdout, rf"\n{full.name} +(follower|leader) +{ours} +[\d.]+ k?B +\d+ +NOSPACE")
+            self.assertEqual(done.stdout.count("NOSPACE"), 1)
+            self.assertRegex(done.stdout, rf"\n{down.name} +unreachable ")
+            self.assertIn(f"nothing listens at {down.client_url}", error)
+
+    def test_doctor_names_a_certificate_that_prevents_the_connection(self):
+        with tempfile.TemporaryDirectory() as folder:
+            authority = Authority(folder)
+            good, expired, early = (authority.sign(name, name, names="IP:127.0.0.1") for name in ("good", "expired", "early"))
+            authority.backdate(*expired, days_ago=9, days_left=-2)
+            authority.backdate(*early, days_ago=-2, days_left=90)
+            for server, client, what in ((expired, good, "or its CA, has expired"), (good, expired, '"expired" has expired'),
+                                         (good, early, '"early" is not valid yet')):
+                flags = f"--cert-file={server[0]}", f"--key-file={server[1]}", f"--trusted-ca-file={authority.file}"
+                with harness.Member(*flags, credentials=harness.Credentials(authority.file, client)) as member:
+                    done = member.ctl("doctor", "--dial-timeout=30s", PATIENT, check=False)
+                    self.assertEqual(done.returncode, 1)
+                    self.assertRegex(done.stdout, f"{what}.*\n    .*replace the ")
+
+
+def offered(member, *words):
+    flags = f"--endpoints={member.client_url}", "--dial-timeout=30s"
+    return harness.run_server("__complete", "ctl", *flags, *words).stdout.splitlines()
+
+
+class Tab(unittest.TestCase):
+    def test_levels(self):
+        with harness.Member() as member:
+            keys = ["a/b/c", "a/d", "a/\x1b[2J", "a/\nx", "a/$(x)", "--prefix", "many/z", *(f"many/k{n}" for n in range(2000))]
+            member.ctl("import", stdin="".join(json.dumps({"key": key, "value": "."}) + "\n" for key in keys))
+            self.assertEqual(offered(member, PATIENT, "get", ""), ["a/", "many/", ":6"])
+            self.assertRegex(member.get("/metrics")[2].decode(), r'started_total{grpc_method="Range".*} [1-4]?\d\n')
+            for line in ("put", "del x", "watch --prefix", "ls", "edit", "diff 2", "quota set", "restore --prefix",
+                         "role grant-permission r read"):
+                self.assertEqual(offered(member, PATIENT, *line.split(), "a/"), ["a/b/", "a/d", ":6"], line)
+            for line in "put k", "watch k --", "snapshot save", "get --endpionts=x":
+                self.assertEqual(offered(member, PATIENT, *line.split(), "a/"), [":0"], line)
+            many = offered(member, PATIENT, "get", "many/")[:-1]
+            self.assertLess(len(many), 500)
+            self.assertEqual(os.path.commonprefix(many), "many/")
+            self.assertEqual(offered(member, "--user=root", "get", ""), [":4"])
+            member.pause()
+            self.assertEqual(offered(member, "get", ""), [":4"])
+
+    def test_bash_inserts_keys_as_text(self):
+        with harness.Member() as member:
+            member.ctl("put", "a b:c=d@e/$(touch x)`touch x`;'\"!!\\*é/f", "found")
+            variables = {"PATH": f"{harness.BIN.absolute()}:{os.environ['PATH']}", "URL": member.client_url, "TERM": "dumb",
+                         "ETCDCTL_DIAL_TIMEOUT": "30s", "HISTFILE": "", "INPUTRC": "/dev/null"}
+            with Terminal("bash", "--norc", environment=variables, cwd=member.root) as bash:
+                bash.type("source <(etcd completion bash)\n")
+                for number, begun in enumerate(("a", "'a ", '"a b:', r"a\ b:c=d@"), 1):
+                    bash.type(f"etcd ctl --endpoints=$URL {PATIENT} get {begun}\t\t\t; echo end$(({number}))\n")
+                    self.assertEqual(bash.read_until(f"end{number}").count("\nfound\n"), number, bash.text())
+            self.assertFalse((member.root / "x").exists())
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=3, only_ours="Additional commands")
