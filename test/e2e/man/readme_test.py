@@ -8,6 +8,7 @@ import subprocess
 import unittest
 
 import harness
+from harness.terminal import Terminal
 
 README = (harness.TOP / "README.md").read_text()
 MAN = harness.TOP / "man"
@@ -90,16 +91,20 @@ class Readme(unittest.TestCase):
         self.addCleanup(member.remove)
         tour = re.search(r"```console\n(.*?)\$ kill ", README, re.DOTALL)[1]
         tour = tour.replace(":23790", f":{harness.free_port()}").replace("127.0.0.1:2379", member.client_url.split("//")[1])
-        options = {"cwd": member.root, "env": harness.clean_environment({"ETCDCTL_ENDPOINTS": member.client_url})}
-        for line, shown in re.findall(r"^\$ etcd (.*)\n([^$]*)", tour, re.MULTILINE):
-            command = [harness.SERVER, *shlex.split(line, comments=True)]
-            if command[-1] != "&":
-                done = subprocess.run(command, capture_output=True, text=True, timeout=harness.COMMAND_SECONDS_MAX, **options)
-                self.assertEqual(done.returncode, 0, done.stderr)
-                self.assertRegex(done.stdout, rf"(?s)\A\n?{'.*'.join(map(re.escape, shown.split('...')))}\Z")
-                continue
-            output = self.start(command[:-1] + (member.command()[1:] if command[1] == "server" else []), **options)
-            harness.wait_until(line, lambda: output.text() == shown.strip() if shown else "ready to " in output.text())
+        for example, actual in (("http://localhost:2379", member.client_url), ("http://localhost:2380", member.peer_url),
+                                ("default.etcd", str(member.data_dir)), ("Try it   etcd ctl", "Try it   ...etcd ctl ...")):
+            tour = tour.replace(example, actual)
+        options = {"cwd": member.root, "environment": {"ETCDCTL_ENDPOINTS": member.client_url}}
+        for line, shown in re.findall(r"^\$ etcd (.*)\n([^$]*)", re.sub(r"(?m)^\d\d:\d\d:\d\d", "", tour), re.MULTILINE):
+            words = shlex.split(line, comments=True)
+            flags = member.command()[1:] if words[0] == "server" else []
+            terminal = self.enterContext(Terminal(harness.SERVER, *(word for word in words if word != "&"), *flags, **options))
+            for part in re.split(r"\n|\.\.\.", shown):
+                terminal.read_until(part)
+            if words[-1] != "&":
+                text = terminal.read_until()
+                self.assertEqual(terminal.process.wait(), 0, text)
+                self.assertNotIn('"level":', text)
         with harness.Member(data_dir=member.root / "restored.etcd") as restored:
             self.assertEqual(restored.ctl("get", "greeting").stdout, "greeting\nhello\n")
 
