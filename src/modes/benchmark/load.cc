@@ -30,7 +30,7 @@ constexpr size_t kConnsMax = 100'000;
 constexpr size_t kClientsMax = 10'000'000;
 constexpr base::Duration kSyncTimeout = std::chrono::seconds(5);
 
-bool has_go_name() { return as_typed("benchmark") == "benchmark"; }
+bool has_go_name() { return !is_mode_typed(); }
 
 std::string etcdctl_variable(const std::string& name) {
   const char* const value = std::getenv(("ETCDCTL_" + name).c_str());

@@ -3,9 +3,10 @@
 
 #include <filesystem>
 #include <functional>
-#include <ostream>
+#include <sstream>
 
 #include "base/text/shell_word.h"
+#include "cli/invocation.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/flag_review.h"
@@ -73,9 +74,11 @@ Exit update_folder(const Invocation& invocation, const InitFlags& flags,
     changes->warnings.push_back("macOS and iOS refuse server certificates that are valid for more than " +
                                 std::to_string(kAppleCertificateDaysMax) + " days");
   }
-  for (const std::string& warning : changes->warnings) invocation.terminal.err << "Warning: " << warning << "\n";
+  for (const std::string& warning : changes->warnings) invocation.terminal.err << "Warning: " << as_typed(warning) << "\n";
   std::ostream& out = invocation.terminal.out;
-  print(out, *changes);
+  std::ostringstream result;
+  print(result, *changes);
+  out << as_typed(result.str());
   if (changes->changed.empty()) return {};
   out << "\nCopy these folders again to where they are used:\n";
   for (const std::string& folder : changes->changed) out << "  " << flags.shown(folder) << "\n";
