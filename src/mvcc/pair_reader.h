@@ -58,13 +58,8 @@ class PairReader {
   size_t scattered_pairs() const { return scattered_pairs_; }
 
  private:
-  void move_to(Revision revision);
   template <class TargetOf>
   base::Result<size_t> copy_all(size_t count, const TargetOf& target_of);
-  template <class TargetOf>
-  size_t copy_run(size_t from, size_t count, const TargetOf& target_of);
-
-  storage::EngineIterator& rows();
 
   const storage::View& view_;
   std::unique_ptr<storage::EngineIterator> rows_;

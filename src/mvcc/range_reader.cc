@@ -814,19 +814,9 @@ const KeyRecord* RangeReader::record_of(const SplitPair& pair) const {
 
 Status RangeReader::load(SplitPair& pair) const {
   const KeyRecord* record = record_of(pair);
-  if (view_ == nullptr || !read_earlier(pair.version).empty() || (record != nullptr && store_.has_hot(*record, pair.version))) {
-    const Result<PairBytes> bytes = fetch(record, pair.version);
-    if (bytes.ok()) pair.bytes = *bytes;
-    return bytes.status();
-  }
-  pair.bytes = fetched(pair.version, /*needs_value=*/true);
-  if (pair.bytes == nullptr) {
-    auto bytes = std::make_shared<std::string>();
-    const Result<bool> found = view_->get(RowKey(pair.version.revision(), false).view(), bytes.get());
-    if (!found.ok()) return found.status();
-    if (!*found || bytes->size() != pair.version.size) return report_damaged_row(store_, pair.version.main);
-    pair.bytes = std::move(bytes);
-  }
+  Result<PairBytes> bytes = fetch(record, pair.version);
+  if (!bytes.ok()) return bytes.status();
+  pair.bytes = std::move(*bytes);
   if (record != nullptr && (pairs_ == 1 || !is_long())) store_.keep_hot(*record, pair.version, pair.bytes);
   return {};
 }

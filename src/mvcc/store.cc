@@ -144,7 +144,7 @@ PairBytes Store::wait_for(const ColdRows::Row& row) const {
 
 // Keeping a value for later is no change that anybody can see.
 void Store::keep_hot(const KeyRecord& record, const Version& version, PairBytes pair) const {
-  if (version.revision() == record.newest.revision()) hot_.set_missed(const_cast<KeyRecord&>(record), std::move(pair));
+  if (record.hot == 0 && record.is_newest(version)) hot_.set_missed(const_cast<KeyRecord&>(record), std::move(pair));
 }
 
 // --- compaction ---

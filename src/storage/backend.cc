@@ -83,14 +83,6 @@ class MergedIterator final : public EngineIterator {
     return current_ == kBase;
   }
 
-  size_t copy_next(std::span<const KnownRow> rows) override {
-    for (const auto& pending : rows_) {
-      const size_t at = pending->lower_bound(Probe(rows.front().key));
-      if (at < pending->size() && pending->at(at).key() <= rows.back().key) return 0;
-    }
-    return base_->copy_next(rows);
-  }
-
   std::string_view key() const override { return current_ == kBase ? base_->key() : row().key(); }
   std::string_view value() const override { return current_ == kBase ? base_->value() : row().value(); }
   size_t value_bytes() const override { return current_ == kBase ? base_->value_bytes() : row().value().size(); }

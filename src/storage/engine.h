@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 
@@ -45,13 +44,6 @@ class EngineSnapshot {
   virtual ~EngineSnapshot() = default;
 };
 
-// A row that somebody knows to be there: its key, the size of its value, and where a copy of it shall go.
-struct KnownRow {
-  std::string_view key;
-  size_t bytes;
-  char* to;
-};
-
 // Forward iteration in byte order. One thread at a time. Views die at the next next() or seek().
 class EngineIterator {
  public:
@@ -64,9 +56,6 @@ class EngineIterator {
   // whichever copy of them is at hand. Costs little for a key close behind the last one. Then only what tells of the value may
   // be asked, and find() and seek().
   virtual bool find(std::string_view key);
-  // Copies the values of as many of `rows` as need no further seek, and returns how many; the next is for
-  // find(). REQUIRES: they ascend; of find().
-  virtual size_t copy_next(std::span<const KnownRow> /*rows*/) { return 0; }
   virtual std::string_view key() const = 0;
   virtual std::string_view value() const = 0;
   // Of the whole value, also where value() is an outline (Engine::iterate_outlines): its size, the checksum crc32c `crc`

@@ -76,6 +76,7 @@ struct KeyRecord {
   std::string_view key() const { return {reinterpret_cast<const char*>(this + 1), key_bytes}; }
   bool empty() const { return newest.main == 0; }  // made and nothing put yet
   bool live() const { return !newest.tombstone && !empty(); }
+  bool is_newest(const Version& version) const { return version.revision() == newest.revision(); }
 
   // REQUIRES: version.revision() above all it has. A put after a tombstone, or into an empty record, starts a generation.
   void put(const Version& version);

@@ -109,15 +109,11 @@ struct DamageReporter {
 
 class Snapshot final : public EngineSnapshot {
  public:
-  // All revisions below `complete_below` were written before this call.
-  Snapshot(const LevelDbHandle& db, const ValueFiles& values, uint64_t complete_below)
-      : complete_below_(complete_below), files_(values.pin([this, &db] { rows_.emplace(db); })) {}
+  Snapshot(const LevelDbHandle& db, const ValueFiles& values) : files_(values.pin([this, &db] { rows_.emplace(db); })) {}
   const LevelDbView& rows() const { return *rows_; }
   const ValueFiles::SetPointer& files() const { return files_; }
-  uint64_t complete_below() const { return complete_below_; }
 
  private:
-  const uint64_t complete_below_;
   std::optional<LevelDbView> rows_;
   const ValueFiles::SetPointer files_;
 };
@@ -264,16 +260,6 @@ class Iterator final : public EngineIterator {
     if (!row) damage_ = base::NoWait::error();
     return row && load_row(*row);
   }
-  size_t copy_next(std::span<const KnownRow> rows) override {
-    size_t copied = 0;
-    for (const KnownRow& wanted : rows) {
-      const std::optional<std::string_view> row = finder_.find(wanted.key, *files_);
-      if (!row || row->size() != wanted.bytes || looks_like_reference(*row)) break;
-      row->copy(wanted.to, wanted.bytes);
-      ++copied;
-    }
-    return copied;
-  }
   Status status() const override { return damage_; }
 
  private:
@@ -347,15 +333,6 @@ struct LevelDbEngine::Impl {
                                       snapshot != nullptr ? std::optional(snapshot->rows()) : std::nullopt, reporter);
   }
   RevisionFinder finder() const { return {tables, db, rewritten_to}; }
-  // A revision that predates the snapshot and was never rewritten is the same now as it was then. Reading it from the current
-  // state uses the Bloom filters and the block cache, which a view cannot.
-  leveldb::Status get(const Snapshot& snapshot, std::string_view key, std::string* row) const {
-    const uint64_t main = is_revision_key(key) ? main_of(key) : 0;
-    const bool is_found = main > rewritten_to && main < snapshot.complete_below() && db.get(key, row).ok();
-    // rewritten_to is raised before the write that rewrites a row, so it is checked again after the read.
-    if (is_found && main > rewritten_to && is_readable_with(*snapshot.files(), *row)) return leveldb::Status::OK();
-    return snapshot.rows().get(key, row);
-  }
   // Revisions are normally written once, in ascending order, so any table that has one has the right copy. A received snapshot
   // or a tool can replace existing revisions; this records up to which revision that happened.
   void track_revisions(const std::vector<Change>& changes, leveldb::WriteBatch& batch) {
@@ -412,8 +389,7 @@ struct LevelDbEngine::Impl {
   std::unique_ptr<WriteBuffers> write_buffers, ahead_buffers;
   std::string last_revision;
   std::atomic<uint64_t> rewritten_to = 0;
-  std::atomic<uint64_t> complete_below = 0;  // all lower revisions are written; set after each write
-  bool has_rewritten_row = false;            // the row kRewrittenKey exists
+  bool has_rewritten_row = false;  // the row kRewrittenKey exists
 };
 
 void set_leveldb_options_for_test(std::function<void(LevelDbOptions&)> adjust) { g_adjust_options = std::move(adjust); }
@@ -544,7 +520,7 @@ Status LevelDbEngine::erase_unfinished(const std::string& first) {
 Result<bool> LevelDbEngine::get(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const {
   for (std::optional<uint32_t> missing_file;;) {
     const leveldb::Status found =
-        snapshot != nullptr ? impl_->get(*static_cast<const Snapshot*>(snapshot), key, value) : impl_->db.get(key, value);
+        snapshot != nullptr ? static_cast<const Snapshot*>(snapshot)->rows().get(key, value) : impl_->db.get(key, value);
     if (found.IsNotFound()) return false;
     if (!found.ok()) return impl_->reporter.check_read(from_leveldb(found));
     if (!looks_like_reference(*value)) return true;
@@ -589,14 +565,13 @@ std::unique_ptr<EngineIterator> LevelDbEngine::iterate_outlines(const EngineSnap
 }
 
 std::shared_ptr<const EngineSnapshot> LevelDbEngine::snapshot() const {
-  return std::make_shared<const Snapshot>(impl_->db, impl_->values, impl_->complete_below.load());
+  return std::make_shared<const Snapshot>(impl_->db, impl_->values);
 }
 
 Status LevelDbEngine::write(const Changes& changes, bool /*sync*/) {
   if (!impl_->failure.ok()) return impl_->failure;
   impl_->failure = impl_->reporter.check_write(write_changes(changes));
   if (!impl_->failure.ok()) return impl_->failure;
-  if (is_revision_key(impl_->last_revision)) impl_->complete_below = main_of(impl_->last_revision);
   // In bulk mode the newest rows are only in the memtable, which a reopen would lose.
   if (!impl_->env.lacks_log()) impl_->failure = impl_->reporter.check_write(maintain());
   return impl_->failure;

@@ -1218,22 +1218,6 @@ Model fill_revisions(Engine& engine, uint64_t count, uint64_t from = 1) {
   return rows;
 }
 
-// Copies runs of rows, which ascend, and looks for those that end one.
-void check_copies(storage::EngineIterator& it, const Model& rows, const std::vector<std::string>& keys) {
-  constexpr size_t kRun = 32;
-  std::vector<std::string> values;
-  std::vector<storage::KnownRow> wanted;
-  for (const std::string& key : keys) values.emplace_back(rows.at(key).size(), '?');
-  for (size_t i = 0; i < keys.size(); ++i) wanted.push_back({keys[i], values[i].size(), values[i].data()});
-  for (size_t i = 0; i < wanted.size(); ++i) {
-    i += it.copy_next(std::span(wanted).subspan(i, std::min(kRun, wanted.size() - i)));
-    if (i == wanted.size()) break;
-    REQUIRE(it.find(wanted[i].key));
-    REQUIRE(it.copy_value(wanted[i].to).ok());
-  }
-  for (size_t i = 0; i < keys.size(); ++i) CHECK(values[i] == rows.at(keys[i]));
-}
-
 // Looks for each row in the order of `keys`.
 void check_finds(storage::EngineIterator& it, const Model& rows, const std::vector<std::string>& keys) {
   std::string value;
@@ -1244,7 +1228,6 @@ void check_finds(storage::EngineIterator& it, const Model& rows, const std::vect
     REQUIRE(it.read_value(&value).ok());
     CHECK(value == rows.at(key));
   }
-  if (std::adjacent_find(keys.begin(), keys.end(), std::greater_equal<>()) == keys.end()) check_copies(it, rows, keys);
 }
 
 }  // namespace
@@ -1350,9 +1333,7 @@ TEST_CASE("leveldb: a revision that was changed after all is found as it is, and
   std::vector<std::string> later_keys;
   for (const auto& [key, value] : later) later_keys.push_back(key);
   const uint64_t reads = storage::LevelDbEnv::reads();
-  check_copies(*it, later, later_keys);
-  CHECK(storage::LevelDbEnv::reads() - reads < 40);
-  for (const auto& [key, value] : later) REQUIRE(it->find(key));
+  check_finds(*it, later, later_keys);
   CHECK(storage::LevelDbEnv::reads() - reads < 40);
   it.reset();
   before.reset();
