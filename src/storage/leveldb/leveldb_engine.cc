@@ -336,28 +336,31 @@ struct LevelDbEngine::Impl {
   // Revisions are normally written once, in ascending order, so any table that has one has the right copy. A received snapshot
   // or a tool can replace existing revisions; this records up to which revision that happened.
   void track_revisions(const std::vector<Change>& changes, leveldb::WriteBatch& batch) {
-    // Only a snapshot erases the last revision. Its key may be reused while some tables still hold the old row.
+    // Only a snapshot erases the last revision. Its key may be reused while some tables still hold the old row, and after
+    // a restart nothing would show that. So the stored mark assumes it, until the next revision tells.
     const auto end = std::lower_bound(changes.begin(), changes.end(), last_revision,
                                       [](const Change& change, const std::string& key) { return change.key < key; });
-    if (end != changes.end() && end->is_erase && end->key == last_revision) raise_rewritten_to(main_of(last_revision), batch);
+    if (end != changes.end() && end->is_erase && end->key == last_revision) {
+      put_rewritten_to(std::max(rewritten_to.load(), main_of(last_revision)), batch);
+    }
     const auto is_revision = [](const Change& change) { return !change.is_erase && is_revision_key(change.key); };
     const auto first = std::find_if(changes.begin(), changes.end(), is_revision);
     if (first == changes.end()) return;
     if (first->key <= last_revision) raise_rewritten_to(main_of(last_revision), batch);
-    if (!has_rewritten_row) put_rewritten_to(batch);
+    if (!has_rewritten_row) put_rewritten_to(rewritten_to, batch);
     const auto last = std::find_if(changes.rbegin(), changes.rend(), is_revision);
     last_revision = std::max(last_revision, std::string(last->key));
   }
   void raise_rewritten_to(uint64_t to, leveldb::WriteBatch& batch) {
     if (to <= rewritten_to) return;
     rewritten_to = to;
-    put_rewritten_to(batch);
+    put_rewritten_to(rewritten_to, batch);
   }
-  void put_rewritten_to(leveldb::WriteBatch& batch) {
+  void put_rewritten_to(uint64_t to, leveldb::WriteBatch& batch) {
     std::string value;
-    base::append_be64(value, rewritten_to);
+    base::append_be64(value, to);
     batch.Put(to_slice(kRewrittenKey), value);
-    has_rewritten_row = true;
+    has_rewritten_row = to == rewritten_to;
   }
 
   io::Disk& disk;
@@ -389,7 +392,7 @@ struct LevelDbEngine::Impl {
   std::unique_ptr<WriteBuffers> write_buffers, ahead_buffers;
   std::string last_revision;
   std::atomic<uint64_t> rewritten_to = 0;
-  bool has_rewritten_row = false;  // the row kRewrittenKey exists
+  bool has_rewritten_row = false;  // the row kRewrittenKey holds rewritten_to
 };
 
 void set_leveldb_options_for_test(std::function<void(LevelDbOptions&)> adjust) { g_adjust_options = std::move(adjust); }

@@ -1342,7 +1342,7 @@ TEST_CASE("leveldb: a revision that was changed after all is found as it is, and
   check_finds(*engine->iterate_outlines(), rows, keys);
 }
 
-TEST_CASE("leveldb: revisions that come again after a start are not taken from the tables of those that were erased") {
+TEST_CASE("leveldb: revisions that come again are not taken from the tables of those that were erased") {
   io::MemDisk disk;
   auto engine = open(disk);
   Model rows = fill_revisions(*engine, 2000);
@@ -1354,12 +1354,35 @@ TEST_CASE("leveldb: revisions that come again after a start are not taken from t
     again.put(row->first, row->second);
   }
   REQUIRE(engine->write(erased, true).ok());
-  engine.reset();
-  engine = open(disk);
+  SUBCASE("without a start") {}
+  SUBCASE("after a start") {
+    engine.reset();
+    engine = open(disk);
+  }
   REQUIRE(engine->write(again, true).ok());
   std::vector<std::string> keys;
   for (const auto& [key, value] : rows) keys.push_back(key);
   check_finds(*engine->iterate_outlines(), rows, keys);
+}
+
+TEST_CASE("leveldb: a snapshot that erases the last revision and adds later ones leaves the old ones as fast as they were") {
+  io::MemDisk disk;
+  auto engine = open(disk);
+  Model rows = fill_revisions(*engine, 2000);
+  WriteBatch erased;
+  erased.erase(rows.extract(std::prev(rows.end())).key());
+  REQUIRE(engine->write(erased, true).ok());
+  rows.merge(fill_revisions(*engine, 10, 5000));
+  std::vector<std::string> keys;
+  for (const auto& [key, value] : rows) keys.push_back(key);
+  engine.reset();
+  engine = open(disk);
+  REQUIRE(engine->compact("", "\xff").ok());
+  wait_for_merges();
+  const auto it = engine->iterate_outlines();
+  const uint64_t reads = storage::LevelDbEnv::reads();
+  check_finds(*it, rows, keys);
+  CHECK(storage::LevelDbEnv::reads() == reads);
 }
 
 TEST_CASE("leveldb: revisions that an earlier version changed are found as they are") {
