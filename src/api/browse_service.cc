@@ -344,7 +344,7 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     pair.create_revision = record.created;
     pair.mod_revision = record.newest.main;
     pair.version = record.key_version;
-    if (record.newest.has_lease) pair.lease = INT64_MAX;  // the encoded size of almost every lease id
+    pair.lease = record.lease;
     const size_t overhead_bytes = wire::encoded_size(pair);
     if (record.newest.size <= overhead_bytes + 2) return 0;
     uint64_t bytes = record.newest.size - overhead_bytes - 2;

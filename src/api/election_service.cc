@@ -247,8 +247,7 @@ class Observer {
     const mvcc::Store& store = parts_.store;
     const std::shared_ptr<mvcc::ColdRows> fetched = std::exchange(cold_, nullptr);
     const bool was_fetched = fetched != nullptr && fetched->rows.front().version.revision() == first.newest.revision();
-    mvcc::PairBytes pair =
-        was_fetched ? fetched->find(first.newest, /*needs_value=*/true) : store.try_load(first, first.newest);
+    mvcc::PairBytes pair = was_fetched ? fetched->find(first.newest) : store.try_load(first, first.newest);
     if (pair == nullptr && was_fetched) pair = store.load(first, first.newest);  // It reports the damage.
     if (pair != nullptr) return leader_response(parts_, store.current_revision(), *pair);
     cold_ = std::make_shared<mvcc::ColdRows>();

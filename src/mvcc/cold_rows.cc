@@ -10,23 +10,18 @@ namespace mvcc {
 void ColdRows::read(const storage::View& from, std::span<Row> some) {
   PairReader pairs(from);
   for (Row& row : some) {
-    const base::Result<bool> found = pairs.find(row.version.revision());
-    if (!found.ok() || !*found || pairs.size() != row.version.size) return;
-    auto pair = std::make_shared<std::string>(pairs.outline());
-    if (!row.is_outline && pair->size() != pairs.size()) {
-      pair->resize(pairs.size());
-      if (!pairs.copy(pair->data()).ok()) return;
-    }
+    auto pair = std::make_shared<std::string>();
+    const base::Result<bool> found = pairs.read(row.version.revision(), pair.get());
+    if (!found.ok() || !*found || pair->size() != row.version.size) return;
     row.pair = std::move(pair);
   }
 }
 
-std::shared_ptr<const std::string> ColdRows::find(const Version& version, bool needs_value) const {
+std::shared_ptr<const std::string> ColdRows::find(const Version& version) const {
   if (!is_fetched) return nullptr;
   const Revision revision = version.revision();
   const auto found = std::ranges::partition_point(rows, [&](const Row& row) { return row.version.revision() < revision; });
-  const bool has_row = found != rows.end() && found->version.revision() == revision;
-  return has_row && !(needs_value && found->is_outline) ? found->pair : nullptr;
+  return found != rows.end() && found->version.revision() == revision ? found->pair : nullptr;
 }
 
 size_t ColdRows::fetched_bytes() const {

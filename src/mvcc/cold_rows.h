@@ -22,14 +22,13 @@ namespace mvcc {
 struct ColdRows {
   struct Row {
     Version version;
-    bool is_outline = false;                            // a long value may be left out
     std::shared_ptr<const std::string> pair = nullptr;  // null: not read
   };
 
   // Fills in the pairs that can be read. Any thread.
   static void read(const storage::View& from, std::span<Row> some);
-  // Null: it was not fetched, or only its outline was and `needs_value` is set.
-  std::shared_ptr<const std::string> find(const Version& version, bool needs_value) const;
+  // Null: it was not fetched.
+  std::shared_ptr<const std::string> find(const Version& version) const;
   size_t fetched_bytes() const;
 
   std::vector<Row> rows;                      // by revision; other threads write to them until is_fetched

@@ -22,22 +22,16 @@ Result<bool> PairReader::find(Revision revision) {
   return rows_->status().ok() ? Result<bool>(false) : rows_->status();
 }
 
-size_t PairReader::size() const { return rows_->value_bytes(); }
-
-std::string_view PairReader::outline() const { return rows_->value(); }
-
-Status PairReader::copy(char* to) const { return rows_->copy_value(to); }
-
 Result<bool> PairReader::read(Revision revision, std::string* out) {
   const Result<bool> found = find(revision);
   if (!found.ok() || !*found) return found;
-  const size_t at = out->size(), bytes = size();
-  if (outline().size() == bytes) {
-    out->append(outline());
+  const size_t at = out->size(), bytes = rows_->value_bytes();
+  if (rows_->value().size() == bytes) {
+    out->append(rows_->value());
     return true;
   }
   out->resize(at + bytes);
-  if (Status read = copy(out->data() + at); !read.ok()) return read;
+  if (Status read = rows_->copy_value(out->data() + at); !read.ok()) return read;
   return true;
 }
 
@@ -47,8 +41,8 @@ Result<size_t> PairReader::copy_all(size_t count, const TargetOf& target_of) {
     const Target pair = target_of(copied);
     const Result<bool> found = find(pair.revision);
     if (!found.ok()) return found.status();
-    if (!*found || size() != pair.bytes) return copied;
-    if (Status read = copy(pair.to); !read.ok()) return read;
+    if (!*found || rows_->value_bytes() != pair.bytes) return copied;
+    if (Status read = rows_->copy_value(pair.to); !read.ok()) return read;
   }
   return count;
 }

@@ -27,16 +27,7 @@ class PairReader {
   PairReader(const PairReader&) = delete;
   PairReader& operator=(const PairReader&) = delete;
 
-  // Seeks to a pair; false if there is no such row. This and the methods below return kDataLoss from the engine.
-  base::Result<bool> find(Revision revision);
-  // The size of the current pair.
-  size_t size() const;
-  // Valid until the next find(). Omits a long value, in which case it is shorter than size().
-  std::string_view outline() const;
-  // REQUIRES: room for size() bytes.
-  base::Status copy(char* to) const;
-
-  // Finds the pair and appends it to `out`.
+  // Appends the pair to `out`; false if there is no such row. All methods return kDataLoss from the engine.
   base::Result<bool> read(Revision revision, std::string* out);
   // Copies pairs, which must ascend, to their slots in `to`, which are sized according to their versions. Stops early at a
   // pair that is missing or has a different size. Returns the number of pairs copied.
@@ -58,6 +49,7 @@ class PairReader {
   size_t scattered_pairs() const { return scattered_pairs_; }
 
  private:
+  base::Result<bool> find(Revision revision);
   template <class TargetOf>
   base::Result<size_t> copy_all(size_t count, const TargetOf& target_of);
 

@@ -60,11 +60,6 @@ Result<wire::KeyValue> without_value(const Store& store, const Version& version,
   return parsed;
 }
 
-PairBytes encode_key(std::string_view key, const Located& at) {
-  return std::make_shared<const std::string>(
-      wire::encode(wire::KeyValue{key, at.create_revision, at.version.main, at.key_version, {}, 0}));
-}
-
 }  // namespace
 
 KeyRange KeyRange::of(std::string_view key, std::string_view range_end) {
@@ -180,8 +175,6 @@ void RangeReader::use_view(std::shared_ptr<const storage::View> view) {
   rest();
   ahead_.reset();
   view_ = std::move(view);
-  if (sorter_ != nullptr) sorter_->forget_records();
-  for (SortedPair& pair : sorted_) pair.record = nullptr;
 }
 
 // Whether what exists now is what exists at our revision.
@@ -367,28 +360,26 @@ void RangeReader::plan_fetch(size_t bytes_max, Overflow overflow) {
   uint64_t left = measured_                ? std::min(pairs_, section_end_) - produced_
                   : mode_ == Mode::kSorted ? UINT64_MAX
                                            : limit_ - pairs_;
+  if (!needs_values) bytes_max = kStepUnits * kBytesPerUnit;  // The rows end such a step, not the keys that it returns.
+  const bool defers = needs_values && overflow == Overflow::kDeferred;
   size_t bytes = 0;
   // False: the step ends here.
-  const auto add = [&](const KeyRecord* record, const Version& version, bool needs_row) {
-    const size_t size = needs_values ? version.size : 0;
-    if (overflow == Overflow::kDeferred && bytes > 0 && size > kShortPairBytesMax && bytes + size > bytes_max) return false;
-    bytes += size;
-    const bool is_hot = record != nullptr && store_.has_hot(*record, version);
-    if (needs_row && !is_hot) cold_->rows.push_back({version, !needs_values && version.size >= OutlineReader::kPairBytesMin});
+  const auto add_row = [&](const KeyRecord* record, const Version& version) {
+    if (defers && bytes > 0 && version.size > kShortPairBytesMax && bytes + version.size > bytes_max) return false;
+    bytes += version.size;
+    if (record == nullptr || !store_.has_hot(*record, version)) cold_->rows.push_back({version});
     return bytes <= bytes_max && cold_->rows.size() < kReadStep;
   };
-  bool has_room = split_ == nullptr || (add(record_of(*split_), split_->version, true) && split_->offset == 0);
+  const auto add = [&](const auto& pair) {
+    return (!needs_values && known_key(pair)) || add_row(record_of(pair), version_of(pair));
+  };
+  bool has_room = split_ == nullptr || (add_row(record_of(*split_), split_->version) && split_->offset == 0);
   if (measured_ && mode_ == Mode::kSorted) {
-    for (uint64_t i = 0; has_room && i < std::min<uint64_t>(left, kReadStep); ++i) {
-      const SortedPair& pair = sorted_[produced_ + i];
-      has_room = add(pair.record, pair.version, needs_values || pair.record == nullptr || pair.version.has_lease);
-    }
+    for (uint64_t i = 0; has_room && i < std::min<uint64_t>(left, kReadStep); ++i) has_room = add(sorted_[produced_ + i]);
   } else if (has_room && left > 0) {
     Place place = place_;
-    walk(&place, measured_ ? kReadStep : kMeasureStep, [&](const Pair& pair) {
-      const Version& version = pair.at.version;
-      return !passes_filters(pair) || (add(pair.record, version, needs_values || version.has_lease) && --left > 0);
-    });
+    walk(&place, measured_ ? kReadStep : kMeasureStep,
+         [&](const Pair& pair) { return !passes_filters(pair) || (add(pair) && --left > 0); });
   }
   std::sort(cold_->rows.begin(), cold_->rows.end(),
             [](const ColdRows::Row& a, const ColdRows::Row& b) { return a.version.revision() < b.version.revision(); });
@@ -403,8 +394,8 @@ std::shared_ptr<ColdRows> RangeReader::cold_rows() {
   return cold_;
 }
 
-PairBytes RangeReader::fetched(const Version& version, bool needs_value) const {
-  return cold_ != nullptr ? cold_->find(version, needs_value) : nullptr;
+PairBytes RangeReader::fetched(const Version& version) const {
+  return cold_ != nullptr ? cold_->find(version) : nullptr;
 }
 
 // `step` does not pause. If one of its reads is refused, it discards its output, and runs a second time.
@@ -436,8 +427,8 @@ Result<bool> RangeReader::run_step(size_t bytes_max, Overflow overflow, const St
 
 // Before each step. True: reading ahead has taken the place of the step.
 Result<bool> RangeReader::read_ahead() {
-  if (view_ == nullptr || (cold_ != nullptr && !is_reading_ahead())) return false;
-  const uint64_t position = measured_ ? produced_ : mode_ == Mode::kSorted ? sort_inputs_ : keys_only_ ? pairs_ : 0;
+  if (view_ == nullptr || !reads_values() || (cold_ != nullptr && !is_reading_ahead())) return false;
+  const uint64_t position = measured_ ? produced_ : sort_inputs_;
   if (ahead_ != nullptr && ahead_->is_ready() && position >= ahead_end_) {
     ahead_.reset();
     ahead_pairs_max_ = std::min(2 * ahead_pairs_max_, ReadAhead::kPairsMax);
@@ -453,7 +444,7 @@ Result<bool> RangeReader::read_ahead() {
 }
 
 void RangeReader::begin_read_ahead(uint64_t position) {
-  const uint64_t end = measured_ ? std::max(pairs_, stream_pairs_max_) : mode_ == Mode::kSorted ? UINT64_MAX : limit_;
+  const uint64_t end = measured_ ? std::max(pairs_, stream_pairs_max_) : UINT64_MAX;
   const uint64_t pairs = std::min<uint64_t>(ahead_pairs_max_, end - position);
   const size_t bytes = (store_.options().sorted_value_bytes_max - store_.read_ahead_bytes_) / 2;
   if (pairs < kAheadPairsMin || bytes < kAheadBytesMin) return;
@@ -469,15 +460,13 @@ void RangeReader::plan_read_ahead() {
   const bool is_sorted = measured_ && mode_ == Mode::kSorted;
   bool wants_more = true;
   const auto add = [&](const KeyRecord* record, const Version& version) {
-    const bool is_read_whole = reads_values() ? version.size <= ReadAhead::kPairBytesMax
-                                              : version.size < OutlineReader::kPairBytesMin && (version.has_lease || is_sorted);
-    const bool is_left_out = !is_read_whole || (record != nullptr && store_.has_hot(*record, version));
+    const bool is_left_out = version.size > ReadAhead::kPairBytesMax || (record != nullptr && store_.has_hot(*record, version));
     wants_more = (is_left_out || ahead_->add(version)) && ++ahead_end_ < ahead_end_max_;
     return wants_more;
   };
   const auto visit = [&](const Pair& pair) { return !passes_filters(pair) || add(pair.record, pair.at.version); };
   if (is_sorted) {
-    while (wants_more) add(nullptr, sorted_[ahead_end_].version);
+    while (wants_more) add(record_of(sorted_[ahead_end_]), sorted_[ahead_end_].version);
   } else if (walk(&ahead_place_, kMeasureStep, visit)) {
     wants_more = false;
   }
@@ -493,12 +482,9 @@ std::string_view RangeReader::read_earlier(const Version& version) const {
 // Bytes of the pair as it will be answered. Not for strip_value_, where that takes reading it.
 Result<size_t> RangeReader::pair_bytes(const Pair& pair) const {
   if (!keys_only_) return size_t{pair.at.version.size};
-  if (pair.at.version.has_lease) {
-    const Result<PairBytes> bytes = encode(pair);
-    return bytes.ok() ? Result<size_t>((*bytes)->size()) : bytes.status();
-  }
-  return wire::encoded_size(
-      wire::KeyValue{pair.key, pair.at.create_revision, pair.at.version.main, pair.at.key_version, {}, 0});
+  if (const std::optional<wire::KeyValue> key = known_key(pair)) return wire::encoded_size(*key);
+  const Result<PairBytes> bytes = encode(pair);
+  return bytes.ok() ? Result<size_t>((*bytes)->size()) : bytes.status();
 }
 
 Result<size_t> RangeReader::pair_bytes(const SortedPair& pair) const {
@@ -535,7 +521,6 @@ bool RangeReader::measure_by_counts() {
 
 void RangeReader::finish_measure() {
   rest();
-  if (keys_only_) ahead_.reset();
   measured_ = true;
   size_ = field_bytes_ + (layout_ == Layout::kRange ? tail_size(more_, count_) : 0);
   place_ = {};
@@ -583,7 +568,6 @@ Result<bool> RangeReader::measure_step(bool count_on) {
   };
   const bool through = walk(&place_, kMeasureStep, visit);
   units_ += (through ? visited : kMeasureStep) / kRecordsPerUnit;
-  outlines_.reset();
   return status.ok() ? Result<bool>(through) : status;
 }
 
@@ -614,7 +598,7 @@ Status RangeReader::collect(const Pair& pair) {
   if (sorter_ == nullptr) {
     sorter_ = std::make_unique<RangeSorter>(request_, counted_ ? static_cast<uint64_t>(count_) : 0,
                                             store_.options().sorted_value_bytes_max,
-                                            [this](const SortedPair& again) { return fetch(again.record, again.version); });
+                                            [this](const SortedPair& again) { return fetch(record_of(again), again.version); });
   }
   Result<PairBytes> whole = request_.sort_target == SortTarget::kValue ? fetch(pair.record, pair.at.version) : PairBytes();
   if (!whole.ok()) return whole.status();
@@ -625,7 +609,7 @@ Status RangeReader::collect(const Pair& pair) {
     if (!outline.ok()) return outline.status();
     if (strip_value_) bytes = wire::encoded_size(*outline);
   }
-  sorter_->add(view_ == nullptr ? pair.record : nullptr, pair.at, *bytes, std::move(*whole));
+  sorter_->add(pair.record, pair.at, *bytes, std::move(*whole));
   return {};
 }
 
@@ -653,7 +637,7 @@ Result<bool> RangeReader::finish_sort() {
 
 Result<PairBytes> RangeReader::fetch(const KeyRecord* record, const Version& version) const {
   units_ += read_units(version.size);
-  if (PairBytes pair = fetched(version, /*needs_value=*/true)) return pair;
+  if (PairBytes pair = fetched(version)) return pair;
   if (const std::string_view pair = read_earlier(version); !pair.empty()) return std::make_shared<const std::string>(pair);
   if (record != nullptr && (view_ == nullptr || store_.has_hot(*record, version))) {
     PairBytes pair = store_.load(*record, version);
@@ -679,36 +663,30 @@ Result<PairBytes> RangeReader::fetch_pinned(Revision revision) const {
   return *found ? PairBytes(std::move(bytes)) : PairBytes();
 }
 
-// The pair without its value.
-Result<PairBytes> RangeReader::fetch_key(const KeyRecord* record, const Version& version) const {
-  const PairBytes ready = fetched(version, /*needs_value=*/false);
-  if (ready != nullptr || version.size < OutlineReader::kPairBytesMin) {
-    if (ready != nullptr) units_ += read_units(ready->size());
-    const Result<PairBytes> whole = ready != nullptr ? Result<PairBytes>(ready) : fetch(record, version);
-    if (!whole.ok()) return whole;
-    const Result<wire::KeyValue> outline = without_value(store_, version, **whole);
-    if (!outline.ok()) return outline.status();
-    return PairBytes(std::make_shared<const std::string>(wire::encode(*outline)));
-  }
-  if (outlines_ == nullptr) outlines_ = std::make_unique<OutlineReader>(store_, view_);
-  const Result<wire::KeyValue> outline = outlines_->read(record, version);
-  units_ += outlines_->take_units();
-  if (!outline.ok()) return outline.status();
-  return PairBytes(std::make_shared<const std::string>(wire::encode(*outline)));
+std::optional<wire::KeyValue> RangeReader::known_key(const Pair& pair) {
+  const std::optional<int64_t> lease = known_lease(pair.record, pair.at.version);
+  if (!lease) return std::nullopt;
+  return wire::KeyValue{pair.key, pair.at.create_revision, pair.at.version.main, pair.at.key_version, {}, *lease};
 }
 
-Result<PairBytes> RangeReader::encode(const Pair& pair) const {
-  if (!keys_only_) return fetch(pair.record, pair.at.version);
-  if (pair.at.version.has_lease) return fetch_key(pair.record, pair.at.version);
-  return encode_key(pair.key, pair.at);
-}
-
-Result<PairBytes> RangeReader::encode(const SortedPair& pair) const {
-  if (!request_.keys_only) return fetch(pair.record, pair.version);
-  if (pair.record == nullptr || pair.version.has_lease) return fetch_key(pair.record, pair.version);
-  const std::optional<Located> at = find(*pair.record);
+std::optional<wire::KeyValue> RangeReader::known_key(const SortedPair& pair) const {
+  const KeyRecord* const record = record_of(pair);
+  if (record == nullptr) return std::nullopt;
+  const std::optional<Located> at = find(*record);
   VERIFY(at.has_value());
-  return encode_key(pair.record->key(), *at);
+  return known_key(Pair{record->key(), record, *at});
+}
+
+template <class From>
+Result<PairBytes> RangeReader::encode(const From& pair) const {
+  if (const std::optional<wire::KeyValue> key = request_.keys_only ? known_key(pair) : std::nullopt) {
+    return PairBytes(std::make_shared<const std::string>(wire::encode(*key)));
+  }
+  Result<PairBytes> whole = fetch(record_of(pair), version_of(pair));
+  if (!whole.ok() || !request_.keys_only) return whole;
+  const Result<wire::KeyValue> key = without_value(store_, version_of(pair), **whole);
+  if (!key.ok()) return key.status();
+  return PairBytes(std::make_shared<const std::string>(wire::encode(*key)));
 }
 
 template <class Visit>
@@ -731,12 +709,12 @@ bool RangeReader::advance(size_t records_max, const Visit& visit) {
   return produced_ == end;
 }
 
-template <class Get, class Sink>
-Result<bool> RangeReader::produce(size_t records_max, const Get& get, const Sink& sink) {
+template <class Sink>
+Result<bool> RangeReader::produce(const Sink& sink) {
   Status status;
   begin_step();
-  const bool through = advance(records_max, [&](const auto& from) {
-    auto bytes = get(from);
+  const bool through = advance(kReadStep, [&](const auto& from) {
+    Result<PairBytes> bytes = encode(from);
     if (!bytes.ok()) {
       status = bytes.status();
       return false;
@@ -745,19 +723,16 @@ Result<bool> RangeReader::produce(size_t records_max, const Get& get, const Sink
     // Whole pairs are bounded by the sink, which counts their bytes.
     return sink(std::move(*bytes)) && (!request_.keys_only || step_has_room());
   });
-  outlines_.reset();
   return status.ok() ? Result<bool>(through) : status;
 }
 
 Result<bool> RangeReader::read_keys(std::string* out, size_t bytes_max) {
   const size_t begin = out->size();
-  return produce(
-      kReadStep, [this](const auto& from) { return encode(from); },
-      [&](const PairBytes& pair) {
-        wire::append_kv_prefix(pair->size(), *out);
-        out->append(*pair);
-        return out->size() - begin <= bytes_max;
-      });
+  return produce([&](const PairBytes& pair) {
+    wire::append_kv_prefix(pair->size(), *out);
+    out->append(*pair);
+    return out->size() - begin <= bytes_max;
+  });
 }
 
 // Whole pairs. The index knows their sizes, so all get their places first. Those that are not in memory are then read in the
@@ -782,7 +757,7 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
       split_ = std::make_unique<SplitPair>(SplitPair{std::string(key_of(from)), version, 0, nullptr});
       return false;
     }
-    add(from.record, version);
+    add(record_of(from), version);
     return end - begin <= bytes_max;
   });
   if (split_ != nullptr && end == begin) return read_split(out, bytes_max);
@@ -793,7 +768,7 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
     if (layout_ == Layout::kDeletePrevKvs) (*out)[pair.at] = static_cast<char>(wire::bytes_tag(kPrevKvsField));
     if (pair.record != nullptr && store_.has_hot(*pair.record, pair.version)) {
       store_.hot(*pair.record).copy(to, pair.version.size);
-    } else if (PairBytes ready = fetched(pair.version, /*needs_value=*/true)) {
+    } else if (PairBytes ready = fetched(pair.version)) {
       ready->copy(to, pair.version.size);
       if (pair.record != nullptr && !is_long()) store_.keep_hot(*pair.record, pair.version, std::move(ready));
     } else if (const std::string_view earlier = read_earlier(pair.version); !earlier.empty()) {
@@ -806,6 +781,12 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
   wanted_.resize(stored);
   const Status status = read_stored(out);
   return status.ok() ? Result<bool>(through && split_ == nullptr) : status;
+}
+
+// Only a compaction beyond what the reader sees can free the record or drop the version. It gives the reader a view first.
+const KeyRecord* RangeReader::record_of(const SortedPair& pair) const {
+  const bool is_overtaken = view_ != nullptr && before_ < Revision{store_.compact_revision(), kAllRows};
+  return is_overtaken ? nullptr : usable(pair.record);
 }
 
 const KeyRecord* RangeReader::record_of(const SplitPair& pair) const {
@@ -918,7 +899,6 @@ Result<RangeReader::Section> RangeReader::begin_section(size_t bytes_max) {
     } else {
       walk(&place, kMeasureStep, [&](const Pair& pair) { return add(pair_bytes(pair)); });
     }
-    outlines_.reset();
     Fiber::worked(units_ - before + kMeasureStep / kRecordsPerUnit);
     if (Fiber::cancelled()) return nobody_waits();
   }
@@ -953,7 +933,6 @@ void RangeReader::trim(Trim level) {
 void RangeReader::rest() {
   if (stored_ != nullptr) scattered_fetches_ += stored_->scattered_pairs();
   stored_.reset();
-  outlines_.reset();
   wanted_ = std::vector<PairReader::Slot>();
 }
 
@@ -963,13 +942,11 @@ Result<bool> RangeReader::read_pairs(std::vector<PairBytes>* pairs, size_t bytes
   const size_t begin = pairs->size();
   const Result<bool> through = run_step(bytes_max, Overflow::kRead, [&] {
     size_t bytes = 0;
-    Result<bool> result = produce(
-        kReadStep, [this](const auto& from) { return encode(from); },
-        [&](PairBytes pair) {
-          bytes += pair->size();
-          pairs->push_back(std::move(pair));
-          return bytes <= bytes_max;
-        });
+    Result<bool> result = produce([&](PairBytes pair) {
+      bytes += pair->size();
+      pairs->push_back(std::move(pair));
+      return bytes <= bytes_max;
+    });
     if (base::NoWait::refused()) pairs->resize(begin);
     return result;
   });

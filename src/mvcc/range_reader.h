@@ -21,7 +21,6 @@
 #include "base/status.h"
 #include "mvcc/dropped_versions.h"
 #include "mvcc/index/key_index.h"
-#include "mvcc/outline_reader.h"
 #include "mvcc/pair_reader.h"
 #include "mvcc/range_sorter.h"
 #include "mvcc/read_ahead.h"
@@ -199,7 +198,7 @@ class RangeReader final : public ResponseReader {
   void roll_back(Progress to);
   template <class Step>
   base::Result<bool> run_step(size_t bytes_max, Overflow overflow, const Step& step);
-  PairBytes fetched(const Version& version, bool needs_value) const;
+  PairBytes fetched(const Version& version) const;
   bool is_long() const;
   bool reads_values() const;
   base::Result<bool> read_ahead();
@@ -215,18 +214,22 @@ class RangeReader final : public ResponseReader {
   base::Result<PairBytes> fetch(const KeyRecord* record, const Version& version) const;
   PairReader& stored() const;
   base::Result<PairBytes> fetch_pinned(Revision revision) const;
-  base::Result<PairBytes> fetch_key(const KeyRecord* record, const Version& version) const;
-  base::Result<PairBytes> encode(const Pair& pair) const;
-  base::Result<PairBytes> encode(const SortedPair& pair) const;
+  // The pair without its value. nullopt: that takes its row.
+  static std::optional<wire::KeyValue> known_key(const Pair& pair);
+  std::optional<wire::KeyValue> known_key(const SortedPair& pair) const;
+  template <class From>
+  base::Result<PairBytes> encode(const From& pair) const;
   // Hands the pairs from here on to `visit`, a Pair or a SortedPair each, until it returns false. True: none are left.
   template <class Visit>
   bool advance(size_t records_max, const Visit& visit);
-  // The same with what `get` makes of them.
-  template <class Get, class Sink>
-  base::Result<bool> produce(size_t records_max, const Get& get, const Sink& sink);
+  // The same with their bytes.
+  template <class Sink>
+  base::Result<bool> produce(const Sink& sink);
   base::Result<bool> read_keys(std::string* out, size_t bytes_max);
   base::Result<bool> read_rows(std::string* out, size_t bytes_max);
   base::Status read_stored(std::string* out);
+  static const KeyRecord* record_of(const Pair& pair) { return pair.record; }
+  const KeyRecord* record_of(const SortedPair& pair) const;
   const KeyRecord* record_of(const SplitPair& pair) const;
   base::Status load(SplitPair& pair) const;
   base::Result<bool> read_split(std::string* out, size_t bytes_max);
@@ -241,7 +244,7 @@ class RangeReader final : public ResponseReader {
   wire::RangeRequest request_;  // its views: key_, range_end_
   Mode mode_ = Mode::kAscending;
   Layout layout_ = Layout::kRange;
-  bool keys_only_ = false;    // answered from the index, unless there is a lease, which the row alone knows
+  bool keys_only_ = false;    // answered from the index, except for the lease of a replaced version
   bool strip_value_ = false;  // keys only, sorted by value: the pair is read for that
   bool filtered_ = false;
   uint64_t limit_ = UINT64_MAX;
@@ -263,7 +266,6 @@ class RangeReader final : public ResponseReader {
   mutable size_t units_ = 0;
   size_t step_end_ = 0;  // of units_
 
-  mutable std::unique_ptr<OutlineReader> outlines_;  // null: at rest
   mutable std::unique_ptr<PairReader> stored_;  // from the view; null: at rest
   std::vector<PairReader::Slot> wanted_;        // of one call of read(); records are null if the index no longer has them
 

@@ -50,12 +50,6 @@ void RangeSorter::add(const KeyRecord* record, const Located& at, size_t respons
   added_.push_back(std::move(item));
 }
 
-void RangeSorter::forget_records() {
-  VERIFY(added_.empty());
-  for (Item& item : items_) item.pair.record = nullptr;
-  if (last_) last_->pair.record = nullptr;
-}
-
 // --- comparing ---
 
 std::string_view RangeSorter::value_of(const Item& item, Bytes* holder) {

@@ -24,7 +24,7 @@ namespace mvcc {
 
 struct SortedPair {
   Version version;
-  const KeyRecord* record;  // null: unknown
+  const KeyRecord* record;  // null: unknown; a compaction may have freed it
 };
 
 class RangeSorter {
@@ -45,8 +45,6 @@ class RangeSorter {
   base::Status process_added();
   // Ends the input. False: the same input must be added again.
   base::Result<bool> finish();
-  // Key records may be freed from now on.
-  void forget_records();
 
   // --- after finish()
   struct Sorted {

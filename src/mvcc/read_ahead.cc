@@ -40,7 +40,7 @@ void ReadAhead::read_step(const ColdRows* fetched) {
   size_t copied = 0;
   if (fetched != nullptr) {
     for (; copied < step.size(); ++copied) {
-      const auto pair = fetched->find(step[copied].version, /*needs_value=*/true);
+      const auto pair = fetched->find(step[copied].version);
       if (pair == nullptr) break;
       pair->copy(buffer_.get() + step[copied].at, pair->size());
     }

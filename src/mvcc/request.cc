@@ -275,13 +275,10 @@ uint64_t compared_bytes(const Store& store, const wire::Compare& compare) {
 
 // Whether the compare may have to wait for the disk.
 bool may_be_cold(const Store& store, const wire::Compare& compare) {
-  const bool reads_value = compare.target == wire::CompareTarget::kValue;
-  if (!store.has_fetcher() || (!reads_value && compare.target != wire::CompareTarget::kLease)) return false;
+  if (!store.has_fetcher() || compare.target != wire::CompareTarget::kValue) return false;
   if (!compare.range_end.empty()) return true;
   const KeyRecord* record = store.index().find(compare.key);
-  if (record == nullptr || !record->live()) return false;
-  if (reads_value) return store.is_cold(*record, record->newest);
-  return record->newest.has_lease && !store.has_hot(*record, record->newest);
+  return record != nullptr && record->live() && store.is_cold(*record, record->newest);
 }
 
 // `oldest`: lowered to the oldest revision that is read. `bytes`: raised by the values that compares read.

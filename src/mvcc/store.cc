@@ -61,6 +61,7 @@ std::unique_ptr<StoreImage> Store::restart(std::unique_ptr<StoreImage> image) {
 
 void Store::adopt(StoreImage& image) {
   recovered_ = true;
+  if (leases_ != nullptr) image.attach_keys(*leases_);
   index_.swap(image.index);
   finished_ = compacted_ = image.finished_compact;
   scheduled_revision_ = image.scheduled_compact;
@@ -74,8 +75,6 @@ void Store::adopt(StoreImage& image) {
     scheduled_ = Scheduled{finished_, finished_, false};
   }
   trimmed_ = compacted_;
-  if (leases_ == nullptr) return;
-  for (const auto& [key, lease] : image.leased) leases_->attach(LeaseId(lease), key);
 }
 
 // --- reading ---
@@ -122,7 +121,9 @@ std::optional<PairBytes> Store::try_load_pair(Revision revision) const {
 PairBytes Store::load_or_pause(const KeyRecord& record, const Version& version) const {
   if (!base::Fiber::inside()) return load(record, version);
   if (PairBytes cached = try_load(record, version)) return cached;
-  PairBytes pair = wait_for(ColdRows::Row{version});
+  const auto cold = std::make_shared<ColdRows>(ColdRows{{{version}}, backend_.view()});
+  wait_for(cold);
+  PairBytes pair = cold->find(version);
   if (pair == nullptr) return load(record, version);
   keep_hot(record, version, pair);
   return pair;
@@ -132,14 +133,6 @@ void Store::wait_for(const std::shared_ptr<ColdRows>& rows) const {
   ++statistics_.waits;
   base::Fiber::wait([&](std::function<void()> wake) { fetcher_->fetch(rows, std::move(wake)); });
   rows->view.reset();
-}
-
-PairBytes Store::wait_for(const ColdRows::Row& row) const {
-  const auto rows = std::make_shared<ColdRows>();
-  rows->rows.push_back(row);
-  rows->view = backend_.view();
-  wait_for(rows);
-  return rows->find(row.version, !row.is_outline);
 }
 
 // Keeping a value for later is no change that anybody can see.
@@ -225,7 +218,7 @@ void Store::WriteTxn::put(std::string_view key, std::string_view value, LeaseId 
   KeyRecord& record = index.find_or_make(key);
   const bool existed = record.live();
   const Version before = record.newest;
-  const LeaseId old_lease = existed ? store_.outlines_.lease(record, before) : base::kNoLease;
+  const LeaseId old_lease(std::exchange(record.lease, lease.value()));
   PairBytes prev_pair = existed && record.hot != 0 ? store_.hot_.get(record) : nullptr;
 
   const Revision revision = next_revision();
@@ -260,7 +253,6 @@ int64_t Store::WriteTxn::delete_range(std::string_view key, std::string_view ran
     KeyRecord* record = store_.index_.find(key);
     if (record == nullptr || !record->live()) return 0;
     erase(*record);
-    base::Fiber::worked(store_.outlines_.take_units());
     return 1;
   }
   // Nothing moves in the index while records are buried, nor in pauses: only transactions and compactions do that, and both
@@ -271,7 +263,7 @@ int64_t Store::WriteTxn::delete_range(std::string_view key, std::string_view ran
   for (; at.valid() && range.contains(at.record().key()); at.next_live()) {
     erase(at.record());
     ++deleted;
-    base::Fiber::worked(kEraseUnits + store_.outlines_.take_units());
+    base::Fiber::worked(kEraseUnits);
   }
   return deleted;
 }
@@ -288,7 +280,7 @@ void Store::WriteTxn::erase(KeyRecord& record) {
   const std::string_view key = record.key();
   const Version before = record.newest;
   const bool is_told = tells_events();
-  const LeaseId lease = store_.outlines_.lease(record, before);
+  const LeaseId lease(record.lease);
   if (lease != base::kNoLease && store_.leases_ != nullptr) store_.leases_->detach(lease, key);
   PairBytes prev_pair = record.hot != 0 && is_told ? store_.hot_.get(record) : nullptr;
   const Revision revision = next_revision();
@@ -306,7 +298,6 @@ void Store::WriteTxn::commit() {
   VERIFY(!committed_);
   committed_ = true;
   store_.in_write_ = false;
-  store_.outlines_.release();
   if (!wrote()) return;
   FAILPOINT(beforeWritebackBuf);
   store_.current_ = main_;

@@ -27,7 +27,6 @@
 #include "mvcc/hot_values.h"
 #include "mvcc/index/key_index.h"
 #include "mvcc/index/store_image.h"
-#include "mvcc/outline_reader.h"
 #include "mvcc/revision.h"
 
 namespace storage {
@@ -130,7 +129,7 @@ class Store {
   base::Status recover();
   // Goes on from `image`, which is what the backend's rows make: instead of recover(), or when a received snapshot has replaced
   // the rows. Readers that have a view keep the old index and go on; watchers are the observer's. Gives back what is to
-  // be freed, which takes a while: on another thread. REQUIRES: no compaction under way. O(keys with leases).
+  // be freed, which takes a while: on another thread. REQUIRES: no compaction under way. See StoreImage::attach_keys.
   std::unique_ptr<StoreImage> restart(std::unique_ptr<StoreImage> image);
   // Gives a view to each reader of a revision up to `revision` that has none, because the rows that it needs are about to go.
   void pin_readers(int64_t revision);
@@ -177,11 +176,9 @@ class Store {
   bool has_fetcher() const { return fetcher_ != nullptr; }
   // Pauses the fiber until the rows are fetched. It may be resumed earlier. REQUIRES: has_fetcher().
   void wait_for(const std::shared_ptr<ColdRows>& rows) const;
-  // The same for one row of the store as it is now. Null: it was not fetched.
-  PairBytes wait_for(const ColdRows::Row& row) const;
   // Whether load() needs no engine for it; then hot() is the same pair, which stays where it is until something is written.
   bool has_hot(const KeyRecord& record, const Version& version) const {
-    return record.hot != 0 && record.newest.revision() == version.revision();
+    return record.hot != 0 && record.is_newest(version);
   }
   const std::string& hot(const KeyRecord& record) const {
     ++statistics_.hot_hits;
@@ -251,7 +248,6 @@ class Store {
   mutable size_t read_ahead_bytes_ = 0;      // reserved by all readers
   mutable std::list<RangeReader*> readers_;  // those that walk the index at a fixed revision
   mutable std::shared_ptr<DroppedVersions> dropped_;  // for readers_; null: none
-  OutlineReader outlines_{*this};  // finds the leases of the pairs that the open transaction replaces
 };
 
 // One write transaction: main = current + 1, a sub per row. The writes are visible at once to who reads through the store; the

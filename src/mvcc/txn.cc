@@ -34,27 +34,24 @@ using NestedResponse = std::unique_ptr<wire::TxnResponse>;
 // In the units of Fiber::worked().
 constexpr size_t kCompareStep = 1000;
 
-// Reads what compares need beyond the index. It holds files of the engine, so it must not live across a pause, other
-// than its own pauses for the disk.
+// Reads what compares need beyond the index.
 class ComparedRows {
  public:
-  explicit ComparedRows(const Store& store) : store_(store), outlines_(store) {}
+  explicit ComparedRows(const Store& store) : store_(store) {}
   int64_t lease(const KeyRecord& record, const Version& version) {
-    const LeaseId id = outlines_.lease(record, version);
-    units_ += outlines_.take_units();
-    return id.value();
+    const std::optional<int64_t> known = known_lease(&record, version);
+    return known ? *known : read(record, version).lease;
   }
   // Valid until the next call.
-  std::string_view value(const KeyRecord& record, const Version& version) {
+  wire::KeyValue read(const KeyRecord& record, const Version& version) {
     units_ += read_units(version.size);
     pair_ = store_.load_or_pause(record, version);
-    return parse_stored_pair_or_stop(store_, version.main, *pair_).value;
+    return parse_stored_pair_or_stop(store_, version.main, *pair_);
   }
   size_t units() const { return units_; }
 
  private:
   const Store& store_;
-  OutlineReader outlines_;
   PairBytes pair_;
   size_t units_ = 0;
 };
@@ -72,7 +69,7 @@ bool compare_record(ComparedRows& rows, const Compare& compare, const KeyRecord*
       case CompareTarget::kLease:
         return (at ? rows.lease(*record, at->version) : 0) <=> compare.number_for(Given::kLease);
       case CompareTarget::kValue:
-        return (at ? rows.value(*record, at->version) : "") <=> (compare.given == Given::kValue ? compare.value : "");
+        return (at ? rows.read(*record, at->version).value : "") <=> (compare.given == Given::kValue ? compare.value : "");
     }
     return std::strong_ordering::equal;
   }();

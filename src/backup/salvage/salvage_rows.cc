@@ -38,7 +38,7 @@ std::optional<KnownRows> find_lost_rows(const storage::SalvageEngine& remains, i
       if (!version.tombstone) {
         const mvcc::Located located = key->locate(i);
         const bool is_newest = i + 1 == key->versions();
-        pair = {key->key(), located.create_revision, version.main, located.key_version, {}, is_newest ? keys.lease() : 0};
+        pair = {key->key(), located.create_revision, version.main, located.key_version, {}, is_newest ? key->lease : 0};
       }
       wire::append(pair, known.rows[std::string(row.view())]);
     }

@@ -33,16 +33,12 @@ int64_t find_current_revision(const storage::View& view, const mvcc::StoreImage&
 // The keys of one key range, merged from all files.
 struct KeyRangeImage {
   mvcc::KeyIndex index;
-  std::vector<std::pair<std::string_view, int64_t>> leased;
   std::optional<size_t> damaged;
 
   void read(const std::vector<mvcc::IndexReader>& files, int64_t finished_compact, const std::string& begin,
             const std::string& end) {
     mvcc::IndexMerge merge(files, finished_compact, begin, end);
-    while (mvcc::KeyRecord* record = merge.next()) {
-      if (merge.lease() != 0) leased.emplace_back(record->key(), merge.lease());
-      index.append(record);
-    }
+    while (mvcc::KeyRecord* record = merge.next()) index.append(record);
     damaged = merge.damaged();
   }
 };
@@ -125,7 +121,6 @@ class IndexLoader {
       }
       if (part->damaged) return drop_from(*part->damaged, Status(Code::kDataLoss, "corrupt index file"));
       image->index.append(std::move(part->index));
-      image->leased.insert(image->leased.end(), part->leased.begin(), part->leased.end());
     }
     image->index.finish();
     result_.image = std::move(image);
@@ -137,7 +132,6 @@ class IndexLoader {
     mvcc::StoreImage behind;
     mvcc::RowReader rows(view_, result_.files.back().last, behind);
     if (const Result<bool> read = rows.read(SIZE_MAX); !read.ok()) return read.status();
-    rows.finish();
     result_.rows_behind = rows.rows();
     image->newest = rows.last().main;
     const auto bytes = std::make_shared<std::string>();

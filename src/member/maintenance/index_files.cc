@@ -304,7 +304,6 @@ Result<bool> IndexFiles::read_rows() {
     renew_seal();
     return false;
   }
-  rows.reader->finish();
   rows.keys.emplace(rows.image);
   rows.output = std::make_unique<Output>(disk_, path_of(next_number_), rows.block_bytes);
   return true;
@@ -335,7 +334,7 @@ Result<bool> IndexFiles::step_merge() {
   for (size_t i = 0; i < options_.step_records; ++i) {
     mvcc::KeyRecord* record = merge.records->next();
     if (record != nullptr) {
-      const Status status = writer.add(*record, merge.records->lease());
+      const Status status = writer.add(*record);
       mvcc::KeyRecord::free(record);
       if (!status.ok()) return status;
       continue;

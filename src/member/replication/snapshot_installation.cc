@@ -47,9 +47,7 @@ void SnapshotInstallation::Job::read_images(const storage::Engine& engine, int64
     }
   }
   images = {std::move(*store), std::move(*leases), std::move(*access)};
-  if (images.store == nullptr) return;
-  for (const auto& [key, lease] : images.store->leased) images.leases->attach(base::LeaseId(lease), key);
-  images.store->leased = {};
+  if (images.store != nullptr) images.store->attach_keys(*images.leases);
 }
 
 SnapshotInstallation::~SnapshotInstallation() = default;

@@ -79,6 +79,18 @@ struct Revisions {
   }
 };
 
+base::Status compare_leases(const LeaseOfKey& lease_of, const StoreImage& from_rows) {
+  for (KeyIndex::Cursor at = from_rows.index.begin(); at.valid(); at.next()) {
+    if (!at.record().live()) continue;
+    const std::string_view key = at.record().key();
+    const int64_t found = lease_of(key), expected = at.record().lease;
+    if (found != expected) {
+      return mismatch_error(describe_key(key), "lease " + std::to_string(found), "lease " + std::to_string(expected));
+    }
+  }
+  return {};
+}
+
 base::Status compare_index(const KeyIndex& index, const Revisions& revisions, const StoreImage& from_rows) {
   const Revisions expected = Revisions::of(from_rows);
   if (revisions != expected) return mismatch_error("revisions", revisions.describe(), expected.describe());
@@ -96,36 +108,19 @@ base::Status compare_index(const KeyIndex& index, const Revisions& revisions, co
                             describe_version(rebuilt.version()));
     }
   }
-  if (index.totals() == from_rows.index.totals()) return {};
+  if (index.totals() == from_rows.index.totals()) {
+    return compare_leases([&index](std::string_view key) { return index.find(key)->lease; }, from_rows);
+  }
   const auto describe = [](const KeyIndex::Totals& totals) {
     return std::to_string(totals.live) + " with " + std::to_string(totals.bytes) + " bytes";
   };
   return mismatch_error("live keys", describe(index.totals()), describe(from_rows.index.totals()));
 }
 
-int64_t find_lease(const StoreImage& image, std::string_view key) {
-  const auto found =
-      std::partition_point(image.leased.begin(), image.leased.end(), [key](const auto& leased) { return leased.first < key; });
-  return found != image.leased.end() && found->first == key ? found->second : 0;
-}
-
-base::Status compare_leases(const LeaseOfKey& lease_of, const StoreImage& from_rows) {
-  for (KeyIndex::Cursor at = from_rows.index.begin(); at.valid(); at.next()) {
-    if (!at.record().live()) continue;
-    const std::string_view key = at.record().key();
-    const int64_t found = lease_of(key), expected = find_lease(from_rows, key);
-    if (found != expected) {
-      return mismatch_error(describe_key(key), "lease " + std::to_string(found), "lease " + std::to_string(expected));
-    }
-  }
-  return {};
-}
-
 }  // namespace
 
 base::Status compare_images(const StoreImage& image, const StoreImage& from_rows) {
-  if (base::Status same = compare_index(image.index, Revisions::of(image), from_rows); !same.ok()) return same;
-  return compare_leases([&image](std::string_view key) { return find_lease(image, key); }, from_rows);
+  return compare_index(image.index, Revisions::of(image), from_rows);
 }
 
 base::Status compare_with_rows_for_test(const Store& store, const LeaseOfKey& lease_of) {

@@ -111,7 +111,7 @@ std::optional<Version> take_version(BodyReader& in) {
 
 // --- writing ---
 
-Status IndexWriter::add(const KeyRecord& record, int64_t lease) {
+Status IndexWriter::add(const KeyRecord& record) {
   if (block_.empty()) {
     block_.assign(kHeaderBytes, '\0');
     last_key_.clear();
@@ -133,7 +133,7 @@ Status IndexWriter::add(const KeyRecord& record, int64_t lease) {
     append_varint(block_, uint64_t{version.size} << kFlagBits | (version.tombstone ? kTombstone : 0) |
                               (version.has_lease ? kHasLease : 0));
   }
-  if (record.newest.has_lease && record.live()) append_varint(block_, lease);
+  if (record.newest.has_lease && record.live()) append_varint(block_, record.lease);
   versions_ += record.versions();
   return block_.size() < block_bytes_ ? Status() : finish();
 }
@@ -153,12 +153,8 @@ Status IndexWriter::finish() {
 }
 
 Status ImageCursor::add_to(IndexWriter& writer, size_t count) {
-  const std::vector<std::pair<std::string_view, int64_t>>& leased = image_.leased;
   for (; at_.valid() && count > 0; --count, at_.next()) {
-    const KeyRecord& record = at_.record();
-    while (next_leased_ < leased.size() && leased[next_leased_].first < record.key()) ++next_leased_;
-    const bool has_lease = next_leased_ < leased.size() && leased[next_leased_].first == record.key();
-    if (Status done = writer.add(record, has_lease ? leased[next_leased_].second : 0); !done.ok()) return done;
+    if (Status done = writer.add(at_.record()); !done.ok()) return done;
   }
   return {};
 }
@@ -242,7 +238,6 @@ class IndexMerge::Source {
   bool damaged() const { return damaged_; }
   size_t age() const { return age_; }
   std::string_view key() const { return key_; }
-  int64_t lease() const { return lease_; }
 
   // Appends this file's versions of the key to `record`. False: they do not continue its history.
   bool add_to(KeyRecord& record) const {
@@ -255,6 +250,7 @@ class IndexMerge::Source {
       return false;
     }
     for (size_t i = 1; i < versions_.size(); ++i) add(record, versions_[i]);
+    record.lease = lease_;
     return true;
   }
 
@@ -315,7 +311,6 @@ KeyRecord* IndexMerge::next() {
     KeyRecord* record = KeyRecord::make(sources_.front()->key());
     do {
       const Source& source = *sources_.front();
-      lease_ = source.lease();
       if (source.add_to(*record)) {
         advance();
       } else {

@@ -38,8 +38,8 @@ class IndexWriter {
   IndexWriter(Write write, bool compress, size_t block_bytes = kIndexBlockBytes)
       : write_(std::move(write)), compress_(compress), block_bytes_(block_bytes) {}
 
-  // `lease` is that of the newest version, if it has one. REQUIRES: keys ascend.
-  base::Status add(const KeyRecord& record, int64_t lease);
+  // REQUIRES: keys ascend.
+  base::Status add(const KeyRecord& record);
   // Writes the last block.
   base::Status finish();
   const IndexDigest& digest() const { return digest_; }
@@ -55,18 +55,16 @@ class IndexWriter {
   uint64_t versions_ = 0;
 };
 
-// Feeds the keys of an image, with their leases, to an IndexWriter incrementally. The image outlives this object.
+// Feeds the keys of an image to an IndexWriter incrementally. The image outlives this object.
 class ImageCursor {
  public:
-  explicit ImageCursor(const StoreImage& image) : image_(image), at_(image.index.begin()) {}
+  explicit ImageCursor(const StoreImage& image) : at_(image.index.begin()) {}
   bool more() const { return at_.valid(); }
   // Adds up to `count` more keys.
   base::Status add_to(IndexWriter& writer, size_t count);
 
  private:
-  const StoreImage& image_;
   KeyIndex::Cursor at_;
-  size_t next_leased_ = 0;
 };
 
 // The blocks of one file.
@@ -104,8 +102,6 @@ class IndexMerge {
 
   // The next record, which the caller must free. Null at the end or when a file is damaged.
   KeyRecord* next();
-  // The lease of that record's newest version, or 0.
-  int64_t lease() const { return lease_; }
   // The position in `files` of a file that is corrupt or does not continue the earlier ones.
   std::optional<size_t> damaged() const { return damaged_; }
 
@@ -117,7 +113,6 @@ class IndexMerge {
   const int64_t finished_compact_;
   const std::string end_;
   std::vector<std::unique_ptr<Source>> sources_;  // sorted by current key, then from oldest to newest
-  int64_t lease_ = 0;
   std::optional<size_t> damaged_;
 };
 

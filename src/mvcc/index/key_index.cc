@@ -264,7 +264,7 @@ void KeyIndex::swap(KeyIndex& other) noexcept {
 
 uint64_t KeyIndex::memory_bytes() const {
   // A record with its share of the tree, and an older version with the spare room of its history.
-  constexpr uint64_t kRecordBytes = 86, kOlderVersionBytes = 24;
+  constexpr uint64_t kRecordBytes = 94, kOlderVersionBytes = 24;
   return key_bytes_ + records_ * kRecordBytes + (versions_ - std::min(versions_, records_)) * kOlderVersionBytes;
 }
 

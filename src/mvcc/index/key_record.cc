@@ -87,6 +87,7 @@ void KeyRecord::bury(const Version& tombstone) {
   VERIFY(live() && tombstone.tombstone && tombstone.revision() > newest.revision());
   push_newest();
   newest = tombstone;
+  lease = 0;
 }
 
 void KeyRecord::restore(const Version& v, int64_t create_revision, int64_t put_version) {

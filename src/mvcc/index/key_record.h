@@ -1,5 +1,5 @@
 // One key and its versions. A generation is a run of versions that starts with a put and ends with a tombstone, if it has
-// ended. Most keys have one version, which is in the record itself (48 bytes and the key); what came before hangs off it.
+// ended. Most keys have one version, which is in the record itself (56 bytes and the key); what came before hangs off it.
 // Source: etcd mvcc/key_index.go; wire-and-disk 6.6.
 #pragma once
 
@@ -64,6 +64,7 @@ struct KeyRecord {
   Version newest;
   int64_t created = 0;         // of newest's generation; 0 for a tombstone whose puts are unknown
   int64_t key_version = 0;     // of the last put of newest's generation
+  int64_t lease = 0;           // of newest; set by whoever adds that version
   History* history = nullptr;  // versions older than `newest`, ascending
   uint32_t hot = 0;            // slot in HotValues, 0: none
   uint32_t key_bytes = 0;
@@ -114,5 +115,11 @@ struct KeyRecord {
   void close_generation();
   Cut cut_generation(size_t begin, size_t end, int64_t at) const;
 };
+
+// The lease of a version, or 0. nullopt: only its row has it. `record` may be null.
+inline std::optional<int64_t> known_lease(const KeyRecord* record, const Version& version) {
+  if (!version.has_lease) return 0;
+  return record != nullptr && record->is_newest(version) ? std::optional(record->lease) : std::nullopt;
+}
 
 }  // namespace mvcc

@@ -1,6 +1,5 @@
 #include "mvcc/index/store_image.h"
 
-#include <algorithm>
 #include <optional>
 #include <string>
 
@@ -47,7 +46,6 @@ Status read_compactions(const storage::View& view, StoreImage* image) {
 RowReader::RowReader(const storage::View& view, Revision after, StoreImage& image)
     : image_(image), goes_on_(image.index.size() > 0), last_(after), row_(view.iterate_outlines()) {
   row_->seek(RowKey({after.main, after.sub + 1}, false).view());
-  for (const auto& [key, lease] : image.leased) leases_.emplace(image.index.find(key), lease);
 }
 
 RowReader::~RowReader() = default;
@@ -88,19 +86,8 @@ Status RowReader::add(std::string_view key, std::string_view value, size_t bytes
   } else if (record.live()) {
     index.bury(record, version);
   }  // else: a second tombstone, which etcd writes no more and skips too.
-  if (pair.lease != 0 && !parsed->tombstone)
-    leases_[&record] = pair.lease;
-  else
-    leases_.erase(&record);
+  if (!parsed->tombstone) record.lease = pair.lease;
   return {};
-}
-
-void RowReader::finish() {
-  std::vector<std::pair<std::string_view, int64_t>>& leased = image_.leased;
-  leased.clear();
-  leased.reserve(leases_.size());
-  for (const auto& [record, lease] : leases_) leased.emplace_back(record->key(), lease);
-  std::sort(leased.begin(), leased.end());
 }
 
 Result<std::unique_ptr<StoreImage>> StoreImage::read(const storage::View& view) {
@@ -109,7 +96,6 @@ Result<std::unique_ptr<StoreImage>> StoreImage::read(const storage::View& view) 
   RowReader rows(view, {1, -1}, *image);
   const Result<bool> read = rows.read(SIZE_MAX);
   if (!read.ok()) return read.status();
-  rows.finish();
   for (KeyIndex::Cursor at = image->index.lower_bound(""); at.valid() && !image->has_leftovers; at.next()) {
     image->has_leftovers = at.record().cut(image->finished_compact).dropped > 0;
   }

@@ -2,15 +2,12 @@
 // received snapshot takes seconds and the core loop must keep answering heartbeats.
 #pragma once
 
-#include <absl/container/flat_hash_map.h>
-
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string_view>
-#include <utility>
-#include <vector>
 
+#include "base/ids.h"
 #include "base/status.h"
 #include "mvcc/index/key_index.h"
 
@@ -30,9 +27,16 @@ struct StoreImage {
   int64_t scheduled_compact = -1, finished_compact = -1;
   // Some rows that the last compaction erased are present. Earlier releases could lose deletions inside LevelDB.
   bool has_leftovers = false;
-  // The keys that are attached to a lease, ascending; the views point into `index`. The store attaches them through its
-  // LeaseRegistry. A caller that has attached them already clears this list.
-  std::vector<std::pair<std::string_view, int64_t>> leased;
+  bool has_attached_keys = false;
+
+  // Attaches each key to its lease, unless that has been done. O(keys).
+  template <class Leases>
+  void attach_keys(Leases& leases) {
+    for (KeyIndex::Cursor at = index.begin(); !has_attached_keys && at.valid(); at.next()) {
+      if (at.record().lease != 0) leases.attach(base::LeaseId(at.record().lease), at.record().key());
+    }
+    has_attached_keys = true;
+  }
 
   // The newest compaction, finished or not; -1 if there is none.
   int64_t compact_revision() const { return scheduled_compact > finished_compact ? scheduled_compact : finished_compact; }
@@ -59,8 +63,6 @@ class RowReader {
   Revision last() const { return last_; }
   size_t rows() const { return rows_; }
   size_t key_bytes() const { return key_bytes_; }  // total of the rows read
-  // Fills the image's list of leased keys. No read may follow.
-  void finish();
 
  private:
   base::Status add(std::string_view key, std::string_view value, size_t bytes);
@@ -70,7 +72,6 @@ class RowReader {
   Revision last_;
   size_t rows_ = 0, key_bytes_ = 0;
   const std::unique_ptr<storage::EngineIterator> row_;
-  absl::flat_hash_map<const KeyRecord*, int64_t> leases_;
 };
 
 }  // namespace mvcc

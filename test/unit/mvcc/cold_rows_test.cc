@@ -237,16 +237,33 @@ TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it continues across the chunks of
   CHECK(g_blocking_reads == 0);
 }
 
-TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it serves the leases of a list of keys") {
+TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a list of keys with leases reads no file, and neither does their deletion") {
   RangeRequest request = range_of("k", "l");
   request.set_keys_only(true);
   for (const auto target : {RangeRequest::KEY, RangeRequest::VERSION}) {
     request.set_sort_target(target);
     const Result<mvcc::Reply> expected = mvcc::execute_read(*cold.f.store, Op::kRange, request.SerializeAsString());
-    g_all_reads = 0;
+    g_core_reads = 0;
     check_equal(cold.range(request), expected);
-    CHECK(g_all_reads < kKeys / 3);
+    CHECK(g_core_reads == 0);
   }
+  cold.run_on_fiber([&] { CHECK(cold.f.erase("k", "l") == kKeys); });
+  CHECK(g_core_reads == 0);
+  CHECK(cold.leases.keys[kLease].empty());
+}
+
+TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a sorted list of keys keeps its leases when a compaction frees their records") {
+  RangeRequest request = range_of("k", "l");
+  request.set_keys_only(true);
+  request.set_sort_target(RangeRequest::MOD);
+  const Result<mvcc::Reply> expected = mvcc::execute_read(*cold.f.store, Op::kRange, request.SerializeAsString());
+  const Result<mvcc::RangeAnswer> list = mvcc::open_range(*cold.f.store, request.SerializeAsString());
+  REQUIRE(list->reader->measure_all().ok());
+  cold.f.erase("k", "l");
+  cold.f.put("z", "later than the tombstones");
+  cold.f.compact(cold.f.store->current_revision());
+  REQUIRE(cold.f.store->index().size() == 1);
+  check_equal(cold.drain(*list->reader, 16 << 10), expected);
   CHECK(g_blocking_reads == 0);
 }
 
@@ -309,9 +326,12 @@ TEST_CASE("cold rows: a list of many steps keeps its revision while it is overwr
       CAPTURE(keys_only);
       ColdStore cold(1);
       for (int i = 0; i < 1200; ++i) cold.f.put("k" + std::to_string(i * 7 % 1200), std::string(value_bytes, 'v'), kLease);
-      cold.flush();
       RangeRequest request = range_of("k", "l");
       request.set_keys_only(keys_only);
+      request.set_revision(cold.f.store->current_revision());
+      // Only the leases of replaced versions are read from the rows.
+      for (int i = 0; keys_only && i < 1200; ++i) cold.f.put("k" + std::to_string(i), "");
+      cold.flush();
       const Result<mvcc::Reply> expected = mvcc::execute_read(*cold.f.store, Op::kRange, request.SerializeAsString());
       cold.meanwhile = [&cold] {
         if (cold.f.erase("k", "l") == 0) return;

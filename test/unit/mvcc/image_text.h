@@ -21,9 +21,8 @@ inline std::string text(const mvcc::StoreImage& image) {
         out += "(" + std::to_string(found->create_revision) + "," + std::to_string(found->key_version) + ")";
       }
     }
-    out += "\n";
+    out += " lease " + std::to_string(record.lease) + "\n";
   }
-  for (const auto& [key, lease] : image.leased) out += std::string(key) + "=" + std::to_string(lease) + "\n";
   return out;
 }
 

@@ -22,7 +22,6 @@ File write_rows(const storage::View& view, bool packs, mvcc::Revision* last) {
   mvcc::StoreImage image;
   mvcc::RowReader rows(view, *last, image);
   REQUIRE(rows.read(SIZE_MAX).ok());
-  rows.finish();
   *last = rows.last();
   File file;
   const auto write = [&](std::string_view bytes) {
@@ -30,11 +29,7 @@ File write_rows(const storage::View& view, bool packs, mvcc::Revision* last) {
     return base::Status();
   };
   mvcc::IndexWriter writer(write, packs);
-  for (auto at = image.index.begin(); at.valid(); at.next()) {
-    const auto lease = std::find_if(image.leased.begin(), image.leased.end(),
-                                    [&](const auto& leased) { return leased.first == at.record().key(); });
-    REQUIRE(writer.add(at.record(), lease == image.leased.end() ? 0 : lease->second).ok());
-  }
+  REQUIRE(mvcc::ImageCursor(image).add_to(writer, SIZE_MAX).ok());
   REQUIRE(writer.finish().ok());
   file.digest = writer.digest();
   return file;
@@ -61,10 +56,7 @@ bool read_files(const std::vector<File>& files, const storage::View& view, const
     if (begin.empty() && end.empty()) continue;
     mvcc::IndexMerge merge(readers, image->finished_compact, begin, end);
     mvcc::KeyIndex part;
-    while (mvcc::KeyRecord* record = merge.next()) {
-      if (merge.lease() != 0) image->leased.emplace_back(record->key(), merge.lease());
-      part.append(record);
-    }
+    while (mvcc::KeyRecord* record = merge.next()) part.append(record);
     if (merge.damaged()) return false;
     image->index.append(std::move(part));
   }
@@ -105,7 +97,6 @@ TEST_CASE("index image: files plus the remaining rows equal a full scan, for any
     image.index.verify_for_test();
     mvcc::RowReader rest(*view, last, image);
     REQUIRE(rest.read(SIZE_MAX).ok());
-    rest.finish();
     image.index.verify_for_test();
     CHECK(text(image) == text(**from_rows));
 
