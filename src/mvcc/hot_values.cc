@@ -30,6 +30,20 @@ void HotValues::set(KeyRecord& record, Pair pair) {
   bytes_ += bytes;
 }
 
+bool HotValues::admits_list(size_t list_id, uint64_t pairs, uint64_t pair_bytes) {
+  constexpr uint64_t kListBytesMin = 16u << 10;  // bounds the number of remembered lists
+  const uint64_t bytes = std::max(pair_bytes + pairs * kOverheadBytes, kListBytesMin);
+  if (bytes > limit_bytes_ / 4) return false;
+  if (missed_lists_.contains(list_id)) return true;
+  if (missed_list_bytes_ + bytes > limit_bytes_) {
+    missed_lists_.clear();
+    missed_list_bytes_ = 0;
+  }
+  missed_lists_.insert(list_id);
+  missed_list_bytes_ += bytes;
+  return missed_list_bytes_ <= limit_bytes_ / 16;
+}
+
 void HotValues::drop(KeyRecord& record) {
   if (record.hot == 0) return;
   Slot& slot = slots_[record.hot];

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <unordered_set>
 #include <vector>
 
 namespace mvcc {
@@ -38,6 +39,10 @@ class HotValues {
     bytes_max_ = std::min(limit_bytes_, std::max(bytes_max_, bytes_ + cost(*pair)));
     set(record, std::move(pair));
   }
+  // Whether to keep the pairs of a list that has missed the cache. Most long lists are read once, and keeping them would cost
+  // more than reading them. So a list is kept when it comes again, and at its first time only for a sixteenth of the bytes.
+  // One that exceeds a quarter of the limit is never kept. Ask once for each list.
+  bool admits_list(size_t list_id, uint64_t pairs, uint64_t pair_bytes);
   // The record's newest version changed or the record goes.
   void drop(KeyRecord& record);
   // All records go.
@@ -60,6 +65,8 @@ class HotValues {
   std::vector<Slot> slots_ = std::vector<Slot>(1);  // slot 0 is nobody's
   std::vector<uint32_t> free_;
   uint32_t hand_ = 0;
+  std::unordered_set<size_t> missed_lists_;  // forgotten when they would not fit into the cache together
+  uint64_t missed_list_bytes_ = 0;
 };
 
 }  // namespace mvcc

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/crc32c.h"
 #include "base/fiber.h"
 #include "base/no_wait.h"
 #include "base/verify.h"
@@ -35,10 +36,6 @@ constexpr size_t kRecordsPerUnit = 4;
 constexpr uint32_t kPrevKvsField = 3;  // of DeleteRangeResponse
 constexpr uint64_t kSmallValueSortPairsMax = 256, kSmallValueSortBytesMax = 512u << 10;
 constexpr uint64_t kSmallSortOutputPairsMax = 10'000;
-// Rows that lie apart cost much more than rows side by side. The store keeps them, but for long answers, which would push out
-// what others use.
-constexpr size_t kKeptAnswerBytesMax = 1u << 20;
-constexpr int64_t kNearRevisions = 8;
 constexpr size_t kViewedPairsMin = 16;  // for fewer, a view costs more than it saves
 constexpr size_t kIteratorBytes = 64u << 10;  // about what a PairReader holds
 constexpr size_t kScatteredRows = 32;         // after so many lone rows, a list reads ahead
@@ -149,7 +146,6 @@ void RangeReader::read_before(Revision next) {
 
 void RangeReader::follow(RangeReader& previous, uint64_t pairs_max) {
   if (keys_only_ || previous.replaced_ != nullptr) return;
-  stream_bytes_before_ = previous.stream_bytes_before_ + previous.size_;
   stream_pairs_max_ = pairs_max;
   ahead_pairs_max_ = previous.ahead_pairs_max_;
   if (previous.is_reading_ahead() || previous.ahead_end_ <= previous.produced_) return;
@@ -157,7 +153,17 @@ void RangeReader::follow(RangeReader& previous, uint64_t pairs_max) {
   ahead_end_ = previous.ahead_end_ - previous.produced_;
 }
 
-bool RangeReader::is_long() const { return stream_bytes_before_ + size_ > kKeptAnswerBytesMax; }
+// Whether a pair that was read goes into the value cache.
+bool RangeReader::keeps(const KeyRecord* record, const Version& version) {
+  if (is_admitted_ == false || record == nullptr || record->hot != 0 || !record->is_newest(version)) return false;
+  if (!is_admitted_) is_admitted_ = pairs_ == 1 || store_.hot_.admits_list(base::crc32c(key_ + range_end_), pairs_, size_);
+  return *is_admitted_;
+}
+
+void RangeReader::keep_copy(const PairReader::Slot& pair, const char* bytes) {
+  if (!keeps(pair.record, pair.version)) return;
+  store_.keep_hot(*pair.record, pair.version, std::make_shared<const std::string>(bytes, pair.version.size));
+}
 
 void RangeReader::retain() {
   VERIFY(replaced_ == nullptr);
@@ -752,12 +758,13 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
   };
   if (const std::unique_ptr<SplitPair> postponed = std::move(split_)) add(record_of(*postponed), postponed->version);
   const bool through = advance(kReadStep, [&]<class From>(const From& from) {
+    const KeyRecord* const record = record_of(from);
     const Version& version = version_of(from);
     if (!fits(version)) {
-      split_ = std::make_unique<SplitPair>(SplitPair{std::string(key_of(from)), version, 0, nullptr});
+      split_ = std::make_unique<SplitPair>(SplitPair{std::string(record != nullptr ? record->key() : ""), version, 0, nullptr});
       return false;
     }
-    add(record_of(from), version);
+    add(record, version);
     return end - begin <= bytes_max;
   });
   if (split_ != nullptr && end == begin) return read_split(out, bytes_max);
@@ -770,9 +777,10 @@ Result<bool> RangeReader::read_rows(std::string* out, size_t bytes_max) {
       store_.hot(*pair.record).copy(to, pair.version.size);
     } else if (PairBytes ready = fetched(pair.version)) {
       ready->copy(to, pair.version.size);
-      if (pair.record != nullptr && !is_long()) store_.keep_hot(*pair.record, pair.version, std::move(ready));
+      if (keeps(pair.record, pair.version)) store_.keep_hot(*pair.record, pair.version, std::move(ready));
     } else if (const std::string_view earlier = read_earlier(pair.version); !earlier.empty()) {
       earlier.copy(to, earlier.size());
+      keep_copy(pair, to);
     } else {
       pair.at = static_cast<size_t>(to - out->data());
       wanted_[stored++] = pair;
@@ -793,12 +801,12 @@ const KeyRecord* RangeReader::record_of(const SplitPair& pair) const {
   return pair.key.empty() ? nullptr : usable(index().find(pair.key));
 }
 
-Status RangeReader::load(SplitPair& pair) const {
+Status RangeReader::load(SplitPair& pair) {
   const KeyRecord* record = record_of(pair);
   Result<PairBytes> bytes = fetch(record, pair.version);
   if (!bytes.ok()) return bytes.status();
   pair.bytes = std::move(*bytes);
-  if (record != nullptr && (pairs_ == 1 || !is_long())) store_.keep_hot(*record, pair.version, pair.bytes);
+  if (keeps(record, pair.version)) store_.keep_hot(*record, pair.version, pair.bytes);
   return {};
 }
 
@@ -843,22 +851,14 @@ Status RangeReader::read_stored(std::string* out) {
   const Result<size_t> copied = pairs.copy(wanted_, out->data());
   if (!copied.ok()) return copied.status();
   if (*copied < wanted_.size()) return report_damaged_row(store_, wanted_[*copied].version.main);
-  if (is_long()) return {};
-  int64_t last = 0;
-  for (const PairReader::Slot& pair : wanted_) {
-    const bool is_near = pair.version.main - std::exchange(last, pair.version.main) <= kNearRevisions;
-    if ((is_pinned && is_near) || pair.record == nullptr) continue;
-    store_.keep_hot(*pair.record, pair.version, std::make_shared<const std::string>(*out, pair.at, pair.version.size));
-  }
+  for (const PairReader::Slot& pair : wanted_) keep_copy(pair, out->data() + pair.at);
   return {};
 }
 
 Result<bool> RangeReader::read(std::string* out, size_t bytes_max) {
   VERIFY(!done_);
   if (Status resumed = resume(); !resumed.ok()) return resumed;
-  if (is_long()) {
-    if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead;
-  }
+  if (const Result<bool> ahead = read_ahead(); !ahead.ok() || *ahead) return ahead;
   const size_t begin = out->size();
   const Result<bool> through = run_step(bytes_max, Overflow::kDeferred, [&] {
     Result<bool> result = request_.keys_only ? read_keys(out, bytes_max) : read_rows(out, bytes_max);

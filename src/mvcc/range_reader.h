@@ -170,8 +170,6 @@ class RangeReader final : public ResponseReader {
 
   static const Version& version_of(const Pair& pair) { return pair.at.version; }
   static const Version& version_of(const SortedPair& pair) { return pair.version; }
-  static std::string_view key_of(const Pair& pair) { return pair.key; }
-  static std::string_view key_of(const SortedPair&) { return {}; }
   const KeyIndex& index() const;
   const DroppedVersions::Keys& dropped_keys() const;
   const KeyRecord* usable(const KeyRecord* record) const { return replaced_ == nullptr ? record : nullptr; }
@@ -199,7 +197,8 @@ class RangeReader final : public ResponseReader {
   template <class Step>
   base::Result<bool> run_step(size_t bytes_max, Overflow overflow, const Step& step);
   PairBytes fetched(const Version& version) const;
-  bool is_long() const;
+  bool keeps(const KeyRecord* record, const Version& version);
+  void keep_copy(const PairReader::Slot& pair, const char* bytes);
   bool reads_values() const;
   base::Result<bool> read_ahead();
   bool is_reading_ahead() const { return ahead_ != nullptr && !ahead_->is_ready(); }
@@ -231,7 +230,7 @@ class RangeReader final : public ResponseReader {
   static const KeyRecord* record_of(const Pair& pair) { return pair.record; }
   const KeyRecord* record_of(const SortedPair& pair) const;
   const KeyRecord* record_of(const SplitPair& pair) const;
-  base::Status load(SplitPair& pair) const;
+  base::Status load(SplitPair& pair);
   base::Result<bool> read_split(std::string* out, size_t bytes_max);
 
   const Store& store_;
@@ -250,6 +249,7 @@ class RangeReader final : public ResponseReader {
   uint64_t limit_ = UINT64_MAX;
   uint64_t sort_inputs_ = 0;  // pairs given to the sorter in this pass
 
+  std::optional<bool> is_admitted_;  // to the value cache; asked at the first miss
   bool fails_if_cold_ = false;
   std::shared_ptr<ColdRows> cold_;  // of the next step; null: it tries without waiting
 
@@ -275,7 +275,6 @@ class RangeReader final : public ResponseReader {
   uint64_t ahead_end_ = 0;                         // of produced_, or of the pairs seen while the answer is measured
   uint64_t ahead_end_max_ = 0;                     // where its plan ends at the latest
   size_t ahead_pairs_max_ = ReadAhead::kPairsMax;  // shrinks while the client is too slow to use them
-  uint64_t stream_bytes_before_ = 0;               // of earlier chunks
   uint64_t stream_pairs_max_ = 0;
 
   Place place_;

@@ -47,9 +47,10 @@ class WatchedDisk final : public io::ForwardingDisk {
   }
 };
 
-// A store on LevelDB without caches. It plays the core loop and the read pool.
+// A store on LevelDB, by default without caches. It plays the core loop and the read pool.
 struct ColdStore final : mvcc::RowFetcher {
-  explicit ColdStore(uint64_t cold_one_in, mvcc::Observer* observer = nullptr) : f(&leases, observer, {0, 0}) {
+  explicit ColdStore(uint64_t cold_one_in, mvcc::Observer* observer = nullptr, size_t cache_bytes = 0)
+      : f(&leases, observer, {cache_bytes, 0}) {
     storage::LevelDbOptions options;
     options.block_cache_bytes = 0;
     engine = std::move(storage::LevelDbEngine::open(disk, "/store", options).value());
@@ -508,6 +509,31 @@ TEST_CASE("cold rows: a long revision is measured and encoded without blocking, 
     CHECK(response.events(i).prev_kv().value() == std::string(2000, 'o') + std::to_string(i));
   }
   hub.close(stream);
+}
+
+TEST_CASE("hot values: a repeated list reads no file, and one scan does not fill the cache") {
+  constexpr size_t kKeys = 6000, kCacheBytes = 8u << 20;
+  const auto key_of = [](size_t number) { return "k" + std::to_string(10'000 + number); };
+  for (const size_t stride : {1, 1543}) {
+    CAPTURE(stride);
+    ColdStore cold(UINT64_MAX, nullptr, kCacheBytes);
+    for (size_t i = 0; i < kKeys; ++i) cold.f.put(key_of(i * stride % kKeys), std::string(i % 50 == 0 ? 9000 : 500, 'v'));
+    cold.flush();
+    (void)cold.f.store->restart(std::move(*mvcc::StoreImage::read(*cold.f.backend->view())));
+    for (size_t first = 0; first < kKeys; first += 200) REQUIRE(cold.range(range_of(key_of(first), key_of(first + 200))).ok());
+    for (int i = 0; i < 2; ++i) REQUIRE(cold.range(range_of("k", "l")).ok());
+    CHECK(cold.f.store->hot_bytes() <= kCacheBytes / 16);
+
+    RangeRequest sorted = range_of(key_of(4000), "l");
+    sorted.set_sort_target(RangeRequest::MOD);
+    for (const RangeRequest& request : {range_of(key_of(2000), key_of(4000)), sorted}) {
+      const std::string first = cold.range(request).value();
+      CHECK((cold.range(request).value() == first));
+      g_core_reads = 0;
+      CHECK((cold.range(request).value() == first));
+      CHECK(g_core_reads == 0);
+    }
+  }
 }
 
 TEST_CASE("hot values: only reads make the cache grow beyond its initial size") {

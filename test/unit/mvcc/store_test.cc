@@ -253,8 +253,8 @@ TEST_CASE("store: hot values stay below their bound and are never stale") {
   CHECK(f.store->hot_bytes() <= options.hot_bytes_max);
 }
 
-TEST_CASE("store: pairs that were written far apart stay in memory once a page of them was read, but for long answers") {
-  for (const size_t value_bytes : {200, 2000}) {
+TEST_CASE("store: the pairs of a short list stay in memory at once, and those of a very long one never") {
+  for (const size_t value_bytes : {200, 9000}) {
     CAPTURE(value_bytes);
     const bool stay = value_bytes == 200;
     Fixture f;
