@@ -95,12 +95,18 @@ PairBytes Store::load(const KeyRecord& record, const Version& version) const {
     return hot_.get(record);
   }
   ++statistics_.hot_misses;
+  PairBytes pair = load_checked(version);
+  if (pair != nullptr) keep_hot(record, version, pair);
+  return pair;
+}
+
+// Null: the read was refused.
+PairBytes Store::load_checked(const Version& version) const {
   PairBytes pair = load_pair(version.revision());
   if (base::NoWait::refused()) return nullptr;
   if (pair == nullptr || pair->size() != version.size) {
     base::fatal("cannot read the store: " + report_damaged_row(*this, version.main).to_string());
   }
-  keep_hot(record, version, pair);
   return pair;
 }
 
@@ -127,6 +133,25 @@ PairBytes Store::load_or_pause(const KeyRecord& record, const Version& version) 
   if (pair == nullptr) return load(record, version);
   keep_hot(record, version, pair);
   return pair;
+}
+
+std::vector<ColdRows::Row> Store::load_or_pause(std::span<const Version> versions) const {
+  std::vector<ColdRows::Row> rows;
+  for (const Version& version : versions) rows.push_back({version});
+  std::optional<base::NoWait> no_wait;
+  if (has_fetcher() && base::Fiber::inside()) no_wait.emplace();
+  ColdRows::read(*backend_.view(), rows);
+  if (base::NoWait::refused()) {
+    no_wait.reset();
+    const auto cold = std::make_shared<ColdRows>(ColdRows{rows, backend_.view()});
+    wait_for(cold);
+    if (cold->is_fetched) rows = std::move(cold->rows);
+  }
+  no_wait.reset();
+  for (ColdRows::Row& row : rows) {
+    if (row.pair == nullptr) row.pair = load_checked(row.version);
+  }
+  return rows;
 }
 
 void Store::wait_for(const std::shared_ptr<ColdRows>& rows) const {

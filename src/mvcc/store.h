@@ -173,6 +173,8 @@ class Store {
   }
   // As load(), but a fiber pauses instead of waiting for the disk. REQUIRES: a Hold or the applier keeps the version.
   PairBytes load_or_pause(const KeyRecord& record, const Version& version) const;
+  // The same for versions that ascend, without the value cache.
+  std::vector<ColdRows::Row> load_or_pause(std::span<const Version> versions) const;
   bool has_fetcher() const { return fetcher_ != nullptr; }
   // Pauses the fiber until the rows are fetched. It may be resumed earlier. REQUIRES: has_fetcher().
   void wait_for(const std::shared_ptr<ColdRows>& rows) const;
@@ -214,6 +216,7 @@ class Store {
   friend class CompactionTask;
   friend class RangeReader;
 
+  PairBytes load_checked(const Version& version) const;
   void adopt(StoreImage& image);
   void save_dropped(const KeyRecord& record, Revision last_dropped);
   bool sweep_dropped();

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <compare>
 #include <list>
+#include <span>
 #include <string>
 #include <utility>
 #include <variant>
@@ -56,6 +57,15 @@ class ComparedRows {
   size_t units_ = 0;
 };
 
+std::string_view given_value(const Compare& compare) { return compare.given == Given::kValue ? compare.value : ""; }
+
+// Each order rules out some results, so an unknown result holds.
+bool satisfies(const Compare& compare, std::strong_ordering order) {
+  using enum CompareResult;
+  if (std::is_eq(order)) return compare.result != kNotEqual && compare.result != kLess && compare.result != kGreater;
+  return compare.result != kEqual && compare.result != (std::is_lt(order) ? kGreater : kLess);
+}
+
 // `at` empty: a key that does not exist, all its numbers are 0.
 bool compare_record(ComparedRows& rows, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
   const std::strong_ordering order = [&] {
@@ -69,14 +79,28 @@ bool compare_record(ComparedRows& rows, const Compare& compare, const KeyRecord*
       case CompareTarget::kLease:
         return (at ? rows.lease(*record, at->version) : 0) <=> compare.number_for(Given::kLease);
       case CompareTarget::kValue:
-        return (at ? rows.read(*record, at->version).value : "") <=> (compare.given == Given::kValue ? compare.value : "");
+        return (at ? rows.read(*record, at->version).value : "") <=> given_value(compare);
     }
     return std::strong_ordering::equal;
   }();
-  // Each order rules out some results, so an unknown result holds.
-  using enum CompareResult;
-  if (std::is_eq(order)) return compare.result != kNotEqual && compare.result != kLess && compare.result != kGreater;
-  return compare.result != kEqual && compare.result != (std::is_lt(order) ? kGreater : kLess);
+  return satisfies(compare, order);
+}
+
+// Compares the values of many rows, which it reads in the order in which they are stored, so that each block is read once.
+// It may pause. REQUIRES: a Hold or the applier keeps the versions.
+bool compare_values(const Store& store, const Compare& compare, std::vector<Version> versions) {
+  std::ranges::sort(versions, {}, &Version::revision);
+  for (std::span<const Version> rest = versions; !rest.empty() && !Fiber::cancelled();) {
+    size_t count = 0, units = 0;
+    while (count < rest.size() && units < kCompareStep) units += read_units(rest[count++].size);
+    for (const ColdRows::Row& row : store.load_or_pause(rest.first(count))) {
+      const std::string_view value = parse_stored_pair_or_stop(store, row.version.main, *row.pair).value;
+      if (!satisfies(compare, value <=> given_value(compare))) return false;
+    }
+    rest = rest.subspan(count);
+    Fiber::worked(units);
+  }
+  return true;
 }
 
 // The same for a single key. It may pause.
@@ -146,7 +170,10 @@ bool Txn::holds(const Compare& compare) const {
   } else {
     // In steps, since what pauses between them may change the index: each begins anew behind the last key.
     std::string key;
+    std::vector<Version> unread;
     for (bool more = true; more && !Fiber::cancelled();) {
+      // Most compares end in their first step, which also fills the value cache.
+      const bool reads_in_batches = !key.empty() && compare.target == CompareTarget::kValue;
       KeyIndex::Cursor at = index.lower_bound(key.empty() ? compare.key : std::string_view(key));
       if (!key.empty() && at.valid() && at.record().key() == key) at.next();
       const bool present = store_.is_present(revision_);
@@ -162,6 +189,10 @@ bool Txn::holds(const Compare& compare) const {
         ++records;
         if (!found) continue;
         any = true;
+        if (reads_in_batches && !store_.has_hot(record, found->version)) {
+          unread.push_back(found->version);
+          continue;
+        }
         const uint64_t waits = store_.statistics().waits;
         if (!(holds_so_far = compare_record(*rows, compare, &record, found))) break;
         if ((more = store_.statistics().waits != waits)) break;  // It paused, so the cursor is invalid.
@@ -170,6 +201,8 @@ bool Txn::holds(const Compare& compare) const {
       rows.reset();
       Fiber::worked(units);
       if (!holds_so_far) return false;
+      if (more && unread.size() + kCompareStep <= ReadAhead::kPairsMax) continue;
+      if (!compare_values(store_, compare, std::exchange(unread, {}))) return false;
     }
   }
   if (any) return true;

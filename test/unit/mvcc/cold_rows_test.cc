@@ -268,6 +268,26 @@ TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a sorted list of keys keeps its le
   CHECK(g_blocking_reads == 0);
 }
 
+TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a compare of many values reads each block about once, and misses none") {
+  etcdserverpb::TxnRequest txn;
+  etcdserverpb::Compare& compare = *txn.add_compare();
+  compare.set_key("k");
+  compare.set_range_end("l");
+  compare.set_target(etcdserverpb::Compare::VALUE);
+  compare.set_result(etcdserverpb::Compare::NOT_EQUAL);
+  for (const size_t number : {size_t{0}, kKeys / 2, kKeys - 1, kKeys}) {
+    CAPTURE(number);
+    compare.set_value(key(number));
+    g_core_reads = 0;
+    etcdserverpb::TxnResponse response;
+    REQUIRE(response.ParseFromString(cold.apply(Op::kTxn, txn.SerializeAsString(), Answer::kWanted).value()));
+    CHECK(response.succeeded() == (number == kKeys));
+    CHECK(g_core_reads < kKeys / 8);
+  }
+  CHECK(cold.fetches > 0);
+  CHECK(g_blocking_reads == 0);
+}
+
 TEST_CASE("cold rows: rows that lie several blocks apart cost about one block each") {
   constexpr int64_t kKeys = 12'000;
   constexpr size_t kBlockBytes = 4500;
