@@ -23,6 +23,19 @@ def cpu_ns(members):
     return sum(of_process(member.process.pid) for member in members)
 
 
+def read_bytes(member):
+    return int(re.search(r"rchar: (\d+)", Path(f"/proc/{member.process.pid}/io").read_text())[1])
+
+
+def wait_for_quiet(member):
+    """A member checks its files after a start."""
+    def is_quiet():
+        cpu, read = cpu_ns([member]), read_bytes(member)
+        time.sleep(3)
+        return cpu_ns([member]) - cpu < 60e6 and read_bytes(member) - read < 100_000
+    harness.wait_until("an idle member", is_quiet, 600)
+
+
 def rss_kb(member, name="VmRSS"):
     return int(re.search(rf"{name}:\s+(\d+)", Path(f"/proc/{member.process.pid}/status").read_text())[1])
 
