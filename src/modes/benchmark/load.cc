@@ -113,17 +113,12 @@ Exit Load::connect() {
   return Exit();
 }
 
-// `etcd benchmark` defaults to the cluster of `etcd ctl`. Go's tool ignores the variables, so under its name they never choose
-// where the load goes. They only supply the certificates for the TLS endpoints that they list.
+// The variables of etcdctl never choose where the load goes, since they often name a production cluster. They only supply the
+// certificates for the TLS endpoints that they list.
 Exit Load::read_environment() {
   const std::string listed = etcdctl_variable("ENDPOINTS");
   if (listed.empty()) return Exit();
   const std::vector<std::string> cluster = base::split(listed, ',');
-  const bool follows = !has_endpoints_flag_ && !has_go_name();
-  if (follows) {
-    flags_.endpoints = cluster;
-    terminal_.err << "sending load to " << listed << " (from ETCDCTL_ENDPOINTS)\n";
-  }
   client::TlsFiles& tls = flags_.tls;
   if (!tls.trusted_ca.empty() || !tls.certificate.empty()) return Exit();
   const auto is_listed = [&](const std::string& endpoint) {
@@ -131,8 +126,8 @@ Exit Load::read_environment() {
       return net::split_scheme(base::trimmed(url)).is_tls() && comparable_address(url) == comparable_address(endpoint);
     });
   };
-  if (follows || std::ranges::all_of(flags_.endpoints, is_listed)) {
-    if (!follows && works_without_certificates(/*waits=*/false)) return Exit();
+  if (std::ranges::all_of(flags_.endpoints, is_listed)) {
+    if (works_without_certificates(/*waits=*/false)) return Exit();
     tls.trusted_ca = etcdctl_variable("CACERT");
     tls.certificate = etcdctl_variable("CERT");
     tls.key = etcdctl_variable("KEY");

@@ -80,7 +80,7 @@ class Benchmark(Case):
             def puts(target):
                 return json.loads(target.ctl("get", "a", "-w", "json").stdout)["header"]["revision"] - 1
 
-            self.assertIn(f"sending load to {url}", cluster.ctl("benchmark", *put, program=harness.SERVER).stderr)
+            cluster.ctl("benchmark", *put, "--endpoints", url, program=harness.SERVER)
             for endpoint in url, url.replace("https://127.0.0.1", "localhost"):
                 cluster.ctl(*put, "--endpoints", endpoint, program=LINK[0])
             refused = cluster.ctl(*put, program=LINK[0], check=False)
@@ -88,7 +88,7 @@ class Benchmark(Case):
             self.assertIn('--endpoints="$ETCDCTL_ENDPOINTS"', refused.stderr)
             with harness.Member(client_url="http://127.0.0.1:2379") as local:
                 cluster.ctl(*put, program=LINK[0])
-                cluster.ctl("benchmark", *put, "--endpoints=127.0.0.1:2379", program=harness.SERVER)
+                cluster.ctl("benchmark", *put, program=harness.SERVER)
                 run(*LINK, *put, environment={"ETCDCTL_ENDPOINTS": "https://127.0.0.1:2379", "ETCDCTL_CACERT": "missing"})
                 self.assertEqual((puts(cluster), puts(local)), (3, 3))
 
