@@ -5,6 +5,7 @@
 #include <openssl/x509v3.h>
 
 #include <algorithm>
+#include <ctime>
 #include <set>
 #include <string>
 #include <string_view>
@@ -64,8 +65,11 @@ int check_presented(const X509* certificate) {
 int check_alone(X509* certificate, uint32_t usage) {
   if ((X509_get_extension_flags(certificate) & EXFLAG_INVALID) != 0) return X509_V_ERR_INVALID_EXTENSION;
   if (has_unhandled_extension(certificate)) return X509_V_ERR_UNHANDLED_CRITICAL_EXTENSION;
-  if (X509_cmp_current_time(X509_get0_notBefore(certificate)) >= 0) return X509_V_ERR_CERT_NOT_YET_VALID;
-  if (X509_cmp_current_time(X509_get0_notAfter(certificate)) <= 0) return X509_V_ERR_CERT_HAS_EXPIRED;
+  constexpr int kMalformed = -2;
+  const std::time_t now = std::time(nullptr);
+  const int start_order = ASN1_TIME_cmp_time_t(X509_get0_notBefore(certificate), now);
+  if (start_order > 0 || start_order == kMalformed) return X509_V_ERR_CERT_NOT_YET_VALID;
+  if (ASN1_TIME_cmp_time_t(X509_get0_notAfter(certificate), now) <= 0) return X509_V_ERR_CERT_HAS_EXPIRED;
   const EVP_PKEY* const key = X509_get0_pubkey(certificate);
   if (!is_supported_key(key)) return X509_V_ERR_UNABLE_TO_DECODE_ISSUER_PUBLIC_KEY;
   if (is_rsa_key(key) && EVP_PKEY_get_bits(key) < kChainRsaBitsMin) return X509_V_ERR_EE_KEY_TOO_SMALL;

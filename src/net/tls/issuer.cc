@@ -86,10 +86,14 @@ bool add_extensions(X509* certificate, X509* issuer, const CertificateRequest& r
   return added && add(NID_subject_key_identifier, "hash") && (names.empty() || add(NID_subject_alt_name, names));
 }
 
-bool add_to_subject(X509* certificate, const char* field, const std::string& value) {
-  const auto* text = reinterpret_cast<const unsigned char*>(value.c_str());
-  return value.empty() ||
-         X509_NAME_add_entry_by_txt(X509_get_subject_name(certificate), field, MBSTRING_UTF8, text, -1, -1, 0) == 1;
+bool set_subject(X509* certificate, const CertificateRequest& request) {
+  const std::unique_ptr<X509_NAME, Free<X509_NAME, X509_NAME_free>> subject(X509_NAME_new());
+  const auto add = [&](const char* field, const std::string& value) {
+    const auto* text = reinterpret_cast<const unsigned char*>(value.c_str());
+    return value.empty() || X509_NAME_add_entry_by_txt(subject.get(), field, MBSTRING_UTF8, text, -1, -1, 0) == 1;
+  };
+  return subject != nullptr && add("O", "etcd") && add("OU", request.unit) && add("CN", request.common_name) &&
+         X509_set_subject_name(certificate, subject.get()) == 1;
 }
 
 std::string text_of(BIO* bio) {
@@ -125,8 +129,7 @@ Result<std::string> certify(EVP_PKEY* key, const CertificateRequest& request, co
   X509* const made = certificate.get();
   const bool is_self_signed = signer.certificate == nullptr;
   X509* const issuer = is_self_signed ? made : signer.certificate.get();
-  const bool filled = made != nullptr && X509_set_version(made, X509_VERSION_3) == 1 && add_to_subject(made, "O", "etcd") &&
-                      add_to_subject(made, "OU", request.unit) && add_to_subject(made, "CN", request.common_name) &&
+  const bool filled = made != nullptr && X509_set_version(made, X509_VERSION_3) == 1 && set_subject(made, request) &&
                       X509_set_issuer_name(made, X509_get_subject_name(issuer)) == 1 && X509_set_pubkey(made, key) == 1 &&
                       add_extensions(made, issuer, request);
   if (!filled) return openssl_failed("x509: certificate creation");

@@ -92,9 +92,11 @@ void make_certificate(asio::ssl::context& server, asio::ssl::context& client, co
   X509_gmtime_adj(X509_getm_notBefore(certificate), -3600);
   X509_gmtime_adj(X509_getm_notAfter(certificate), 3600);
   X509_set_pubkey(certificate, key);
-  X509_NAME* name = X509_get_subject_name(certificate);
+  X509_NAME* name = X509_NAME_new();
   X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, reinterpret_cast<const unsigned char*>("localhost"), -1, -1, 0);
+  X509_set_subject_name(certificate, name);
   X509_set_issuer_name(certificate, name);
+  X509_NAME_free(name);
   if (!names.empty()) {
     X509_EXTENSION* extension = X509V3_EXT_conf_nid(nullptr, nullptr, NID_subject_alt_name, names.c_str());
     X509_add_ext(certificate, extension, -1);
@@ -219,10 +221,13 @@ TEST_CASE("net: a certificate for another name is refused, and the client says w
 TEST_CASE("net: the common name is the last one, whole, and as text") {
   const auto name_of = [](const std::vector<std::pair<int, std::string>>& names) {
     const net::Certificate certificate(X509_new());
+    X509_NAME* const subject = X509_NAME_new();
     for (const auto& [type, bytes] : names) {
-      X509_NAME_add_entry_by_NID(X509_get_subject_name(certificate.get()), NID_commonName, type,
+      X509_NAME_add_entry_by_NID(subject, NID_commonName, type,
                                  reinterpret_cast<const unsigned char*>(bytes.data()), static_cast<int>(bytes.size()), -1, 0);
     }
+    X509_set_subject_name(certificate.get(), subject);
+    X509_NAME_free(subject);
     return net::common_name_of(certificate.get());
   };
   const std::string longest(300, 'n');
