@@ -5,7 +5,7 @@ import re
 
 import harness
 
-TEXT = (harness.TOP / "packaging/Containerfile").read_text().split("FROM scratch")[1].replace("\\\n", " ")
+BUILD_STAGE, TEXT = (harness.TOP / "packaging/Containerfile").read_text().replace("\\\n", " ").split("FROM scratch")
 
 
 def instruction(name):

@@ -65,6 +65,21 @@ class ContainerTest(unittest.TestCase):
         return container
 
 
+class BuildStage(unittest.TestCase):
+    def test_the_context_needs_no_execute_bits(self):
+        """Podman on Windows sends none. Here the scripts are empty, and make only starts each. builds.py has the real build."""
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        scripts = [path.relative_to(harness.TOP) for path in (harness.TOP / "packaging").rglob("*")
+                   if path.is_file() and path.read_bytes().startswith(b"#!")]
+        commands = ["apt-get() { :; }; mv() { :; }", f"make() {{ {' && '.join(map(str, scripts))} && mkdir build; }}"]
+        for instruction, rest in re.findall(r"^(COPY|RUN) (.*)", container_image.BUILD_STAGE, re.MULTILINE):
+            if instruction == "RUN":
+                commands.append(f"({rest})")
+            else:
+                commands += [f"install -D -m 644 /dev/null {path}" for path in scripts if path.is_relative_to(rest.split()[0])]
+        subprocess.run(["bash", "-ec", "\n".join(commands)], cwd=folder, check=True)
+
+
 class Image(ContainerTest):
     def test_the_user_is_not_root_and_owns_the_data_directory(self):
         self.assertNotIn(0, (container_image.USER, container_image.GROUP))
