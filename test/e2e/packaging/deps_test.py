@@ -14,8 +14,12 @@ TABLE = """tool  g++     12    g++            c++
 link  first   1.10  libfirst-dev   first
 link  second  2.3   libsecond-dev  second  second.h SECOND_VERSION
 """
-PROGRAMS = "cat cp cut dirname env grep id sed sort xargs pkgconf pkg-config".split()
+PROGRAMS = "as cat cp cut dirname env grep id ld mktemp rm sed sort xargs pkgconf pkg-config".split()
 PC = "Name: first\nDescription:\nVersion: {}\nCflags: -DFIRST\nLibs: -lfirst1\n"
+COMPILER = shutil.which(os.environ.get("CXX", "g++").split()[-1])
+HEADERS = {"second.h": "#define SECOND_VERSION 203\n",
+           "nghttp2/nghttp2.h": "void nghttp2_option_set_stream_reset_rate_limit();\n",
+           "leveldb/comparator.h": "namespace leveldb { struct Comparator { virtual ~Comparator(); }; }\n"}
 
 
 class Deps(unittest.TestCase):
@@ -25,10 +29,11 @@ class Deps(unittest.TestCase):
         shutil.copy(harness.TOP / "packaging/build/deps", self.folder / "build")
         for path in filter(None, map(shutil.which, PROGRAMS)):
             (self.folder / Path(path).name).symlink_to(path)
-        self.write({"dependencies.txt": TABLE, "second.h": "#define SECOND_VERSION 203\n", "calls": ""})
+        self.write({"dependencies.txt": TABLE, "calls": ""} | HEADERS)
 
     def write(self, files):
         for name, text in files.items():
+            (self.folder / name).parent.mkdir(exist_ok=True)
             (self.folder / name).write_text(text)
             (self.folder / name).chmod(0o755)
 
@@ -41,8 +46,7 @@ class Deps(unittest.TestCase):
                                'if [ $1 = update ]; then cp mirror lists; else cp package first.pc; fi\n'})
 
     def deps(self, *arguments, code=0, **variables):
-        compiler = shutil.which(os.environ.get("CXX", "g++").split()[-1])
-        environment = {"PATH": self.folder, "PKG_CONFIG_PATH": self.folder, "CXX": compiler,
+        environment = {"PATH": self.folder, "PKG_CONFIG_PATH": self.folder, "CXX": COMPILER,
                        "CXXFLAGS": "-I'no such' -I."} | variables
         done = subprocess.run(["build/deps", *arguments], cwd=self.folder, env=environment, capture_output=True, text=True)
         self.assertEqual(done.returncode, code, done.stderr)
@@ -89,6 +93,27 @@ class Deps(unittest.TestCase):
     def test_old_libraries_are_refused(self):
         self.write({"first.pc": PC.format("1.9.7"), "second.h": "#define SECOND_VERSION 202\n"})
         self.assertRegex(self.deps("check", code=1), r"first .* found 1.9.7\n +second +2.3 or later +found an older one")
+
+    def test_another_c_library_is_refused_before_anything_is_installed(self):
+        self.offer("2.0")
+        self.write({"features.h": "", "getconf": "#!/bin/sh\nexit 1\n"})
+        self.assertIn("needs glibc", self.deps("check", code=1))
+        for compiler in COMPILER, "g++":  # The second one is not installed yet.
+            self.assertIn("needs glibc", self.deps("install", "build", code=1, CXX=compiler))
+        self.assertEqual(self.apt_calls(), [])
+
+    def test_nghttp2_must_have_the_limit_on_resets(self):
+        self.write({"first.pc": PC.format("2"), "nghttp2/nghttp2.h": ""})
+        for command in ["check"], ["install", "build"]:
+            self.assertIn("nghttp2 1.57", self.deps(*command, code=1))
+
+    def test_leveldb_must_have_rtti(self):
+        self.write({"first.pc": PC.format("2"), "lib/libsecond.a": "!<arch>\n",
+                    "first.cc": '#include "leveldb/comparator.h"\nleveldb::Comparator::~Comparator() {}\n'})
+        for flag, code in ("-frtti", 0), ("-fno-rtti", 1):
+            subprocess.run([COMPILER, flag, "-shared", "-fPIC", "-olib/libfirst1.so", "first.cc"], cwd=self.folder, check=True)
+            said = self.deps("install", "build", code=code, LDFLAGS="-Llib")
+        self.assertIn("LevelDB with RTTI", said)
 
 
 if __name__ == "__main__":
