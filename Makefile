@@ -68,8 +68,9 @@ DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -D
   $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen
 CODE_FLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT)
-# g++ collects its garbage only beyond 1 GB, which saves 4 % of its time.
-GC := $(if $(USE_CLANG),,--param=ggc-min-heapsize=1000000)
+# g++ collects garbage when its heap has grown by min-expand percent beyond min-heapsize (KiB), or beyond what the last
+# collection left. Here that is at 1 GB: small groups never pay for a collection, and the largest compile within 1.5 GiB.
+GC := $(if $(USE_CLANG),,--param=ggc-min-heapsize=900000 --param=ggc-min-expand=12)
 # Without -fvisibility-inlines-hidden, LevelDB and protobuf would call our cold copies of std::string's functions.
 ALL_CXXFLAGS = -fvisibility-inlines-hidden $(GC) $(CODE_FLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(CXXFLAGS) $(SOURCE_FLAGS)
 # What any tool needs to read the sources. They come last, because some environments put an older -std into CXXFLAGS.
@@ -91,7 +92,7 @@ ALL_LDFLAGS = $(INSTRUMENT) $(SYSROOT:%=--sysroot=%) -pthread -pie -Wl,-z,relro,
 
 # The libraries of packaging/dependencies.txt. Before make 4.4, $(shell) does not see variables from the command line.
 quoted = '$(subst ','\'',$(1))'
-DEPS_VARIABLES := CXX CPPFLAGS CXXFLAGS PROTOC PKG_CONFIG PKG_CONFIG_PATH PKG_CONFIG_LIBDIR PKG_CONFIG_SYSROOT_DIR
+DEPS_VARIABLES := CXX CPPFLAGS CXXFLAGS LDFLAGS PROTOC PKG_CONFIG PKG_CONFIG_PATH PKG_CONFIG_LIBDIR PKG_CONFIG_SYSROOT_DIR
 DEPS := $(strip $(foreach name,$(DEPS_VARIABLES),$(if $($(name)),$(name)=$(call quoted,$($(name)))))) packaging/build/deps
 # pkg-config takes a second for Abseil, so it is asked once, and only if something is built.
 LIBRARY_CFLAGS = $(eval LIBRARY_CFLAGS := $(if $(COUNTING),,$(shell $(DEPS) cflags)))$(LIBRARY_CFLAGS)
@@ -156,7 +157,8 @@ endef
 # anonymous namespaces must therefore be unique within a module. A group is named after a folder, and its cold files form a
 # second group. Some subfolders are compiled apart, so that programs can leave them out or to bound the compiler's memory.
 UNITY ?= $(if $(DEV),folder,module)
-GROUPS_module := src/base/failpoint src/member/replication src/modes/ctl src/modes/snapshot $(MODULES:%=src/%) test/sim
+GROUPS_module := src/base/failpoint src/member/replication src/modes/ctl/extra src/modes/ctl src/modes/snapshot \
+  $(MODULES:%=src/%) test/sim/harness test/sim/scenarios test/sim
 sources = $(sort $(shell find $(1) -name '*.cc'))
 folder_of = $(firstword $(foreach g,$(GROUPS_$(UNITY)),$(if $(filter $(g)/%,$(1)),$(g))) $(patsubst %/,%,$(dir $(1))))
 group_of = $(call folder_of,$(1))$(if $(filter-out $(HOT),$(filter $(COLD),$(1))),$(COLD_SUFFIX))
