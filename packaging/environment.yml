@@ -1,7 +1,6 @@
 # A compiler and all libraries from conda-forge, for a Linux whose own are missing or too old. It needs no root.
 #   micromamba create -y -f packaging/environment.yml      or: conda env create -f packaging/environment.yml
 #   micromamba run -n etcd make run
-# Versions are not pinned, so this is also how the project tests current compilers and libraries.
 name: etcd
 channels:
   - conda-forge

@@ -32,7 +32,7 @@ deps-interop: deps-test  ## ... and what interop needs (Go itself is not install
 	@$(DEPS) apt python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container iproute2 \
 	  python3-hpack procps
 deps-builds:  ## ... and what test-builds needs (micromamba is not installed)
-	@$(DEPS) apt python3 git debootstrap buildah
+	@$(DEPS) apt python3 git debootstrap buildah time
 
 # --- installation ---
 PREFIX ?= /usr/local

@@ -284,7 +284,7 @@ bench-instructions: deps-bench  ## instructions per Range and per Put, counted b
 fresh-machine:  ## test-builds for Debian 12, then test-service
 	@$(MAKE) --no-print-directory test-builds BUILDS=debian_12
 	@$(MAKE) --no-print-directory test-service
-test-builds: deps-builds  ## the README's ways to build, or BUILDS="debian_12 debian_13 conda container"; needs root
+test-builds: deps-builds  ## the README's ways to build, or BUILDS="debian_12 debian_13 newest conda container"; needs root
 	@PYTHONPATH=$(abspath test/e2e) test/e2e/packaging/builds.py $(BUILDS)
 test-service: deps-interop  ## the Debian package in a booted Debian; needs root
 	@$(MAKE) --no-print-directory deb

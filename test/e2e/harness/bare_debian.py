@@ -64,6 +64,9 @@ def machine(name, release=RELEASE):
     call("cp", "-a", bare, root)
     for path in ("etc/resolv.conf", "etc/hosts"):
         shutil.copy("/" + path, root / path)
+    # A machine whose mirror is a snapshot is configured to accept old indexes.
+    with open(root / "etc/apt/apt.conf.d/host", "wb") as settings:
+        call("apt-config", "dump", "Acquire::Check-Valid-Until", stdout=settings)
     call("git", "clone", "-q", "--depth=1", f"file://{TOP}", root / "etcd")
     return root
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The README's ways to build, each on a bare Debian from debootstrap. Each ends with a member that answers a put and a get.
 
-usage: builds.py [debian_12 | debian_13 | conda | container]...     needs root and the default ports; nothing named: all
+usage: builds.py [debian_12 | debian_13 | newest | conda | container]...   needs root and the default ports; nothing named: all
 
 Each gets the sources of HEAD, so what is not committed does not count. The output of the commands goes to build/fresh/NAME.log.
 MIRROR=url names another Debian mirror, and KEEP=1 leaves the systems below build/fresh.
@@ -23,6 +23,9 @@ import harness
 from harness import bare_debian, container_image
 
 SECONDS_MAX = 3900  # what CI has for the test command
+# For the largest process. Of the README's 1.5 GiB, the rest is for make, the compiler's driver and the kernel's page tables.
+BUILD_MIB_MAX = 1490
+MEASURED = "/usr/bin/time --format=%M"
 IMAGE_FILES = ["etc/ssl/certs/ca-certificates.crt", "usr/local/bin/etcd", "usr/local/bin/etcdctl", "usr/local/bin/etcdutl",
                "usr/share/doc/etcd-cpp/LICENSE", "usr/share/doc/etcd-cpp/NOTICE", "usr/share/doc/etcd-cpp/THIRD-PARTY-LICENSES"]
 
@@ -72,13 +75,23 @@ class Builds(unittest.TestCase):
         self.assertRegex(total, r"^[1-9]\d* passed, 0 failed, \d+ skipped$")
         print(f"-> {total}", end=" ")
 
+    def check_memory(self):
+        """Checks the figure that MEASURED wrote to /peak."""
+        mebibytes = int((self.root / "peak").read_text()) // 1024
+        print(f"-> {mebibytes} MiB", end=" ")
+        with self.subTest("the build's memory"):
+            self.assertLessEqual(mebibytes, BUILD_MIB_MAX, "divide the largest unity group; see GROUPS_module in the Makefile")
+
     def test_debian_12(self):
         """As a user with sudo, from a tarball."""
         self.install_system("bookworm")
-        self.shell("apt-get update && apt-get install -y sudo && apt-get purge -y git && rm -r .git /var/lib/apt/lists/* && "
+        self.shell("apt-get update && apt-get install -y sudo time && apt-get purge -y git && "
+                   "rm -r .git /var/lib/apt/lists/* && "
                    "useradd -m builder && echo 'builder ALL=NOPASSWD: ALL' > /etc/sudoers.d/builder && chown -R builder .")
         self.check_member(f"runuser -u builder -- {RUN}")
         self.assertTrue((self.root / "etcd/default.etcd/member").is_dir())
+        self.shell(f"{MEASURED} -o /peak runuser -u builder -- sh -c 'make deps-test && make test-programs'")
+        self.check_memory()
         self.check_tests(f"runuser -u builder -- {TEST}")
 
     def test_debian_13(self):
@@ -88,6 +101,22 @@ class Builds(unittest.TestCase):
         self.check_member(RUN)
         self.shell("make release && cd build/release && sha256sum --check SHA256SUMS")
         self.check_tests("make SHIP=1 test-packages")
+
+    def test_newest(self):
+        """With the highest version of each library in Debian unstable and experimental. Each is asked for by its number, so
+        that no other package can hold it back, as nghttp2 holds back OpenSSL in a conda environment."""
+        self.install_system("sid")
+        (self.root / "etc/apt/sources.list").write_text(
+            "".join(f"deb {bare_debian.MIRROR} {suite} main\n" for suite in ("sid", "experimental")))
+        self.shell("apt-get update")
+        newest = {}
+        offers = self.shell("apt-cache madison $(packaging/build/deps packages 'tool +protoc|link|header|test')")
+        for line in offers.splitlines():
+            package, version, _ = map(str.strip, line.split("|"))
+            newest.setdefault(package, f"{package}={version}")  # The highest comes first.
+        self.shell(f"apt-get install -y --no-install-recommends -t experimental {' '.join(newest.values())}")
+        self.check_tests(TEST)
+        self.check_member(RUN)
 
     def test_conda(self):
         """On a system without apt, a compiler or libraries."""
@@ -102,12 +131,15 @@ class Builds(unittest.TestCase):
         self.check_tests(run.replace(RUN, TEST))
 
     def test_container(self):
-        """With buildah in place of Docker, and the bare system as the base image."""
+        """With buildah in place of Docker, the bare system as the base image, and the files as Podman on Windows sends them."""
         self.install_system("trixie")
+        self.shell("git ls-files -z | xargs -0 rm && git -c core.autocrlf=true -c core.symlinks=false checkout . && "
+                   "find . -type f -exec chmod 666 {} +")
         storage = self.root / "var/lib/containers"
 
         def buildah(*words, stdout=subprocess.PIPE, **options):
-            command = ["buildah", f"--root={storage}", f"--runroot={storage}/run", "--storage-driver=vfs", *words]
+            command = [*MEASURED.split(), "-o", self.root / "peak",
+                       "buildah", f"--root={storage}", f"--runroot={storage}/run", "--storage-driver=vfs", *words]
             return (subprocess.run(command, text=True, check=True, stdout=stdout, **options).stdout or "").strip()
 
         base = buildah("from", "scratch")
@@ -118,6 +150,7 @@ class Builds(unittest.TestCase):
         with open(self.log, "ab") as log:
             buildah(build, "--isolation=chroot", "--format=docker", "--pull-never", "--build-arg=BASE=localhost/base",
                     *arguments, cwd=self.root / "etcd", stdout=log, stderr=log)
+        self.check_memory()
 
         config = json.loads(buildah("inspect", "--type=image", "etcd"))["Docker"]["config"]
         self.assertEqual(dict(setting.split("=", 1) for setting in config["Env"]), container_image.ENVIRONMENT)
