@@ -26,6 +26,7 @@
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "net/spawn.h"
+#include "net/tls/tls_policy.h"
 #include "net/turn_meter.h"
 #include "recovery/removal.h"
 
