@@ -28,25 +28,26 @@ constexpr std::string_view kRoutineWarnings[] = {
     "it isn't recommended to use default name",
     "'data-dir' was empty",
     // These accompany the line about a lost peer or leader.
+    "peer became inactive",  // If the cause lasts, the prober reports it.
     "lost TCP streaming connection",
     "closed TCP streaming connection",
     "waiting for ReadIndex response",
     "failed to get version",
     // Members that start together connect before they have applied the member list.
     "failed to find remote peer",
+    // This repeats "failed to verify flags".
+    "advertise client URLs are not set",
 };
+constexpr std::string_view kFatalWarnings[] = {"failed to verify flags", "server error",
+                                               "failed to bootstrap; discovery token was already used"};
+// How the prober sees the end of a peer that has its own line. It names the address in its next report.
+constexpr std::string_view kClosedConnection[] = {"EOF", "connection reset by peer", "broken pipe"};
 
 constexpr std::string_view kCauseKeys[] = {"error", "reason", "cause"};
 constexpr std::string_view kRemedyKeys[] = {"remedy", "advice"};
 constexpr std::string_view kConstantKeys[] = {"local-member-id", "round-tripper-name"};
 
 std::atomic<BriefFormat*> g_brief_format{nullptr};
-
-bool is_notable(const Line& line) {
-  const auto matches = [&line](std::string_view prefix) { return line.msg.starts_with(prefix); };
-  return line.level < Level::kWarn ? std::ranges::any_of(kNotableInfos, matches)
-                                   : std::ranges::none_of(kRoutineWarnings, matches);
-}
 
 std::string escape_controls(std::string_view text) {
   const std::string quoted = flags::quote(text);
@@ -64,9 +65,30 @@ std::string plain_value(const Field& field) {
   return text;
 }
 
+std::string plain_value_of(std::span<const Field> fields, std::string_view key) {
+  const auto found = std::ranges::find(fields, key, &Field::key);
+  return found == fields.end() ? "" : plain_value(*found);
+}
+
+bool is_notable(const Line& line, std::span<const Field> fields) {
+  if (line.msg == "creating peer listener failed") return line.level == Level::kWarn;  // The fatal line repeats the error.
+  if (line.msg == "prober detected unhealthy status") {
+    const std::string cause = plain_value_of(fields, "error");
+    return std::ranges::none_of(kClosedConnection, [&cause](std::string_view end) { return cause.ends_with(end); });
+  }
+  const auto matches = [&line](std::string_view prefix) { return line.msg.starts_with(prefix); };
+  return line.level < Level::kWarn ? std::ranges::any_of(kNotableInfos, matches)
+                                   : std::ranges::none_of(kRoutineWarnings, matches);
+}
+
 // "warning: message: cause; remedy (key=value, key=value)". Only the part in parentheses is ever cut.
 std::string brief_text(const Line& line, std::span<const Field> fields, bool may_cut) {
-  std::string text = line.level > Level::kWarn ? "error: " : line.level == Level::kWarn ? "warning: " : "";
+  if (may_cut && line.msg == "request stats") {
+    return escape_controls("warning: slow request: " + plain_value_of(fields, "response type") + " from " +
+                           plain_value_of(fields, "remote") + " took " + plain_value_of(fields, "time spent"));
+  }
+  const bool is_error = line.level > Level::kWarn || std::ranges::count(kFatalWarnings, line.msg) > 0;
+  std::string text = is_error ? "error: " : line.level == Level::kWarn ? "warning: " : "";
   text += line.msg;
   std::string details;
   for (const Field& field : fields) {
@@ -80,6 +102,7 @@ std::string brief_text(const Line& line, std::span<const Field> fields, bool may
       details.append(details.empty() ? "" : ", ").append(field.key()).append("=").append(value);
     }
   }
+  if (may_cut && line.msg == "failed to apply request") details.clear();  // They are raw protobuf.
   if (may_cut && details.size() > kDetailsBytesMax) details = details.substr(0, kDetailsBytesMax) + "...";
   return escape_controls(details.empty() ? text : text + " (" + details + ")");
 }
@@ -92,7 +115,7 @@ std::string BriefFormat::format(const Line& line, std::span<const Field> fields)
     text = line.msg;
   } else if (line.level > Level::kError || enabled(Level::kDebug)) {
     text = brief_text(line, fields, /*may_cut=*/false);
-  } else if (is_notable(line)) {
+  } else if (is_notable(line, fields)) {
     text = limit_repetitions(line, brief_text(line, fields, /*may_cut=*/line.level < Level::kError));
   }
   if (text.empty()) return text;

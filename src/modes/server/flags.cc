@@ -190,9 +190,10 @@ class CommandLineReader {
   }
 
   bool is_given(const std::string& name) const {
+    if (!out_.config_file.empty()) return out_.config.set_explicitly.contains(name);  // Flags and variables are ignored.
     const auto variable = variables_.find(environment_name(kPrefix, name));
     if (variable != variables_.end() && !variable->second.empty()) return true;
-    return flags_.is_set(name) || out_.config.set_explicitly.contains(name);
+    return flags_.is_set(name);
   }
 
   CommandLine read_file() {

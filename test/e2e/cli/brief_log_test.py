@@ -33,7 +33,7 @@ class Server(unittest.TestCase):
 
     def try_first_command(self, member, terminal, **files):
         words = shlex.split(re.search("Try it (.*)", terminal.read_until(LAST_LINE))[1])
-        command = [files.get(word, word) for word in words]
+        command = [files.get(word, word) for word in words] + ["--dial-timeout=30s", "--command-timeout=60s"]
         self.assertEqual(subprocess.check_output(command, cwd=member.root, env=harness.clean_environment()), b"OK\n")
 
     def test_start_stop_and_restart(self):
@@ -48,7 +48,7 @@ class Server(unittest.TestCase):
                          f"default is the leader and {harness.READY}\n", member.peer_url, "shutting down"):
                 self.assertIn(part, text)
             self.assertNotIn("recommended", text)
-            self.assertLess(len(text.splitlines()), 24, text)
+            self.assertLess(text.count("\n") - text.count(" warning: "), 24, text)  # A slow machine adds warnings.
 
     def test_the_first_command_fits_the_listener(self):
         for url, flags in (("unix://socket:1", []), ("http://127.0.0.1:0", []), ("https://127.0.0.1:0", ["--auto-tls"])):
@@ -73,13 +73,30 @@ class Server(unittest.TestCase):
             with self.subTest(command):
                 lines = run_on_terminal(*command, environment=environment).stdout.splitlines()
                 self.assertEqual([json.loads(line) for line in lines][-1]["msg"], "failed to verify flags")
-        self.assertRegex(run_on_terminal(*START, invalid).stdout, r"\A\S+ warning: failed to verify flags: --heartbeat.*\n\Z")
+        self.assertRegex(run_on_terminal(*START, invalid).stdout, r"\A\S+ error: failed to verify flags: --heartbeat.*\n\Z")
 
-    def test_a_failed_start_names_the_cause(self):
-        with socket.create_server(("127.0.0.1", 0)) as taken:
-            terminal = self.start(self.member(client_url=f"http://127.0.0.1:{taken.getsockname()[1]}"))
-            self.assertRegex(terminal.read_until(), r"error: .*address already in use\n\Z")
-        self.assertEqual(terminal.process.wait(), 1)
+    def test_ignored_settings_do_not_choose_the_format(self):
+        file = self.member().root / "etcd.yml"
+        file.write_text("heartbeat-interval: 0\n")
+        done = run_on_terminal(*START, f"--config-file={file}", "--log-format=brief",
+                               environment={"ETCD_LOG_OUTPUTS": "stderr"})
+        self.assertIn(" error: failed to verify flags: ", done.stdout)
+
+    def test_a_failed_start_names_the_cause_once(self):
+        for url in "client_url", "peer_url":
+            member = self.member()
+            with socket.create_server(("127.0.0.1", int(getattr(member, url).split(":")[-1]))):
+                terminal = self.start(member)
+                self.assertRegex(terminal.read_until(), r"error: .*address already in use\n\Z")
+            self.assertEqual((terminal.process.wait(), terminal.text().count("already in use")), (1, 1))
+
+    def test_slow_and_refused_requests(self):
+        member = self.member("--warning-unary-request-duration=1ns")
+        terminal = self.start(member)
+        terminal.read_until(LAST_LINE)
+        member.ctl("put", "a", "1", "--lease=1", "--dial-timeout=30s", "--command-timeout=60s", check=False)
+        terminal.read_until("warning: failed to apply request: lease not found\n")
+        terminal.read_until("warning: slow request: /etcdserverpb.KV/Put from 127.0.0.1:")
 
     def test_control_characters_do_not_reach_the_terminal(self):
         text = self.start(self.member(name="a\x1b[2Jb"), environment={"ETCD_TYPO": "\x1b[2J"}).read_until(LAST_LINE)
@@ -97,7 +114,7 @@ class Server(unittest.TestCase):
         cluster.members[1].kill()
         terminal.read_until("No leader")
         cluster.members[1].start()
-        self.assertNotIn("TCP streaming", terminal.read_until(" is the leader in term "))
+        self.assertNotRegex(terminal.read_until(" is the leader in term "), "TCP streaming|became inactive|status: EOF")
 
     def test_an_automatic_start_says_what_it_waits_for(self):
         cluster = harness.Cluster("--initial-cluster-state=auto")

@@ -48,6 +48,12 @@ TEST_CASE_FIXTURE(BriefLog, "brief log: repetitions are hidden for a minute") {
   CHECK(shown(Level::kWarn, "slow") == "warning: slow");
 }
 
+TEST_CASE_FIXTURE(BriefLog, "brief log: a closed peer connection is hidden, but not a TLS failure") {
+  constexpr std::string_view kProbe = "prober detected unhealthy status";
+  CHECK(shown(Level::kWarn, kProbe, {{"error", "EOF"}}).empty());
+  CHECK(shown(Level::kWarn, kProbe, {{"error", "tls: bad certificate"}}).ends_with("tls: bad certificate"));
+}
+
 TEST_CASE_FIXTURE(BriefLog, "brief log: level debug hides nothing") {
   CHECK(shown(Level::kInfo, "routine").empty());
   set_level(Level::kDebug);
