@@ -80,8 +80,13 @@ asio::awaitable<void> WatchFleet::serve(std::shared_ptr<State> state, uint64_t s
     const Result<WatchMessage> message = scan_watch_response(**read);
     status = message.status();
     if (!status.ok()) break;
-    if (message->canceled) status = Status(Code::kUnavailable, "the server cancelled a watch");
-    if (message->created && !message->canceled) {
+    if (message->canceled) {
+      etcdserverpb::WatchResponse response;
+      const bool has_reason = response.ParseFromString(**read) && !response.cancel_reason().empty();
+      parts.on_failure(Status(Code::kUnavailable, has_reason ? response.cancel_reason() : "the server cancelled a watch"));
+      co_return;
+    }
+    if (message->created) {
       ++made;
       ask = made < wanted;
       parts.on_created(load.clock().now() - asked);

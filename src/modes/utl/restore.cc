@@ -170,6 +170,7 @@ std::string absolute_word(const std::string& path) {
 }
 
 std::string restore_summary(const RestoreFlags& flags, const recovery::RestoreOptions& options) {
+  if (!flags.output.empty()) return "Snapshot saved at " + flags.output + "\n";
   const std::string data_dir = absolute_word(options.data_dir);
   std::string command = "etcd server start --data-dir " + data_dir;
   if (!flags.wal_dir.empty()) command += " --wal-dir " + absolute_word(options.wal_dir);
@@ -236,10 +237,10 @@ Exit restore(const RestoreFlags& flags, const Terminal& terminal) {
   // Before the replay, during which another restored member may start.
   options.replaced = list_replaced_clusters(flags.member_backup_url);
   datadir::StoreSummary summary;
-  if (flags.prints_summary) options.summary = &summary;
+  if (flags.summary_out != nullptr) options.summary = &summary;
   Exit exit = from_backup ? restore_from_backup(terminal, flags, options, disk) : restore_from_file(terminal, options, disk);
   base::log::flush();
-  if (exit.code == kExitOk && flags.prints_summary) terminal.out << restore_summary(flags, options);
+  if (exit.code == kExitOk && flags.summary_out != nullptr) *flags.summary_out << restore_summary(flags, options);
   return exit;
 }
 

@@ -27,7 +27,7 @@ struct RestoreFlags {
   bool skip_hash_check = false, mark_compacted = false;
   uint64_t initial_memory_map_bytes = kInitialMemoryMapBytes;
   uint64_t bump_revision = 0;
-  bool prints_summary = false;  // with the command that starts the member
+  std::ostream* summary_out = nullptr;  // gets the summary, with the command that starts the member
   // --- with --from ---
   std::string from, output, key_file, cluster_id;
   backup::MomentFlags moment;

@@ -17,7 +17,8 @@ Exit run_snapshot_restore(const Invocation& invocation, const RestoreFlags& give
   flags.lock_timeout = lock_timeout(invocation.command);
   FlagSet& set = invocation.command.flags();
   flags.is_bump_given = set.changed("bump-revision") || set.changed("mark-compacted");
-  flags.prints_summary = is_for_reading(invocation.command, STDOUT_FILENO) && flags.output.empty();
+  if (is_for_reading(invocation.command, STDERR_FILENO)) flags.summary_out = &invocation.terminal.err;
+  if (is_for_reading(invocation.command, STDOUT_FILENO)) flags.summary_out = &invocation.terminal.out;
   return restore(flags, invocation.terminal);
 }
 

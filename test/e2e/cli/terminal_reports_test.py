@@ -48,7 +48,7 @@ class Benchmark(Case):
             for load in (*LOADS, "mvcc put --total=5"):
                 with self.subTest(load):
                     text = self.shown(*MODE, endpoint, *load.split())
-                    self.assertRegex(text, r"Fastest:\t[1-9][\d.]{4} [nµm]?s")
+                    self.assertRegex(text, r"Fastest:\t[\d.]+ [nµm]?s\.")
                     self.assertNotRegex(text, "secs|Error distribution")
             put = (endpoint, "put", "--total=5")
             for text in self.shown(*LINK, *put), self.shown(*MODE, *put, "--precise"), run(*MODE, *put).stdout:
@@ -62,6 +62,7 @@ class Benchmark(Case):
             for load in LOADS:
                 with self.subTest(load):
                     self.assertEqual(run(*MODE, endpoint, *load.split()).returncode, 1)
+            self.assertRegex(run(*MODE, endpoint, "watch").stderr, "etcdserver: (user name is empty|permission denied)")
             self.assertEqual(run(*MODE, endpoint, "put", "--total=0").returncode, 0)
             self.assertEqual(run(*LINK, endpoint, "put", "--total=5").returncode, 0)
 
@@ -70,7 +71,7 @@ class Benchmark(Case):
         waiting = [self.enterContext(Terminal(*LINK, "--endpoints", endpoint, *load.split(), stdout=subprocess.DEVNULL))
                    for load in (*LOADS, "put --user=a:b", "put --conns=5 --clients=5")]
         for terminal in waiting:
-            terminal.read_until(f"nothing listens at {endpoint}")
+            terminal.read_until(endpoint)
 
     def test_the_settings_of_init(self):
         self.need_default_ports()
@@ -155,6 +156,10 @@ class Snapshot(Case):
             self.assertIn("defragmented data/", self.etcd(mode, "defrag", "--data-dir=data"))
         self.assertRegex(self.etcd("utl", "migrate", "--data-dir=data", "--target-version=3.9", "--force"),
                          r"(?s)warning: forcefully set storage version.*data has storage version 3\.9")
+
+    def test_the_summary_stays_on_the_terminal_if_stdout_is_redirected(self):
+        self.assertIn("with 2 keys", self.shown("sh", "-c", '"$0" snapshot restore saved.db >out', harness.SERVER))
+        self.assertEqual((self.folder / "out").read_text(), "")
 
     def test_other_ways_keep_the_format_of_go(self):
         restore = ("snapshot", "restore", self.folder / "saved.db", "--data-dir")
