@@ -288,9 +288,9 @@ Status Mirror::check_source_history() {
   return Status(Code::kFailedPrecondition,
                 "the source no longer has the history that was mirrored up to revision " + std::to_string(copied_revision_) +
                     "; it was probably restored from an older snapshot. The destination is unchanged and may hold newer data. "
-                    "To overwrite it, " +
-                    (options_.resume_file.empty() ? "" : "remove " + options_.resume_file + " and ") +
-                    "run make-mirror again without --rev");
+                    "Save a snapshot of it first. To start over, delete its mirrored keys, " +
+                    (options_.resume_file.empty() ? "" : "remove " + options_.resume_file + ", ") +
+                    "and run make-mirror again without --rev");
 }
 
 Status Mirror::stop_for_compaction() {
@@ -298,7 +298,8 @@ Status Mirror::stop_for_compaction() {
   return Status(Code::kOutOfRange,
                 std::string(wire::etcd_errors::kCompacted.text) +
                     ": the source has compacted changes that were not copied yet, or was restored from a snapshot. The "
-                    "destination may hold newer data. To overwrite it, run make-mirror again with --resync");
+                    "destination may hold newer data. Save a snapshot of it first. To overwrite it, run make-mirror again "
+                    "with --resync, which may leave deleted keys behind");
 }
 
 // Another client may have changed or deleted the key since. A deletion that is already compacted counts as a restore.
@@ -351,7 +352,8 @@ Status Mirror::read_resume_file() {
   if (source->cluster != cluster_id_) {
     return Status(Code::kInvalidArgument, options_.resume_file +
                                               " belongs to another source cluster. If the source was restored, the destination "
-                                              "may hold newer data. To overwrite it, remove that file");
+                                              "may hold newer data. Save a snapshot of it first. To start over, delete its "
+                                              "mirrored keys and remove that file");
   }
   const std::optional<Position> destination = lines.size() > 1 ? parse_position(lines[1]) : std::nullopt;
   if (const std::vector<std::string> fields = base::split(lines.size() > 3 ? lines[3] : "", ' '); fields.size() == 2) {
