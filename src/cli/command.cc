@@ -208,7 +208,11 @@ Result<Found> find_command(Command& root, const std::vector<std::string>& argume
     Command* child = child_named(*found.command, word);
     if (child == nullptr) {
       const Command& group = *found.command;
-      const bool is_mistake = !group.run && word != "help" && (group.is_strict || is_own_spelling(root));
+      const bool is_mistake = !group.run && (group.is_strict || is_own_spelling(root));
+      if (is_mistake && word == "help") {
+        found.arguments[at] = "--help=true";
+        continue;
+      }
       if (&group != &root && !is_mistake) return found;
       const std::string hint = &group == &root ? suggestions(root, word) : trim_end("\n" + subcommand_hint(group, {word}));
       return Status(base::Code::kInvalidArgument, "unknown command " + base::flags::quote(word) + " for " +
@@ -292,6 +296,7 @@ Executed execute(Command& root, const std::vector<std::string>& arguments, Termi
       const Command* const first = child_named(root, arguments.front());
       const std::string path = (first != nullptr ? *first : root).path();
       terminal.err << "Error: " << found.status().text() << "\nRun '" << path << " --help' for usage.\n";
+      if (first != nullptr) return usage_error(fail(kExitError, ""));  // Only the errors that Go has are repeated.
     }
     return usage_error(fail(kExitError, std::string(found.status().text())));
   }

@@ -39,7 +39,7 @@ std::string advice_for(const std::string& endpoint, const base::Status& outcome,
       if (has_certificate && !endpoint.starts_with("http:")) {
         return "the client certificate may be revoked or not allowed, so get a new one; the connection was closed by";
       }
-      return "the server closed the connection, and may require TLS (https://, --cacert):";
+      return "the server closed the connection; it may be a gateway without members, or may require TLS (https://, --cacert):";
     default:
       return "";
   }
@@ -55,6 +55,12 @@ std::string unexplained(const base::Status& why) {
   return text + ": cannot connect to";
 }
 
+// The client words each failed request in one of these ways.
+bool is_request_error(std::string_view error) {
+  constexpr std::string_view kMarks[] = {"etcdserver: ", "rpc error: ", "context deadline exceeded"};
+  return std::ranges::any_of(kMarks, [error](std::string_view mark) { return error.find(mark) != std::string_view::npos; });
+}
+
 }  // namespace
 
 void DialAdvice::record_attempt(const std::string& endpoint, const base::Status& outcome, bool has_certificate) {
@@ -68,10 +74,12 @@ void DialAdvice::record_attempt(const std::string& endpoint, const base::Status&
   if (!is_vague || known->outcome.ok() || known->advice.empty()) *known = attempt;
 }
 
+// `why` is ok if a request was sent and has no response.
 void DialAdvice::report_wait(const std::string& label, const std::string& endpoint, const base::Status& why,
                              bool has_certificate) {
   if (!reported_.insert(endpoint).second) return;
-  const std::string advice = advice_for(endpoint, why, has_certificate);
+  const std::string advice =
+      why.ok() ? "the cluster may lack a quorum: no response from" : advice_for(endpoint, why, has_certificate);
   std::cerr << label + (advice.empty() ? unexplained(why) : advice) + " " + endpoint + "; still trying\n" << std::flush;
 }
 
@@ -101,7 +109,8 @@ std::string DialAdvice::one_line(const std::string& error, const std::vector<std
   if (attempts_.empty()) return timed_out ? "no response in time from " + absl::StrJoin(endpoints, ", ") : error;
   const std::string known = absl::StrJoin(lines(/*with_unexplained=*/true), "; ");
   if (!connected_) return known;
-  if (error.empty()) return {};
+  const bool all_connected = std::ranges::all_of(attempts_, &base::Status::ok, &Attempt::outcome);
+  if (error.empty() || (all_connected && !is_request_error(error))) return error;
   return error + (timed_out ? "; the cluster may lack a quorum (" : " (") + known + ")";
 }
 

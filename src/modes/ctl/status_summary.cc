@@ -9,6 +9,7 @@
 #include <ostream>
 #include <set>
 
+#include "base/bytes.h"
 #include "base/text/size_text.h"
 #include "member/backup_service.h"
 #include "modes/ctl/endpoint_connection.h"
@@ -65,17 +66,18 @@ std::string role_cell(const StatusSource& source) {
 
 std::string release_cell(const Setup& setup, StatusSource& source) {
   const base::Result<std::string> page = cli::read_page(source.url, "/metrics", setup.config.tls, setup.command_timeout);
-  const MetricsFacts metrics = parse_metrics_facts(page.ok() ? *page : "");
-  browsepb::MemberState state = metrics.state;
-  if (metrics.member_id != source.id()) {  // The port serves only gRPC. This call is slower, because it asks all members.
+  MetricsFacts metrics = parse_metrics_facts(page.ok() ? *page : "");
+  // The port serves only gRPC, or a gateway chose another member. This call is slower, because it asks all members.
+  if (metrics.member_id != source.id()) {
+    metrics = MetricsFacts();
     browsepb::MembersResponse report;
     (void)source.connection.call("/browsepb.Browse/Members", browsepb::MembersRequest(), client::Retry::kWrite, report);
     for (const browsepb::MemberState& one : report.members()) {
-      if (one.member().id() == source.id()) state = one;
+      if (one.member().id() == source.id()) metrics.state = one;
     }
   }
-  *state.mutable_status() = source.status;
-  return release_text(state, metrics.compiler);
+  *metrics.state.mutable_status() = source.status;
+  return release_text(metrics.state, metrics.compiler);
 }
 
 // Each status has the alarms of all members. One of them is shown in its member's row, or in all rows if there is no such row.
@@ -106,17 +108,46 @@ void print_columns(const std::vector<cli::Row>& rows, std::ostream& out) {
   }
 }
 
+std::string failure_text(const Setup& setup, const StatusSource& source) {
+  cli::DialAdvice advice;
+  advice.record_attempt(source.url, source.connection.dial_status(), !setup.config.tls.certificate.empty());
+  return advice.one_line(source.failure.error, {source.url});
+}
+
+// Replaces the endpoints with those of all members, and the password with a token, because a learner refuses logins. The list
+// is serializable, so it needs no quorum.
+Exit address_all_members(Setup& setup, etcdserverpb::MemberListResponse& list) {
+  Connection connection;
+  client::ClientConfig& config = setup.config;
+  if (Exit exit = connect(config, connection); exit.code != cli::kExitOk) return exit;
+  const base::Status status = connection.client->call("/etcdserverpb.Cluster/MemberList", etcdserverpb::MemberListRequest(),
+                                                      client::Retry::kRead, connection.deadline(setup), list);
+  if (!status.ok()) return failed(status);
+  if (!config.user.empty()) config.token = connection.client->token();
+  config.user = config.password = "";
+  config.endpoints.clear();
+  for (const etcdserverpb::Member& listed : list.members()) {
+    config.endpoints.insert(config.endpoints.end(), listed.clienturls().begin(), listed.clienturls().end());
+  }
+  return {};
+}
+
 }  // namespace
 
-Exit print_status_summary(const Setup& setup, const std::vector<std::string>& endpoints, std::ostream& out) {
+Exit print_status_summary(Setup setup, bool cluster, Terminal& terminal) {
+  etcdserverpb::MemberListResponse list;
+  if (cluster) {
+    if (Exit exit = address_all_members(setup, list); exit.code != cli::kExitOk) return exit;
+  }
   StatusSources sources;
   std::map<uint64_t, uint64_t> committed;  // by cluster id
-  for (const std::string& endpoint : endpoints) {
+  for (const std::string& endpoint : setup.config.endpoints) {
     const etcdserverpb::StatusResponse& status = sources.emplace_back(setup, endpoint).status;
     uint64_t& index = committed[status.header().cluster_id()];
     index = std::max(index, status.raftindex());
   }
   Exit exit;
+  std::string errors;
   std::vector<cli::Row> rows{{"NAME", "ROLE", "RELEASE", "SIZE", "LAG", "ALARMS"}};
   for (StatusSource& source : sources) {
     source.read_status();  // Again, so that writes between two requests do not look like lag.
@@ -124,7 +155,7 @@ Exit print_status_summary(const Setup& setup, const std::vector<std::string>& en
     if (!source.responds()) {
       rows.push_back({name, role_cell(source), "-", "-", "-", "-"});
       exit = source.failure;
-      if (!source.connection.dial_status().ok()) exit.error = name + " is unreachable";
+      errors += cli::error_line(name + ": " + failure_text(setup, source));
       continue;
     }
     const uint64_t applied = source.status.raftappliedindex();
@@ -133,8 +164,14 @@ Exit print_status_summary(const Setup& setup, const std::vector<std::string>& en
                     base::size_text(static_cast<uint64_t>(source.status.dbsize())), std::to_string(lag),
                     alarms_cell(source, sources)});
   }
-  if (std::ranges::any_of(sources, &StatusSource::responds)) print_columns(rows, out);
-  return exit;
+  if (!cluster && std::ranges::none_of(sources, &StatusSource::responds)) return exit;
+  for (const etcdserverpb::Member& listed : list.members()) {
+    if (listed.clienturls().empty()) rows.push_back({base::hex(listed.id()), "unstarted", "-", "-", "-", "-"});
+  }
+  print_columns(rows, terminal.out);
+  terminal.out.flush();
+  terminal.err << errors;
+  return {exit.code, ""};
 }
 
 }  // namespace ctl

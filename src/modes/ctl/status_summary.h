@@ -5,7 +5,7 @@
 
 namespace ctl {
 
-// Fails if an endpoint gives no status. The others are printed nevertheless.
-Exit print_status_summary(const Setup& setup, const std::vector<std::string>& endpoints, std::ostream& out);
+// `cluster`: of all members instead of the given endpoints. Fails if one gives no status; the others are printed nevertheless.
+Exit print_status_summary(Setup setup, bool cluster, Terminal& terminal);
 
 }  // namespace ctl

@@ -216,6 +216,7 @@ class Backup(AnyStorage):
             for key in ("deleted", "changed", "created"):
                 self.assertIn("changed 1 keys", restore(key).stdout)
             self.assertIn('no key is named "change"', restore("change").stderr)
+            self.assertIn('did you mean --prefix "changed"', restore("changed/").stderr)
             for refused in ([], [""], ["a", "z"], ["changed", "--prefix="], ["changed", "--prefix", "--dry-run"]):
                 self.assertEqual(restore(*refused).returncode, 128, refused)
             self.assertEqual(member.ctl("get", "", "--prefix").stdout.split(),

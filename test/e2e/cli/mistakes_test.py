@@ -58,10 +58,13 @@ class Mistakes(unittest.TestCase):
             program, *words = line.split()
             return subprocess.run([harness.BIN / program, *words], capture_output=True).returncode == 0
         for line in ("etcd snapshot resotre", "etcd utl backup verfy", "etcd ctl member lsit", "etcd benchmark mvcc ptu",
+                     "etcd snapshot help nope", "etcd ctl member help nope",
                      "etcd ctl help gte", "etcd help crtl", "etcdutl backup verfy", "etcdutl bbolt chekc", "etcdctl quota ste"):
             self.assertFalse(succeeds(line), line)
-        for line in "etcdctl member lsit", "etcdutl snapshot resotre", "etcd gateway strat", "etcd ctl member":
+        for line in ("etcdctl member lsit", "etcdutl snapshot resotre", "etcd gateway strat", "etcd ctl member",
+                     "etcd snapshot help", "etcd snapshot help restore"):
             self.assertTrue(succeeds(line), line)
+        self.assertEqual(harness.run_server("utl", "backup", "verfy").stderr.count("Error: "), 1)
         self.assertIn('Did you mean "etcd snapshot restore"?', harness.run_server("snapshot", "resotre", "--name=a").stderr)
 
     @harness.only_ours("A mistyped flag")

@@ -11,6 +11,7 @@ import unittest
 
 import harness
 from harness.certificates import Authority
+from harness.grpc_proxy import Proxy
 from harness.terminal import Terminal, run_on_terminal
 
 PATIENT = "--command-timeout=60s"
@@ -18,10 +19,6 @@ PATIENT = "--command-timeout=60s"
 
 def shown(endpoint, *arguments, **options):
     return run_on_terminal(harness.SERVER, "ctl", f"--endpoints={endpoint}", "--dial-timeout=30s", *arguments, **options)
-
-
-def without_progress(text):
-    return re.sub(r"\r\x1b\[K(.*?\r(?=\r))?", "", text)
 
 
 def release():
@@ -48,7 +45,13 @@ class Errors(unittest.TestCase):
     def test_no_json_log(self):
         with harness.Member() as member:
             saved = shown(member.client_url, "snapshot", "save", member.root / "db", environment={"ETCDCTL_NOPE": "1"}).stdout
-            self.assertRegex(without_progress(saved), r"\A[^{\n]*warning: .*ETCDCTL_NOPE.*\nSnapshot saved at ")
+            self.assertRegex(saved, "warning: .*ETCDCTL_NOPE")
+            self.assertIn("Snapshot saved at ", saved)
+            self.assertNotIn("{", saved)
+
+    def test_a_local_failure_names_no_endpoint(self):
+        with harness.Member() as member:
+            self.assertIn("Error: exit status 1\n", shown(member.client_url, "lock", "a", "false").stdout)
 
     def test_waiting_commands_name_the_endpoint_in_a_pipe(self):
         with harness.Member() as member, contextlib.ExitStack() as stack:
@@ -76,8 +79,8 @@ class Members(unittest.TestCase):
     def test_status_summary(self):
         with harness.Cluster(harness.STEADY_3S) as cluster:
             endpoints, ours = cluster.endpoints(), rf"C\+\+ {release()}"
-            self.assertRegex(cluster.ctl("doctor", check=False).stdout, f"release {ours}: m., m., m.\n")
-            self.assertIn("RAFT APPLIED INDEX", shown(endpoints, "endpoint", "status", "-w", "table").stdout)
+            self.assertRegex(cluster.ctl("doctor", PATIENT, check=False).stdout, f"release {ours}: m., m., m.\n")
+            self.assertIn("RAFT APPLIED INDEX", shown(endpoints, "endpoint", "status", "-w", "table", PATIENT).stdout)
             full, down = cluster.followers()
             alarm = {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": full.status()["header"]["member_id"]}
             self.assertEqual(full.get("/v3/maintenance/alarm", "POST", json.dumps(alarm))[0], 200)
@@ -89,7 +92,29 @@ class Members(unittest.TestCase):
             self.assertRegex(done.stdout, rf"\n{full.name} +(follower|leader) +{ours} +[\d.]+ k?B +\d+ +NOSPACE")
             self.assertEqual(done.stdout.count("NOSPACE"), 1)
             self.assertRegex(done.stdout, rf"\n{down.name} +unreachable ")
-            self.assertIn(f"nothing listens at {down.client_url}", error)
+            self.assertEqual(error, f"Error: {down.name}: nothing listens at {down.client_url}")
+
+    def test_without_a_quorum(self):
+        with harness.Member() as member:
+            member.ctl("member", "add", "absent", f"--peer-urls=http://127.0.0.1:{harness.free_port()}", PATIENT)
+            self.assertRegex(shown(member.client_url, "endpoint", "status", "--cluster", PATIENT).stdout,
+                             r"\ndefault +(leader|follower) .*\n[0-9a-f]+ +unstarted ")
+            with Terminal(harness.CTL, f"--endpoints={member.client_url}", "lock", "a") as lock:
+                lock.read_until(f"{member.client_url}; still trying")
+
+    def test_a_learner_with_a_login(self):
+        with harness.Cluster("--bcrypt-cost=4", size=1) as cluster:
+            voter, learner = cluster.members[0], cluster.add(learner=True)
+            learner.start()
+            voter.ctl("user", "add", "root:secret")
+            voter.ctl("auth", "enable", PATIENT)
+            done = shown(voter.client_url, "endpoint", "status", "--cluster", "--user=root:secret", PATIENT)
+            self.assertRegex(done.stdout, rf"\n{learner.name} +learner ")
+
+    def test_doctor_does_not_take_a_proxy_for_a_member(self):
+        with harness.Member() as member, Proxy(member) as proxy:
+            self.assertRegex(shown(proxy.url, "doctor", PATIENT).stdout, r"\AError: .*gRPC proxy\n\Z")
+            self.assertIn("1 of 1 voter", shown(f"{proxy.url},{member.client_url}", "doctor", PATIENT).stdout)
 
     def test_doctor_names_a_certificate_that_prevents_the_connection(self):
         with tempfile.TemporaryDirectory() as folder:

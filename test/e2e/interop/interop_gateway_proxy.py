@@ -10,6 +10,7 @@ import sys
 import unittest
 
 import harness
+from harness.terminal import Terminal, run_on_terminal
 
 PROGRAMS = {"ours": harness.SERVER, "real": os.path.join(os.environ["ETCD_REFERENCE"], "etcd")}
 SECONDS_MAX = 20
@@ -91,6 +92,22 @@ class Gateway(unittest.TestCase):
                     process.wait()
                     log.thread.join()
         self.assertEqual(logs["ours"], logs["real"])
+
+
+class MixedMembers(unittest.TestCase):
+    def test_no_member_is_shown_with_the_release_of_another(self):
+        address = f"127.0.0.1:{harness.free_port()}"
+        cluster = self.enterContext(harness.Cluster(programs=[None, PROGRAMS["real"]]))
+        ours, real = (member.name for member in cluster.members)
+        ctl = harness.SERVER, "ctl", f"--endpoints={address}", "--dial-timeout=30s", "--command-timeout=60s"
+        for members in cluster.members, cluster.members[::-1]:
+            endpoints = ",".join(member.client_url for member in members)
+            with Terminal(harness.SERVER, "gateway", "start", f"--listen-addr={address}", "--endpoints", endpoints) as gateway:
+                gateway.read_until("ready to proxy")
+                self.assertRegex(run_on_terminal(*ctl, "endpoint", "status").stdout,
+                                 rf"\n({ours} +\w+ +C\+\+ \d|{real} +\w+ +(Go )?3\.)")
+                self.assertRegex(run_on_terminal(*ctl, "doctor").stdout,
+                                 rf"release C\+\+ \d+: {ours}\nrelease Go \S+: {real}\n")
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ TEST_CASE("dial advice: endpoints are grouped by cause, until one is reached") {
   fail("b:1", base::Cause::kNoResponse);
   CHECK(advice.text().find("or be stuck: b:1\n") != std::string::npos);
   fail("b:2", base::Cause::kClosedWithoutResponse);
-  CHECK(advice.text().find("may require TLS (https://, --cacert): b:2\n") != std::string::npos);
+  CHECK(advice.text().find("gateway without members, or may require TLS (https://, --cacert): b:2\n") != std::string::npos);
   advice.record_attempt("d:1", base::Status());
   CHECK(advice.text().empty());
 }
@@ -28,7 +28,8 @@ TEST_CASE("dial advice: one line has the cause and the endpoint") {
   advice.record_attempt("a:1", base::Status(base::Code::kUnavailable, "connection error: desc = \"transport: no route\""));
   CHECK(advice.one_line("context deadline exceeded", {"a:1"}) == "no route: cannot connect to a:1");
   advice.record_attempt("a:1", base::Status());
-  CHECK(advice.one_line("denied", {"a:1"}) == "denied (connected to a:1)");
+  CHECK(advice.one_line("etcdserver: denied", {"a:1"}) == "etcdserver: denied (connected to a:1)");
+  CHECK(advice.one_line("exit status 1", {"a:1"}) == "exit status 1");
   CHECK(advice.one_line("", {"a:1"}).empty());
 }
 

@@ -22,6 +22,7 @@ constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn", kRange = "/etcdserverp
 
 constexpr int64_t kReliedTtlSecondsMax = 4'000'000'000;  // above a third of etcd's maximum; deadlines cannot overflow
 constexpr base::Duration kKillMarginMax = std::chrono::seconds(1);
+constexpr base::Duration kSilenceReportDelay = std::chrono::seconds(5);  // after the channel has reported failures to connect
 
 Status interrupted() { return Status(Code::kCancelled, "context canceled"); }
 
@@ -41,6 +42,11 @@ asio::awaitable<void> record_deletion(std::shared_ptr<DeletionWatch> deletion, s
 
 Status Contender::call(std::string_view method, const google::protobuf::MessageLite& request, Retry retry,
                        google::protobuf::MessageLite& response) {
+  // No request waits for the holder, so a late response means an outage.
+  const net::Timeout silence(connection_.loop, connection_.clock.now() + kSilenceReportDelay, [&config = setup_.config] {
+    if (!config.on_waiting) return;
+    for (const std::string& endpoint : config.endpoints) config.on_waiting(endpoint, Status());
+  });
   return call_interruptible(connection_.loop, *connection_.client, interrupts_, method, request, retry, response);
 }
 

@@ -161,9 +161,8 @@ Exit ask_each(const Invocation& invocation, Setup& setup, const char* what, std:
 Exit run_endpoint_status(const Invocation& invocation) {
   Setup setup;
   if (is_for_reading(invocation.command, STDOUT_FILENO)) {
-    std::vector<std::string> endpoints;
-    const Exit exit = prepare_endpoints(invocation, setup, endpoints);
-    return exit.code == kExitOk ? print_status_summary(setup, endpoints, invocation.terminal.out) : exit;
+    if (Exit exit = prepare(invocation, setup); exit.code != kExitOk) return exit;
+    return print_status_summary(std::move(setup), endpoint_options(invocation).cluster, invocation.terminal);
   }
   Status last;
   std::vector<std::pair<std::string, etcdserverpb::StatusResponse>> answers;

@@ -70,7 +70,9 @@ class MemberProbe {
   // The member has no leader, so a login is impossible; only its public pages were read.
   bool is_anonymous() const { return responds() && failure_.code != cli::kExitOk; }
   const Exit& failure() const { return failure_; }
-  const std::string& compiler() const { return metrics_.compiler; }
+  // A gateway has led the request for the metrics to another member.
+  bool is_balanced() const { return is_balanced_; }
+  std::string compiler() const { return metrics_.member_id == id() ? metrics_.compiler : ""; }
   const MemberState& state() const { return state_; }
   const etcdserverpb::StatusResponse& status() const { return state_.status(); }
   uint64_t id() const { return status().header().member_id(); }
@@ -94,6 +96,11 @@ class MemberProbe {
     if (!dialed.ok() || (was_connected && status.code() == Code::kDeadlineExceeded)) return;
     read_metrics();
     if (status.ok()) {
+      if (metrics_.member_id != 0 && metrics_.member_id != response.header().member_id()) {
+        is_balanced_ = true;
+        metrics_ = MetricsFacts();
+        state_.Clear();
+      }
       if (response.dbsizequota() == 0) response.set_dbsizequota(metrics_.quota_bytes);  // before etcd 3.6
       *state_.mutable_status() = std::move(response);
     } else if (metrics_.member_id != 0 && !metrics_.has_leader) {
@@ -118,7 +125,9 @@ class MemberProbe {
     std::vector<MemberState> states;
     etcdserverpb::MemberListResponse list;
     if (!compare_data && call("/etcdserverpb.Cluster/MemberList", etcdserverpb::MemberListRequest(), list).ok()) {
-      for (const etcdserverpb::Member& listed : list.members()) *states.emplace_back().mutable_member() = listed;
+      for (const etcdserverpb::Member& listed : list.members()) {
+        if (listed.id() != 0) *states.emplace_back().mutable_member() = listed;  // A gRPC proxy lists itself, without an id.
+      }
     } else if (is_anonymous()) {
       for (const uint64_t known : metrics_.known_members) {
         etcdserverpb::Member& listed = *states.emplace_back().mutable_member();
@@ -186,6 +195,7 @@ class MemberProbe {
   const Setup& setup_;
   const std::string url_;
   const bool is_explicit_;  // named by the user, not taken from the member list
+  bool is_balanced_ = false;
   EndpointConnection connection_;
   Exit failure_;
   MetricsFacts metrics_;
@@ -265,7 +275,8 @@ class ClusterSurvey {
     }
     std::ranges::stable_sort(out, std::greater<>(), [](const MemberProbe* probe) {
       const etcdserverpb::StatusResponse& status = probe->status();
-      return std::make_tuple(!probe->is_anonymous(), status.leader() != 0, !status.islearner(), status.raftterm());
+      return std::make_tuple(!probe->is_anonymous(), status.leader() != 0, !status.islearner(), status.raftterm(),
+                             !probe->is_balanced());
     });
     return out;
   }
@@ -297,7 +308,9 @@ class ClusterSurvey {
     }
     if (probes_.empty()) return cli::fail(cli::kExitBadConnection, "etcdclient: no available endpoints");
     const auto failing = std::ranges::find_if(probes_, [](const MemberProbe& probe) { return !probe.responds(); });
-    if (failing == probes_.end()) return cli::fail(cli::kExitError, "no endpoint lists the members; name a voting member");
+    if (failing == probes_.end()) {
+      return cli::fail(cli::kExitError, "no endpoint lists the members; name a voting member, not a learner or a gRPC proxy");
+    }
     return cli::fail(failing->failure().code, failing->url() + ": " + failing->failure().error);
   }
 

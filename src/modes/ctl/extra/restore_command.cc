@@ -214,8 +214,9 @@ std::string similar_prefix(const backup::RestoredStore& restored, std::string_vi
 }
 
 void warn_of_no_match(const backup::RestoredStore& restored, const RestoreOptions& options, Terminal& terminal) {
-  // A prefix is no advice for one key: it would revert the keys with longer names instead.
-  const std::string similar = options.is_one_key ? "" : similar_prefix(restored, options.prefix);
+  // A prefix would revert the keys with longer names, so it is advice for one key only if that looks like a folder.
+  const bool may_mean_prefix = !options.is_one_key || options.prefix.ends_with('/');
+  const std::string similar = may_mean_prefix ? similar_prefix(restored, options.prefix) : "";
   terminal.err << "warning: no key " << (options.is_one_key ? "is named" : "starts with") << " \""
                << escape_name(options.prefix) << "\", either now or at revision " << restored.reached().revision << "; "
                << (similar.empty() ? "if the keys were already deleted by then, choose an earlier moment"
