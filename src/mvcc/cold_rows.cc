@@ -10,10 +10,9 @@ namespace mvcc {
 void ColdRows::read(const storage::View& from, std::span<Row> some) {
   PairReader pairs(from);
   for (Row& row : some) {
-    auto pair = std::make_shared<std::string>();
-    const base::Result<bool> found = pairs.read(row.version.revision(), pair.get());
-    if (!found.ok() || !*found || pair->size() != row.version.size) return;
-    row.pair = std::move(pair);
+    auto pair = pairs.read(row.version, row.is_outline);
+    if (!pair.ok() || *pair == nullptr) return;
+    row.pair = std::move(*pair);
   }
 }
 

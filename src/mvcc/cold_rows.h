@@ -22,6 +22,7 @@ namespace mvcc {
 struct ColdRows {
   struct Row {
     Version version;
+    bool is_outline = false;                            // a long value is left out
     std::shared_ptr<const std::string> pair = nullptr;  // null: not read
   };
 

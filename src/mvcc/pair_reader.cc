@@ -22,17 +22,31 @@ Result<bool> PairReader::find(Revision revision) {
   return rows_->status().ok() ? Result<bool>(false) : rows_->status();
 }
 
-Result<bool> PairReader::read(Revision revision, std::string* out) {
-  const Result<bool> found = find(revision);
-  if (!found.ok() || !*found) return found;
+Status PairReader::append_found(std::string* out) const {
   const size_t at = out->size(), bytes = rows_->value_bytes();
   if (rows_->value().size() == bytes) {
     out->append(rows_->value());
-    return true;
+    return {};
   }
   out->resize(at + bytes);
-  if (Status read = rows_->copy_value(out->data() + at); !read.ok()) return read;
+  return rows_->copy_value(out->data() + at);
+}
+
+Result<bool> PairReader::read(Revision revision, std::string* out) {
+  const Result<bool> found = find(revision);
+  if (!found.ok() || !*found) return found;
+  if (Status read = append_found(out); !read.ok()) return read;
   return true;
+}
+
+Result<std::shared_ptr<const std::string>> PairReader::read(const Version& version, bool is_outline) {
+  const Result<bool> found = find(version.revision());
+  if (!found.ok()) return found.status();
+  if (!*found || rows_->value_bytes() != version.size) return std::shared_ptr<const std::string>();
+  if (is_outline) return std::make_shared<const std::string>(rows_->value());
+  std::string pair;
+  if (Status read = append_found(&pair); !read.ok()) return read;
+  return std::make_shared<const std::string>(std::move(pair));
 }
 
 template <class TargetOf>

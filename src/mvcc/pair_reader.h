@@ -29,6 +29,8 @@ class PairReader {
 
   // Appends the pair to `out`; false if there is no such row. All methods return kDataLoss from the engine.
   base::Result<bool> read(Revision revision, std::string* out);
+  // Null if the row is missing or has another size. `is_outline`: a value that the engine keeps apart is left out.
+  base::Result<std::shared_ptr<const std::string>> read(const Version& version, bool is_outline);
   // Copies pairs, which must ascend, to their slots in `to`, which are sized according to their versions. Stops early at a
   // pair that is missing or has a different size. Returns the number of pairs copied.
   struct Slot {
@@ -50,6 +52,7 @@ class PairReader {
 
  private:
   base::Result<bool> find(Revision revision);
+  base::Status append_found(std::string* out) const;
   template <class TargetOf>
   base::Result<size_t> copy_all(size_t count, const TargetOf& target_of);
 

@@ -36,6 +36,8 @@ constexpr size_t kRecordsPerUnit = 4;
 constexpr uint32_t kPrevKvsField = 3;  // of DeleteRangeResponse
 constexpr uint64_t kSmallValueSortPairsMax = 256, kSmallValueSortBytesMax = 512u << 10;
 constexpr uint64_t kSmallSortOutputPairsMax = 10'000;
+constexpr size_t kOutlinePairBytesMin = 2048;  // a shorter pair is as fast to read whole
+constexpr size_t kViewUnits = 20;
 constexpr size_t kViewedPairsMin = 16;  // for fewer, a view costs more than it saves
 constexpr size_t kIteratorBytes = 64u << 10;  // about what a PairReader holds
 constexpr size_t kScatteredRows = 32;         // after so many lone rows, a list reads ahead
@@ -356,6 +358,10 @@ bool RangeReader::reads_values() const {
   return measured_ ? !request_.keys_only : mode_ == Mode::kSorted && request_.sort_target == SortTarget::kValue;
 }
 
+bool RangeReader::reads_outline(const Version& version) const {
+  return !reads_values() && version.size >= kOutlinePairBytesMin;
+}
+
 void RangeReader::plan_fetch(size_t bytes_max, Overflow overflow) {
   cold_ = std::make_shared<ColdRows>();
   if (is_reading_ahead()) {
@@ -366,14 +372,13 @@ void RangeReader::plan_fetch(size_t bytes_max, Overflow overflow) {
   uint64_t left = measured_                ? std::min(pairs_, section_end_) - produced_
                   : mode_ == Mode::kSorted ? UINT64_MAX
                                            : limit_ - pairs_;
-  if (!needs_values) bytes_max = kStepUnits * kBytesPerUnit;  // The rows end such a step, not the keys that it returns.
-  const bool defers = needs_values && overflow == Overflow::kDeferred;
   size_t bytes = 0;
   // False: the step ends here.
   const auto add_row = [&](const KeyRecord* record, const Version& version) {
-    if (defers && bytes > 0 && version.size > kShortPairBytesMax && bytes + version.size > bytes_max) return false;
-    bytes += version.size;
-    if (record == nullptr || !store_.has_hot(*record, version)) cold_->rows.push_back({version});
+    const size_t size = needs_values ? version.size : 0;
+    if (overflow == Overflow::kDeferred && bytes > 0 && size > kShortPairBytesMax && bytes + size > bytes_max) return false;
+    bytes += size;
+    if (record == nullptr || !store_.has_hot(*record, version)) cold_->rows.push_back({version, reads_outline(version)});
     return bytes <= bytes_max && cold_->rows.size() < kReadStep;
   };
   const auto add = [&](const auto& pair) {
@@ -433,8 +438,8 @@ Result<bool> RangeReader::run_step(size_t bytes_max, Overflow overflow, const St
 
 // Before each step. True: reading ahead has taken the place of the step.
 Result<bool> RangeReader::read_ahead() {
-  if (view_ == nullptr || !reads_values() || (cold_ != nullptr && !is_reading_ahead())) return false;
-  const uint64_t position = measured_ ? produced_ : sort_inputs_;
+  if (view_ == nullptr || (cold_ != nullptr && !is_reading_ahead())) return false;
+  const uint64_t position = measured_ ? produced_ : mode_ == Mode::kSorted ? sort_inputs_ : keys_only_ ? pairs_ : 0;
   if (ahead_ != nullptr && ahead_->is_ready() && position >= ahead_end_) {
     ahead_.reset();
     ahead_pairs_max_ = std::min(2 * ahead_pairs_max_, ReadAhead::kPairsMax);
@@ -450,7 +455,7 @@ Result<bool> RangeReader::read_ahead() {
 }
 
 void RangeReader::begin_read_ahead(uint64_t position) {
-  const uint64_t end = measured_ ? std::max(pairs_, stream_pairs_max_) : UINT64_MAX;
+  const uint64_t end = measured_ ? std::max(pairs_, stream_pairs_max_) : mode_ == Mode::kSorted ? UINT64_MAX : limit_;
   const uint64_t pairs = std::min<uint64_t>(ahead_pairs_max_, end - position);
   const size_t bytes = (store_.options().sorted_value_bytes_max - store_.read_ahead_bytes_) / 2;
   if (pairs < kAheadPairsMin || bytes < kAheadBytesMin) return;
@@ -465,14 +470,18 @@ void RangeReader::begin_read_ahead(uint64_t position) {
 void RangeReader::plan_read_ahead() {
   const bool is_sorted = measured_ && mode_ == Mode::kSorted;
   bool wants_more = true;
-  const auto add = [&](const KeyRecord* record, const Version& version) {
-    const bool is_left_out = version.size > ReadAhead::kPairBytesMax || (record != nullptr && store_.has_hot(*record, version));
+  const auto add = [&](const auto& pair) {
+    const KeyRecord* const record = record_of(pair);
+    const Version& version = version_of(pair);
+    const bool is_read_whole =
+        reads_values() ? version.size <= ReadAhead::kPairBytesMax : !reads_outline(version) && !known_key(pair);
+    const bool is_left_out = !is_read_whole || (record != nullptr && store_.has_hot(*record, version));
     wants_more = (is_left_out || ahead_->add(version)) && ++ahead_end_ < ahead_end_max_;
     return wants_more;
   };
-  const auto visit = [&](const Pair& pair) { return !passes_filters(pair) || add(pair.record, pair.at.version); };
+  const auto visit = [&](const Pair& pair) { return !passes_filters(pair) || add(pair); };
   if (is_sorted) {
-    while (wants_more) add(record_of(sorted_[ahead_end_]), sorted_[ahead_end_].version);
+    while (wants_more) add(sorted_[ahead_end_]);
   } else if (walk(&ahead_place_, kMeasureStep, visit)) {
     wants_more = false;
   }
@@ -527,6 +536,7 @@ bool RangeReader::measure_by_counts() {
 
 void RangeReader::finish_measure() {
   rest();
+  if (keys_only_) ahead_.reset();
   measured_ = true;
   size_ = field_bytes_ + (layout_ == Layout::kRange ? tail_size(more_, count_) : 0);
   place_ = {};
@@ -641,32 +651,28 @@ Result<bool> RangeReader::finish_sort() {
 
 // --- the bytes ---
 
+// May leave the value out if reads_outline().
 Result<PairBytes> RangeReader::fetch(const KeyRecord* record, const Version& version) const {
-  units_ += read_units(version.size);
+  const bool is_outline = reads_outline(version);
+  units_ += is_outline ? kViewUnits : read_units(version.size);
   if (PairBytes pair = fetched(version)) return pair;
   if (const std::string_view pair = read_earlier(version); !pair.empty()) return std::make_shared<const std::string>(pair);
-  if (record != nullptr && (view_ == nullptr || store_.has_hot(*record, version))) {
+  if (record != nullptr && ((view_ == nullptr && !is_outline) || store_.has_hot(*record, version))) {
     PairBytes pair = store_.load(*record, version);
     if (pair == nullptr) return base::NoWait::error();
     return pair;
   }
   Result<PairBytes> bytes =
-      view_ == nullptr ? PairBytes(store_.load_pair(version.revision())) : fetch_pinned(version.revision());
-  if (bytes.ok() && (*bytes == nullptr || (*bytes)->size() != version.size)) return report_damaged_row(store_, version.main);
+      view_ != nullptr ? stored().read(version, is_outline) : PairReader(*store_.backend().view()).read(version, is_outline);
+  if (!bytes.ok()) return bytes;
+  if (*bytes == nullptr) return report_damaged_row(store_, version.main);
+  if (is_outline) units_ += (*bytes)->size() / kBytesPerUnit;
   return bytes;
 }
 
 PairReader& RangeReader::stored() const {
   if (stored_ == nullptr) stored_ = std::make_unique<PairReader>(*view_);
   return *stored_;
-}
-
-// Null: not there.
-Result<PairBytes> RangeReader::fetch_pinned(Revision revision) const {
-  auto bytes = std::make_shared<std::string>();
-  const Result<bool> found = stored().read(revision, bytes.get());
-  if (!found.ok()) return found.status();
-  return *found ? PairBytes(std::move(bytes)) : PairBytes();
 }
 
 std::optional<wire::KeyValue> RangeReader::known_key(const Pair& pair) {

@@ -200,6 +200,7 @@ class RangeReader final : public ResponseReader {
   bool keeps(const KeyRecord* record, const Version& version);
   void keep_copy(const PairReader::Slot& pair, const char* bytes);
   bool reads_values() const;
+  bool reads_outline(const Version& version) const;
   base::Result<bool> read_ahead();
   bool is_reading_ahead() const { return ahead_ != nullptr && !ahead_->is_ready(); }
   void begin_read_ahead(uint64_t position);
@@ -212,7 +213,6 @@ class RangeReader final : public ResponseReader {
   void finish_measure();
   base::Result<PairBytes> fetch(const KeyRecord* record, const Version& version) const;
   PairReader& stored() const;
-  base::Result<PairBytes> fetch_pinned(Revision revision) const;
   // The pair without its value. nullopt: that takes its row.
   static std::optional<wire::KeyValue> known_key(const Pair& pair);
   std::optional<wire::KeyValue> known_key(const SortedPair& pair) const;

@@ -253,6 +253,21 @@ TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a list of keys with leases reads n
   CHECK(cold.leases.keys[kLease].empty());
 }
 
+TEST_CASE_FIXTURE(ScatteredStore, "read-ahead: it serves the leases of keys that have since been deleted") {
+  RangeRequest request = range_of("k", "l");
+  request.set_keys_only(true);
+  request.set_revision(cold.f.store->current_revision());
+  cold.f.erase("k", "l");
+  for (const auto target : {RangeRequest::KEY, RangeRequest::VERSION}) {
+    request.set_sort_target(target);
+    const Result<mvcc::Reply> expected = mvcc::execute_read(*cold.f.store, Op::kRange, request.SerializeAsString());
+    g_all_reads = 0;
+    check_equal(cold.range(request), expected);
+    CHECK(g_all_reads < kKeys / 3);
+  }
+  CHECK(g_blocking_reads == 0);
+}
+
 TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a sorted list of keys keeps its leases when a compaction frees their records") {
   RangeRequest request = range_of("k", "l");
   request.set_keys_only(true);

@@ -118,6 +118,17 @@ TEST_CASE("long values: keys-only ranges, counts and lease compares read no valu
   CHECK(cold.engine.bytes_read == 0);
 }
 
+TEST_CASE("long values: a keys-only range at an old revision reads the leases of deleted keys without their values") {
+  ColdStore cold;
+  cold.all.set_keys_only(true);
+  cold.all.set_revision(cold.f.store->current_revision());
+  cold.f.erase("k", "l");
+  const etcdserverpb::RangeResponse response = *cold.f.range(cold.all);
+  REQUIRE(response.kvs_size() == kPairs);
+  for (const mvccpb::KeyValue& pair : response.kvs()) CHECK((pair.lease() == kLease && pair.value().empty()));
+  CHECK(cold.engine.bytes_read == 0);
+}
+
 TEST_CASE("long values: sorts and compares read a bounded number of bytes per turn") {
   ColdStore cold;
   etcdserverpb::TxnRequest sort, compare_range, compare_each;
