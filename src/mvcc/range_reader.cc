@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/crc32c.h"
 #include "base/fiber.h"
 #include "base/no_wait.h"
 #include "base/verify.h"
@@ -158,7 +157,10 @@ void RangeReader::follow(RangeReader& previous, uint64_t pairs_max) {
 // Whether a pair that was read goes into the value cache.
 bool RangeReader::keeps(const KeyRecord* record, const Version& version) {
   if (is_admitted_ == false || record == nullptr || record->hot != 0 || !record->is_newest(version)) return false;
-  if (!is_admitted_) is_admitted_ = pairs_ == 1 || store_.hot_.admits_list(base::crc32c(key_ + range_end_), pairs_, size_);
+  if (!is_admitted_.has_value()) {
+    is_admitted_ =
+        store_.admits_list(key_, range_end_, measured_ ? KeyIndex::Totals{pairs_, size_} : totals_of(index(), range_));
+  }
   return *is_admitted_;
 }
 
@@ -624,6 +626,7 @@ Status RangeReader::collect(const Pair& pair) {
     const Result<wire::KeyValue> outline = without_value(store_, pair.at.version, **whole);
     if (!outline.ok()) return outline.status();
     if (strip_value_) bytes = wire::encoded_size(*outline);
+    if (keeps(pair.record, pair.at.version)) store_.keep_hot(*pair.record, pair.at.version, *whole);
   }
   sorter_->add(pair.record, pair.at, *bytes, std::move(*whole));
   return {};

@@ -4,6 +4,7 @@
 #include <exception>
 #include <utility>
 
+#include "base/crc32c.h"
 #include "base/failpoint/failpoint.h"
 #include "base/fiber.h"
 #include "base/no_wait.h"
@@ -163,6 +164,10 @@ void Store::wait_for(const std::shared_ptr<ColdRows>& rows) const {
 // Keeping a value for later is no change that anybody can see.
 void Store::keep_hot(const KeyRecord& record, const Version& version, PairBytes pair) const {
   if (record.hot == 0 && record.is_newest(version)) hot_.set_missed(const_cast<KeyRecord&>(record), std::move(pair));
+}
+
+bool Store::admits_list(std::string_view key, std::string_view range_end, const KeyIndex::Totals& size) const {
+  return size.live == 1 || hot_.admits_list(base::crc32c_extend(base::crc32c(key), range_end), size.live, size.bytes);
 }
 
 // --- compaction ---

@@ -188,6 +188,8 @@ class Store {
   }
   // The pair was read, and is likely to be asked for again.
   void keep_hot(const KeyRecord& record, const Version& version, PairBytes pair) const;
+  // Whether to keep the pairs that a read of this range misses; see HotValues::admits_list.
+  bool admits_list(std::string_view key, std::string_view range_end, const KeyIndex::Totals& size) const;
 
   const KeyIndex& index() const { return index_; }
   Statistics& counters() const { return statistics_; }

@@ -88,14 +88,16 @@ bool compare_record(ComparedRows& rows, const Compare& compare, const KeyRecord*
 
 // Compares the values of many rows, which it reads in the order in which they are stored, so that each block is read once.
 // It may pause. REQUIRES: a Hold or the applier keeps the versions.
-bool compare_values(const Store& store, const Compare& compare, std::vector<Version> versions) {
+bool compare_values(const Store& store, const Compare& compare, std::vector<Version> versions, bool keeps_pairs) {
   std::ranges::sort(versions, {}, &Version::revision);
   for (std::span<const Version> rest = versions; !rest.empty() && !Fiber::cancelled();) {
     size_t count = 0, units = 0;
     while (count < rest.size() && units < kCompareStep) units += read_units(rest[count++].size);
     for (const ColdRows::Row& row : store.load_or_pause(rest.first(count))) {
-      const std::string_view value = parse_stored_pair_or_stop(store, row.version.main, *row.pair).value;
-      if (!satisfies(compare, value <=> given_value(compare))) return false;
+      const wire::KeyValue pair = parse_stored_pair_or_stop(store, row.version.main, *row.pair);
+      const KeyRecord* const record = keeps_pairs ? store.index().find(pair.key) : nullptr;
+      if (record != nullptr) store.keep_hot(*record, row.version, row.pair);
+      if (!satisfies(compare, pair.value <=> given_value(compare))) return false;
     }
     rest = rest.subspan(count);
     Fiber::worked(units);
@@ -171,8 +173,9 @@ bool Txn::holds(const Compare& compare) const {
     // In steps, since what pauses between them may change the index: each begins anew behind the last key.
     std::string key;
     std::vector<Version> unread;
+    std::optional<bool> keeps_pairs;
     for (bool more = true; more && !Fiber::cancelled();) {
-      // Most compares end in their first step, which also fills the value cache.
+      // Most compares end in their first step.
       const bool reads_in_batches = !key.empty() && compare.target == CompareTarget::kValue;
       KeyIndex::Cursor at = index.lower_bound(key.empty() ? compare.key : std::string_view(key));
       if (!key.empty() && at.valid() && at.record().key() == key) at.next();
@@ -201,8 +204,9 @@ bool Txn::holds(const Compare& compare) const {
       rows.reset();
       Fiber::worked(units);
       if (!holds_so_far) return false;
-      if (more && unread.size() + kCompareStep <= ReadAhead::kPairsMax) continue;
-      if (!compare_values(store_, compare, std::exchange(unread, {}))) return false;
+      if (unread.empty() || (more && unread.size() + kCompareStep <= ReadAhead::kPairsMax)) continue;
+      if (!keeps_pairs.has_value()) keeps_pairs = store_.admits_list(compare.key, compare.range_end, totals_of(index, range));
+      if (!compare_values(store_, compare, std::exchange(unread, {}), *keeps_pairs)) return false;
     }
   }
   if (any) return true;

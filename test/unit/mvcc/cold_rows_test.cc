@@ -547,7 +547,7 @@ TEST_CASE("cold rows: a long revision is measured and encoded without blocking, 
 }
 
 TEST_CASE("hot values: a repeated list reads no file, and one scan does not fill the cache") {
-  constexpr size_t kKeys = 6000, kCacheBytes = 8u << 20;
+  constexpr size_t kKeys = 6000, kCacheBytes = 12u << 20;
   const auto key_of = [](size_t number) { return "k" + std::to_string(10'000 + number); };
   for (const size_t stride : {1, 1543}) {
     CAPTURE(stride);
@@ -559,15 +559,27 @@ TEST_CASE("hot values: a repeated list reads no file, and one scan does not fill
     for (int i = 0; i < 2; ++i) REQUIRE(cold.range(range_of("k", "l")).ok());
     CHECK(cold.f.store->hot_bytes() <= kCacheBytes / 16);
 
-    RangeRequest sorted = range_of(key_of(4000), "l");
-    sorted.set_sort_target(RangeRequest::MOD);
-    for (const RangeRequest& request : {range_of(key_of(2000), key_of(4000)), sorted}) {
-      const std::string first = cold.range(request).value();
-      CHECK((cold.range(request).value() == first));
+    const auto check_repeats = [](const std::function<Result<std::string>()>& read) {
+      const std::string first = read().value();
+      CHECK((read().value() == first));
       g_core_reads = 0;
-      CHECK((cold.range(request).value() == first));
+      CHECK((read().value() == first));
       CHECK(g_core_reads == 0);
-    }
+    };
+    std::vector<RangeRequest> lists{range_of(key_of(1000), key_of(3000)), range_of(key_of(3000), key_of(4000)),
+                                    range_of(key_of(4000), key_of(5000))};
+    lists[1].set_sort_target(RangeRequest::MOD);
+    lists[2].set_sort_target(RangeRequest::VALUE);
+    lists[2].set_sort_order(RangeRequest::ASCEND);
+    lists[2].set_limit(10);
+    for (const RangeRequest& list : lists) check_repeats([&] { return cold.range(list); });
+    etcdserverpb::TxnRequest txn;
+    etcdserverpb::Compare& compare = *txn.add_compare();
+    compare.set_key(key_of(5000));
+    compare.set_range_end("l");
+    compare.set_target(etcdserverpb::Compare::VALUE);
+    compare.set_result(etcdserverpb::Compare::GREATER);
+    check_repeats([&] { return cold.apply(Op::kTxn, txn.SerializeAsString(), Answer::kWanted); });
   }
 }
 
