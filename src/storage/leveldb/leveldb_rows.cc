@@ -18,6 +18,7 @@ constexpr uint64_t kRunBytesMin = 16 << 10;
 
 bool LevelDbRows::find(std::string_view key) {
   const RowPosition position = RowPosition::of(key);
+  ++run_rows_;
   if (is_at_row_ && position <= block_last_ && step_to(key)) return true;
   if (runs_ == nullptr) runs_ = directory_.runs();
   for (const std::vector<TableDirectory::Entry>& run : *runs_) {
@@ -38,7 +39,7 @@ bool LevelDbRows::find_in(TableDirectory::Table& table, std::string_view key, Ro
     table_ = &table;
     file_ = table.file();
     window_ = {};
-    run_from_ = run_to_ = 0;
+    run_from_ = run_to_ = run_rows_ = 0;
   }
   const uint32_t begin = block == blocks.begin() ? 0 : std::prev(block)->end;
   block_last_ = block->last();
@@ -55,12 +56,17 @@ bool LevelDbRows::step_to(std::string_view key) {
 
 // Shorter than the block if that cannot be read.
 std::string_view LevelDbRows::read(BlockLocation block) {
-  if (block.offset < run_to_ || block.offset - run_to_ > kGapBytesMax) run_from_ = block.offset;
+  if (block.offset < run_to_ || block.offset - run_to_ > kGapBytesMax) {
+    run_from_ = block.offset;
+    run_rows_ = 0;
+  }
   run_to_ = block.offset + block.bytes;
   if (block.offset < window_at_ || run_to_ > window_at_ + window_.size()) {
-    // The read-ahead grows with the run, so that blocks which are adjacent by chance cost little.
+    // The read-ahead grows with the run, so that blocks which are adjacent by chance cost little. There is none unless
+    // the run had a wanted row for each block.
     const uint64_t run = block.offset - run_from_;
-    const size_t bytes = std::max<size_t>(run < kRunBytesMin ? 0 : std::min<uint64_t>(run, kWindowBytes), block.bytes);
+    const bool reads_ahead = run >= kRunBytesMin && run <= run_rows_ * block.bytes;
+    const size_t bytes = std::max<size_t>(reads_ahead ? std::min<uint64_t>(run, kWindowBytes) : 0, block.bytes);
     if (buffer_bytes_ < bytes + kPageBytes) {
       buffer_bytes_ = std::bit_ceil(bytes + kPageBytes);
       buffer_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, buffer_bytes_)));

@@ -44,6 +44,7 @@ class LevelDbRows {
   std::string_view window_;  // bytes of file_, in buffer_
   uint64_t window_at_ = 0;
   uint64_t run_from_ = 0, run_to_ = 0;  // the nearly adjacent blocks that were read last
+  uint64_t run_rows_ = 0;               // that were asked for since run_from_
 };
 
 }  // namespace storage

@@ -25,7 +25,8 @@ using wire::Op;
 thread_local bool t_is_core_loop = false;
 size_t g_blocking_reads = 0;  // on the core loop
 size_t g_core_reads = 0;      // blocking or not
-std::atomic<size_t> g_all_reads = 0, g_read_bytes = 0;
+std::atomic<size_t> g_all_reads = 0;
+size_t g_core_bytes = 0;
 
 class WatchedDisk final : public io::ForwardingDisk {
  public:
@@ -38,7 +39,7 @@ class WatchedDisk final : public io::ForwardingDisk {
       if (t_is_core_loop && !base::NoWait::active()) ++g_blocking_reads;
       if (t_is_core_loop) ++g_core_reads;
       ++g_all_reads;
-      g_read_bytes += n;
+      if (t_is_core_loop) g_core_bytes += n;
       return ForwardingFile::read_at(offset, into, n);
     }
   };
@@ -307,20 +308,26 @@ TEST_CASE("cold rows: rows that lie several blocks apart cost about one block ea
   constexpr int64_t kKeys = 12'000;
   constexpr size_t kBlockBytes = 4500;
   ColdStore cold(UINT64_MAX);
-  base::Rng rng(1);
+  std::function<bool(int64_t)> is_wanted = [](int64_t i) { return i % 20 == 0; };
+  SUBCASE("in every other block") {}
+  SUBCASE("at random") {
+    is_wanted = [rng = base::Rng(1)](int64_t) mutable { return rng.one_in(50); };
+  }
   std::vector<mvcc::ColdRows::Row> rows;
   std::vector<std::string> values;
   for (int64_t i = 0; i < kKeys; ++i) {
     const std::string key = "k" + std::to_string(i), value = std::string(400, 'v') + key;
     cold.f.put(key, value);
-    if (!rng.one_in(50)) continue;
+    if (!is_wanted(i)) continue;
     rows.push_back({cold.f.store->index().find(key)->newest});
     values.push_back(value);
   }
   cold.flush();
-  g_read_bytes = 0;
+  g_core_bytes = 0;
+  t_is_core_loop = true;
   mvcc::ColdRows::read(*cold.f.backend->view(), rows);
-  CHECK(g_read_bytes < 2 * kBlockBytes * rows.size());
+  t_is_core_loop = false;
+  CHECK(g_core_bytes < kBlockBytes * rows.size() * 5 / 4);
   for (size_t i = 0; i < rows.size(); ++i) CHECK((rows[i].pair != nullptr && rows[i].pair->ends_with(values[i])));
 }
 
