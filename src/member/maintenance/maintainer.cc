@@ -326,9 +326,11 @@ bool Maintainer::awaits_commit() const {
 }
 
 void Maintainer::on_commit() {
+  // Fewer commits come than settle() counted if the running one only wrote the rows of a long entry ahead.
+  const bool is_all_durable = store_.backend().pending_changes() == 0 && !store_.backend().commit_running();
   std::vector<Waiting> ready;
   std::erase_if(waiting_, [&](Waiting& waiting) {
-    if (waiting.commits_left == 0 || --waiting.commits_left > 0) return false;
+    if (waiting.commits_left == 0 || (--waiting.commits_left > 0 && !is_all_durable)) return false;
     ready.push_back(std::move(waiting));
     return true;
   });

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import harness
 from harness import auth_client, certificates
-from harness.raw_grpc import call_at_once
+from harness.raw_grpc import Connection, call_at_once, field
 
 
 class LargeInputs(unittest.TestCase):
@@ -27,6 +27,18 @@ class LargeInputs(unittest.TestCase):
             for method in ("HashKV", "Hash", "Defragment"):
                 with self.subTest(method):
                     self.assertEqual(len(call_at_once(member, f"/etcdserverpb.Maintenance/{method}", [b""] * 100)), 100)
+
+    def test_a_defragmentation_right_after_a_long_deletion_needs_no_further_write(self):
+        # With this limit, the tombstones are written in parts, and one is still being written when the deletion ends.
+        member = self.enterContext(harness.Member(environment={"ETCD_MEMORY_LIMIT_BYTES": str(64 << 20)}))
+        with Connection(member.client_url, window=1 << 30) as client:
+            for keys in (3200, 4000, 4800):
+                puts = [field(2, field(2, field(1, b"k%0300d" % number))) for number in range(keys)]
+                for first in range(0, keys, 40):
+                    self.assertTrue(client.call("/etcdserverpb.KV/Txn", b"".join(puts[first:first + 40])))
+                self.assertTrue(client.call("/etcdserverpb.Maintenance/Defragment", b""))
+                self.assertTrue(client.call("/etcdserverpb.KV/DeleteRange", field(1, b"k") + field(2, b"l")))
+                self.assertTrue(client.call("/etcdserverpb.Maintenance/Defragment", b""))
 
     def test_the_jwt_of_a_user_with_a_long_name(self):
         key = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")), "key")
