@@ -63,9 +63,9 @@ class Builds(unittest.TestCase):
             self.assertEqual(process.wait(SECONDS_MAX), code, f"{command}; {self.log} ends with:\n{output()[-5000:]}")
             return output()
 
-    def check_member(self, command, program="build/bin/etcd", ready="The member is ready"):
+    def check_member(self, command, program="build/bin/etcd"):
         with self.started(command) as (process, output):
-            harness.wait_until("a member", lambda: process.poll() is not None or ready in output(), SECONDS_MAX)
+            harness.wait_until("a member", lambda: process.poll() is not None or harness.READY in output(), SECONDS_MAX)
             self.assertIsNone(process.poll(), output()[-5000:])
             self.shell(f"({program} ctl put greeting hello && {program} ctl get greeting) > /tmp/answers")
         self.assertEqual((self.root / "tmp/answers").read_text(), "OK\ngreeting\nhello\n")
@@ -160,7 +160,7 @@ class Builds(unittest.TestCase):
         user, group = config["User"].split(":")
         in_image = (f"env -i {shlex.join(config['Env'])} /usr/bin/unshare --root=/{files.relative_to(self.root)} "
                     f"--wd={config['WorkingDir']} --setuid={user} --setgid={group}")
-        self.check_member(f"{in_image} {shlex.join(config['Cmd'])}", f"{in_image} etcd", harness.READY)
+        self.check_member(f"{in_image} {shlex.join(config['Cmd'])}", f"{in_image} etcd")
 
 
 if __name__ == "__main__":
