@@ -105,7 +105,7 @@ bool compare_values(const Store& store, const Compare& compare, std::vector<Vers
   return true;
 }
 
-// The same for a single key. It may pause.
+// Evaluates a compare of a single key. It may pause.
 bool compare_record(const Store& store, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
   std::optional<ComparedRows> rows(std::in_place, store);
   const bool holds = compare_record(*rows, compare, record, at);

@@ -64,7 +64,7 @@ struct KeyRecord {
   Version newest;
   int64_t created = 0;         // of newest's generation; 0 for a tombstone whose puts are unknown
   int64_t key_version = 0;     // of the last put of newest's generation
-  int64_t lease = 0;           // of newest; set by whoever adds that version
+  int64_t lease = 0;           // of the newest version; the caller of put() or restore() sets it
   History* history = nullptr;  // versions older than `newest`, ascending
   uint32_t hot = 0;            // slot in HotValues, 0: none
   uint32_t key_bytes = 0;
