@@ -284,24 +284,40 @@ TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a sorted list of keys keeps its le
   CHECK(g_blocking_reads == 0);
 }
 
-TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a compare of many values reads each block about once, and misses none") {
+// Runs a transaction that compares `value` with that of each key from "k" to "l".
+bool all_values_differ(ColdStore& cold, const std::string& value) {
   etcdserverpb::TxnRequest txn;
   etcdserverpb::Compare& compare = *txn.add_compare();
   compare.set_key("k");
   compare.set_range_end("l");
   compare.set_target(etcdserverpb::Compare::VALUE);
   compare.set_result(etcdserverpb::Compare::NOT_EQUAL);
+  compare.set_value(value);
+  etcdserverpb::TxnResponse response;
+  REQUIRE(response.ParseFromString(cold.apply(Op::kTxn, txn.SerializeAsString(), Answer::kWanted).value()));
+  return response.succeeded();
+}
+
+TEST_CASE_FIXTURE(ScatteredStore, "cold rows: a compare of many values reads each block about once, and misses none") {
   for (const size_t number : {size_t{0}, kKeys / 2, kKeys - 1, kKeys}) {
     CAPTURE(number);
-    compare.set_value(key(number));
     g_core_reads = 0;
-    etcdserverpb::TxnResponse response;
-    REQUIRE(response.ParseFromString(cold.apply(Op::kTxn, txn.SerializeAsString(), Answer::kWanted).value()));
-    CHECK(response.succeeded() == (number == kKeys));
+    CHECK(all_values_differ(cold, key(number)) == (number == kKeys));
     CHECK(g_core_reads < kKeys / 8);
   }
   CHECK(cold.fetches > 0);
   CHECK(g_blocking_reads == 0);
+}
+
+TEST_CASE("cold rows: a compare of more values than one batch holds reads both batches") {
+  constexpr size_t kKeys = mvcc::ReadAhead::kPairsMax + 3000;
+  ColdStore cold(/*cold_one_in=*/200);
+  for (size_t i = 0; i < kKeys; ++i) cold.f.put("k" + std::to_string(kKeys + i), std::to_string(i));
+  cold.flush();
+  for (const size_t number : {kKeys / 2, mvcc::ReadAhead::kPairsMax, kKeys - 1, kKeys}) {
+    CAPTURE(number);
+    CHECK(all_values_differ(cold, std::to_string(number)) == (number == kKeys));
+  }
 }
 
 TEST_CASE("cold rows: rows that lie several blocks apart cost about one block each") {
@@ -587,6 +603,20 @@ TEST_CASE("hot values: a repeated list reads no file, and one scan does not fill
     compare.set_target(etcdserverpb::Compare::VALUE);
     compare.set_result(etcdserverpb::Compare::GREATER);
     check_repeats([&] { return cold.apply(Op::kTxn, txn.SerializeAsString(), Answer::kWanted); });
+  }
+}
+
+TEST_CASE("hot values: a list counts as repeated until other lists have added up to the size of the cache") {
+  constexpr size_t kCacheBytes = 8u << 20, kListsPerCache = 8;
+  for (const size_t others : {size_t{0}, kListsPerCache - 1, kListsPerCache}) {
+    CAPTURE(others);
+    mvcc::HotValues cache(kCacheBytes);
+    const auto admits = [&cache](size_t list_id) {
+      return cache.admits_list(list_id, /*pairs=*/1, kCacheBytes / kListsPerCache - mvcc::HotValues::kOverheadBytes);
+    };
+    for (size_t list_id = 0; list_id <= others; ++list_id) CHECK_FALSE(admits(list_id));
+    CHECK(admits(0) == (others < kListsPerCache));
+    CHECK(admits(0));
   }
 }
 
