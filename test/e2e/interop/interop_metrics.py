@@ -30,6 +30,7 @@ MISSING = {
 OWN = {r"etcd_debugging_core_loop_turn_.*": "one loop does all requests: how long it is away from the next",
        r"etcd_debugging_mvcc_cold_reads(_total)?": "reads that need the disk run on a pool",
        r"etcd_server_prefix_quota.*": "quotas per prefix",
+       r"etcd_server_release": "the release of this program, beside the etcd version",
        r"etcd_server_(request_queue|memory_budget)_.*": "our members queue requests fairly and bound their memory",
        r"etcd_server_data_(diverged|disputed)": "our members compare what they apply",
        r"etcd_server_(repair|scrub).*": "our members scrub their files and repair their stores",
