@@ -98,7 +98,7 @@ class Man(unittest.TestCase):
 
     def test_gateway(self):
         shown = listed(run(harness.SERVER, "gateway", "start", "--help")) - {"--help"}
-        self.assertEqual(sorted(shown), sorted(tags(plain("etcd-gateway.1"))))
+        self.check_described(shown, tags(plain("etcd-gateway.1")))
 
     def test_grpc_proxy(self):
         shown = listed(run(harness.SERVER, "grpc-proxy", "start", "--help")) - {"--help"}
