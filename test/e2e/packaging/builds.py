@@ -115,6 +115,9 @@ class Builds(unittest.TestCase):
             package, version, _ = map(str.strip, line.split("|"))
             newest.setdefault(package, f"{package}={version}")  # The highest comes first.
         self.shell(f"apt-get install -y --no-install-recommends -t experimental {' '.join(newest.values())}")
+        # Abseil has no stable ABI, so a program links only with the release that protobuf was built with.
+        abseil = re.search(r"libabsl_\w+\.so\.(\d+)", self.shell("ldd /usr/lib/*/libprotobuf.so"))[1]
+        self.shell(f"apt-get install -y --allow-downgrades 'libabsl-dev={abseil}.*'")
         self.check_tests(TEST)
         self.check_member(RUN)
 
