@@ -383,7 +383,8 @@ class Cluster:
             member.launch()
         for member in fresh:
             if not member.log.wait_for(READY, START_SECONDS_MAX):
-                raise AssertionError(f"{member.name} did not become ready; its log:\n{member.log.text()}")
+                logs = "".join(f"\n---- the log of {each.name}\n{each.log.text()}" for each in fresh)
+                raise AssertionError(f"{member.name} did not become ready{logs}")
 
     def alive(self):
         return [member for member in self.members if member.runs()]
