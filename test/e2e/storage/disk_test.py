@@ -310,7 +310,7 @@ class Descriptors(unittest.TestCase):
         with harness.Member(limits=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))) as member:
             fill(member, 80_000, 900)
             self.assertIsNotNone(member.hash())  # reads every table
-            for _ in range(55):
+            for _ in range(55 - 4 * int(harness.net_threads())):  # Each network thread holds four descriptors.
                 client = harness.http_connection(member.client_url, 10 * harness.PATIENCE)
                 self.addCleanup(client.close)
                 client.request("GET", "/version")
