@@ -307,10 +307,11 @@ class Full(unittest.TestCase):
 class Descriptors(unittest.TestCase):
     @harness.only_ours("Store")
     def test_open_tables_leave_the_clients_their_share(self):
-        with harness.Member(limits=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))) as member:
+        limit = 256 + 4 * int(harness.net_threads())  # Each network thread holds four descriptors.
+        with harness.Member(limits=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))) as member:
             fill(member, 80_000, 900)
             self.assertIsNotNone(member.hash())  # reads every table
-            for _ in range(55 - 4 * int(harness.net_threads())):  # Each network thread holds four descriptors.
+            for _ in range(55):
                 client = harness.http_connection(member.client_url, 10 * harness.PATIENCE)
                 self.addCleanup(client.close)
                 client.request("GET", "/version")
