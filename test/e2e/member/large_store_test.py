@@ -156,6 +156,8 @@ class LargeStore(unittest.TestCase):
             leader.ctl("put", "leased", "value", "--lease", lease)
             for _ in range(2):  # The second start loads the same kind of index files as the one that it is compared with.
                 follower.stop()
+                leader.stop()  # It would serve a follower that has just had a snapshot from its WAL.
+                wait_for_line(leader.launch(), harness.READY)
                 shorten_log(leader, int(leader.status()["raftIndex"]))
                 wait_for_line(follower.launch(), harness.READY)
                 self.assertIn("applied snapshot", follower.log.text())
