@@ -19,6 +19,8 @@ def validity(days):
 
 
 P256 = ("ecparam", "-name", "prime256v1", "-genkey", "-noout")
+# Python requires these since 3.13, and `openssl x509` adds them by itself only before OpenSSL 4.
+KEY_IDENTIFIERS = "subjectKeyIdentifier=hash\nauthorityKeyIdentifier=keyid\n"
 
 
 def rsa(bits):
@@ -44,7 +46,7 @@ class Authority:
         made.folder, made.name, made.serial = self.folder, name, 5000
         made.file, made.key = self.folder / f"{name}.crt", self.folder / f"{name}.key"
         request, extensions = self.folder / f"{name}.csr", self.folder / f"{name}.ext"
-        extensions.write_text("basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign\n")
+        extensions.write_text("basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign\n" + KEY_IDENTIFIERS)
         openssl(*P256, "-out", made.key)
         openssl("req", "-new", "-key", made.key, "-subj", f"/CN={name}", "-out", request)
         openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", serial, "-days", "30",
@@ -62,7 +64,7 @@ class Authority:
             openssl(*algorithm, "-out", key)
         openssl("req", "-new", "-key", key, "-subj", subject or f"/O=test/CN={common_name}", "-out", request)
         given = {"extendedKeyUsage": usage, "keyUsage": key_usage, "subjectAltName": names}
-        extensions.write_text("[x]\n" + "".join(f"{name}={value}\n" for name, value in given.items() if value))
+        extensions.write_text("[x]\n" + KEY_IDENTIFIERS + "".join(f"{name}={value}\n" for name, value in given.items() if value))
         self.serial += 1
         openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", self.serial,
                 *validity(days), "-extfile", extensions, "-extensions", "x", "-out", file, *options)
