@@ -22,6 +22,7 @@ from harness.stalled_clients import MB, anonymous_bytes
 
 LIMIT = 128 * MB
 CODE_BYTES = 12 * MB  # of the limit, for the pages of the program
+WRITER_BYTES = 120_000  # what the manual adds to the limit for each connection that sends a large request
 KEYS = 100_000
 CGROUP, SCALE = os.environ.get("CGROUP"), int(os.environ.get("SCALE", "1"))
 WARNING = "the memory limit is too small for the keys"
@@ -38,13 +39,16 @@ def allows_huge_pages(pid: int) -> bool:
 
 @harness.only_ours("Memory limit")
 class Limited(unittest.TestCase):
+    limit_bytes = LIMIT
+
     def limit(self, member: harness.Member) -> None:
         if CGROUP is None:
-            member.flags.append(f"--memory-limit-bytes={LIMIT}")
+            member.flags.append(f"--memory-limit-bytes={self.limit_bytes}")
             return
         group = Path(tempfile.mkdtemp(prefix="etcd-e2e-", dir=CGROUP))
         self.addCleanup(group.rmdir)
-        (group / ("memory.max" if (group / "memory.max").exists() else "memory.limit_in_bytes")).write_text(str(LIMIT))
+        setting = "memory.max" if (group / "memory.max").exists() else "memory.limit_in_bytes"
+        (group / setting).write_text(str(self.limit_bytes))
         member.limits = lambda: (group / "cgroup.procs").write_text("0")
 
     def start(self, *flags: str, size: int) -> harness.Cluster:
@@ -85,7 +89,7 @@ class Limited(unittest.TestCase):
         self.check_all_run()
         self.assertTrue(self.sampler.is_alive(), "the peaks are current")
         if not harness.SANITIZED:
-            self.assertLess(max(self.peaks.values()), LIMIT - CODE_BYTES)
+            self.assertLess(max(self.peaks.values()), self.limit_bytes - CODE_BYTES)
 
     def test_many_writers_of_large_values(self) -> None:
         member = self.start(size=1).members[0]
@@ -102,7 +106,8 @@ class Limited(unittest.TestCase):
                 self.assertEqual(allows_huge_pages(member.process.pid), expected, limit_bytes)
 
     def test_many_connections_that_write_at_once(self) -> None:
-        self.flood(self.start(size=1).members, writers=500, value_bytes=200_000, total_bytes=150 * MB)
+        self.limit_bytes += 500 * WRITER_BYTES  # Their requests together are larger than this limit.
+        self.flood(self.start(size=1).members, writers=500, value_bytes=400_000, total_bytes=250 * MB)
 
     def test_an_outage_of_the_backup_location_and_a_restart_during_it(self) -> None:
         folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
