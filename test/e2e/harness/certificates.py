@@ -19,7 +19,7 @@ def validity(days):
 
 
 P256 = ("ecparam", "-name", "prime256v1", "-genkey", "-noout")
-# Python requires these since 3.13, and `openssl x509` adds them by itself only before OpenSSL 4.
+# Python requires these since 3.13, and the openssl commands add them by default only before OpenSSL 4.
 KEY_IDENTIFIERS = "subjectKeyIdentifier=hash\nauthorityKeyIdentifier=keyid\n"
 
 
@@ -75,7 +75,8 @@ class Authority:
         index, config, request = (self.folder / f"backdate.{end}" for end in ("index", "cnf", "csr"))
         index.write_text("")
         config.write_text(f"[ca]\ndefault_ca=x\n[x]\ndatabase={index}\ndefault_md=sha256\nrand_serial=yes\npolicy=y\n"
-                          f"new_certs_dir={self.folder}\ncopy_extensions=copyall\n[y]\ncommonName=optional\n")
+                          f"new_certs_dir={self.folder}\ncopy_extensions=copyall\nx509_extensions=z\n"
+                          f"[y]\ncommonName=optional\n[z]\n{KEY_IDENTIFIERS}")
         openssl("x509", "-x509toreq", "-copy_extensions", "copyall", "-in", file, "-key", key, "-out", request)
         start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + n * 86400)) for n in (-days_ago, days_left))
         signer = ("-selfsign",) if file == self.file else ("-cert", self.file)
