@@ -64,7 +64,8 @@ class Authority:
             openssl(*algorithm, "-out", key)
         openssl("req", "-new", "-key", key, "-subj", subject or f"/O=test/CN={common_name}", "-out", request)
         given = {"extendedKeyUsage": usage, "keyUsage": key_usage, "subjectAltName": names}
-        extensions.write_text("[x]\n" + KEY_IDENTIFIERS + "".join(f"{name}={value}\n" for name, value in given.items() if value))
+        lines = "".join(f"{name}={value}\n" for name, value in given.items() if value)
+        extensions.write_text(f"[x]\n{KEY_IDENTIFIERS}{lines}")
         self.serial += 1
         openssl("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-set_serial", self.serial,
                 *validity(days), "-extfile", extensions, "-extensions", "x", "-out", file, *options)
