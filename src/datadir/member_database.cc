@@ -63,8 +63,11 @@ MemberDatabase::Origin MemberDatabase::origin() const {
 Status MemberDatabase::record(const std::string& file, Origin new_origin) const {
   const Result<std::string> identity = database_identity(disk_, file), current = database_identity(disk_, path_);
   if (!identity.ok()) return identity.status();
+  const bool is_same = current.ok() && *current == *identity;
+  // A copy can be identical to a file that our etcdutl wrote. If it were listed, a start would ignore that file as well.
+  if (is_same && new_origin == Origin::kCopy && origin() == Origin::kKept) return {};
   std::string list = origin_line(*identity, new_origin);
-  if (current.ok() && *current != *identity) list += origin_line(*current, origin());
+  if (current.ok() && !is_same) list += origin_line(*current, origin());
   return list.empty() ? remove_verdict(disk_, list_path()) : io::write_file_durably(disk_, list_path(), list);
 }
 

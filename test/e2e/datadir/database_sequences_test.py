@@ -78,17 +78,31 @@ class Sequences(unittest.TestCase):
         self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
         shutil.rmtree(store_of(member))
 
+    def make_original(self, member):
+        self.assertTrue(put(member, b"old", b"of Go"))
+        self.stop_as_go(member)
+        member.program = harness.SERVER
+        return member.data_dir.rename(member.root / "original")
+
     def test_the_member_serves_the_right_data_or_refuses_damage(self):
         with Member(program=self.first_program) as member:
-            self.assertTrue(put(member, b"old", b"of Go"))
-            self.stop_as_go(member)
-            original, member.program = member.data_dir.rename(member.root / "original"), harness.SERVER
+            original = self.make_original(member)
             for steps in self.sequences():
                 with self.subTest(steps):
                     member.kill()
                     story = Story(self, member, original)
                     for step in (*steps, "kill with the flag"):
                         story.take(step)
+
+    def test_the_directory_is_copied_in_again_after_the_store_has_moved_on(self):
+        with Member(program=self.first_program) as member:
+            story = Story(self, member, self.make_original(member))
+            member.flags = [KEEP]  # With the default election timeout, the first copy has no new entry.
+            self.assertTrue(put(member.start(), b"new", b"value"))
+            member.ctl("defrag")  # commits the store
+            member.kill()
+            story.take("copy in")
+            story.take("kill with the flag")
 
 
 class Presence(unittest.TestCase):

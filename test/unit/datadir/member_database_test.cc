@@ -116,6 +116,17 @@ TEST_CASE("member database: what a start with --db-file-interval does with a fil
   }
 }
 
+TEST_CASE("member database: a file from outside is not taken for a copy that is identical to it") {
+  io::MemDisk disk;
+  const MemberDatabase database(disk, kMemberDir);
+  data::write_file(disk, database.path(), database_at(7));
+  database.keep_if_own(base::NodeId(1), base::Index(7));
+  for (const uint64_t index : {7u, 8u}) REQUIRE(datadir::put_in_place(disk, prepare_copy(disk, index)).ok());
+  CHECK(database.origin() == Origin::kCopy);
+  data::write_file(disk, database.path(), database_at(7));
+  CHECK(database.origin() == Origin::kKept);
+}
+
 TEST_CASE("member database: the latest copy of release 5 is recognized") {
   io::MemDisk disk;
   const MemberDatabase database(disk, kMemberDir);
