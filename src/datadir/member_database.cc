@@ -1,11 +1,14 @@
 #include "datadir/member_database.h"
 
+#include <algorithm>
+
 #include "base/bytes.h"
 #include "base/log.h"
 #include "datadir/received_database.h"
 #include "datadir/verdict.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/bolt/format.h"
+#include "storage/bolt/reader.h"
 #include "storage/wal/wal.h"
 
 namespace datadir {
@@ -19,6 +22,8 @@ Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path) {
   return engine.ok() ? read_store_head(**engine) : engine.status().with_context("cannot take over " + path);
 }
 
+uint64_t meta_offset(size_t page) { return page * storage::bolt::kWritePageBytes + storage::bolt::kPageHeaderBytes; }
+
 // "INDEX-HASH". The hash covers bbolt's two metas, which count the commits, but no keys: a copy with a damaged key must not
 // pass for the work of Go etcd and be imported.
 Result<std::string> database_identity(io::Disk& disk, const std::string& path) {
@@ -29,13 +34,34 @@ Result<std::string> database_identity(io::Disk& disk, const std::string& path) {
   if (!file.ok()) return file.status();
   std::string facts(2 * bolt::kMetaBytes, '\0');
   for (const size_t page : {0u, 1u}) {
-    const uint64_t offset = page * bolt::kWritePageBytes + bolt::kPageHeaderBytes;
-    const Result<size_t> read = (*file)->read_at(offset, &facts[page * bolt::kMetaBytes], bolt::kMetaBytes);
+    const Result<size_t> read = (*file)->read_at(meta_offset(page), &facts[page * bolt::kMetaBytes], bolt::kMetaBytes);
     if (!read.ok()) return read.status();
   }
   base::append_be64(facts, head->term.value());
   for (const base::NodeId id : head->members) base::append_be64(facts, id.value());
   return base::hex(head->index.value()) + "-" + base::hex(bolt::fnv1a(facts));
+}
+
+// 0 if the file is missing or unreadable.
+uint64_t txid_of_database(io::Disk& disk, const std::string& path) {
+  const auto reader = storage::bolt::Reader::open(disk, path);
+  return reader.ok() ? (*reader)->txid() : 0;
+}
+
+// Durably raises the transaction ids of a file from our writer above `txid`.
+Status raise_txids_above(io::Disk& disk, const std::string& path, uint64_t txid) {
+  namespace bolt = storage::bolt;
+  const Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kReadWrite);
+  if (!file.ok()) return file.status();
+  for (const size_t page : {0u, 1u}) {
+    std::string meta(bolt::kMetaSummedBytes - sizeof txid, '\0');
+    const Result<size_t> read = (*file)->read_at(meta_offset(page), meta.data(), meta.size());
+    if (!read.ok()) return read.status();
+    base::append_le64(meta, (txid | 1) + 1 + page);  // bbolt keeps even ids in page 0
+    base::append_le64(meta, bolt::fnv1a(meta));
+    if (Status written = (*file)->write_at(meta_offset(page), meta); !written.ok()) return written;
+  }
+  return (*file)->sync();
 }
 
 // A line of DB-COPY; empty for a file that is not listed.
@@ -63,19 +89,24 @@ MemberDatabase::Origin MemberDatabase::origin() const {
 Status MemberDatabase::record(const std::string& file, Origin new_origin) const {
   const Result<std::string> identity = database_identity(disk_, file), current = database_identity(disk_, path_);
   if (!identity.ok()) return identity.status();
-  const bool is_same = current.ok() && *current == *identity;
-  // A copy can be identical to a file that our etcdutl wrote. If it were listed, a start would ignore that file as well.
-  if (is_same && new_origin == Origin::kCopy && origin() == Origin::kKept) return {};
   std::string list = origin_line(*identity, new_origin);
-  if (current.ok() && !is_same) list += origin_line(*current, origin());
+  if (current.ok() && *current != *identity) list += origin_line(*current, origin());
   return list.empty() ? remove_verdict(disk_, list_path()) : io::write_file_durably(disk_, list_path(), list);
 }
 
 DatabaseFile MemberDatabase::replacement(Origin origin) const {
   const std::string unfinished = io::join(io::parent(path_), kUnfinishedDatabase);
-  return {.path = path_, .unfinished = unfinished, .has_digest = false, .before_rename = [*this, unfinished, origin] {
-            return record(unfinished, origin);
-          }};
+  const auto before_rename = [*this, unfinished, origin] {
+    // Our writer makes the same bytes from the same rows, and a start ignores any file that is identical to a listed copy. So
+    // a copy counts as a commit, which distinguishes it from the files before it and from all that etcdutl writes.
+    if (origin == Origin::kCopy) {
+      uint64_t txid = 0;
+      for (const std::string& file : {unfinished, path_, outdated_path()}) txid = std::max(txid, txid_of_database(disk_, file));
+      if (Status raised = raise_txids_above(disk_, unfinished, txid); !raised.ok()) return raised;
+    }
+    return record(unfinished, origin);
+  };
+  return {.path = path_, .unfinished = unfinished, .has_digest = false, .before_rename = before_rename};
 }
 
 void MemberDatabase::keep_if_own(base::NodeId self, base::Index applied) const {

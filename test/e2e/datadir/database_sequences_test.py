@@ -80,6 +80,9 @@ class Sequences(unittest.TestCase):
 
     def make_original(self, member):
         self.assertTrue(put(member, b"old", b"of Go"))
+        return self.take_directory(member)
+
+    def take_directory(self, member):
         self.stop_as_go(member)
         member.program = harness.SERVER
         return member.data_dir.rename(member.root / "original")
@@ -103,6 +106,24 @@ class Sequences(unittest.TestCase):
             member.kill()
             story.take("copy in")
             story.take("kill with the flag")
+
+    def test_the_directories_are_copied_in_again_after_runs_without_a_quorum(self):
+        with Cluster(programs=[self.first_program] * 2) as cluster:
+            cluster.put("old", "of Go")
+            stories = [Story(self, member, self.take_directory(member)) for member in cluster.members]
+            for member in cluster.members:
+                wait_for_line(member.launch(), "renamed the database of Go etcd")
+                member.stop()
+                self.assertTrue(database_of(member).exists())
+            cluster.start()
+            cluster.put("new", "value")
+            cluster.ctl("defrag")  # commits the stores
+            for story in stories:
+                story.member.kill()
+                story.take("copy in")
+            cluster.start()
+            for member in cluster.members:
+                self.assertEqual(contents(member), {b"old": b"of Go"})
 
 
 class Presence(unittest.TestCase):

@@ -116,15 +116,44 @@ TEST_CASE("member database: what a start with --db-file-interval does with a fil
   }
 }
 
-TEST_CASE("member database: a file from outside is not taken for a copy that is identical to it") {
+// A copy, as another data directory would hold it.
+std::string copy_at(uint64_t index) {
   io::MemDisk disk;
-  const MemberDatabase database(disk, kMemberDir);
-  data::write_file(disk, database.path(), database_at(7));
-  database.keep_if_own(base::NodeId(1), base::Index(7));
-  for (const uint64_t index : {7u, 8u}) REQUIRE(datadir::put_in_place(disk, prepare_copy(disk, index)).ok());
-  CHECK(database.origin() == Origin::kCopy);
-  data::write_file(disk, database.path(), database_at(7));
-  CHECK(database.origin() == Origin::kKept);
+  REQUIRE(datadir::put_in_place(disk, prepare_copy(disk, index)).ok());
+  return data::files_of(disk, kSnapDir).at(MemberDatabase(disk, kMemberDir).path());
+}
+
+TEST_CASE("member database: a file from outside is not taken for a copy with the same rows") {
+  const QuietLog quiet;
+  struct Row {
+    const char* rule;
+    std::string file;
+    bool is_kept;
+  };
+  for (const Row& row : {Row{"from etcdutl, kept", database_at(7), true}, Row{"from etcdutl, set aside", database_at(7), false},
+                         Row{"from a member, kept", copy_at(7), true}, Row{"from a member, set aside", copy_at(7), false}}) {
+    CAPTURE(row.rule);
+    io::MemDisk disk;
+    const MemberDatabase database(disk, kMemberDir);
+    data::write_file(disk, database.path(), row.file);
+    database.keep_if_own(base::NodeId(row.is_kept ? 1 : 2), base::Index(7));
+    REQUIRE(database.origin() == (row.is_kept ? Origin::kKept : Origin::kNone));
+    REQUIRE(datadir::put_in_place(disk, prepare_copy(disk, 7)).ok());
+    disk.power_cut([] { return false; });
+    CHECK(database.origin() == Origin::kCopy);
+    data::write_file(disk, database.path(), row.file);
+    CHECK(database.origin() == (row.is_kept ? Origin::kKept : Origin::kOutside));
+  }
+}
+
+TEST_CASE("member database: both meta pages of a copy are valid") {
+  for (const size_t damaged : {0u, 1u}) {
+    CAPTURE(damaged);
+    io::MemDisk disk;
+    const MemberDatabase database(disk, kMemberDir);
+    data::write_file(disk, database.path(), copy_at(7).replace(damaged * storage::bolt::kWritePageBytes, 64, 64, 'x'));
+    CHECK(database.head().ok());
+  }
 }
 
 TEST_CASE("member database: the latest copy of release 5 is recognized") {
