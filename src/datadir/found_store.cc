@@ -14,6 +14,7 @@
 #include "storage/damage.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
+#include "storage/leveldb/leveldb_log.h"
 #include "storage/recovery_advice.h"
 
 namespace datadir {
@@ -103,6 +104,21 @@ Result<FoundStore> find_database(io::Disk& disk, const std::string& member_dir, 
   return database;
 }
 
+// Rules 3 and 4 of found_store.h. Indexes alone cannot decide: after a copy of the directory was put back, Go etcd writes other
+// entries with the indexes and terms that the store has applied.
+bool precedes_store(io::Disk& disk, const cluster::Config& config, const FoundStore& database, const FoundStore& ours) {
+  if (database.head.index > ours.head.index) return true;
+  // Releases with an earlier format left the imported file in place, and did not list their copies.
+  const bool is_from_outside = MemberDatabase(disk, config.member_dir()).origin() == MemberDatabase::Origin::kOutside &&
+                               !storage::has_earlier_format(disk, ours.path);
+  if (!is_from_outside || !database.head.holds_data()) return false;
+  const auto continues = [&](const storage::WalContents& log) {
+    return check_log_of_store(disk, config, database, log.start, log);
+  };
+  io::OverlayDisk unchanged(disk);  // takes no lock, and works on a read-only file system
+  return database.head.index == ours.head.index || visit_log(config, unchanged, continues).ok();
+}
+
 bool is_snapshot_file(io::Disk& disk, const std::string& path) {
   const Result<io::FileInfo> info = disk.stat(path);
   return info.ok() && has_digest(info->size_bytes);
@@ -130,7 +146,7 @@ Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, con
   database->displaces_store = !is_comparable || database->head.index < ours->head.index;
   if (!has_store) return database;
 
-  const bool prefers_database = !is_comparable || database->head.index > ours->head.index;
+  const bool prefers_database = !is_comparable || precedes_store(disk, config, *database, *ours);
   Result<FoundStore>& first = prefers_database ? database : ours;
   Result<FoundStore>& second = prefers_database ? ours : database;
   Status misfit;
@@ -160,7 +176,9 @@ Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_di
   if (!ours.ok()) return ours.status();
   const Result<FoundStore> database = find_database(disk, member_dir, wait, true);
   if (!database.ok()) return database.status();
-  return database->head.index <= ours->head.index;
+  cluster::Config config = cluster::Config::defaults();
+  config.data_dir = io::parent(member_dir);
+  return !precedes_store(disk, config, *database, *ours);
 }
 
 bool is_database_current(io::Disk& disk, const std::string& member_dir) {

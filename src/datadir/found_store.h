@@ -2,7 +2,8 @@
 // (member/snap/db), or, if there are both, the first of these that applies:
 // 1. the database, if it is a snapshot file: only an operator puts one there
 // 2. the one that is readable and fits the log: the other is left over from a run after which an earlier copy was put back
-// 3. the one that has applied more entries
+// 3. the database, if it came from outside since the last start: Go etcd would continue it with the log
+// 4. the one that has applied more entries, or else the store
 // Beside a store, the member's own copy of it does not count (member_database.h).
 #pragma once
 
@@ -31,7 +32,8 @@ struct FoundStore {
 // kFailedPrecondition: a snapshot file that the log cannot continue.
 base::Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait);
 
-// For tools, by rule 3 alone. True: use member/store. False: use member/snap/db, which may not exist. Errors as above.
+// For tools, by rules 3 and 4. A database that is behind the store is used only if a log in member/wal continues it.
+// True: use member/store. False: use member/snap/db, which may not exist. Errors as above.
 base::Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
 
 // Whether member/snap/db has all that member/store has. False if either cannot be read. Does not wait for a running member.

@@ -17,8 +17,8 @@ class MemberDatabase {
  public:
   enum class Origin {
     kNone,     // missing or unreadable
-    kOutside,  // from Go etcd, a tool or the operator
-    kKept,     // from outside, and as far as the store when the member started; it stays until a copy replaces it
+    kOutside,  // from Go etcd or the operator
+    kKept,     // from etcdutl or outside, and as far as the store when it was listed; it stays until a copy replaces it
     kCopy,     // the member has written it from its store
   };
 

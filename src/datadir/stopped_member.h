@@ -51,7 +51,7 @@ class StoppedMember {
   // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
   // `wal_dir`: empty for member/wal. Writes nothing if the store already is such a database. Errors as above.
   base::Status leave_database(const Progress& progress = nullptr, const std::string& wal_dir = "",
-                              MemberDatabase::Origin origin = MemberDatabase::Origin::kOutside);
+                              MemberDatabase::Origin origin = MemberDatabase::Origin::kKept);
   // The entries that the store has not applied, committed or not. `wal_dir`: as above. kNotFound: there is no log.
   // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
   base::Result<std::vector<storage::WalEntry>> entries_not_applied(const std::string& wal_dir = "") const;

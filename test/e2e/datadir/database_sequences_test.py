@@ -23,6 +23,10 @@ def database_of(member):
     return member.data_dir / "member/snap/db"
 
 
+def copy_in(directory, member):
+    subprocess.run(["cp", "-a", "--sparse=always", f"{directory}/.", member.data_dir], check=True)
+
+
 class Story:
     """A member that starts from Go's directory, and what it has to serve. Each run writes one key."""
 
@@ -34,7 +38,7 @@ class Story:
 
     def take(self, step):
         if step == "copy in":
-            subprocess.run(["cp", "-a", "--sparse=always", f"{self.original}/.", self.member.data_dir], check=True)
+            copy_in(self.original, self.member)
             self.data, self.has_go_file, self.is_store_sound = {b"old": b"of Go"}, True, False
         elif step == "damage the file":
             if database_of(self.member).exists():
@@ -77,15 +81,16 @@ class Sequences(unittest.TestCase):
         member.stop()
         self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
         shutil.rmtree(store_of(member))
+        (member.data_dir / "member/DB-COPY").unlink(missing_ok=True)
 
     def make_original(self, member):
         self.assertTrue(put(member, b"old", b"of Go"))
         return self.take_directory(member)
 
-    def take_directory(self, member):
+    def take_directory(self, member, name="original"):
         self.stop_as_go(member)
         member.program = harness.SERVER
-        return member.data_dir.rename(member.root / "original")
+        return member.data_dir.rename(member.root / name)
 
     def test_the_member_serves_the_right_data_or_refuses_damage(self):
         with Member(program=self.first_program) as member:
@@ -124,6 +129,54 @@ class Sequences(unittest.TestCase):
             cluster.start()
             for member in cluster.members:
                 self.assertEqual(contents(member), {b"old": b"of Go"})
+
+    def fork_history(self, member, original):
+        """Leaves a store with a discarded key under the files of a Go etcd that wrote another key up to the same entry."""
+        def position():
+            status = member.status()
+            return int(status["raftTerm"]), int(status["raftIndex"])
+        shutil.rmtree(member.data_dir, ignore_errors=True)
+        copy_in(original, member)
+        member.start()
+        for _ in range(5):
+            self.assertTrue(put(member, b"discarded", b"value"))
+        end = position()
+        member.stop()
+        discarded = member.data_dir.rename(member.root / "discarded")
+        copy_in(original, member)
+        member.program = self.first_program or harness.SERVER
+        member.start()
+        while position() < end:
+            self.assertTrue(put(member, b"acknowledged", b"value"))
+        self.assertEqual(position(), end)
+        self.take_directory(member, "later")
+        discarded.rename(member.data_dir)
+        copy_in(member.root / "later", member)
+        shutil.rmtree(member.root / "later")
+
+    def test_go_etcd_has_written_other_entries_after_a_copy_was_put_back(self):
+        with Member(program=self.first_program) as member:
+            original = self.make_original(member)
+            for is_behind, migrates in itertools.product((False, True), repeat=2):
+                with self.subTest(is_behind=is_behind, migrates=migrates):
+                    member.kill()
+                    self.fork_history(member, original)
+                    if is_behind:  # as if Go etcd was killed before it committed
+                        shutil.copy(original / "member/snap/db", database_of(member))
+                    saved = member.root / f"saved-{is_behind}-{migrates}.db"
+                    self.assertEqual(utl("snapshot", "save", saved, "--data-dir", member.data_dir).returncode, 0)
+                    if migrates:
+                        self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
+                    self.assertEqual(contents(member.start()), {b"old": b"of Go", b"acknowledged": b"value"})
+                    self.assertEqual([key in saved.read_bytes() for key in (b"acknowledged", b"discarded")], [True, False])
+
+    def test_the_database_from_migrate_is_not_imported_over_its_store(self):
+        with Member() as member:
+            self.assertTrue(put(member, b"key", b"value"))
+            member.stop()
+            self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
+            self.assertEqual(contents(member.start()), {b"key": b"value"})
+            self.assertNotIn("taking over", member.log.text())
 
 
 class Presence(unittest.TestCase):

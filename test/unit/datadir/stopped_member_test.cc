@@ -2,8 +2,11 @@
 #include "datadir/stopped_member.h"
 
 #include <doctest/doctest.h>
+#include <leveldb/db.h>
 
 #include "base/log.h"
+#include "storage/keyspace.h"
+#include "storage/leveldb/leveldb_env.h"
 #include "unit/stopped_data.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
@@ -142,6 +145,33 @@ TEST_CASE("stopped member: of two stores, the one with the higher index is used"
     make_database(disk, rows);
     CHECK(open(disk)->is_database() == (index == 100));
   }
+}
+
+TEST_CASE("stopped member: at the index of the store, only a database from outside is used") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  make_ours(disk);
+  CHECK_FALSE(open(disk)->is_database());
+  Content rows = content();
+  rows[{"meta", "consistent_index"}] = open(disk)->meta("consistent_index")->value();
+  make_database(disk, rows);
+  CHECK(open(disk)->is_database());
+}
+
+TEST_CASE("stopped member: beside a store of an earlier format, an unlisted database at its index is not used") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  make_database(disk);  // at entry 100
+  REQUIRE(io::make_dirs(disk, kStoreDir).ok());
+  storage::LevelDbEnv env(disk);
+  leveldb::Options options;
+  options.env = &env;
+  options.create_if_missing = true;
+  leveldb::DB* db = nullptr;
+  REQUIRE(leveldb::DB::Open(options, kStoreDir, &db).ok());
+  CHECK(db->Put({}, storage::row_key(storage::Bucket::kMeta, "consistent_index"), number(100)).ok());
+  delete db;
+  CHECK_FALSE(open(disk)->is_database());
 }
 
 TEST_CASE("stopped member: a snapshot file of either kind of store") {
