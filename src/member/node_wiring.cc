@@ -228,6 +228,7 @@ void Node::create_maintenance() {
       .checksums = checksums_,
       .consensus = *this,
       .maintainer = *maintainer_,
+      .is_suspended = [this] { return health_.is_suspended(); },
       .on_diverged = [this] { on_diverged(); },
   });
   lineage_ = std::make_unique<LineageKeeper>(LineageKeeper::Parts{

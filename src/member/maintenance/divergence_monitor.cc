@@ -150,15 +150,18 @@ bool DivergenceMonitor::wants_hashes() const {
   return hash_needed_ || state_.kind == Divergence::kDisputed || may_confirm_copy;
 }
 
+// A cluster is restored from a snapshot one member at a time, with the same ids. The last member then has no leader, except
+// that it may itself go on leading for up to two election timeouts.
+bool DivergenceMonitor::shares_log() const { return consensus_.leader() != base::kNoNode && !parts_.is_suspended(); }
+
 void DivergenceMonitor::check() {
   drop_opponents([this](NodeId id) { return membership_.is_removed(id); });
   const bool needs_peers = !has_asked_ || state_.kind == Divergence::kDisputed || (hash_needed_ && checksums_incomplete_);
-  // Without a leader the others may not share our log: a cluster is restored from a snapshot one member at a time, with the
-  // same ids. Their answers then only show whether there is a member to compare with.
-  const bool has_leader = consensus_.leader() != base::kNoNode;
+  // Without a shared log, the answers only show whether there is a member to compare with.
+  const bool may_judge = shares_log();
   const bool has_new_entries = undecided_from_ < checksums_.end();
-  if (!checksums_running_ && (has_leader ? has_new_entries || needs_peers : now() < hurry_until_)) request_checksums();
-  if (has_leader) check_hashes();
+  if (!checksums_running_ && (may_judge ? has_new_entries || needs_peers : now() < hurry_until_)) request_checksums();
+  if (may_judge) check_hashes();
 }
 
 void DivergenceMonitor::check_hashes() {
@@ -235,7 +238,7 @@ void DivergenceMonitor::finish_checksums(Index from, std::vector<ChecksumReply> 
   update_peers(own, others);
   // A new member that replays the log still has an old membership, whose majority proves nothing.
   const cluster::Member* self = membership_.find(membership_.self());
-  if (self == nullptr || consensus_.leader() == base::kNoNode) return;
+  if (self == nullptr || !shares_log()) return;
   const ChecksumVerdict verdict = judge_checksums(own, !self->is_learner, is_copy(), others);
   undecided_from_ = verdict.undecided_from;
   if (verdict.outvoted_at) return set_state({Divergence::kDiverged, *verdict.outvoted_at}, "checksum of applied entry");

@@ -69,6 +69,8 @@ class DivergenceMonitor {
     const AppliedChecksums& checksums;
     const Consensus& consensus;
     Maintainer& maintainer;
+    // This member refuses clients because a majority has another history.
+    std::function<bool()> is_suspended;
     // Called once.
     std::function<void()> on_diverged;
   };
@@ -123,6 +125,7 @@ class DivergenceMonitor {
 
   base::Instant now() const { return environment_.loop.clock().now(); }
   base::Index last_index() const { return std::max(checksums_.end(), base::Index(1)) - 1; }
+  bool shares_log() const;
   void load_verdict();
   void require_comparison(HashStep first);
   bool lacks_comparison() const;

@@ -30,6 +30,7 @@ class Health {
   // The same until resume(). Neither has an effect after fail().
   void suspend(base::Status error);
   void resume();
+  bool is_suspended() const { return is_suspended_; }
   // The error that clients get, or ok.
   const base::Status& failure() const { return failure_; }
   void end_on_failure(const std::shared_ptr<rpc::ServerStream>& stream);

@@ -8,7 +8,7 @@ import unittest
 import harness
 from harness import Cluster, Member, wait_until
 from harness.lineages import restore, start_together, wait_for_one_lineage, wipe
-from harness.store_damage import contents, fill, stop, store_of, wait_for_line, wait_until_repaired
+from harness.store_damage import contents, fill, put, stop, store_of, wait_for_line, wait_until_repaired
 from harness.trimmed_log import TrimmedCluster
 
 AUTO = "--initial-cluster-state=auto"
@@ -63,13 +63,38 @@ class Refusals(unittest.TestCase):
                 start_together(*restored)
                 wait_for_line(third, "the majority of the members has another history", logged)
                 code, _, body = third.get("/v3/kv/range", "POST", '{"key":"a2V5","serializable":true}')
-                self.assertEqual((code, b"another history" in body), (503, True))
+                self.assertEqual((code, b"another history" in body), (503, True), body)
                 wipe(*restored)
                 for member in restored:  # The first one completes a quorum.
                     (member.root / "old").rename(member.data_dir)
                     member.start()
                     wait_for_data(data, third)
                 wait_until("readiness", lambda: third.get("/readyz")[0] == 200)
+
+    def test_a_leader_does_not_compare_its_data_with_a_restored_majority(self):
+        with Cluster() as cluster:
+            fill(cluster, 2)
+            wait_for_one_lineage(cluster.members)
+            *restored, third = cluster.members
+            third.ctl("snapshot", "save", third.root / "saved.db")
+            third.flags.append("--election-timeout=20000")  # It leads for that long without a quorum.
+            third.restart()
+            cluster.leader().ctl("move-leader", cluster.id_of(third))
+            data = fill(cluster, 3)
+            for member in restored:
+                member.kill()
+            for member in restored:
+                member.data_dir.rename(member.root / "old")
+                restore(member, third.root / "saved.db", cluster.members)
+            start_together(*restored)
+            for number in range(20):  # past the end of the third member's log
+                self.assertTrue(put(restored[0], b"other%d" % number, b"history"))
+            self.assertIsNone(third.log.wait_for("data differs", 5))  # It compares every two seconds.
+            wipe(*restored)
+            for member in restored:
+                (member.root / "old").rename(member.data_dir)
+            start_together(*restored)
+            wait_for_data(data, third)
 
     def test_a_corrupt_alarm_is_disarmed(self):
         with Cluster("--corrupt-check-time=500ms") as cluster:
