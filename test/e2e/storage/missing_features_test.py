@@ -135,8 +135,13 @@ class Calls(Host):
     def test_tuning_that_a_filter_allows_is_kept(self):
         self.limits = seccomp.killing("setpriority")
         threads = Path(f"/proc/{self.member().start().process.pid}/task")
-        harness.wait_until("a batch thread",
-                           lambda: any(os.sched_getscheduler(int(one.name)) == os.SCHED_BATCH for one in threads.iterdir()))
+
+        def is_batch(thread):
+            try:
+                return os.sched_getscheduler(int(thread.name)) == os.SCHED_BATCH
+            except ProcessLookupError:  # It has ended since the listing.
+                return False
+        harness.wait_until("a batch thread", lambda: any(map(is_batch, threads.iterdir())))
 
     @harness.only_ours("Hosts that lack")
     def test_the_cause_is_named_if_no_thread_can_start(self):
