@@ -10,6 +10,7 @@
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
 #include "datadir/markers.h"
+#include "datadir/member_database.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/damage_mark.h"
@@ -299,6 +300,7 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   const std::string store_dir = config.member_dir() + "/store";
   if (had_log && store.kind == FoundStore::Kind::kDatabase) {
     if (Status taken = take_over(store, disk, store_dir, legacy); !taken.ok()) return taken;
+    MemberDatabase(disk, config.member_dir()).keep();  // If this start is killed, the next one does not import it again.
     if (config.db_file_interval.count() <= 0) {
       base::log::warn(
           "does any script, init container or backup look at member/snap/db? Then set --db-file-interval, or the "

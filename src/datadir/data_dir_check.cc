@@ -76,7 +76,7 @@ class Check {
   Status find_store(const std::function<bool()>& wait) {
     Result<bool> ours = io::exists(disk_, store_dir());
     const Result<bool> database = io::exists(disk_, snap_dir() + "/db");
-    if (ours.ok() && *ours && database.ok() && *database) ours = is_leveldb_store_newer(disk_, member_dir_, wait);
+    if (ours.ok() && *ours && database.ok() && *database) ours = is_leveldb_store_newer(disk_, member_dir_, wal_dir_, wait);
     if (!ours.ok() && ours.status().code() != Code::kDataLoss) return ours.status();
     ours_ = !ours.ok() || *ours;  // a damaged store of ours is the one to check
     if (ours_) return {};

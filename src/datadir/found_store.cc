@@ -104,19 +104,26 @@ Result<FoundStore> find_database(io::Disk& disk, const std::string& member_dir, 
   return database;
 }
 
-// Rules 3 and 4 of found_store.h. Indexes alone cannot decide: after a copy of the directory was put back, Go etcd writes other
-// entries with the indexes and terms that the store has applied.
-bool precedes_store(io::Disk& disk, const cluster::Config& config, const FoundStore& database, const FoundStore& ours) {
-  if (database.head.index > ours.head.index) return true;
+// Rules 2 to 4 of found_store.h. Indexes alone cannot decide: after a copy of the directory was put back, Go etcd writes other
+// entries with the indexes and terms that the store has applied. `config`: that of the log; null if it is not to be read.
+bool precedes_store(io::Disk& disk, const std::string& member_dir, const cluster::Config* config, const FoundStore& database,
+                    const FoundStore& ours) {
+  if (!database.head.holds_data()) return false;
   // Releases with an earlier format left the imported file in place, and did not list their copies.
-  const bool is_from_outside = MemberDatabase(disk, config.member_dir()).origin() == MemberDatabase::Origin::kOutside &&
+  const bool is_from_outside = MemberDatabase(disk, member_dir).origin() == MemberDatabase::Origin::kOutside &&
                                !storage::has_earlier_format(disk, ours.path);
-  if (!is_from_outside || !database.head.holds_data()) return false;
-  const auto continues = [&](const storage::WalContents& log) {
-    return check_log_of_store(disk, config, database, log.start, log);
-  };
+  bool precedes = database.head.index > ours.head.index || (is_from_outside && database.head.index == ours.head.index);
+  if (config == nullptr) return precedes;
   io::OverlayDisk unchanged(disk);  // takes no lock, and works on a read-only file system
-  return database.head.index == ours.head.index || visit_log(config, unchanged, continues).ok();
+  // Opening the log reports what keeps it from being read.
+  (void)visit_log(*config, unchanged, [&](const storage::WalContents& log) {
+    const Status database_fit = check_log_of_store(disk, *config, database, log.start, log);
+    const Status store_fit = check_log_of_store(disk, *config, ours, log.start, log);
+    if (database_fit.ok() && (is_from_outside || store_fit.code() == Code::kDataLoss)) precedes = true;
+    if (database_fit.code() == Code::kDataLoss && store_fit.ok() && ours.head.holds_data()) precedes = false;
+    return Status();
+  });
+  return precedes;
 }
 
 bool is_snapshot_file(io::Disk& disk, const std::string& path) {
@@ -143,31 +150,28 @@ Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, con
   if (!database.ok()) return database;
   if (database->kind == FoundStore::Kind::kNone) return ours;
   const bool is_comparable = has_store && ours.ok() && !is_snapshot;
-  database->displaces_store = !is_comparable || database->head.index < ours->head.index;
+  database->displaces_store = !is_comparable || database->head.index <= ours->head.index;
   if (!has_store) return database;
-
-  const bool prefers_database = !is_comparable || precedes_store(disk, config, *database, *ours);
-  Result<FoundStore>& first = prefers_database ? database : ours;
-  Result<FoundStore>& second = prefers_database ? ours : database;
+  if (is_comparable) {
+    if (precedes_store(disk, config.member_dir(), &config, *database, *ours)) return database;
+    if (database->head.index > ours->head.index) {
+      base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
+                      {{"ignored", database->path}, {"used", ours->path}});
+    }
+    return ours;
+  }
   Status misfit;
-  bool takes_second = false;
-  // Opening the log reports what keeps it from being read.
   (void)visit_log(config, disk, [&](const storage::WalContents& log) {
-    misfit = check_log_of_store(disk, config, *first, log.start, log);
-    if (misfit.code() != Code::kDataLoss || !is_comparable) return Status();
-    takes_second = second->head.holds_data() && check_log_of_store(disk, config, *second, log.start, log).ok();
+    misfit = check_log_of_store(disk, config, *database, log.start, log);
     return Status();
   });
-  if (is_snapshot && !misfit.ok()) return unusable_snapshot_file(database->path, misfit);
-  if (!ours.ok() && !misfit.ok()) return ours;
-  if (!takes_second) return std::move(first);
-  base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
-                  {{"ignored", first->path}, {"used", second->path}});
-  database->displaces_store = true;
-  return std::move(second);
+  if (misfit.ok()) return database;
+  if (is_snapshot) return unusable_snapshot_file(database->path, misfit);
+  return ours;
 }
 
-Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait) {
+Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const std::string& wal_dir,
+                                    const WaitForLock& wait) {
   Result<bool> present = io::exists(disk, member_dir + "/store/CURRENT");
   if (!present.ok() || !*present) return present;
   present = io::exists(disk, MemberDatabase(disk, member_dir).path());
@@ -178,7 +182,8 @@ Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_di
   if (!database.ok()) return database.status();
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = io::parent(member_dir);
-  return !precedes_store(disk, config, *database, *ours);
+  config.wal_dir = wal_dir;
+  return !precedes_store(disk, member_dir, wal_dir.empty() ? nullptr : &config, *database, *ours);
 }
 
 bool is_database_current(io::Disk& disk, const std::string& member_dir) {

@@ -32,9 +32,10 @@ struct FoundStore {
 // kFailedPrecondition: a snapshot file that the log cannot continue.
 base::Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait);
 
-// For tools, by rules 3 and 4. A database that is behind the store is used only if a log in member/wal continues it.
+// For tools, by rules 2 to 4. Without a log, or if `wal_dir` is empty, a database that is behind the store is not used.
 // True: use member/store. False: use member/snap/db, which may not exist. Errors as above.
-base::Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait);
+base::Result<bool> is_leveldb_store_newer(io::Disk& disk, const std::string& member_dir, const std::string& wal_dir,
+                                          const WaitForLock& wait);
 
 // Whether member/snap/db has all that member/store has. False if either cannot be read. Does not wait for a running member.
 bool is_database_current(io::Disk& disk, const std::string& member_dir);

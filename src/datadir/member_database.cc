@@ -109,13 +109,19 @@ DatabaseFile MemberDatabase::replacement(Origin origin) const {
   return {.path = path_, .unfinished = unfinished, .has_digest = false, .before_rename = before_rename};
 }
 
+void MemberDatabase::keep() const {
+  if (const Status listed = record(path_, Origin::kKept); !listed.ok()) {
+    base::log::warn("cannot record that the database file is this member's", {{"path", path_}, {"error", listed}});
+  }
+}
+
 void MemberDatabase::keep_if_own(base::NodeId self, base::Index applied) const {
   if (origin() != Origin::kOutside) return;
   const Result<StoreHead> found = head();
   if (!found.ok() || found->index != applied || !found->members.contains(self)) {
     set_aside();
-  } else if (const Status listed = record(path_, Origin::kKept); !listed.ok()) {
-    base::log::warn("cannot record that the database file is this member's", {{"path", path_}, {"error", listed}});
+  } else {
+    keep();
   }
 }
 

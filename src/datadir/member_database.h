@@ -33,6 +33,8 @@ class MemberDatabase {
   // Where to write a new file that will have this origin. The old one stays until the new one is complete.
   DatabaseFile replacement(Origin origin) const;
 
+  // Lists the file as kKept, because the store has its data. Failures are logged.
+  void keep() const;
   // For a member that starts with --db-file-interval, after entry `applied`: sets aside a file with other data, which the next
   // copy would overwrite.
   void keep_if_own(base::NodeId self, base::Index applied) const;

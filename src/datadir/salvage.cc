@@ -190,7 +190,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   }
   if (is_ours && *database) {
     io::OverlayDisk overlay(disk);
-    const Result<bool> newer = is_leveldb_store_newer(overlay, member, wait);
+    const Result<bool> newer = is_leveldb_store_newer(overlay, member, "", wait);
     is_ours = !newer.ok() || *newer || MemberDatabase(disk, member).origin() == MemberDatabase::Origin::kCopy;
   }
   if (!is_ours) {

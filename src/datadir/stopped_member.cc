@@ -100,15 +100,16 @@ Result<mvcc::KeyHash> hash_of_rows(storage::Engine& rows, int64_t revision) {
 }  // namespace
 
 Result<std::unique_ptr<StoppedMember>> StoppedMember::open(io::Disk& disk, const std::string& data_dir,
-                                                           const std::function<bool()>& wait) {
-  std::unique_ptr<StoppedMember> member(new StoppedMember(disk, data_dir));
+                                                           const std::function<bool()>& wait, const std::string& wal_dir) {
+  std::unique_ptr<StoppedMember> member(new StoppedMember(disk, data_dir, wal_dir));
   if (Status opened = member->open_store(io::OpenMode::kReadWrite, wait); !opened.ok()) return opened;
   return member;
 }
 
 Result<std::unique_ptr<StoppedMember>> StoppedMember::open_read_only(io::Disk& disk, const std::string& data_dir,
-                                                                     const std::function<bool()>& wait) {
-  std::unique_ptr<StoppedMember> member(new StoppedMember(disk, data_dir));
+                                                                     const std::function<bool()>& wait,
+                                                                     const std::string& wal_dir) {
+  std::unique_ptr<StoppedMember> member(new StoppedMember(disk, data_dir, wal_dir));
   Result<std::unique_ptr<io::File>> lock = open_locked(disk, data_dir + "/member/store/LOCK", io::OpenMode::kRead, wait);
   if (!lock.ok() && lock.status().code() != Code::kNotFound) return lock.status();
   if (lock.ok()) member->store_lock_ = std::move(*lock);
@@ -129,7 +130,7 @@ Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>&
 Status StoppedMember::try_open(io::OpenMode mode) {
   io::Disk& store_disk = overlay_disk_ != nullptr ? *overlay_disk_ : disk_;
   const std::string store = data_dir_ + "/member/store";
-  Result<bool> ours = is_leveldb_store_newer(store_disk, data_dir_ + "/member", nullptr);
+  Result<bool> ours = is_leveldb_store_newer(store_disk, data_dir_ + "/member", wal_dir_, nullptr);
   if (!ours.ok()) return ours.status();
   if (*ours) {
     Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(store_disk, store);
@@ -263,7 +264,7 @@ Status StoppedMember::save_snapshot(const std::string& path, const Progress& pro
   return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
 }
 
-Status StoppedMember::leave_database(const Progress& progress, const std::string& wal_dir, MemberDatabase::Origin origin) {
+Status StoppedMember::leave_database(const Progress& progress, MemberDatabase::Origin origin) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
@@ -272,8 +273,7 @@ Status StoppedMember::leave_database(const Progress& progress, const std::string
                                                    "): start this member and let it repair itself, or replace the member");
     }
     if (Status saved = save(member_database().replacement(origin), progress); !saved.ok()) return saved;
-    const std::string log_dir = wal_dir.empty() ? data_dir_ + "/member/wal" : wal_dir;
-    if (Status taken = snapshot_after_downgrade(disk_, *engine_, log_dir, snap_dir); !taken.ok()) return taken;
+    if (Status taken = snapshot_after_downgrade(disk_, *engine_, wal_dir_, snap_dir); !taken.ok()) return taken;
     base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
   }
   remove_downgrade_guard(disk_, snap_dir);
@@ -291,10 +291,10 @@ Status StoppedMember::save(const DatabaseFile& file, const Progress& progress) {
   return write_database(disk_, writer, file, store_bytes(), progress);
 }
 
-Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied(const std::string& wal_dir) const {
+Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied() const {
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = data_dir_;
-  config.wal_dir = wal_dir;
+  config.wal_dir = wal_dir_;
   Result<StoreHead> head = is_database() ? member_database().head() : read_store_head(*engine_);
   if (!head.ok()) return head.status();
   if (head->is_installing) return unfinished_installation();

@@ -25,11 +25,13 @@ class StoppedMember {
  public:
   // `wait` is called between attempts while another process has the store open, and returns false to give up. `disk` outlives
   // this. Errors: `stat D/member/snap/db: no such file or directory` if D holds neither kind of store; `timeout`; kDataLoss.
+  // `wal_dir`: empty for member/wal. The log decides if there are both kinds of store.
   static base::Result<std::unique_ptr<StoppedMember>> open(io::Disk& disk, const std::string& data_dir,
-                                                           const std::function<bool()>& wait);
+                                                           const std::function<bool()>& wait, const std::string& wal_dir = "");
   // The same with shared locks, and without changing any file. Only the functions that read may be called.
   static base::Result<std::unique_ptr<StoppedMember>> open_read_only(io::Disk& disk, const std::string& data_dir,
-                                                                     const std::function<bool()>& wait);
+                                                                     const std::function<bool()>& wait,
+                                                                     const std::string& wal_dir = "");
 
   // Whether it is the database of an etcd written in Go.
   bool is_database() const { return engine_ == nullptr; }
@@ -49,18 +51,19 @@ class StoppedMember {
   // only the applied entries. kFailedPrecondition: a snapshot installation is unfinished.
   base::Status save_snapshot(const std::string& path, const Progress& progress = nullptr);
   // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
-  // `wal_dir`: empty for member/wal. Writes nothing if the store already is such a database. Errors as above.
-  base::Status leave_database(const Progress& progress = nullptr, const std::string& wal_dir = "",
+  // Writes nothing if the store already is such a database. Errors as above.
+  base::Status leave_database(const Progress& progress = nullptr,
                               MemberDatabase::Origin origin = MemberDatabase::Origin::kKept);
-  // The entries that the store has not applied, committed or not. `wal_dir`: as above. kNotFound: there is no log.
+  // The entries that the store has not applied, committed or not. kNotFound: there is no log.
   // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
-  base::Result<std::vector<storage::WalEntry>> entries_not_applied(const std::string& wal_dir = "") const;
+  base::Result<std::vector<storage::WalEntry>> entries_not_applied() const;
   // An engine over the store whose writes stay in memory. From now on the functions that read see them. It must not outlive
   // this object. REQUIRES: open_read_only(); call it once.
   base::Result<std::unique_ptr<storage::Engine>> add_overlay();
 
  private:
-  StoppedMember(io::Disk& disk, std::string data_dir) : disk_(disk), data_dir_(std::move(data_dir)) {}
+  StoppedMember(io::Disk& disk, std::string data_dir, const std::string& wal_dir)
+      : disk_(disk), data_dir_(std::move(data_dir)), wal_dir_(wal_dir.empty() ? data_dir_ + "/member/wal" : wal_dir) {}
   base::Status open_store(io::OpenMode mode, const std::function<bool()>& wait);
   base::Status try_open(io::OpenMode mode);
   // The rows to read: those of the overlay, our store or the database.
@@ -77,7 +80,7 @@ class StoppedMember {
   base::Status copy_database(const Change& change, const DatabaseFile& file, const Progress& progress);
 
   io::Disk& disk_;
-  const std::string data_dir_;
+  const std::string data_dir_, wal_dir_;
   // If read-only: LevelDB writes when it opens, so it runs on a disk that keeps changes in memory, and we hold its real lock.
   std::unique_ptr<io::File> store_lock_;
   std::unique_ptr<io::Disk> overlay_disk_;

@@ -9,7 +9,7 @@ namespace backup {
 namespace {
 
 base::Status apply_rest_of_log(datadir::StoppedMember& member, const std::string& wal_dir) {
-  const auto entries = member.entries_not_applied(wal_dir);
+  const auto entries = member.entries_not_applied();
   if (entries.status().code() == base::Code::kNotFound && wal_dir.empty()) {
     base::log::warn("the last writes are missing unless the member stopped cleanly; --wal-dir names a separate log",
                     {{"error", entries.status()}});
@@ -30,7 +30,7 @@ base::Status apply_rest_of_log(datadir::StoppedMember& member, const std::string
 
 base::Result<std::unique_ptr<datadir::StoppedMember>> read_member(io::Disk& disk, const MemberFiles& files,
                                                                   const datadir::WaitForLock& wait) {
-  auto member = datadir::StoppedMember::open_read_only(disk, files.data_dir, wait);
+  auto member = datadir::StoppedMember::open_read_only(disk, files.data_dir, wait, files.wal_dir);
   if (!member.ok() || files.without_log) return member;
   const base::Status applied = apply_rest_of_log(**member, files.wal_dir);
   if (applied.ok()) return member;

@@ -56,7 +56,7 @@ Result<MinorVersion> parse_target(std::string_view text) {
   return cannot_migrate("target version \"" + text_of(target) + "\" not supported. Minimal \"" + text_of(kOldest) + "\"");
 }
 
-Result<MinorVersion> version_of_store(const datadir::StoppedMember& member, const MigrateFlags& flags) {
+Result<MinorVersion> version_of_store(const datadir::StoppedMember& member) {
   const auto undetected = [](const std::string& why) {
     base::log::error("failed to detect storage version. Please make sure you are using data dir from etcd v3.5 and older");
     return cannot_migrate(why);
@@ -71,7 +71,7 @@ Result<MinorVersion> version_of_store(const datadir::StoppedMember& member, cons
   if (!term.ok()) return term.status();
   if (*term && **term != std::string(sizeof(uint64_t), '\0')) return kOldest;
   if (!member.is_database()) {
-    if (const auto pending = member.entries_not_applied(flags.wal_dir); pending.ok() && !pending->empty()) {
+    if (const auto pending = member.entries_not_applied(); pending.ok() && !pending->empty()) {
       return cannot_migrate("the data is only in the WAL: start the member again and stop it cleanly");
     }
   }
@@ -114,7 +114,7 @@ std::string migration_obstacle(MinorVersion from, MinorVersion to, MinorVersion 
 // The versions differ only in the version row, so one write covers any distance.
 Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target,
                const datadir::Progress& progress) {
-  const Result<MinorVersion> stored = version_of_store(member, flags);
+  const Result<MinorVersion> stored = version_of_store(member);
   if (!stored.ok()) return stored.status();
   if (*stored == target) {
     base::log::info("storage version up-to-date", {{"storage-version", text_of(target)}});
@@ -166,12 +166,12 @@ Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
   if (!target.ok()) return fail(kExitBadArguments, std::string(target.status().text()));
   base::adopt_owner_of(flags.data_dir + "/member");
   io::RealDisk disk;
-  auto member =
-      datadir::StoppedMember::open(disk, flags.data_dir, wait_for_lock(global_flags(invocation.command).lock_timeout));
+  auto member = datadir::StoppedMember::open(disk, flags.data_dir, wait_for_lock(global_flags(invocation.command).lock_timeout),
+                                             flags.wal_dir);
   ProgressLine line(invocation.terminal.err, "migrating");
   Status done = member.ok() ? check_cluster_version(**member, disk, flags, *target) : member.status();
   if (done.ok()) done = migrate(**member, disk, flags, *target, line.progress());
-  if (done.ok()) done = (*member)->leave_database(line.progress(), flags.effective_wal_dir());
+  if (done.ok()) done = (*member)->leave_database(line.progress());
   if (done.ok()) base::log::notice(flags.data_dir + " has storage version " + text_of(*target) + " and a database for Go etcd");
   return done.ok() ? Exit() : fail(kExitError, std::string(done.text()));
 }

@@ -77,9 +77,14 @@ class Sequences(unittest.TestCase):
     def sequences(self):
         return [*itertools.product(RUNS[2:], STEPS), ("stop", "damage the store", "kill", "copy in")]
 
+    def tool(self, member, *words):
+        wal_dir = [flag for flag in member.flags if flag.startswith("--wal-dir")]
+        done = utl(*words, "--data-dir", member.data_dir, *wal_dir)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
     def stop_as_go(self, member):
         member.stop()
-        self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
+        self.tool(member, "migrate", "--target-version=3.7")
         shutil.rmtree(store_of(member))
         (member.data_dir / "member/DB-COPY").unlink(missing_ok=True)
 
@@ -135,7 +140,6 @@ class Sequences(unittest.TestCase):
         def position():
             status = member.status()
             return int(status["raftTerm"]), int(status["raftIndex"])
-        shutil.rmtree(member.data_dir, ignore_errors=True)
         copy_in(original, member)
         member.start()
         for _ in range(5):
@@ -152,29 +156,39 @@ class Sequences(unittest.TestCase):
         self.take_directory(member, "later")
         discarded.rename(member.data_dir)
         copy_in(member.root / "later", member)
-        shutil.rmtree(member.root / "later")
 
     def test_go_etcd_has_written_other_entries_after_a_copy_was_put_back(self):
-        with Member(program=self.first_program) as member:
-            original = self.make_original(member)
-            for is_behind, migrates in itertools.product((False, True), repeat=2):
-                with self.subTest(is_behind=is_behind, migrates=migrates):
-                    member.kill()
-                    self.fork_history(member, original)
-                    if is_behind:  # as if Go etcd was killed before it committed
-                        shutil.copy(original / "member/snap/db", database_of(member))
-                    saved = member.root / f"saved-{is_behind}-{migrates}.db"
-                    self.assertEqual(utl("snapshot", "save", saved, "--data-dir", member.data_dir).returncode, 0)
-                    if migrates:
-                        self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
-                    self.assertEqual(contents(member.start()), {b"old": b"of Go", b"acknowledged": b"value"})
-                    self.assertEqual([key in saved.read_bytes() for key in (b"acknowledged", b"discarded")], [True, False])
+        for log, is_behind, migrates in itertools.product(("member/wal", "log"), (False, True), (False, True)):
+            member = Member(program=self.first_program)
+            member.flags.append(f"--wal-dir={member.data_dir / log}")
+            with self.subTest(log, is_behind=is_behind, migrates=migrates), member:
+                original = self.make_original(member)
+                self.fork_history(member, original)
+                if is_behind:  # as if Go etcd was killed before it committed
+                    shutil.copy(original / "member/snap/db", database_of(member))
+                saved = member.root / "saved.db"
+                self.tool(member, "snapshot", "save", saved)
+                if migrates:
+                    self.tool(member, "migrate", "--target-version=3.7")
+                self.assertEqual(contents(member.start()), {b"old": b"of Go", b"acknowledged": b"value"})
+                self.assertEqual([key in saved.read_bytes() for key in (b"acknowledged", b"discarded")], [True, False])
+                self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
+
+    def test_tools_ignore_the_database_of_another_cluster_as_a_start_does(self):
+        with Member(program=self.first_program) as other, Member() as member:
+            foreign = self.make_original(other)
+            self.assertTrue(put(member, b"own", b"value"))
+            member.stop()
+            database_of(member).write_bytes((foreign / "member/snap/db").read_bytes())
+            self.tool(member, "migrate", "--target-version=3.7")
+            shutil.rmtree(store_of(member))
+            self.assertEqual(contents(member.start()), {b"own": b"value"})
 
     def test_the_database_from_migrate_is_not_imported_over_its_store(self):
         with Member() as member:
             self.assertTrue(put(member, b"key", b"value"))
             member.stop()
-            self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
+            self.tool(member, "migrate", "--target-version=3.7")
             self.assertEqual(contents(member.start()), {b"key": b"value"})
             self.assertNotIn("taking over", member.log.text())
 

@@ -323,7 +323,6 @@ TEST_CASE("downgrade: the database for an older etcd comes with a snapshot after
   {
     const Result<DataDir> data = start_old(disk);
     REQUIRE(data.ok());
-    REQUIRE(datadir::MemberDatabase(disk, "/data/member").set_aside());  // as a member does before it applies entries
     storage::WriteBatch batch;
     batch.put(storage::row_key(Bucket::kCluster, "clusterVersion"), "3.6.0");
     REQUIRE(data->engine->write(batch, /*sync=*/true).ok());

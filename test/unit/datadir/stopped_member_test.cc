@@ -5,6 +5,7 @@
 #include <leveldb/db.h>
 
 #include "base/log.h"
+#include "io/tree.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_env.h"
 #include "unit/stopped_data.h"
@@ -134,7 +135,7 @@ TEST_CASE("stopped member: an etcd written in Go locks its database, wherever it
   CHECK_FALSE((*running)->lock().ok());
 }
 
-TEST_CASE("stopped member: of two stores, the one with the higher index is used") {
+TEST_CASE("stopped member: of two stores, the one that fits the log is used, or else the one with the higher index") {
   const QuietLog quiet;
   for (const uint64_t index : {0, 100}) {
     CAPTURE(index);
@@ -143,11 +144,13 @@ TEST_CASE("stopped member: of two stores, the one with the higher index is used"
     Content rows = content();
     rows[{"meta", "consistent_index"}] = number(index);
     make_database(disk, rows);
+    CHECK_FALSE(open(disk)->is_database());  // The log ends before it.
+    REQUIRE(io::remove_tree(disk, kLogDir).ok());
     CHECK(open(disk)->is_database() == (index == 100));
   }
 }
 
-TEST_CASE("stopped member: at the index of the store, only a database from outside is used") {
+TEST_CASE("stopped member: without a log, and at the index of the store, only a database from outside is used") {
   const QuietLog quiet;
   io::MemDisk disk;
   make_ours(disk);
@@ -155,6 +158,7 @@ TEST_CASE("stopped member: at the index of the store, only a database from outsi
   Content rows = content();
   rows[{"meta", "consistent_index"}] = open(disk)->meta("consistent_index")->value();
   make_database(disk, rows);
+  REQUIRE(io::remove_tree(disk, kLogDir).ok());
   CHECK(open(disk)->is_database());
 }
 
