@@ -4,14 +4,13 @@
 import itertools
 import os
 import shutil
-import subprocess
 import unittest
 
 import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import utl
 from harness.small_disk import small_disk
-from harness.store_damage import DAMAGES, contents, put, store_of, truncate, wait_for_line
+from harness.store_damage import DAMAGES, contents, copy_over, put, store_of, truncate, wait_for_line
 
 KEEP = "--db-file-interval=1h"
 QUICK = ["--heartbeat-interval=10", "--election-timeout=50"]
@@ -21,10 +20,6 @@ STEPS = RUNS + ["copy in", "damage the file", "damage the store"]
 
 def database_of(member):
     return member.data_dir / "member/snap/db"
-
-
-def copy_in(directory, member):
-    subprocess.run(["cp", "-a", "--sparse=always", f"{directory}/.", member.data_dir], check=True)
 
 
 class Story:
@@ -38,7 +33,7 @@ class Story:
 
     def take(self, step):
         if step == "copy in":
-            copy_in(self.original, self.member)
+            copy_over(self.original, self.member.data_dir)
             self.data, self.has_go_file, self.is_store_sound = {b"old": b"of Go"}, True, False
         elif step == "damage the file":
             if database_of(self.member).exists():
@@ -140,14 +135,14 @@ class Sequences(unittest.TestCase):
         def position():
             status = member.status()
             return int(status["raftTerm"]), int(status["raftIndex"])
-        copy_in(original, member)
+        copy_over(original, member.data_dir)
         member.start()
         for _ in range(5):
             self.assertTrue(put(member, b"discarded", b"value"))
         end = position()
         member.stop()
         discarded = member.data_dir.rename(member.root / "discarded")
-        copy_in(original, member)
+        copy_over(original, member.data_dir)
         member.program = self.first_program or harness.SERVER
         member.start()
         while position() < end:
@@ -155,7 +150,7 @@ class Sequences(unittest.TestCase):
         self.assertEqual(position(), end)
         self.take_directory(member, "later")
         discarded.rename(member.data_dir)
-        copy_in(member.root / "later", member)
+        copy_over(member.root / "later", member.data_dir)
 
     def test_go_etcd_has_written_other_entries_after_a_copy_was_put_back(self):
         for log, is_behind, migrates in itertools.product(("member/wal", "log"), (False, True), (False, True)):

@@ -4,6 +4,7 @@ import base64
 import json
 import re
 import shutil
+import subprocess
 import time
 
 import harness
@@ -66,6 +67,11 @@ def contents(member):
         return None
     pairs = json.loads(body).get("kvs", []) if status == 200 else None
     return pairs and {base64.b64decode(pair["key"]): base64.b64decode(pair["value"]) for pair in pairs}
+
+
+def copy_over(source, target):
+    """As `cp -a source/. target` does. The log is mostly unwritten space, which is skipped."""
+    subprocess.run(["cp", "-a", "--sparse=always", f"{source}/.", target], check=True)
 
 
 def overwrite(folder, needle, pattern="*"):

@@ -6,7 +6,6 @@ import http.client
 import json
 import os
 import shutil
-import subprocess
 import unittest
 
 import harness
@@ -17,6 +16,7 @@ from harness.store_damage import (
     SMALL_LOG,
     WAITING,
     contents,
+    copy_over,
     fill,
     put,
     stop,
@@ -47,11 +47,6 @@ def wipe(member, part="."):
     member.pause()  # Otherwise it may create a file in a directory that is being emptied.
     shutil.rmtree((member.data_dir / part).resolve())
     member.resume()
-
-
-def copy_over(source, target):
-    """As `cp -a source/. target` does. The log is mostly unwritten space, which is skipped."""
-    subprocess.run(["cp", "-a", "--sparse=always", f"{source}/.", target], check=True)
 
 
 def create_files(member):
