@@ -801,7 +801,8 @@ class Assessment {
       case AddressProblem::Kind::kOtherHistory:
         return add("other_history", problem.url, problem.error, kHistoriesAdvice);
       case AddressProblem::Kind::kPeer:
-        return add("peer_link_down", name, "the other members cannot reach its peer URL " + problem.url + ": " + problem.error,
+        return add("peer_link_down", name,
+                   name_by_id(problem.dialer_id) + " cannot reach its peer URL " + problem.url + ": " + problem.error,
                    "check the firewall and the peer certificate, or correct the URL with `etcdctl member update`");
     }
   }

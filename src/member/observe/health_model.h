@@ -27,11 +27,12 @@ struct AddressProblem {
     kEndpoint,     // the user named it
     kOtherCluster,
     kOtherHistory,  // the member there waits for a choice between two histories
-    kPeer,          // unreachable from the other members
+    kPeer,          // unreachable from another member
   };
   Kind kind;
   uint64_t member_id;  // 0: unknown
   std::string url, error;
+  uint64_t dialer_id = 0;  // with kPeer: the member that tried
 };
 
 struct ClusterFacts {

@@ -52,8 +52,10 @@ class Health(HealthCase):
             wrong = f"http://127.0.0.1:{harness.free_port()}"
             update = ("member", "update", f"{int(hidden.status()['header']['member_id']):x}", f"--peer-urls={wrong}")
             wait_until("the update", lambda: cluster.ctl(*update, check=False).returncode == 0)
+            # Only the member that doctor asked has been seen to fail.
+            texts = tuple(f"{one.name} cannot reach its peer URL {wrong}" for one in cluster.members if one is not hidden)
             wait_until("the peer URL to be named", lambda: any(
-                one["where"] == hidden.name and wrong in one["what"] for one in doctor(observer)["findings"]))
+                one["where"] == hidden.name and one["what"].startswith(texts) for one in doctor(observer)["findings"]))
 
     def test_a_member_with_different_data(self):
         with Cluster("--self-repair=false") as cluster:

@@ -336,7 +336,7 @@ class ClusterSurvey {
     MemberProbe* const probe = probe_of(seen.member().id());
     if (probe == nullptr) return seen.has_status() ? seen : unreachable(seen);
     if (!seen.has_status() && !seen.error().empty() && best.status().leader() != 0 && probe->status().leader() != 0) {
-      facts_.addresses.push_back({AddressProblem::Kind::kPeer, seen.member().id(), seen.endpoint(), seen.error()});
+      facts_.addresses.push_back({AddressProblem::Kind::kPeer, seen.member().id(), seen.endpoint(), seen.error(), best.id()});
     }
     facts_.compilers[probe->id()] = probe->compiler();
     MemberState state = seen;
