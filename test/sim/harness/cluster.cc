@@ -173,7 +173,7 @@ class Machine::Members final : public cluster::MemberClient {
     if (other == nullptr || !other->up()) {
       return machine_.loop().post([answer] { answer(Status(base::Code::kUnavailable, "connection refused")); });
     }
-    if (!cluster.network().open(machine_.id(), other->id())) return;
+    if (!cluster.network().open(machine_.id(), other->id()) || !cluster.network().may_dial(machine_.id(), other->id())) return;
     rpc::HttpRequest request = to_request(question.method, question.target, question.body);
     for (const auto& [name, value] : question.fields) request.headers.add(name, value);
     (void)world.after(cluster.network().delay(), &other->loop(), [&cluster, other, request, answer, asker = &machine_] {

@@ -37,6 +37,9 @@ class Network {
 
   void cut(base::NodeId from, base::NodeId to) { cuts_.emplace(from, to); }
   void mend(base::NodeId from, base::NodeId to) { cuts_.erase({from, to}); }
+  // Raft's messages still pass in both directions, over the connections that `to` opens.
+  void block_dials(base::NodeId from, base::NodeId to) { blocked_dials_.emplace(from, to); }
+  bool may_dial(base::NodeId from, base::NodeId to) const { return !blocked_dials_.contains({from, to}); }
   void heal() { cuts_.clear(); }
   bool any_cut() const { return !cuts_.empty(); }
   bool open(base::NodeId from, base::NodeId to) const { return !cuts_.contains({from, to}); }
@@ -85,7 +88,7 @@ class Network {
   World& world_;
   std::map<base::NodeId, SimTransport*> plugged_;
   std::set<base::NodeId> refusing_;
-  std::set<std::pair<base::NodeId, base::NodeId>> cuts_;
+  std::set<std::pair<base::NodeId, base::NodeId>> cuts_, blocked_dials_;
   std::function<bool(const raft::Message&)> is_lost_;
   BeforeSending before_sending_;
   OnSent on_sent_;
@@ -113,6 +116,8 @@ class SimTransport final : public peer::Transport {
   void send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) override;
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
+  bool is_linked(base::NodeId id) const override { return reaches(id) && network_.may_dial(self_, id); }
+  bool is_dialed_by(base::NodeId id) const override { return reaches(id) && network_.may_dial(id, self_); }
   bool understands_promises(base::NodeId) const override { return true; }
   base::Duration round_trip(base::NodeId) const override { return network_.nominal_round_trip(); }
   void stop(std::function<void()> done) override;

@@ -15,13 +15,13 @@ base::LeaseId lease_of_member(size_t number) { return base::LeaseId(static_cast<
 
 }  // namespace
 
-ServingGroup::ServingGroup(uint64_t seed, size_t members, uint32_t first_priority) : Three(seed, members) {
+ServingGroup::ServingGroup(uint64_t seed, size_t members, const std::map<size_t, uint32_t>& priorities) : Three(seed, members) {
   for (const auto& machine : cluster.machines()) {
     machine->kill();
     machine->next_config().memory_limit_bytes = 64 << 20;
     machine->next_config().snapshot_count = machine->next_config().snapshot_catchup_entries = 5000;
   }
-  (*this)[0].next_config().leader_priority = first_priority;
+  for (const auto& [number, priority] : priorities) (*this)[number].next_config().leader_priority = priority;
   bring_back();
   transfer_to(0);
   run_for(1s);

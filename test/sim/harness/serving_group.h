@@ -18,7 +18,7 @@ inline constexpr base::Duration kForEver = std::chrono::hours(1);
 class ServingGroup : public Three {
  public:
   // The members have so little memory that a few megabytes fill their pending batches and logs.
-  explicit ServingGroup(uint64_t seed, size_t members = 3, uint32_t first_priority = 1);
+  explicit ServingGroup(uint64_t seed, size_t members = 3, const std::map<size_t, uint32_t>& priorities = {});
 
   // Member 0 leads at first.
   Machine& operator[](size_t number) { return cluster.machine(number); }
@@ -30,6 +30,7 @@ class ServingGroup : public Three {
 
   // --- faults
   void cut(size_t one, size_t other);
+  void block_dials(size_t from, size_t to) { cluster.network().block_dials((*this)[from].id(), (*this)[to].id()); }
   void slow_log(size_t number, base::Duration sync);
   void stall_log(size_t number, base::Duration span = kForEver) { (*this)[number].disk_worker().stall(span); }
   void stall_store(size_t number) { (*this)[number].commit_worker().stall(kForEver); }

@@ -129,7 +129,7 @@ TEST_CASE("partial failure: a leader whose store is blocked expires no lease tha
 }
 
 TEST_CASE("partial failure: a flapping disk moves the leadership once, whatever its member's priority") {
-  ServingGroup group(1, 3, 9);
+  ServingGroup group(1, 3, {{0, 9}});
   etcdserverpb::PutRequest put;
   put.set_key("key");
   for (int i = 0; i < 3; ++i) {
