@@ -21,7 +21,8 @@ bool can_be_elected(const LeadershipFacts& facts, NodeId candidate, const Offer&
   const auto will_vote = [&](const auto& pair) {
     const auto& [id, voter] = pair;
     if (id == candidate) return true;
-    if (misses(offer, id)) return false;
+    const bool dials_candidate = voter.offer && voter.offer->unreached && !misses(*voter.offer, candidate);
+    if (misses(offer, id) && !dials_candidate) return false;
     if (id == facts.leader) return !is_stuck;
     // Only the candidate can vouch for a voter that the leader does not hear.
     if (!voter.responds) return offer.unreached.has_value();
@@ -39,6 +40,30 @@ bool reaches_more_than_leader(const LeadershipFacts& facts, const Offer& offer) 
   return gains;
 }
 
+bool accepts_more_dials_than_leader(const LeadershipFacts& facts, NodeId candidate) {
+  bool gains = false;
+  for (const auto& [id, voter] : facts.voters) {
+    if (id == facts.leader || voter.is_silent) continue;
+    if (!voter.offer || misses(*voter.offer, candidate)) return false;
+    gains = gains || (voter.does_not_dial && misses(*voter.offer, facts.leader));
+  }
+  return gains;
+}
+
+bool reaches_unheard_voter(const LeadershipFacts& facts, const Offer& offer) {
+  return offer.unreached && std::ranges::any_of(facts.voters, [&](const auto& pair) {
+           return pair.first != facts.leader && !pair.second.responds && !misses(offer, pair.first);
+         });
+}
+
+bool is_better_than_leader(const LeadershipFacts& facts, NodeId candidate, Reason reason) {
+  const VoterFacts& voter = facts.voters.at(candidate);
+  if (reason == Reason::kCutLink) return reaches_more_than_leader(facts, *voter.offer);
+  if (reason == Reason::kBlockedDials) return accepts_more_dials_than_leader(facts, candidate);
+  if (voter.offer->has_handed_over && !reaches_unheard_voter(facts, *voter.offer)) return false;
+  return voter.has_synced && can_be_elected(facts, candidate, *voter.offer);
+}
+
 // The fewest missing links come first, then the highest priority, then the longest log.
 std::optional<LeaderChoice> choose_successor(const LeadershipFacts& facts, Reason reason) {
   const auto rank = [](const VoterFacts& voter) {
@@ -47,10 +72,8 @@ std::optional<LeaderChoice> choose_successor(const LeadershipFacts& facts, Reaso
   };
   std::optional<LeaderChoice> best;
   for (const auto& [id, voter] : facts.voters) {
-    if (id == facts.leader || !is_available(voter)) continue;
-    const bool is_better = reason == Reason::kHandicap ? voter.has_synced && can_be_elected(facts, id, *voter.offer)
-                                                       : reaches_more_than_leader(facts, *voter.offer);
-    if (is_better && (!best || rank(voter) > rank(facts.voters.at(best->successor)))) best = {id, reason};
+    if (id == facts.leader || !is_available(voter) || !is_better_than_leader(facts, id, reason)) continue;
+    if (!best || rank(voter) > rank(facts.voters.at(best->successor))) best = {id, reason};
   }
   return best;
 }
@@ -77,8 +100,10 @@ std::optional<LeaderChoice> choose_leader(const LeadershipFacts& facts) {
     return best && best->successor == facts.self ? best : std::nullopt;
   }
   if (facts.handicap != Handicap::kNone) return choose_successor(facts, Reason::kHandicap);
-  const std::optional<LeaderChoice> better_linked = choose_successor(facts, Reason::kCutLink);
-  return better_linked ? better_linked : choose_by_priority(facts, facts.priority);
+  for (const Reason reason : {Reason::kCutLink, Reason::kBlockedDials}) {
+    if (const std::optional<LeaderChoice> better_linked = choose_successor(facts, reason)) return better_linked;
+  }
+  return choose_by_priority(facts, facts.priority);
 }
 
 }  // namespace member

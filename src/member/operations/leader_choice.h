@@ -1,11 +1,13 @@
-// Decides who should lead: the leader stays, or the leadership is transferred to one voter. Pure; leader_placement.h gathers
-// the facts and acts. In the order of precedence, the leadership moves
+// Decides whether the leader stays, or the leadership is transferred to one voter. Pure; leader_placement.h gathers the facts
+// and acts. In the order of precedence, the leadership moves
 //   1. from a leader with a handicap, to a voter that has synced an entry since then and can be elected;
 //   2. from a leader that cannot reach a running voter, to one that reaches that voter and all that the leader does;
-//   3. to a fit voter with a strictly higher priority that lacks none of the leader's links.
+//   3. from a leader that a voter cannot dial, to one that all can dial, because lease renewals are forwarded that way;
+//   4. to a fit voter with a strictly higher priority that lacks none of the leader's links.
 //
 // Invariants: slowness alone moves nothing, and neither does a member that is down. Without a successor the leader stays, since
-// it may still serve reads and renewals. A stuck leader is not counted on to vote.
+// it may still serve reads and renewals. A stuck leader is not counted on to vote. A voter that has recently handed over takes
+// over only if it has a link that the leader lacks.
 #pragma once
 
 #include <cstdint>
@@ -24,6 +26,7 @@ enum class Handicap { kNone, kStalledLog, kBlockedStore, kFailedHealth, kUnreada
 // A voter's response to the question whether it can take over. The question was sent after the leader's trouble began.
 struct Offer {
   bool is_willing = false;
+  bool has_handed_over = false;  // recently
   // The members that did not answer a request which it sent after the question. Absent: it is Go etcd or an older release.
   std::optional<std::set<base::NodeId>> unreached;
   // Members that answered it, and then did not answer the leader.
@@ -36,6 +39,7 @@ struct VoterFacts {
   bool is_silent = false;   // for two election timeouts
   bool has_synced = false;  // an entry that the leader appended after its handicap began
   base::Index match;
+  bool does_not_dial = false;  // it has responded for an election timeout without a stream to the leader's peer port
 
   bool is_paused = false;  // a transfer to it has failed recently
   std::optional<Offer> offer;
@@ -57,7 +61,7 @@ struct LeadershipFacts {
 };
 
 struct LeaderChoice {
-  enum class Reason { kHandicap, kCutLink, kPriority };
+  enum class Reason { kHandicap, kCutLink, kBlockedDials, kPriority };
   base::NodeId successor;
   Reason reason;
 };

@@ -26,7 +26,9 @@ base::Duration distance_to(const Environment& environment, NodeId id) {
   return environment.peers != nullptr ? 2 * environment.peers->round_trip(id) : base::Duration(0);
 }
 
-const char* transfer_message(Handicap handicap) {
+const char* transfer_message(LeaderChoice::Reason reason, Handicap handicap) {
+  if (reason == LeaderChoice::Reason::kBlockedDials)
+    return "a voter cannot connect to this member; transferring the leadership";
   switch (handicap) {
     case Handicap::kStalledLog:
       return "WAL writes have stalled; transferring the leadership";
@@ -62,6 +64,8 @@ void LeaderPlacement::tick() {
     if (member.is_learner) continue;
     Voter& voter = voters_[id];
     if (!uses_priorities) voter.checks = {};
+    const peer::Transport* peers = parts_.environment.peers;
+    if (peers == nullptr || peers->is_dialed_by(id) || !responds(id)) voter.dialed_at = clock_.now();
   }
   publish_candidacies();
   lacks_successor_ = false;
@@ -76,13 +80,15 @@ void LeaderPlacement::tick() {
   if (const std::optional<LeaderChoice> choice = choose_leader(facts)) return transfer(*choice);
   lacks_successor_ = hands_over && std::ranges::none_of(facts.voters, [](const auto& pair) {
                        const VoterFacts& voter = pair.second;
-                       return voter.responds && !voter.is_paused && (!voter.offer || voter.offer->is_willing);
+                       const bool declines = voter.offer && (!voter.offer->is_willing || voter.offer->has_handed_over);
+                       return voter.responds && !voter.is_paused && !declines;
                      });
 
-  const bool misses_voter = std::ranges::any_of(facts.voters, [](const auto& pair) { return pair.second.is_silent; });
+  const bool lacks_link =
+      std::ranges::any_of(facts.voters, [](const auto& pair) { return pair.second.is_silent || pair.second.does_not_dial; });
   for (const auto& [id, voter] : facts.voters) {
     if (uses_priorities) check(*membership_.find(id));
-    if ((hands_over || misses_voter) && voter.responds) ask_for_offer(*membership_.find(id));
+    if ((hands_over || lacks_link) && voter.responds) ask_for_offer(*membership_.find(id));
   }
 }
 
@@ -136,10 +142,11 @@ LeadershipFacts LeaderPlacement::gather_facts() const {
   for (const auto& [id, voter] : voters_) {
     VoterFacts& facts = all.voters[id];
     if (const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id)) {
-      facts.responds = peer->silent_ticks <= parts_.config.election_ticks() / 2;
+      facts.responds = responds(id);
       facts.is_silent = is_silent(id);
       facts.has_synced = is_marker_current_ && peer->match >= marker_;
       facts.match = peer->match;
+      facts.does_not_dial = now - voter.dialed_at >= election_timeout_;
     }
     facts.is_paused = voter.attempted_at >= leader_since_ && now < voter.attempted_at + voter.pause;
     // An offer takes our request, and those of the voter.
@@ -150,9 +157,9 @@ LeadershipFacts LeaderPlacement::gather_facts() const {
     const bool is_late = checks.checking && now - checks.checked_at > kResponseTimeout;
     facts.priority = checks.priority;
     facts.ignores_priorities = checks.eligible_at && !checks.self_reported;
-    facts.is_proven = checks.eligible_at && checks.checked_at >= *checks.eligible_at && !is_late;
+    facts.is_proven = checks.eligible_at && checks.checked_at >= *checks.eligible_at && !is_late && !awaits_first_checks();
     facts.is_being_checked = checks.checking;
-    facts.lacks_links = reaches_fewer_than_leader(voter);
+    facts.lacks_links = lacks_links_of_leader(id);
   }
   return all;
 }
@@ -173,7 +180,8 @@ void LeaderPlacement::transfer(const LeaderChoice& choice) {
                      {"transferee-priority", target.checks.priority}});
   } else {
     declines_until_ = clock_.now() + kPauseMax;
-    base::log::warn(transfer_message(handicap_), {{"local-member-id", self}, {"transferee-member-id", successor}});
+    base::log::warn(transfer_message(choice.reason, handicap_),
+                    {{"local-member-id", self}, {"transferee-member-id", successor}});
   }
   // Under the new leader, both ends of a cut link will look fit, although they are no quorum without it.
   if (choice.reason == LeaderChoice::Reason::kCutLink) {
@@ -187,6 +195,11 @@ base::Duration LeaderPlacement::pause_of(const Voter& voter) const {
 }
 
 // --- offers ---
+
+bool LeaderPlacement::responds(NodeId id) const {
+  const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id);
+  return peer && peer->silent_ticks <= parts_.config.election_ticks() / 2;
+}
 
 bool LeaderPlacement::is_silent(NodeId id) const {
   const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id);
@@ -211,7 +224,9 @@ void LeaderPlacement::make_offer(FitnessCheck::Done done) {
   const auto on_tested = [this, others, done = std::move(done)](const std::vector<bool>& works) {
     browsepb::MemberFitness offer = parts_.fitness.own_fitness(parts_.fitness.condition(), true);
     // An entry proves nothing about the store. If ours has to be waited for as well, the leader's is no worse.
-    if (offer.problem().empty() && (declines() || clock_.now() < store_busy_until_)) offer.set_problem("declines to lead");
+    const bool is_unable = handicap_ != Handicap::kNone || clock_.now() < store_busy_until_;
+    if (offer.problem().empty() && is_unable) offer.set_problem("declines to lead");
+    offer.set_has_handed_over(clock_.now() < declines_until_);
     offer.clear_unreached_peers();
     for (size_t i = 0; i < others.size(); ++i) {
       if (!works[i]) offer.add_unreached_peers(others[i].value());
@@ -236,7 +251,7 @@ void LeaderPlacement::on_offer(NodeId id, base::Instant asked_at, const browsepb
   Voter& voter = found->second;
   voter.asking = false;
   voter.offer_asked_at = asked_at;
-  voter.offer = Offer{.is_willing = fitness.problem().empty()};
+  voter.offer = Offer{.is_willing = fitness.problem().empty(), .has_handed_over = fitness.has_handed_over()};
   if (!fitness.self_reported()) return;
   voter.offer->unreached = unreached_by(fitness);
   // Our request comes second, so a member that has just started answers it too.
@@ -267,6 +282,7 @@ void LeaderPlacement::on_checked(NodeId id, const browsepb::MemberFitness& fitne
   Checks& checks = found->second.checks;
   const bool is_fit = fitness.problem().empty();
   checks.checking = false;
+  checks.answered_at = clock_.now();
   checks.self_reported = fitness.self_reported();
   checks.unsound = fitness.unsound();
   checks.unreached = unreached_by(fitness);
@@ -287,7 +303,7 @@ void LeaderPlacement::on_checked(NodeId id, const browsepb::MemberFitness& fitne
 void LeaderPlacement::publish_candidacies() {
   std::map<NodeId, RaftDriver::Candidacy> candidacies;
   for (const auto& [id, voter] : voters_) {
-    candidacies[id] = {reaches_fewer_than_leader(voter) ? 0 : voter.checks.priority, voter.checks.unsound};
+    candidacies[id] = {lacks_links_of_leader(id) ? 0 : voter.checks.priority, voter.checks.unsound};
   }
   driver_.set_candidacies(std::move(candidacies));
 }
@@ -297,11 +313,24 @@ base::Duration LeaderPlacement::initial_pause_of(const Voter& voter) const {
   return leader_ == membership_.self() && parts_.config.leader_priority == 0 ? base::Duration(0) : pause_of(voter);
 }
 
-// A member that its leader cannot reach serves nothing. A leader that reports nothing is taken to reach all.
-bool LeaderPlacement::reaches_fewer_than_leader(const Voter& voter) const {
-  const auto leader = voters_.find(leader_);
-  return std::ranges::any_of(voter.checks.unreached, [&](NodeId id) {
-    return membership_.find(id) != nullptr && (leader == voters_.end() || !leader->second.checks.unreached.contains(id));
+// Either end of a link may be the first to report it. A leader that reports nothing is taken to reach all.
+bool LeaderPlacement::lacks_links_of_leader(NodeId id) const {
+  const auto reports = [this](NodeId from, NodeId to) {
+    const auto voter = voters_.find(from);
+    return voter != voters_.end() && voter->second.checks.unreached.contains(to);
+  };
+  return std::ranges::any_of(membership_.members(), [&](const auto& member) {
+    const NodeId other = member.first;
+    return (reports(id, other) && !reports(leader_, other)) ||
+           (other != leader_ && reports(other, id) && !reports(other, leader_));
+  });
+}
+
+// The previous leader may be the only member that knows of a cut link.
+bool LeaderPlacement::awaits_first_checks() const {
+  return std::ranges::any_of(voters_, [this](const auto& pair) {
+    return pair.second.checks.answered_at < leader_since_ &&
+           clock_.now() - leader_since_ < kResponseTimeout + distance_to(parts_.environment, pair.first);
   });
 }
 

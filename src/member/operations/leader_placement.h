@@ -1,12 +1,12 @@
 // Gathers the facts for leader_choice.h once per tick, and starts the transfer that it chooses. Owner: core loop.
 //
 // Priorities are not replicated. A member with a priority other than the default checks all voters once per kCheckInterval, at
-// kPriorityPage. That request makes the other members do the same for a while. A leader that has a handicap, or does not hear a
-// voter, asks the others for an offer at kOfferPage. A healthy cluster without --leader-priority sends no requests.
+// kPriorityPage. That request makes the other members do the same for a while. A leader that has a handicap, or lacks a link to
+// a voter, asks the others for an offer at kOfferPage. A healthy cluster without --leader-priority sends no requests.
 //
-// Invariants: a member that has a handicap makes no offer and reports priority 0. So does one that has given up the leadership,
-// until it has had no handicap for kPauseMax. Each attempt doubles the pause before the next one with the same voter. Unless
-// the leader has priority 0, a voter must pass every check for that pause before its priority counts.
+// Invariants: a member that has a handicap makes no offer and reports priority 0. One that has given up the leadership reports
+// priority 0 until it has had no handicap for kPauseMax. Each attempt doubles the pause before the next one with the same
+// voter. Unless the leader has priority 0, a voter must pass every check for that pause before its priority counts.
 #pragma once
 
 #include <map>
@@ -75,6 +75,7 @@ class LeaderPlacement {
     std::set<base::NodeId> unreached;  // the members that it has no connection to
     bool checking = false;
     base::Instant checked_at{};  // the start of the latest check
+    base::Instant answered_at{};
     base::Instant next_check{};
     // Present while it is fit: a check that starts at or after this time may lead to a transfer.
     std::optional<base::Instant> eligible_at;
@@ -85,6 +86,7 @@ class LeaderPlacement {
     base::Instant offer_asked_at{};
     base::Instant asked_at{};  // for the latest offer, which may not have arrived
     bool asking = false;
+    base::Instant dialed_at{};  // the last tick at which it had a stream to this member, or did not respond to it
     base::Duration pause = kPauseMin;
     base::Instant attempted_at{};
   };
@@ -100,6 +102,7 @@ class LeaderPlacement {
   void ask_for_offer(const cluster::Member& member);
   void on_offer(base::NodeId id, base::Instant asked_at, const browsepb::MemberFitness& fitness);
   void test_link(base::NodeId id, std::function<void(bool works)> done);
+  bool responds(base::NodeId id) const;
   bool is_silent(base::NodeId id) const;
 
   void check(const cluster::Member& member);
@@ -107,7 +110,8 @@ class LeaderPlacement {
   void publish_candidacies();
   base::Duration pause_of(const Voter& voter) const;
   base::Duration initial_pause_of(const Voter& voter) const;
-  bool reaches_fewer_than_leader(const Voter& voter) const;
+  bool lacks_links_of_leader(base::NodeId id) const;
+  bool awaits_first_checks() const;
 
   const Parts parts_;
   const base::Clock& clock_ = parts_.environment.loop.clock();

@@ -5,6 +5,7 @@ import unittest
 
 import harness
 from harness.firewall import Firewall
+from harness.health_reports import hex_id
 
 FIREWALL = Firewall.create()
 LOST = "lost TCP streaming connection with remote peer"
@@ -22,6 +23,21 @@ class DeadStream(unittest.TestCase):
                     LOST in line and "stream-writer-type" in line for line in member.log.text().splitlines()))
                 cluster.put("key", scheme, at=follower)
                 cluster.wait_for_equal_hashes()
+
+    @unittest.skipIf(FIREWALL is None, "needs root, nft and a network namespace")
+    def test_a_leader_to_which_no_renewal_can_be_forwarded_hands_over(self):
+        with harness.Cluster() as cluster:
+            leader, (blocked, other) = cluster.leader(), cluster.followers()
+            lease = leader.ctl("lease", "grant", "600").stdout.split()[1]
+            number, term = hex_id(blocked), int(leader.status()["raftTerm"])
+            FIREWALL.block_port(blocked)
+            harness.wait_until("the end of the streams that it writes", lambda: sum(
+                LOST in line and "stream-writer-type" in line for line in blocked.log.text().splitlines()) >= 4)
+            harness.wait_until("the transfer", lambda: cluster.ctl("move-leader", number, check=False).returncode == 0)
+            self.assertTrue(blocked.log.wait_for("a voter cannot connect to this member", 60))
+            for member in (leader, blocked, other):
+                self.assertIn("TTL(600)", member.ctl("lease", "keep-alive", "--once", "--command-timeout=30s", lease).stdout)
+            self.assertGreaterEqual(int(other.status()["raftTerm"]), term + 2)
 
     def test_a_follower_that_has_stopped_reading_catches_up_afterwards(self):
         with harness.Cluster(harness.STEADY_3S, "--raft-write-timeout=1h", "--raft-read-timeout=1h") as cluster:

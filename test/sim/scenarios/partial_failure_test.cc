@@ -171,6 +171,64 @@ TEST_CASE("partial failure: a voter that reaches both ends of a cut link takes o
   }
 }
 
+TEST_CASE("partial failure: a member with priority 0 keeps the leadership that it took over for a cut link") {
+  for (uint64_t seed = 1; seed <= sized(2, 8); ++seed) {
+    CAPTURE(seed);
+    ServingGroup group(seed, 3, {{2, 0}});
+    group.start_clients();
+    group.cut(0, 1);
+    group.run_for(15s);
+    CHECK(group.check_goal({0, 1, 2}) == "");
+    CHECK(group.terms() == 1);
+  }
+}
+
+TEST_CASE("partial failure: the leadership moves to a member to which all can forward lease renewals") {
+  ServingGroup group(1);
+  group.start_clients();
+  group.block_dials(1, 0);
+  std::set<size_t> successors = {2};
+  SUBCASE("one follower cannot dial the leader") {}
+  SUBCASE("no follower can") {
+    group.block_dials(2, 0);
+    successors = {1, 2};
+  }
+  SUBCASE("one follower can dial no member") {
+    group.block_dials(1, 2);
+    successors = {1};
+  }
+  group.run_for(15s);
+  CHECK(group.check_goal({0, 1, 2}) == "");
+  CHECK(successors.contains(group.cluster.leader()->number()));
+  CHECK(group.terms() == 1);
+}
+
+TEST_CASE("partial failure: a priority does not bring the leadership back to a member that a voter cannot dial") {
+  ServingGroup group(1, 3, {{0, 9}});
+  group.block_dials(1, 0);
+  group.run_for(80s);
+  CHECK(group.cluster.leader() == &group[2]);
+  CHECK(group.terms() == 1);
+}
+
+TEST_CASE("partial failure: a member that has just handed over takes over again to restore a link") {
+  ServingGroup group(1, 3, {{2, 0}});
+  group.start_clients();
+  group.stall_log(0, 4s);
+  group.run_for(8s);
+  REQUIRE(group.cluster.leader() == &group[1]);
+  group.cut(1, 2);
+  std::set<size_t> serving = {0, 1, 2};
+  SUBCASE("the new leader is sound") {}
+  SUBCASE("its WAL stalls too") {
+    group.stall_log(1);
+    serving.erase(1);
+  }
+  group.run_for(12s);
+  CHECK(group.check_goal(serving) == "");
+  CHECK(group.terms() == 2);
+}
+
 // --- false alarms ---
 
 TEST_CASE("partial failure: the leader stays if no other member would do better") {
@@ -187,6 +245,9 @@ TEST_CASE("partial failure: the leader stays if no other member would do better"
   }
   SUBCASE("the leader's WAL is slow") { group.slow_log(0, 1500ms); }
   SUBCASE("the link between the followers is cut") { group.cut(1, 2); }
+  SUBCASE("no member can be dialed by all") {
+    for (const size_t number : {0, 1, 2}) group.block_dials((number + 1) % 3, number);
+  }
   SUBCASE("a follower hangs") { group[1].pause(); }
   SUBCASE("a follower restarts again and again") {
     for (int i = 0; i < 6; ++i) {

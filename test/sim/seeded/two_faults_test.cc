@@ -24,8 +24,12 @@ class TwoFaults {
     const Machine* leader = group.cluster.leader();
     const size_t victim = leader != nullptr && rng.one_in(2) ? leader->number() : rng.below(size_);
     const size_t other = (victim + 1 + rng.below(size_ - 1)) % size_;
-    const uint64_t kind = rng.below(5);
+    const uint64_t kind = rng.below(6);
     story += std::to_string(victim);
+    if (kind == 5 && group.cluster.network().may_dial(group[other].id(), group[victim].id())) {
+      story += " cannot dial " + std::to_string(other) + "; ";
+      return group.block_dials(victim, other);
+    }
     if (kind >= 3 || !group[victim].up()) {
       story += " is cut from " + std::to_string(other) + "; ";
       return group.cut(victim, other);
@@ -62,10 +66,11 @@ class TwoFaults {
 
  private:
   std::set<size_t> sound_members_reached_by(size_t hub) {
+    const Network& network = group.cluster.network();
     std::set<size_t> reached;
     for (size_t number = 0; number < size_ && !unsound_.contains(hub); ++number) {
-      if (!unsound_.contains(number) && group.cluster.network().open(group[hub].id(), group[number].id()))
-        reached.insert(number);
+      const base::NodeId from = group[number].id(), to = group[hub].id();
+      if (!unsound_.contains(number) && network.open(from, to) && network.may_dial(from, to)) reached.insert(number);
     }
     return reached;
   }

@@ -30,6 +30,11 @@ void lose_second(LeadershipFacts& facts) {
   silence_second(facts);
   facts.voters[kFirst].offer->unreached->insert(kSecond);
 }
+void block_first(LeadershipFacts& facts) {
+  facts.voters[kFirst].does_not_dial = true;
+  facts.voters[kFirst].offer->unreached->insert(kLeader);
+}
+void rest_first(LeadershipFacts& facts) { facts.voters[kFirst].offer->has_handed_over = true; }
 void prefer_second(LeadershipFacts& facts) {
   facts.voters[kSecond].priority = 2;
   facts.voters[kSecond].is_proven = true;
@@ -49,11 +54,15 @@ TEST_CASE("leader choice: the successor for each set of facts") {
       {"to the higher priority", kStuck, prefer_second, kSecond},
       {"to the better links", kStuck, [](auto& f) { f.voters[kFirst].offer->unreached->insert(kLeader); }, kSecond},
       {"not to a voter that declines", kStuck, [](auto& f) { f.voters[kFirst].offer->is_willing = false; }, kSecond},
+      {"not to one that has just handed over", kStuck, rest_first, kSecond},
+      {"unless it has more links", kStuck, [](auto& f) { rest_first(f), silence_second(f); }, kFirst},
       {"not without an offer", kStuck, [](auto& f) { f.voters[kFirst].offer.reset(); }, kSecond},
       {"not right after a failed attempt", kStuck, [](auto& f) { f.voters[kFirst].is_paused = true; }, kSecond},
       {"a quorum must have synced", kStuck, [](auto& f) { f.voters[kSecond].has_synced = false; }, {}},
       {"the successor may vouch for a voter", kStuck, silence_second, kFirst},
       {"Go etcd cannot", kStuck, [](auto& f) { silence_second(f), f.voters[kFirst].offer->unreached.reset(); }, {}},
+      {"a link may be dialed from either end", kStuck,
+       [](auto& f) { f.voters[kFirst].offer->unreached->insert(kSecond), f.voters[kSecond].is_paused = true; }, kFirst},
       {"a stuck leader is no part of the quorum", kStuck, lose_second, {}},
       {"one with an unreadable store still votes", Handicap::kUnreadableStore, lose_second, kFirst},
       {"a priority does not override that", kStuck, [](auto& f) { prefer_second(f), f.voters[kFirst].has_synced = false; }, {}},
@@ -69,6 +78,12 @@ TEST_CASE("leader choice: the successor for each set of facts") {
        },
        {}},
       {"or the link works again", kNone, [](auto& f) { f.voters[kFirst].offer->gained = {kSecond}; }, {}},
+      {"a voter cannot dial the leader", kNone, block_first, kSecond},
+      {"nor the other voter", kNone, [](auto& f) { block_first(f), f.voters[kFirst].offer->unreached->insert(kSecond); },
+       kFirst},
+      {"every voter must have tried", kNone, [](auto& f) { block_first(f), f.voters[kSecond].offer.reset(); }, {}},
+      {"one failed request moves nothing", kNone, [](auto& f) { block_first(f), f.voters[kFirst].does_not_dial = false; }, {}},
+      {"nor does a missing stream", kNone, [](auto& f) { f.voters[kFirst].does_not_dial = true; }, {}},
       {"a higher priority leads", kNone, prefer_second, kSecond},
       {"an equal one does not", kNone, [](auto& f) { prefer_second(f), f.priority = 2; }, {}},
       {"a follower leaves that to the leader", kNone, [](auto& f) { prefer_second(f), f.self = kSecond; }, {}},
