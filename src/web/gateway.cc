@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
 #include "base/json/writer.h"
 #include "base/text/utf8.h"
@@ -34,31 +33,6 @@ using rpc::Metadata;
 namespace {
 
 constexpr std::string_view kSwaggerPath = "/v3/rpc.swagger.json";
-constexpr std::string_view kMetadataPrefix = "grpc-metadata-";
-constexpr std::string_view kPermanentHeaders[] = {"accept",
-                                                  "accept-charset",
-                                                  "accept-language",
-                                                  "accept-ranges",
-                                                  "authorization",
-                                                  "cache-control",
-                                                  "cookie",
-                                                  "content-type",
-                                                  "date",
-                                                  "expect",
-                                                  "from",
-                                                  "host",
-                                                  "if-match",
-                                                  "if-modified-since",
-                                                  "if-none-match",
-                                                  "if-schedule-tag-match",
-                                                  "if-unmodified-since",
-                                                  "max-forwards",
-                                                  "origin",
-                                                  "pragma",
-                                                  "referer",
-                                                  "user-agent",
-                                                  "via",
-                                                  "warning"};
 
 struct RouteName {
   std::string_view path;  // below /v3/
@@ -153,84 +127,6 @@ const std::string& swagger() {
   return document;
 }
 
-bool is_printable(std::string_view value) {
-  return std::all_of(value.begin(), value.end(), [](char c) { return c >= ' ' && c <= '~'; });
-}
-
-bool is_metadata_key(std::string_view key) {
-  return !key.empty() && std::all_of(key.begin(), key.end(), [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' || c == '-' || c == '_';
-  });
-}
-
-// "grpc-metadata-x" -> "Grpc-Metadata-X".
-std::string canonical(std::string_view name) {
-  std::string out(name);
-  bool first = true;
-  for (char& c : out) {
-    if (first && c >= 'a' && c <= 'z') c = static_cast<char>(c - 'a' + 'A');
-    first = c == '-';
-  }
-  return out;
-}
-
-// "100m": number and one of H M S m u n.
-Result<base::Duration> parse_timeout(std::string_view text) {
-  const Status invalid(Code::kInvalidArgument, "invalid grpc-timeout: " + std::string(text));
-  constexpr std::string_view kUnits = "HMSmun";
-  constexpr int64_t kUnitNs[] = {3'600'000'000'000, 60'000'000'000, 1'000'000'000, 1'000'000, 1'000, 1};
-  const size_t unit = text.size() < 2 ? std::string_view::npos : kUnits.find(text.back());
-  if (unit == std::string_view::npos) return invalid;
-  std::string_view digits = text.substr(0, text.size() - 1);
-  if (digits.size() > 1 && digits[0] == '+' && digits[1] != '-') digits.remove_prefix(1);
-  int64_t count = 0;
-  const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), count);
-  if (read.ec != std::errc() || read.ptr != digits.data() + digits.size()) return invalid;
-  if (count > INT64_MAX / kUnitNs[unit]) return base::Duration::max();
-  return base::Duration(std::max<int64_t>(count, -1) * kUnitNs[unit]);
-}
-
-// Converts headers to metadata, with grpc-gateway's order of checks.
-Status add_header(std::string_view name, std::string_view value, Metadata& out) {
-  if (name == "authorization") out.add("authorization", std::string(value));
-  std::string key;
-  if (std::find(std::begin(kPermanentHeaders), std::end(kPermanentHeaders), name) != std::end(kPermanentHeaders)) {
-    if (name == "host") return {};  // Go keeps it separate from the headers.
-    // An external gateway uses this to mark the certificate as its own. Here the certificate is the client's.
-    if (name == "accept") return {};
-    key = "grpcgateway-" + std::string(name);
-  } else if (name.starts_with(kMetadataPrefix)) {
-    key = name.substr(kMetadataPrefix.size());
-  }
-  if (!is_metadata_key(key) || key.starts_with("grpc-") || key == "connection") return {};
-  if (!name.ends_with("-bin")) {
-    if (is_printable(value)) out.add(std::move(key), std::string(value));
-    return {};
-  }
-  size_t bad_at = 0;
-  std::optional<std::string> decoded = rpc::decode_binary(value, &bad_at);
-  if (!decoded) {
-    return Status(Code::kInvalidArgument,
-                  "invalid binary header " + canonical(name) + ": illegal base64 data at input byte " + std::to_string(bad_at));
-  }
-  out.add(std::move(key), std::move(*decoded));
-  return {};
-}
-
-std::string_view without_port(std::string_view peer) {
-  const size_t colon = peer.rfind(':');
-  if (colon == std::string_view::npos) return {};
-  std::string_view host = peer.substr(0, colon);
-  if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  return host;
-}
-
-bool accepts_trailers(const rpc::HttpRequest& request) {
-  std::string te(request.headers.find("te"));
-  absl::AsciiStrToLower(&te);
-  return te.find("trailers") != std::string::npos;
-}
-
 // One request, and the headers of its responses.
 struct Exchange : std::enable_shared_from_this<Exchange> {
   Exchange(std::shared_ptr<HttpCall> c, const GatewayRoute& r, Metadata m) : call(std::move(c)), route(r), cors(std::move(m)) {}
@@ -243,34 +139,23 @@ struct Exchange : std::enable_shared_from_this<Exchange> {
       response.body = R"({"code": 13, "message": "failed to marshal error message"})";
     }
     response.headers.add("Content-Type", "application/json");
-    if (from_handler && call->request().secure) add_relayed(response.headers);
-    response.chunked = from_handler && accepts_trailers(call->request());
-    if (response.chunked && !call->request().secure) {  // Over TLS the content type is among the relayed headers.
-      response.headers.add("Trailer", "Grpc-Trailer-Content-Type");
-      response.trailers.add("Grpc-Trailer-Content-Type", "application/grpc");
+    if (from_handler) {
+      add_grpc_headers(response.headers, /*has_result=*/false);
+      response.chunked = accepts_trailers();
     }
-    if (status.code() == Code::kUnauthenticated) response.headers.add("Www-Authenticate", std::string(status.text()));
+    if (response.chunked && !call->request().secure) {
+      response.headers.add("Trailer", "Grpc-Trailer-Content-Type");
+      response.trailers.append("Grpc-Trailer-Content-Type", rpc::kGrpcContentType);
+    }
+    if (status.code() == Code::kUnauthenticated) response.headers.append("Www-Authenticate", status.text());
     finish_with(*call, cors, std::move(response));
   }
 
   Metadata answer_headers() const {
     Metadata headers = cors;
     headers.add("Content-Type", "application/json");
-    add_relayed(headers);
+    add_grpc_headers(headers, /*has_result=*/true);
     return headers;
-  }
-
-  // The headers that etcd's gateway forwards from its gRPC server. Over TLS that is Go's HTTP server, which adds others.
-  void add_relayed(Metadata& headers) const {
-    headers.add("Grpc-Metadata-Content-Type", "application/grpc");
-    if (!call->request().secure) return;
-    // The gateway's own call names no origin, so it gets CORS headers only if all origins are allowed.
-    if (cors.find("Access-Control-Allow-Origin") == "*") {
-      for (const auto& [name, value] : cors.fields()) headers.add("Grpc-Metadata-" + name, value);
-    }
-    headers.add("Grpc-Metadata-Trailer", "Grpc-Status");
-    headers.add("Grpc-Metadata-Trailer", "Grpc-Message");
-    headers.add("Grpc-Metadata-Trailer", "Grpc-Status-Details-Bin");
   }
 
   void answer(std::string_view message) {
@@ -278,8 +163,25 @@ struct Exchange : std::enable_shared_from_this<Exchange> {
     const Status printed = wire::message_to_json(message, *route.response, {}, &response.body);
     if (!printed.ok()) return fail(printed, false);
     response.headers = answer_headers();
-    response.chunked = accepts_trailers(call->request());
+    response.chunked = accepts_trailers();
     call->finish(std::move(response));
+  }
+
+  // No handler sets metadata. These are the constant headers that clients of Go etcd get with a handler's response.
+  void add_grpc_headers(Metadata& headers, bool has_result) const {
+    const bool secure = call->request().secure;
+    if (has_result || secure) headers.append("Grpc-Metadata-Content-Type", rpc::kGrpcContentType);
+    if (!secure) return;
+    if (cors.find("Access-Control-Allow-Origin") == "*") {
+      for (const auto& [name, value] : cors.fields()) headers.add("Grpc-Metadata-" + name, value);
+    }
+    for (const char* name : {"Grpc-Status", "Grpc-Message", "Grpc-Status-Details-Bin"}) {
+      headers.add("Grpc-Metadata-Trailer", name);
+    }
+  }
+
+  bool accepts_trailers() const {
+    return absl::AsciiStrToLower(std::string(call->request().headers.find("te"))).find("trailers") != std::string::npos;
   }
 
   const std::shared_ptr<HttpCall> call;
@@ -330,12 +232,12 @@ asio::awaitable<void> send_answers(std::shared_ptr<Exchange> exchange, std::shar
     std::string json = stream_error_json(base::valid_utf8(status.text()) ? status : Status(Code::kInternal, "")) + "\n";
     Metadata headers = exchange->cors;
     headers.add("Content-Type", "application/json");
-    if (exchange->call->request().secure) exchange->add_relayed(headers);
+    exchange->add_grpc_headers(headers, /*has_result=*/false);
     if (!begun) exchange->call->begin(http_status(status.code()), std::move(headers));
     (void)co_await exchange->call->write(std::move(json));
   } else if (!begun) {
     Metadata headers = exchange->cors;
-    if (exchange->call->request().secure) exchange->add_relayed(headers);
+    exchange->add_grpc_headers(headers, /*has_result=*/false);
     exchange->call->begin(200, std::move(headers));
   }
   exchange->call->end();
@@ -423,35 +325,6 @@ std::string stream_error_json(const Status& status) {
   const bool is_text = append_status_json(status, {.escape_html = true}, &error);
   VERIFY(is_text);
   return base::JsonWriter().begin_object().key("error").raw(error).end_object().take();
-}
-
-Result<rpc::LocalCaller> gateway_caller(const rpc::HttpRequest& request, bool by_certificate) {
-  rpc::LocalCaller caller;
-  const std::string_view timeout = request.headers.find("grpc-timeout");
-  if (!timeout.empty()) {
-    const Result<base::Duration> parsed = parse_timeout(timeout);
-    if (!parsed.ok()) return parsed.status();
-    if (parsed->count() != 0) caller.timeout = *parsed;
-  }
-  std::string forwarded_for;
-  for (const auto& [name, value] : request.headers.fields()) {
-    if (name == "x-forwarded-for") {
-      forwarded_for += (forwarded_for.empty() ? "" : ", ") + value;
-    } else if (name != "x-forwarded-host") {
-      const Status added = add_header(name, value, caller.metadata);
-      if (!added.ok()) return added;
-    }
-  }
-  std::string_view host = request.headers.find("x-forwarded-host");
-  if (host.empty()) host = request.headers.find("host");
-  if (!host.empty()) caller.metadata.add("x-forwarded-host", std::string(host));
-  const std::string_view address = without_port(request.peer);
-  if (!address.empty()) forwarded_for.append(forwarded_for.empty() ? "" : ", ").append(address);
-  if (!forwarded_for.empty()) caller.metadata.add("x-forwarded-for", std::move(forwarded_for));
-  caller.peer = request.peer;
-  caller.connection = request.connection;
-  if (by_certificate) caller.tls_common_name = request.tls_common_name;
-  return caller;
 }
 
 GatewayRoutes::GatewayRoutes() {

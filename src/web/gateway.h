@@ -1,7 +1,7 @@
 // The JSON gateway: etcd's API at /v3/ over HTTP and WebSocket, as grpc-gateway serves it (feature map 5.2). A JSON request
 // becomes an in-process call to the gRPC handlers. The response is one JSON document, or one per chunk or frame for a stream.
-// An unregistered method answers 501. Owner: core loop. Source: grpc-gateway v2 runtime, grpc-websocket-proxy, etcd
-// server/embed/serve.go.
+// An unregistered method answers 501. Owner: core loop. Of Go etcd's headers, it keeps those that a handler or a client can
+// observe.
 #pragma once
 
 #include <memory>
@@ -62,8 +62,11 @@ int http_status(base::Code code);
 bool append_status_json(const base::Status& status, wire::JsonStyle style, std::string* json);
 // The last document of a stream that failed: {"error":STATUS}. REQUIRES: the text is UTF-8.
 std::string stream_error_json(const base::Status& status);
-// Derives a call's metadata, deadline and peer from a request. Errors: kInvalidArgument with grpc-gateway's texts.
+// The caller of a request: its peer, metadata from `Authorization` and `Grpc-Metadata-*`, and a deadline from `Grpc-Timeout`.
+// Errors: kInvalidArgument for a malformed timeout, or for binary metadata that is not base64.
 base::Result<rpc::LocalCaller> gateway_caller(const rpc::HttpRequest& request, bool by_certificate);
+// The caller of a WebSocket: its peer, and a token from the cookie `token` or the subprotocols. Other headers have no effect.
+rpc::LocalCaller gateway_socket_caller(const rpc::HttpRequest& handshake, bool by_certificate);
 
 // Serves a WebSocket: frames become requests of `route` (null: Not Found) and responses become frames, until either side
 // closes. REQUIRES: request().upgrade.

@@ -1,5 +1,5 @@
-// The gateway over WebSocket, as grpc-websocket-proxy provides it. Each socket has two coroutines, one reading frames and one
-// writing responses, and lives until both have ended.
+// The gateway over WebSocket. Each socket has two coroutines, one reading frames and one writing responses, and lives until
+// both have ended.
 #include <algorithm>
 
 #include "base/text/utf8.h"
@@ -16,47 +16,6 @@ using base::Status;
 using http1::WebSocketOpcode;
 
 Status cancelled() { return Status(Code::kCancelled, "context canceled"); }
-
-// "Bearer, token" of Sec-WebSocket-Protocol, the only header that a browser lets a page set.
-std::string token_of(std::string_view protocol) {
-  constexpr std::string_view kBearer = "Bearer,";
-  const size_t at = protocol.find(kBearer);
-  if (at == std::string_view::npos) return {};
-  std::string_view token = protocol.substr(at + kBearer.size());
-  while (token.starts_with(' ')) token.remove_prefix(1);
-  while (token.ends_with(' ')) token.remove_suffix(1);
-  return "Bearer " + std::string(token);
-}
-
-std::string_view cookie(std::string_view header, std::string_view name) {
-  while (!header.empty()) {
-    const size_t end = header.find(';');
-    std::string_view pair = header.substr(0, end);
-    header = end == std::string_view::npos ? std::string_view() : header.substr(end + 1);
-    while (pair.starts_with(' ')) pair.remove_prefix(1);
-    if (pair.size() > name.size() && pair.starts_with(name) && pair[name.size()] == '=') return pair.substr(name.size() + 1);
-  }
-  return {};
-}
-
-rpc::HttpRequest forwarded(const rpc::HttpRequest& from) {
-  rpc::HttpRequest out;
-  for (const std::string_view name : {"origin", "referer"}) {
-    const std::string_view value = from.headers.find(name);
-    if (!value.empty()) out.headers.add(std::string(name), std::string(value));
-  }
-  const std::string_view protocol = from.headers.find("sec-websocket-protocol");
-  const std::string_view token = cookie(from.headers.find("cookie"), "token");
-  if (!token.empty()) {
-    out.headers.add("authorization", "Bearer " + std::string(token));
-  } else if (!protocol.empty()) {
-    out.headers.add("authorization", token_of(protocol));
-  }
-  out.peer = from.peer;
-  out.connection = from.connection;
-  out.tls_common_name = from.tls_common_name;
-  return out;
-}
 
 class GatewaySocket : public std::enable_shared_from_this<GatewaySocket> {
  public:
@@ -301,18 +260,16 @@ void serve_gateway_socket(asio::any_io_executor executor, rpc::LocalCalls& calls
   headers.add("Sec-WebSocket-Accept", *accept);
   if (request.headers.find("sec-websocket-protocol").starts_with("Bearer")) headers.add("Sec-WebSocket-Protocol", "Bearer");
   call->upgrade(std::move(headers));
-  base::Result<rpc::LocalCaller> caller = gateway_caller(forwarded(request), by_certificate);
-  if (route == nullptr || !caller.ok()) {
-    const Status why = route == nullptr ? Status(Code::kNotFound, "Not Found") : caller.status();
+  if (route == nullptr) {
     std::string json, out;
-    (void)append_status_json(why, {}, &json);
+    (void)append_status_json(Status(Code::kNotFound, "Not Found"), {}, &json);
     http1::append_websocket_frame(WebSocketOpcode::kText, json, &out);
     (void)call->try_write(std::move(out));
     return call->end();
   }
   const auto socket = std::make_shared<GatewaySocket>(std::move(executor), calls, std::move(routes), *route, std::move(call),
                                                       message_bytes_max);
-  socket->start(std::move(*caller));
+  socket->start(gateway_socket_caller(request, by_certificate));
 }
 
 }  // namespace web
