@@ -9,6 +9,7 @@
 #include "base/rng.h"
 #include "base/text/scheme.h"
 #include "base/verify.h"
+#include "client/retry.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
 #include "net/timeout.h"
@@ -27,15 +28,15 @@ using base::Status;
 
 namespace {
 
-constexpr int kAttemptsMax = 100;
-constexpr std::chrono::milliseconds kBackoff(25);
-constexpr int kBackoffJitterDivisor = 10;          // up to a tenth more or less
 constexpr std::chrono::seconds kKeepaliveMin(10);  // gRPC's lower bound for a client
 constexpr std::chrono::hours kDialTimeoutMax(24);  // so that a deadline cannot overflow
 constexpr base::Duration kLoginExtraTimeStep = std::chrono::seconds(5), kLoginExtraTimeMax = std::chrono::seconds(30);
 constexpr std::string_view kApiVersion = "3.7";
 constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
 constexpr size_t kReceiveBytesMax = 0x7fffffff;
+constexpr size_t kAttemptsMax = 100;
+constexpr base::Duration kRetryPause = std::chrono::milliseconds(25), kRetryJitter = kRetryPause / 10;
+constexpr char kDeadlineText[] = "context deadline exceeded";
 
 // After "etcdserver: ". What is not here reaches the user as `rpc error: ...`, whatever it begins with.
 constexpr auto kCatalogue = std::to_array<std::string_view>({
@@ -98,8 +99,6 @@ constexpr auto kCatalogue = std::to_array<std::string_view>({
     "no inflight downgrade job",
 });
 
-bool is_context_error(Code code) { return code == Code::kDeadlineExceeded || code == Code::kCancelled; }
-
 std::string peer_text(const rpc::CallPeer& peer) {
   if (peer.remote.empty()) return "Peer{Addr: <nil>, LocalAddr: <nil>, AuthInfo: <nil>}";
   return "Peer{Addr: '" + peer.remote + "', LocalAddr: '" + peer.local + "', AuthInfo: '" + (peer.tls ? "tls" : "insecure") +
@@ -142,11 +141,12 @@ std::string rpc_error_text(const Status& status) {
 
 Status in_words(const Status& status, bool deadline_passed) {
   if (status.ok() || is_catalogued(status.text())) return status;
-  if (is_context_error(status.code()) && deadline_passed) return Status(status.code(), "context deadline exceeded");
+  const bool is_cancelled = status.code() == Code::kDeadlineExceeded || status.code() == Code::kCancelled;
+  if (deadline_passed && is_cancelled) return Status(status.code(), kDeadlineText);
   return Status(status.code(), rpc_error_text(status));
 }
 
-// One call and its attempts live in a Call, which keeps the Impl alive.
+// Calls in flight keep the Impl alive.
 class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
  public:
   Impl(asio::io_context& loop, const base::Clock& clock, ClientConfig config, std::shared_ptr<net::TlsPolicy> tls)
@@ -154,7 +154,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
         clock_(clock),
         config_(std::move(config)),
         channel_(loop, clock, channel_options(config_, std::move(tls))),
-        random_(static_cast<uint64_t>(clock.unix_ns())) {
+        rng_(static_cast<uint64_t>(clock.unix_ns())) {
     char address[24];
     std::snprintf(address, sizeof address, "%p", static_cast<const void*>(this));
     target_ = std::string("etcd-endpoints://") + address + "/" + std::string(authority_of(config_.endpoints[0]));
@@ -169,8 +169,9 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   }
 
   void start(std::string_view method, std::string request, Retry retry, Deadline deadline, Done done) {
-    auto call = std::make_shared<Call>(Call{std::string(method), std::move(request), retry, deadline, std::move(done)});
-    attempt(std::move(call));
+    Operation operation = retry == Retry::kRead ? Operation::kRead : Operation::kWrite;
+    if (method == kAuthenticate) operation = Operation::kLogin;
+    attempt(std::make_shared<Call>(Call{std::string(method), std::move(request), operation, deadline, std::move(done)}));
   }
 
   void login(Done done, Deadline deadline = std::nullopt) {
@@ -189,6 +190,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
       }
       if (!answer.ok() && wire::etcd_errors::kAuthNotEnabled.matches(answer.status())) {
         self->token_.clear();
+        ++self->logins_;
         return done(std::string());
       }
       etcdserverpb::AuthenticateResponse response;
@@ -212,12 +214,6 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     login(answer_all, deadline);
   }
 
-  bool wants_new_token(const Status& failure) const {
-    if (!has_password()) return false;
-    return wire::etcd_errors::kInvalidToken.matches(failure) || wire::etcd_errors::kAuthRevisionOld.matches(failure) ||
-           wire::etcd_errors::kUserEmpty.matches(failure);
-  }
-
   bool has_password() const { return config_.token.empty() && !config_.user.empty() && !config_.password.empty(); }
   bool logs_in() const { return token_.empty() && has_password(); }
 
@@ -230,8 +226,6 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     return options;
   }
 
-  bool passed(Deadline deadline) const { return deadline && clock_.now() >= *deadline; }
-
   asio::io_context& loop() { return loop_; }
   rpc::Channel& channel() { return channel_; }
   const std::string& token() const { return token_; }
@@ -239,76 +233,66 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
  private:
   struct Call {
     std::string method, request;
-    Retry retry;
+    Operation operation;
     Deadline deadline;
     Done done;
-    int attempts = 0;
-    uint64_t login = 0;  // whose token was sent
-    std::shared_ptr<rpc::CallPeer> peer = std::make_shared<rpc::CallPeer>();
+    size_t failures = 0;
+    uint64_t login = 0;  // logins_ when the latest attempt began
   };
 
-  void attempt(std::shared_ptr<Call> call) {
-    rpc::CallOptions options = call_options(call->deadline);
-    options.peer = call->peer;
-    if (config_.only_for_snapshot) options.metadata.add(std::string(rpc::kSnapshotLoginField), "true");
-    call->login = logins_;
-    auto done = [self = shared_from_this(), call](Result<std::string> answer) { self->answered(call, std::move(answer)); };
-    channel_.unary(call->method, call->request, std::move(options), std::move(done));
-  }
-
-  void answered(const std::shared_ptr<Call>& call, Result<std::string> answer) {
+  void attempt(const std::shared_ptr<Call>& call) {
     if (abandoned_) return;
-    if (answer.ok()) return call->done(std::move(answer));
-    const Status failure = answer.status();
-    if (!config_.quiet) log_failure(*call, failure);
-    ++call->attempts;
-    if (is_context_error(failure.code())) {
-      // gRPC's own timer may ring a little before ours.
-      return call->done(in_words(failure, call->deadline.has_value()));
-    }
-    const bool again = call->attempts < kAttemptsMax;
-    if (again && call->method != kAuthenticate && wants_new_token(failure)) {
-      return renew(call->login, call->deadline, [self = shared_from_this(), call](const Result<std::string>& in) {
-        if (!in.ok() && in.status().code() != Code::kDeadlineExceeded) return call->done(in.status());
-        self->back_off(call);
-      });
-    }
-    if (again && is_safe_to_repeat(*call, failure)) return back_off(call);
-    call->done(in_words(failure, false));
+    if (call->deadline && *call->deadline <= clock_.now()) return fail(call, Status(Code::kDeadlineExceeded, kDeadlineText));
+    rpc::CallOptions options = call_options(call->deadline);
+    if (config_.only_for_snapshot) options.metadata.append(rpc::kSnapshotLoginField, "true");
+    if (!config_.quiet) options.peer = std::make_shared<rpc::CallPeer>();
+    call->login = logins_;
+    auto then = [self = shared_from_this(), call, peer = options.peer](Result<std::string> answer) {
+      if (self->abandoned_) return;
+      if (answer.ok()) return call->done(std::move(answer));
+      if (peer != nullptr) self->log_failure(*call, *peer, answer.status());
+      self->recover(call, answer.status());
+    };
+    channel_.unary(call->method, call->request, std::move(options), std::move(then));
   }
 
-  void log_failure(const Call& call, const Status& failure) {
+  void log_failure(const Call& call, const rpc::CallPeer& peer, const Status& failure) const {
     base::log::write_named(config_.logger, base::log::Level::kWarn, "retrying of unary invoker failed",
                            {{"target", target_},
-                            {"peer", peer_text(*call.peer)},
+                            {"peer", peer_text(peer)},
                             {"method", call.method},
-                            {"attempt", call.attempts},
+                            {"attempt", call.failures},
                             {"error", rpc_error_text(failure)}});
   }
 
-  bool is_safe_to_repeat(const Call& call, const Status& failure) const {
-    if (wire::etcd_errors::kNotForLearner.matches(failure) && config_.endpoints.size() > 1) return true;
-    if (failure.code() != Code::kUnavailable) return false;
-    return call.retry == Retry::kRead || wire::etcd_errors::kNoAddress.matches(failure) ||
-           wire::etcd_errors::kNoConnection.matches(failure);
+  void recover(const std::shared_ptr<Call>& call, const Status& failure) {
+    const Alternatives alternatives{.new_token = has_password(), .other_endpoint = config_.endpoints.size() > 1};
+    const Recovery recovery = recovery_after(call->operation, failure, alternatives);
+    if (++call->failures == kAttemptsMax || recovery == Recovery::kEnd) {
+      // The server's timer may expire before ours, so the clock is not consulted.
+      return fail(call, in_words(failure, call->deadline.has_value()));
+    }
+    if (recovery == Recovery::kRepeat) return repeat(call);
+    renew(call->login, call->deadline, [self = shared_from_this(), call](const Result<std::string>& login) {
+      // A shared login may have had an earlier deadline than this call.
+      if (login.ok() || login.status().code() == Code::kDeadlineExceeded) return self->repeat(call);
+      self->fail(call, login.status());
+    });
   }
 
-  // A pause after each round over a quorum of the endpoints, none in between.
-  void back_off(const std::shared_ptr<Call>& call) {
-    const size_t quorum = config_.endpoints.size() / 2 + 1;
-    std::chrono::nanoseconds pause(0);
-    if (static_cast<size_t>(call->attempts) % quorum == 0) {
-      const base::Duration spread = 2 * std::chrono::nanoseconds(kBackoff) / kBackoffJitterDivisor;
-      pause = kBackoff - spread / 2 + std::chrono::nanoseconds(random_.below(static_cast<uint64_t>(spread.count())));
-    }
-    if (call->deadline && clock_.now() + pause >= *call->deadline) pause = std::max(*call->deadline - clock_.now(), pause * 0);
-    auto timer = std::make_shared<asio::steady_timer>(loop_, pause);
-    timer->async_wait([self = shared_from_this(), call, timer](const std::error_code&) {
-      if (self->abandoned_) return;
-      if (self->passed(call->deadline)) {
-        return call->done(Status(Code::kDeadlineExceeded, "context deadline exceeded"));
-      }
-      self->attempt(call);
+  // The channel takes the endpoints in turn, so a call pauses only after it has tried a majority of them.
+  void repeat(const std::shared_ptr<Call>& call) {
+    if (call->failures % (config_.endpoints.size() / 2 + 1) != 0) return attempt(call);
+    base::Duration pause = kRetryPause - kRetryJitter + base::Duration(rng_.below(2 * kRetryJitter.count()));
+    if (call->deadline) pause = std::min(pause, *call->deadline - clock_.now());
+    const auto timer = std::make_shared<asio::steady_timer>(loop_, pause);
+    timer->async_wait([self = shared_from_this(), call, timer](const asio::error_code&) { self->attempt(call); });
+  }
+
+  // Posted, because a call whose deadline has passed fails inside start().
+  void fail(const std::shared_ptr<Call>& call, const Status& error) {
+    asio::post(loop_, [self = shared_from_this(), call, error] {
+      if (!self->abandoned_) call->done(error);
     });
   }
 
@@ -316,12 +300,12 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
   const base::Clock& clock_;
   const ClientConfig config_;
   rpc::Channel channel_;
+  base::Rng rng_;
   std::string target_, token_;
   base::Duration login_extra_time_{0};  // after logins that timed out
   uint64_t logins_ = 0;     // that succeeded
   bool abandoned_ = false;  // the Client is destroyed; its callers get no callbacks
   std::vector<Done> renewing_;
-  base::Rng random_;
 };
 
 Client::Client(std::shared_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -333,7 +317,7 @@ rpc::CallOptions Client::stream_options(bool need_leader) const {
   return options;
 }
 
-bool Client::wants_new_token(const Status& failure) const { return impl_->wants_new_token(failure); }
+bool Client::wants_new_token(const Status& failure) const { return impl_->has_password() && is_token_refusal(failure); }
 
 asio::awaitable<Status> Client::renew_token() {
   if (!impl_->has_password()) co_return Status();

@@ -1,5 +1,5 @@
-// A cluster as etcd's Go client sees it: logs in, retries what is safe to retry, words errors as etcdctl prints them.
-// Owner: the loop given. Source of behaviour: etcd client/v3 (client.go, retry_interceptor.go).
+// A client of a cluster: logs in, repeats the calls that retry.h allows, and words errors as etcdctl prints them.
+// Owner: the loop given.
 #pragma once
 
 #include <asio.hpp>
@@ -41,7 +41,7 @@ struct ClientConfig {
   rpc::Dialer dialer = nullptr;  // null: sockets
 };
 
-// Which failures are safe to repeat: a read whenever the server was not available, a write only if it was never sent.
+// Which failures are safe to repeat: a read whenever the server was not available, a write only if it was refused.
 enum class Retry { kRead, kWrite };
 
 class Client {

@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "client/client.h"
+#include "client/retry.h"
 #include "net/spawn.h"
 #include "net/timer_wait.h"
 #include "rpc/client/channel.h"
-#include "rpc/client/client_response.h"
 #include "wire/etcd_errors.h"
 
 namespace client {
@@ -21,7 +21,8 @@ using etcdserverpb::WatchResponse;
 namespace {
 
 constexpr int64_t kNoId = -1;
-constexpr std::chrono::milliseconds kPauseMin(1), kPauseMax(100);  // grows by a quarter each time
+constexpr std::string_view kWatchMethod = "/etcdserverpb.Watch/Watch";
+constexpr base::Duration kResumePauseMin = std::chrono::milliseconds(1), kResumePauseMax = std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -37,32 +38,17 @@ std::string cancel_text(const WatchResponse& response) {
   return std::string(in_words(Status(Code::kFailedPrecondition, reason), false).text());
 }
 
-int64_t resume_revision(const WatchResponse& response, int64_t next, bool first_created) {
-  // A watch from now begins behind what was there when it was created.
-  if (response.created()) return first_created && next == 0 ? response.header().revision() + 1 : next;
-  const auto& events = response.events();
-  const int64_t seen = events.empty() ? response.header().revision() : events.rbegin()->kv().mod_revision();
-  return std::max(next, seen + 1);
-}
-
 struct WatchClient::Watch {
   etcdserverpb::WatchCreateRequest request;  // start_revision: from where to resume
   Handler handler;
   OnCreate on_create = OnCreate::kSilent;
-  bool was_created = false;
-  bool has_new_token = false;  // got one after it was refused with the last
+  bool has_claimed_token = false;  // since it was last created
 };
 
 WatchClient::WatchClient(Client& client, asio::io_context& loop, OnNoLeader on_no_leader)
-    : client_(client), loop_(loop), on_no_leader_(on_no_leader), progress_wake_(loop), pause_(kPauseMin) {}
+    : client_(client), loop_(loop), on_no_leader_(on_no_leader), progress_wake_(loop) {}
 // A waiting writer owns itself. Once it is woken, the loop owns it and frees it.
 WatchClient::~WatchClient() { wake_writer(); }
-
-// True if there is no sense in opening the stream again.
-bool WatchClient::halts(const Status& status) const {
-  if (wire::etcd_errors::kNoLeader.matches(status)) return on_no_leader_ == OnNoLeader::kEnd;
-  return status.code() != Code::kUnavailable && status.code() != Code::kInternal && !rpc::is_stream_reset(status);
-}
 
 void WatchClient::wake_writer() {
   if (writer_wake_ != nullptr) writer_wake_->notify();
@@ -71,7 +57,7 @@ void WatchClient::wake_writer() {
 void WatchClient::start() {
   wake_writer();
   if (std::exchange(running_, true)) return;
-  net::spawn(loop_.get_executor(), "watch", run());
+  net::spawn(loop_.get_executor(), "watch stream", run());
 }
 
 void WatchClient::watch(etcdserverpb::WatchCreateRequest request, Handler handler, OnCreate on_create) {
@@ -89,39 +75,42 @@ asio::awaitable<void> WatchClient::request_progress() {
   while (progress_asked_ > 0 && running_) co_await progress_wake_.wait();
 }
 
+// --- the stream ---
+
+// Serves one stream after another, until a failure ends all watches.
 asio::awaitable<void> WatchClient::run() {
-  bool again = false;
+  const Operation operation = on_no_leader_ == OnNoLeader::kResume ? Operation::kWatchAwaitingLeader : Operation::kWatch;
+  Status status;
   for (;;) {
-    Status login;
-    if (std::exchange(again, true)) login = co_await client_.renew_token();
-    resume_all();
-    if (login.code() == Code::kDeadlineExceeded || login.code() == Code::kUnavailable) {
-      for (const std::shared_ptr<Watch>& watch : waiting_) watch->has_new_token = false;
-    }
-    Result<std::unique_ptr<rpc::ClientStream>> opened =
-        co_await client_.channel().stream("/etcdserverpb.Watch/Watch", client_.stream_options(true));
-    Status status = opened.status();
-    if (opened.ok()) status = co_await serve(std::move(*opened));
-    // A stream that ends without an error is one too: the Go client reads io.EOF.
-    const std::string error = status.ok() ? "EOF" : std::string(in_words(status, false).text());
-    if (status.ok() || halts(status)) {
-      co_await end_all(error);
-      running_ = false;
-      progress_asked_ = 0;
-      progress_wake_.notify();
-      if (!waiting_.empty()) start();
-      co_return;
-    }
-    co_await back_off();
+    rpc::CallOptions options = client_.stream_options(true);
+    Result<std::unique_ptr<rpc::ClientStream>> stream = co_await client_.channel().stream(kWatchMethod, std::move(options));
+    status = stream.status();
+    if (stream.ok()) status = co_await serve(std::move(*stream));
+    for (const auto& [id, watch] : active_) waiting_.push_back(watch);
+    active_.clear();
+    to_cancel_.clear();
+    asked_ = false;
+    if (recovery_after(operation, status) == Recovery::kEnd) break;
+    co_await prepare_to_resume();
   }
+  // Reset everything first, because a handler may start the next run.
+  const std::deque<std::shared_ptr<Watch>> ended = std::exchange(waiting_, {});
+  running_ = false;
+  pause_ = base::Duration(0);
+  progress_asked_ = 0;
+  progress_wake_.notify();
+  const std::string error(status.ok() ? "EOF" : in_words(status, false).text());
+  for (const std::shared_ptr<Watch>& watch : ended) co_await end(watch, error);
 }
 
-// Watches that were running go behind those that wait, to be created again.
-void WatchClient::resume_all() {
-  asked_ = false;
-  to_cancel_.clear();
-  for (auto& [id, watch] : active_) waiting_.push_back(std::move(watch));
-  active_.clear();
+asio::awaitable<void> WatchClient::prepare_to_resume() {
+  pause_ = std::clamp(pause_ + pause_ / 4, kResumePauseMin, kResumePauseMax);
+  asio::steady_timer timer(loop_, pause_);
+  co_await net::await_expiry(timer);
+  const Status login = co_await client_.renew_token();
+  if (login.code() != Code::kDeadlineExceeded && login.code() != Code::kUnavailable) co_return;
+  // The cluster could not issue a token, so another refusal of the old one must not end a watch.
+  for (const std::shared_ptr<Watch>& watch : waiting_) watch->has_claimed_token = false;
 }
 
 asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> stream) {
@@ -139,10 +128,13 @@ asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> st
       break;
     }
     if (response.fragment()) continue;
-    status = co_await take(std::move(response));
-    response.Clear();
-    if (!status.ok()) break;
-    pause_ = kPauseMin;
+    if (claim_new_token(response)) {
+      status = Status(Code::kUnavailable, "the stream needs a new token");  // The watches resume after this code.
+      break;
+    }
+    WatchResponse complete = std::exchange(response, WatchResponse());
+    co_await handle(std::move(complete));
+    pause_ = base::Duration(0);
   }
   std::exchange(writer_wake_, nullptr)->notify();
   stream->cancel();
@@ -173,81 +165,76 @@ asio::awaitable<void> WatchClient::write(std::shared_ptr<rpc::ClientStream> stre
   }
 }
 
-asio::awaitable<Status> WatchClient::take(WatchResponse response) {
-  if (response.created()) {
-    Status status = co_await created(std::move(response));
-    co_return status;
-  }
-  if (is_progress(response) && response.watch_id() == kNoId) {
-    const auto all = active_;  // a handler may begin another watch
-    for (const auto& [id, watch] : all) {
-      watch->request.set_start_revision(resume_revision(response, watch->request.start_revision(), false));
-      WatchUpdate update;
-      update.response = response;
-      co_await watch->handler(std::move(update));
-    }
-    co_return Status();
-  }
+// --- responses ---
+
+// The one watch that `response` is for; null if there is none.
+std::shared_ptr<WatchClient::Watch> WatchClient::addressee(const WatchResponse& response) const {
+  if (response.created()) return asked_ ? waiting_.front() : nullptr;
   const auto found = active_.find(response.watch_id());
-  if (found == active_.end()) co_return Status();
-  const std::shared_ptr<Watch> watch = found->second;
-  if (lost_its_token(*watch, response)) {
-    active_.erase(found);
-    waiting_.push_front(watch);
-    co_return Status(Code::kInternal, response.cancel_reason());
-  }
-  if (response.canceled() && response.compact_revision() == 0) {
-    active_.erase(found);
-    if (response.cancel_reason().empty()) {
-      co_await watch->handler(std::nullopt);
-    } else {
-      co_await end(watch, response.cancel_reason());
-    }
-    co_return Status();
-  }
-  watch->request.set_start_revision(resume_revision(response, watch->request.start_revision(), false));
-  const bool over = response.canceled() || response.compact_revision() != 0;
-  if (over) {
-    // A member answers no progress request on this stream until the client has cancelled the compacted watch.
-    active_.erase(found);
-    to_cancel_.push_back(response.watch_id());
-    wake_writer();
-  }
-  WatchUpdate update;
-  update.error = over ? cancel_text(response) : std::string();
-  update.response = std::move(response);
-  co_await watch->handler(std::move(update));
-  if (over) co_await watch->handler(std::nullopt);
-  co_return Status();
+  return found == active_.end() ? nullptr : found->second;
 }
 
-// True once for each token: logging in and opening the stream anew may help.
-bool WatchClient::lost_its_token(Watch& watch, const WatchResponse& response) const {
-  if (!response.canceled() || !client_.wants_new_token(Status(Code::kUnauthenticated, response.cancel_reason()))) return false;
-  return !std::exchange(watch.has_new_token, true);
+// Whether `response` refuses the token of a watch that may still try a new one. A token is fixed for the life of a stream.
+bool WatchClient::claim_new_token(const WatchResponse& response) {
+  if (!response.canceled() || !client_.wants_new_token(Status(Code::kUnknown, response.cancel_reason()))) return false;
+  const std::shared_ptr<Watch> watch = addressee(response);
+  return watch != nullptr && !std::exchange(watch->has_claimed_token, true);
 }
 
-asio::awaitable<Status> WatchClient::created(WatchResponse response) {
-  if (waiting_.empty()) co_return Status();
-  if (lost_its_token(*waiting_.front(), response)) co_return Status(Code::kInternal, response.cancel_reason());
-  const std::shared_ptr<Watch> watch = std::move(waiting_.front());
+asio::awaitable<void> WatchClient::handle(WatchResponse response) {
+  if (response.watch_id() == kNoId && is_progress(response)) {
+    // Only this coroutine changes active_; the watches that handlers start go to waiting_.
+    for (const auto& entry : active_) co_await deliver(entry.second, response);
+    co_return;
+  }
+  const std::shared_ptr<Watch> watch = addressee(response);
+  if (watch == nullptr) co_return;
+  if (response.created()) {
+    co_await handle_created(watch, std::move(response));
+  } else if (response.canceled() || response.compact_revision() != 0) {
+    co_await handle_canceled(watch, std::move(response));
+  } else {
+    co_await deliver(watch, std::move(response));
+  }
+}
+
+asio::awaitable<void> WatchClient::handle_created(std::shared_ptr<Watch> watch, WatchResponse response) {
   waiting_.pop_front();
   asked_ = false;
   wake_writer();
   if (response.watch_id() == kNoId || (response.canceled() && !response.cancel_reason().empty())) {
     co_await end(watch, response.cancel_reason());
-    co_return Status();
+    co_return;
   }
-  watch->request.set_start_revision(resume_revision(response, watch->request.start_revision(), !watch->was_created));
-  watch->was_created = true;
-  watch->has_new_token = false;
   active_[response.watch_id()] = watch;
-  if (watch->on_create == OnCreate::kNotify) {
-    WatchUpdate update;
-    update.response = std::move(response);
+  watch->has_claimed_token = false;
+  if (watch->request.start_revision() == 0) watch->request.set_start_revision(response.header().revision() + 1);
+  if (watch->on_create == OnCreate::kSilent) co_return;
+  WatchUpdate update{std::move(response), ""};
+  co_await watch->handler(std::move(update));
+}
+
+asio::awaitable<void> WatchClient::handle_canceled(std::shared_ptr<Watch> watch, WatchResponse response) {
+  active_.erase(response.watch_id());
+  if (response.compact_revision() != 0) {
+    to_cancel_.push_back(response.watch_id());  // Until then, the member answers no progress request on this stream.
+    wake_writer();
+    WatchUpdate update{response, cancel_text(response)};
     co_await watch->handler(std::move(update));
+  } else if (!response.cancel_reason().empty()) {
+    co_await end(watch, response.cancel_reason());
+    co_return;
   }
-  co_return Status();
+  co_await watch->handler(std::nullopt);
+}
+
+// Passes on events or progress. With events, the header's revision may be ahead of events that are still to come.
+asio::awaitable<void> WatchClient::deliver(std::shared_ptr<Watch> watch, WatchResponse response) {
+  const auto& events = response.events();
+  const int64_t seen = events.empty() ? response.header().revision() : events.rbegin()->kv().mod_revision();
+  watch->request.set_start_revision(std::max(watch->request.start_revision(), seen + 1));
+  WatchUpdate update{std::move(response), ""};
+  co_await watch->handler(std::move(update));
 }
 
 asio::awaitable<void> WatchClient::end(std::shared_ptr<Watch> watch, std::string error) {
@@ -257,18 +244,6 @@ asio::awaitable<void> WatchClient::end(std::shared_ptr<Watch> watch, std::string
   update.error = std::move(error);
   co_await watch->handler(std::move(update));
   co_await watch->handler(std::nullopt);
-}
-
-asio::awaitable<void> WatchClient::end_all(std::string error) {
-  resume_all();
-  const auto all = std::exchange(waiting_, {});
-  for (const std::shared_ptr<Watch>& watch : all) co_await end(watch, error);
-}
-
-asio::awaitable<void> WatchClient::back_off() {
-  pause_ = std::min<std::chrono::nanoseconds>(pause_ + pause_ / 4, kPauseMax);
-  asio::steady_timer timer(loop_, pause_);
-  co_await net::await_expiry(timer);
 }
 
 }  // namespace client

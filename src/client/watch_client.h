@@ -1,6 +1,6 @@
-// Watches on one stream as etcd's Go client keeps them: created one after the other, resumed behind the last event they saw
-// when the stream breaks, ended when the server cancels them or refuses the stream. Owner: the loop of the client.
-// Source of behaviour: etcd client/v3 watch.go.
+// Watches on one stream. They are created one at a time, so that a `created` response belongs to the outstanding request.
+// When the stream breaks, retry.h decides whether they end or resume after the last revision they saw.
+// Owner: the loop of the client.
 #pragma once
 
 #include <asio.hpp>
@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 
+#include "base/clock.h"
 #include "base/status.h"
 #include "net/wake.h"
 #include "rpc.pb.h"
@@ -35,9 +36,6 @@ bool is_progress(const etcdserverpb::WatchResponse& response);
 
 // Of a cancelled response the reason in the words of the Go client: compacted, the server's reason, or a future revision.
 std::string cancel_text(const etcdserverpb::WatchResponse& response);
-
-// The revision from which a watch resumes after `response`, when it would have resumed from `next` before. It never falls.
-int64_t resume_revision(const etcdserverpb::WatchResponse& response, int64_t next, bool first_created);
 
 class WatchClient {
  public:
@@ -63,23 +61,24 @@ class WatchClient {
  private:
   struct Watch;
   asio::awaitable<void> run();
+  asio::awaitable<void> prepare_to_resume();
   asio::awaitable<base::Status> serve(std::shared_ptr<rpc::ClientStream> stream);
   asio::awaitable<void> write(std::shared_ptr<rpc::ClientStream> stream, std::shared_ptr<net::Wake> wake);
-  asio::awaitable<base::Status> take(etcdserverpb::WatchResponse response);
-  asio::awaitable<base::Status> created(etcdserverpb::WatchResponse response);
+  asio::awaitable<void> handle(etcdserverpb::WatchResponse response);
+  asio::awaitable<void> handle_created(std::shared_ptr<Watch> watch, etcdserverpb::WatchResponse response);
+  asio::awaitable<void> handle_canceled(std::shared_ptr<Watch> watch, etcdserverpb::WatchResponse response);
+  asio::awaitable<void> deliver(std::shared_ptr<Watch> watch, etcdserverpb::WatchResponse response);
   asio::awaitable<void> end(std::shared_ptr<Watch> watch, std::string error);
-  asio::awaitable<void> end_all(std::string error);
-  asio::awaitable<void> back_off();
-  bool halts(const base::Status& status) const;
+  std::shared_ptr<Watch> addressee(const etcdserverpb::WatchResponse& response) const;
+  bool claim_new_token(const etcdserverpb::WatchResponse& response);
   void wake_writer();
-  bool lost_its_token(Watch& watch, const etcdserverpb::WatchResponse& response) const;
   void start();
-  void resume_all();
 
   Client& client_;
   asio::io_context& loop_;
   const OnNoLeader on_no_leader_;
   bool running_ = false;
+  base::Duration pause_{0};                           // before the latest stream; 0 once that has worked
   std::deque<std::shared_ptr<Watch>> waiting_;        // to be created; the first one's request is under way
   std::map<int64_t, std::shared_ptr<Watch>> active_;  // by the server's id
   bool asked_ = false;                                // the request of the first in waiting_ is on its way
@@ -87,7 +86,6 @@ class WatchClient {
   size_t progress_asked_ = 0;                         // progress requests not written yet
   std::shared_ptr<net::Wake> writer_wake_;            // each stream's writer has its own; null between streams
   net::Wake progress_wake_;
-  std::chrono::nanoseconds pause_;
 };
 
 }  // namespace client

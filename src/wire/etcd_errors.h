@@ -51,10 +51,6 @@ inline constexpr EtcdError kTooManyOperations{"too many operations", EtcdError::
 inline constexpr EtcdError kRequestTooLarge{"request is too large", EtcdError::Match::kAnywhere};
 inline constexpr EtcdError kMessageTooLarge{"message larger than max", EtcdError::Match::kAnywhere};
 
-// The Go client knows from these that the request was not sent.
-inline constexpr EtcdError kNoAddress{"there is no address available"};
-inline constexpr EtcdError kNoConnection{"there is no connection available"};
-
 }  // namespace etcd_errors
 
 // The API puts this before most errors. Go etcd's logs, peer pages and offline tools show some of them without it.
