@@ -22,7 +22,6 @@
 #include <vector>
 
 #include "base/os/owner.h"
-#include "base/os/seccomp.h"
 #include "base/text/errno_text.h"
 
 namespace base::log {
@@ -135,7 +134,7 @@ class PrivateFileSink final : public Sink {
 // Creates the successor of a log file with the same mode and owner. -1 if it exists.
 int create_log_like(const struct stat& old, const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, old.st_mode & ALLPERMS);
-  if (fd >= 0 && is_safe_system_call(SYS_fchown)) {
+  if (fd >= 0 && may_change_owners()) {
     [[maybe_unused]] const int needs_root = ::fchown(fd, old.st_uid, old.st_gid);
   }
   return fd;

@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "base/log_handler.h"
-#include "base/os/seccomp.h"
 #include "lifecycle/runner.h"
 #include "lifecycle/settings.h"
 
@@ -53,7 +52,7 @@ struct Server::Running {
 };
 
 void Server::Running::run(const Settings& settings) {
-  if (base::is_safe_system_call(SYS_prctl)) (void)::pthread_setname_np(::pthread_self(), "etcd-core");
+  (void)::pthread_setname_np(::pthread_self(), "etcd-core");
   lifecycle::Observer observer;
   observer.on_state = [&](lifecycle::State state, const lifecycle::Failure& failure) {
     on_state(state, failure);

@@ -51,7 +51,7 @@ constexpr int kReadNiceness = 5;  // a third of the normal share each: there may
 
 // On Linux, niceness is per thread.
 void set_niceness(int niceness) {
-  if (base::is_safe_system_call(SYS_setpriority)) (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), niceness);
+  if (!base::may_have_seccomp_filter()) (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), niceness);
 }
 void lower_priority() { set_niceness(kSideNiceness); }
 

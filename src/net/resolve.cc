@@ -14,7 +14,6 @@
 #include <mutex>
 #include <optional>
 
-#include "base/os/seccomp.h"
 #include "net/dns.h"
 #include "net/lifetime.h"
 #include "net/run_until.h"
@@ -164,7 +163,7 @@ class LookupThreads {
 
   static void* run(void* argument) {
     const std::unique_ptr<Job> job(static_cast<Job*>(argument));
-    if (base::is_safe_system_call(SYS_prctl)) pthread_setname_np(pthread_self(), "etcd-lookup");
+    pthread_setname_np(pthread_self(), "etcd-lookup");
     const LookupKey& key = job->key;
     instance().finish(key, job->started, key.is_reverse ? look_up_address(key.text) : look_up_host(key.text));
     return nullptr;

@@ -9,6 +9,10 @@
 
 namespace base {
 
+// Whether a server can call fchown without the risk that a seccomp filter kills it. The filter of a container's first process
+// allows the call, because the container's runtime needs it.
+bool may_change_owners();
+
 // Declares that this process runs or changes the member whose files are in `member_dir`, and writes no data but that member's.
 // No effect if the directory is missing or empty.
 void adopt_owner_of(const std::string& member_dir);

@@ -24,8 +24,8 @@ struct SchedAttributes {
 
 // Only the default policy is adjusted, so a policy that the operator chose stays.
 bool read_if_adjustable(SchedAttributes& attributes) {
-  return is_safe_system_call(SYS_sched_setattr) && is_safe_system_call(SYS_sched_getattr) &&
-         ::syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) == 0 && attributes.policy == SCHED_OTHER;
+  return !may_have_seccomp_filter() && ::syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) == 0 &&
+         attributes.policy == SCHED_OTHER;
 }
 
 }  // namespace

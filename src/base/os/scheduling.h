@@ -1,4 +1,5 @@
 // Scheduler hints for threads that share a processor. They change which thread runs first, not its share of CPU time.
+// They have no effect under a seccomp filter.
 #pragma once
 
 namespace base {

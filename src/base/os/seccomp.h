@@ -1,14 +1,10 @@
-// Optional system calls under a seccomp filter. By default, systemd's SystemCallFilter= kills the process for a call that it
-// forbids, and no signal handler can prevent that.
+// Optional system calls under a seccomp filter. A filter may kill the process for a call that it does not list, as systemd's
+// SystemCallFilter= does by default, and a process cannot read its filter. So optional calls are left out under any filter.
 #pragma once
-
-#include <sys/syscall.h>
 
 namespace base {
 
-// False if this system call, such as SYS_setpriority, may end the process. A call that is safe can still fail. Under a filter,
-// the first use for each number blocks while a child process tries the call. Any thread.
-// REQUIRES: the call has no effect if all its arguments are -1.
-bool is_safe_system_call(long number);
+// Also true if /proc is not mounted. Reads it at the first use. Any thread.
+bool may_have_seccomp_filter();
 
 }  // namespace base

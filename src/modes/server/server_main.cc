@@ -21,7 +21,6 @@
 #include "base/log.h"
 #include "base/os/cgroup.h"
 #include "base/os/owner.h"
-#include "base/os/seccomp.h"
 #include "base/text/errno_text.h"
 #include "cli/invocation.h"
 #include "cluster/config.h"
@@ -123,9 +122,6 @@ void out_of_memory() {
 
 // Without MCL_ONFAULT, which needs Linux 4.4, thread stacks and the allocator's reserve become resident in full.
 void lock_memory() {
-  if (!base::is_safe_system_call(SYS_mlockall)) {
-    base::log::exit_fatal("memory cannot be locked", {{"error", "a system call filter forbids mlockall"}});
-  }
   if (::mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT) == 0) return;
   if (errno == EINVAL && ::mlockall(MCL_CURRENT | MCL_FUTURE) == 0) return;
   base::log::exit_fatal("memory cannot be locked", {{"error", std::string(std::strerror(errno))}});
@@ -136,7 +132,7 @@ void lock_memory() {
 void disable_huge_pages_if_limited(const cluster::Config& config) {
   constexpr uint64_t kHugePagesLimitBytesMin = uint64_t{1} << 30;
   if (base::effective_memory_limit_bytes(config.memory_limit_bytes) < kHugePagesLimitBytesMin) {
-    if (base::is_safe_system_call(SYS_prctl)) (void)::prctl(PR_SET_THP_DISABLE, 1L, 0L, 0L, 0L);
+    (void)::prctl(PR_SET_THP_DISABLE, 1L, 0L, 0L, 0L);
   }
 }
 
@@ -184,7 +180,9 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   if (line.outcome == Outcome::kRun) {
     if (line.proxy.on && config.advertise_client_urls.empty()) config.advertise_client_urls = config.listen_client_urls;
     // Before validate(), which creates the log files.
-    base::adopt_owner_of((config.data_dir.empty() ? config.name + ".etcd" : config.data_dir) + "/member");
+    if (base::may_change_owners()) {
+      base::adopt_owner_of((config.data_dir.empty() ? config.name + ".etcd" : config.data_dir) + "/member");
+    }
     const Status valid = cluster::validate(config);
     error = valid.text();
     // A file that does not fit together is complained about on stderr, wherever it wants its logs to go.

@@ -91,7 +91,7 @@ const CpuProfiler& cpu_profiler() {
   static const CpuProfiler profiler = [] {
     CpuProfiler found;
     // Its unwinder calls mincore, which systemd's @system-service lacks.
-    if (!base::is_safe_system_call(SYS_mincore)) return found;
+    if (base::may_have_seccomp_filter() && std::getenv("PROFILE_UNDER_SECCOMP") == nullptr) return found;
     std::signal(SIGPROF, SIG_IGN);  // It takes no samples if a signal handler is already installed when it loads.
     if (void* const library = dlopen("libprofiler.so.0", RTLD_NOW); library != nullptr) {
       found.start = reinterpret_cast<int (*)(const char*)>(dlsym(library, "ProfilerStart"));
@@ -202,7 +202,7 @@ void Profiles::serve_cpu(std::shared_ptr<HttpCall> call, const Target& target, c
   const CpuProfiler& profiler = cpu_profiler();
   if (profiler.start == nullptr || profiler.stop == nullptr) {
     return refuse("libprofiler.so.0 is not installed (Debian: libgoogle-perftools4), or this is the static program, "
-                  "or a system call filter forbids mincore");
+                  "or there is a seccomp filter: if that allows mincore, set PROFILE_UNDER_SECCOMP=1");
   }
   const char* folder = std::getenv("TMPDIR");
   std::string path = std::string(folder != nullptr && *folder != '\0' ? folder : "/tmp") + "/etcd-profile-XXXXXX";

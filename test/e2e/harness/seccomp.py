@@ -1,8 +1,11 @@
 """Makes system calls fail, as an old kernel, a sandbox or a container's seccomp profile does. It works for any program."""
 
 import ctypes
+import os
 import platform
+import re
 import struct
+import subprocess
 
 # The numbers on x86-64 and on ARM64.
 NUMBERS = {
@@ -39,6 +42,15 @@ def killing(*calls):
     return filtering(KILL_PROCESS, calls)
 
 
+def allowing_only(*names):
+    """The same, but every other call kills the process."""
+    preprocess = [os.environ.get("CC", "cc"), "-E", "-dM", "-xc", "-"]
+    macros = subprocess.check_output(preprocess, input="#include <sys/syscall.h>", text=True)
+    numbers = dict(re.findall(r"#define __NR_(\w+) (\d+)", macros))
+    rules = (instruction(JUMP_IF_EQUAL, int(numbers[name]), 1) + instruction(RETURN, ALLOW) for name in names)
+    return installing(instruction(LOAD, NUMBER_OFFSET) + b"".join(rules) + instruction(RETURN, KILL_PROCESS))
+
+
 def filtering(action, calls):
     program = b""
     for call in calls:
@@ -48,7 +60,10 @@ def filtering(action, calls):
             position, value = argument
             rule = instruction(LOAD, ARGUMENTS_OFFSET + 8 * position) + instruction(JUMP_IF_EQUAL, value, 1) + rule
         program += instruction(LOAD, NUMBER_OFFSET) + instruction(JUMP_IF_EQUAL, NUMBERS[name][COLUMN], len(rule) // 8) + rule
-    program += instruction(RETURN, ALLOW)
+    return installing(program + instruction(RETURN, ALLOW))
+
+
+def installing(program):
     code = ctypes.create_string_buffer(program, len(program))
 
     def install():

@@ -3,7 +3,7 @@
 
 import errno
 import fcntl
-import os
+import platform
 import resource
 import subprocess
 import tempfile
@@ -19,6 +19,18 @@ OPTIONAL_CALLS = sorted(set(seccomp.NUMBERS) - {"fcntl", "prctl", "flock"})
 # From systemd's groups @resources, @memlock and @chown, and others that only tuning and profiling need.
 TUNING_CALLS = ("ioprio_set", "mbind", "sched_setaffinity", "sched_setattr", "sched_setparam", "sched_setscheduler",
                 "set_mempolicy", "setpriority", "setrlimit", "mlockall", "fchown", "sched_getattr", "mincore")
+# What release 5 calls, without its scheduling calls, which Go etcd does not make.
+RECORDED_CALLS = """
+    accept4 access arch_prctl bind brk clock_gettime clone3 close connect epoll_create1 epoll_ctl epoll_pwait epoll_wait
+    eventfd2 execve exit fallocate fcntl fdatasync flock fstatfs fsync ftruncate futex getcwd getdents64 geteuid getpid
+    getrandom getsockname gettid ioctl listen lseek madvise mkdirat mmap mprotect munmap newfstatat openat pipe2 prctl
+    pread64 preadv2 prlimit64 pwrite64 read recvfrom renameat rseq rt_sigaction rt_sigprocmask rt_sigreturn
+    sched_getaffinity sendmsg sendto set_robust_list set_tid_address setsockopt shutdown socket sysinfo tgkill
+    timerfd_create timerfd_settime uname unlinkat write""".split()
+# What other versions of the C library and the allocator call, and Python before exec.
+LIBRARY_CALLS = """
+    clock_nanosleep clone close_range exit_group fstat mremap poll readlink readlinkat restart_syscall sched_yield
+    sigaltstack statx""".split()
 LARGE = "0123456789" * 30_000  # goes to a value file
 
 
@@ -132,16 +144,16 @@ class Calls(Host):
         self.ctl(member, "put", "key", "value")
 
     @harness.only_ours("Hosts that lack")
-    def test_tuning_that_a_filter_allows_is_kept(self):
-        self.limits = seccomp.killing("setpriority")
-        threads = Path(f"/proc/{self.member().start().process.pid}/task")
-
-        def is_batch(thread):
-            try:
-                return os.sched_getscheduler(int(thread.name)) == os.SCHED_BATCH
-            except ProcessLookupError:  # It has ended since the listing.
-                return False
-        harness.wait_until("a batch thread", lambda: any(map(is_batch, threads.iterdir())))
+    @unittest.skipUnless(platform.machine() == "x86_64", "the list was recorded there")
+    def test_an_allow_list_that_was_recorded_from_an_earlier_release(self):
+        member = harness.Member(limits=seccomp.allowing_only(*RECORDED_CALLS, *LIBRARY_CALLS))
+        self.addCleanup(member.remove)
+        self.ctl(member.start(), "put", "small", "value")
+        self.ctl(member, "put", "large", stdin=LARGE)
+        self.ctl(member, "defrag")
+        self.ctl(member, "snapshot", "save", f"{member.root}/saved.db")
+        self.assertEqual(member.get("/metrics")[0], 200)
+        self.check_data(member.restart())
 
     @harness.only_ours("Hosts that lack")
     def test_the_cause_is_named_if_no_thread_can_start(self):
