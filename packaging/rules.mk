@@ -138,7 +138,7 @@ dist-tarball: $(STATIC)
 	$(Q)packaging/release/dist $(OUT) $(PACKAGE_VERSION) $< $(SOURCE_DATE_EPOCH)
 
 .PHONY: release test-release
-release: deps-static  ## the Debian package, the tarball, the chart package, an OCI image archive and an SBOM: build/release
+release: deps-static  ## the Debian package, the tarball, the chart package, two OCI image archives and an SBOM: build/release
 	@packaging/release/libraries outdated
 	@$(MAKE) --no-print-directory deb-package dist-tarball
 	@packaging/release/assemble $(OUT) $(PACKAGE_VERSION) $(SOURCE_DATE_EPOCH)

@@ -34,13 +34,13 @@ def released(pattern):
 class Release(unittest.TestCase):
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.archive = released("*.oci.tar")
+        self.archive = released("etcd-v*.oci.tar")
         (statefulset,) = of_kind("StatefulSet", render({}))
         self.name = statefulset["spec"]["template"]["spec"]["containers"][0]["image"]
 
     def test_each_file_has_its_checksum(self):
         checked = run("sha256sum", "--check", "SHA256SUMS", cwd=RELEASE).splitlines()
-        patterns = "*.deb", "*.tar.gz", "*.tgz", "*.oci.tar", "*.cdx.json"
+        patterns = "*.deb", "*.tar.gz", "*.tgz", "etcd-v*.oci.tar", "etcd-root-v*.oci.tar", "*.cdx.json"
         self.assertCountEqual(checked, [f"{released(pattern).name}: OK" for pattern in patterns])
 
     def test_the_chart_package_renders_like_the_chart(self):
@@ -52,6 +52,10 @@ class Release(unittest.TestCase):
             config = json.loads(run("skopeo", "inspect", "--config", "--raw", source))["config"]
             self.assertEqual(config["Healthcheck"]["Test"], ["CMD", *container_image.HEALTH_CHECK])
             self.assertEqual(dict(setting.split("=", 1) for setting in config["Env"]), container_image.ENVIRONMENT)
+
+    def test_the_second_image_runs_as_root(self):
+        source = f"docker-archive:{released('etcd-root-v*.oci.tar')}:{self.name}-root"
+        self.assertEqual(json.loads(run("skopeo", "inspect", "--config", "--raw", source))["config"]["User"], "0:0")
 
     def test_the_static_etcdutl_looks_up_the_owner_of_a_data_directory(self):
         """A static program crashes if nsswitch.conf makes it load systemd's module."""

@@ -23,7 +23,7 @@ class Container(GuestTest):
         return guest.run(f"ctr task exec --exec-id $RANDOM member {command}")
 
     def test_a_member_keeps_its_data_in_the_volume(self):
-        archive = built("release/*.oci.tar")
+        archive = built("release/etcd-v*.oci.tar")
         guest = self.boot([archive], systemd=True)
         guest.run(f"""
             systemctl start containerd

@@ -69,7 +69,7 @@ class Cluster:
         for name, text in settings.items():
             (folder / name).write_text(text)
         files = [folder / name for name in (*settings, "super-admin.conf", "pki/ca.crt")]
-        files += [built("release/*.oci.tar"), build_pause_image(folder / "pause"), Path(shutil.which("kubelet"))]
+        files += [built("release/etcd-v*.oci.tar"), build_pause_image(folder / "pause"), Path(shutil.which("kubelet"))]
         self.guest = Guest(files + static_programs(), systemd=True, reaches_host=True, cpus=2, megabytes=3000)
         stack.callback(self.guest.remove)
         self.guest.forwarded[KUBELET_PORT] = KUBELET_PORT

@@ -2,10 +2,12 @@
 
 import json
 import re
+import string
 
 import harness
 
 BUILD_STAGE, TEXT = (harness.TOP / "packaging/Containerfile").read_text().replace("\\\n", " ").split("FROM scratch")
+TEXT = string.Template(TEXT).safe_substitute(dict(re.findall(r"^ARG (\w+)=(.*)$", TEXT, re.MULTILINE)))
 
 
 def instruction(name):

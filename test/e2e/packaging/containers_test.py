@@ -2,10 +2,12 @@
 """Runs the commands, variables and health checks of the image, the compose file and the static pod in packaging/, with loopback
 ports and temporary directories in place of their addresses and paths. test/chart checks their syntax with the real tools."""
 
+import json
 import os
 import re
 import shutil
 import subprocess
+import tarfile
 import tempfile
 import unittest
 from pathlib import Path
@@ -84,6 +86,20 @@ class Image(ContainerTest):
     def test_the_user_is_not_root_and_owns_the_data_directory(self):
         self.assertNotIn(0, (container_image.USER, container_image.GROUP))
         self.assertRegex(container_image.TEXT, f"(?m)^COPY --chown={container_image.USER}:{container_image.GROUP} .* /var/lib$")
+
+    def test_a_build_argument_makes_it_run_as_root(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        (folder / "image/var/lib/etcd").mkdir(parents=True)
+        last_stage = (harness.TOP / "packaging/Containerfile").read_text().partition("FROM scratch")[2]
+        # Of the files, only the volume is copied.
+        (folder / "Containerfile").write_text(re.sub(r"(?m)^COPY (?!.* /var/lib$).*|--from=build /dist/", "", last_stage))
+        for arguments, user in ([], container_image.USER), (["USER_ID=0"], 0):
+            subprocess.run([harness.TOP / "packaging/image", folder, "etcd:test", "0", folder / "oci", *arguments], check=True)
+            with tarfile.open(folder / "oci") as archive:
+                (manifest,) = json.load(archive.extractfile("manifest.json"))
+                self.assertEqual(json.load(archive.extractfile(manifest["Config"]))["config"]["User"], f"{user}:{user}")
+                with tarfile.open(fileobj=archive.extractfile(manifest["Layers"][0])) as layer:
+                    self.assertEqual(layer.getmember("var/lib/etcd").uid, user)
 
     def test_the_health_check_follows_the_member(self):
         member = self.container()
