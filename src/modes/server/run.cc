@@ -12,6 +12,7 @@
 #include "datadir/discovery.h"
 #include "lifecycle/server.h"
 #include "lifecycle/settings.h"
+#include "modes/server/owner_advice.h"
 #include "modes/server/ready_file.h"
 #include "web/debug/profiles.h"
 
@@ -123,7 +124,8 @@ void Process::on_signal(int signal) {
 
 void Process::report_failure() const {
   if (!datadir::is_discovery_failure(failure_.error)) {
-    return base::log::write(base::log::Level::kFatal, failure_.message, {{"error", failure_.error}});
+    return base::log::write(base::log::Level::kFatal, failure_.message,
+                            {{"error", with_owner_advice(failure_.error, config_)}});
   }
   const cluster::DiscoveryConfig& discovery = config_.discovery;
   base::log::warn("failed to bootstrap; discovery token was already used",

@@ -30,6 +30,7 @@
 #include "modes/server/flag_table.h"
 #include "modes/server/flags.h"
 #include "modes/server/net_threads.h"
+#include "modes/server/owner_advice.h"
 #include "modes/server/proxy_mode.h"
 #include "modes/server/run.h"
 
@@ -86,8 +87,9 @@ void leave_unless_run(const CommandLine& line, const std::string& usage) {
 }
 
 // "member" or "empty"; ends the process where there cannot be a member.
-std::string data_dir_type(const std::string& dir) {
+std::string data_dir_type(const cluster::Config& config) {
   namespace fs = std::filesystem;
+  const std::string& dir = config.data_dir;
   std::error_code error;
   const fs::file_status status = fs::status(dir, error);
   if (status.type() == fs::file_type::not_found) return "empty";
@@ -97,8 +99,9 @@ std::string data_dir_type(const std::string& dir) {
   }
   if (!error) (void)fs::directory_iterator(dir, error);
   if (error) {
-    const std::string why = base::errno_text(error.value());
-    base::log::exit_fatal("failed to list data directory", {{"dir", dir}, {"error", "open " + dir + ": " + why}});
+    const base::Code code = error == std::errc::permission_denied ? base::Code::kPermissionDenied : base::Code::kInternal;
+    const Status why(code, "open " + dir + ": " + base::errno_text(error.value()));
+    base::log::exit_fatal("failed to list data directory", {{"dir", dir}, {"error", with_owner_advice(why, config)}});
   }
   const bool member = fs::exists(dir + "/member", error), proxy = fs::exists(dir + "/proxy", error);
   if (member && proxy) base::log::exit_fatal("invalid datadir; both member and proxy directories exist");
@@ -198,7 +201,7 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   if (!error.empty()) refuse(error, line.hint);
 
   cluster::finish(config);
-  const std::string type = data_dir_type(config.data_dir);
+  const std::string type = data_dir_type(config);
   base::log::info(type == "member" ? "server has already been initialized" : "Initialize and start etcd server",
                   {{"data-dir", config.data_dir}, {"dir-type", type}});
   base::log::notice(fmt::format("starting {}: etcd {}, C++ release {}, {} data directory {}", config.name, cluster::kVersion,
