@@ -12,6 +12,9 @@
 #include "lifecycle/runtime.h"
 #include "lifecycle/standby.h"
 #include "net/spawn.h"
+#include "net/tls/probe_hello.h"
+#include "net/tls/tls.h"
+#include "net/tls/tls_policy.h"
 
 namespace lifecycle {
 namespace {
@@ -19,14 +22,17 @@ namespace {
 constexpr base::Duration kHeldCheckInterval = std::chrono::milliseconds(100);
 // Beyond this many, connections that their clients have closed are dropped. A client may also close only its sending side.
 constexpr size_t kHeldBeforeCleanup = 64;
-constexpr size_t kProbeLineBytesMax = 512;
+constexpr size_t kPeekBytesMax = 4096;  // a ClientHello with post-quantum keys has about 2,000
 
-// Leaves the request in the socket.
-bool has_sent_probe(const net::Socket& socket) {
-  constexpr std::string_view kMethod = "GET ";
-  std::array<char, kProbeLineBytesMax> bytes{};
+// Leaves the bytes in the socket.
+std::string peek(const net::Socket& socket) {
+  std::array<char, kPeekBytesMax> bytes{};
   const ssize_t size = ::recv(socket.fd(), bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
-  const std::string_view line(bytes.data(), size > 0 ? static_cast<size_t>(size) : 0);
+  return {bytes.data(), size > 0 ? static_cast<size_t>(size) : 0};
+}
+
+bool is_probe_request(std::string_view line) {
+  constexpr std::string_view kMethod = "GET ";
   const size_t end = line.starts_with(kMethod) ? line.find(' ', kMethod.size()) : std::string_view::npos;
   if (end == std::string_view::npos) return false;
   return web::is_probe(web::parse_target(line.substr(kMethod.size(), end - kMethod.size())).path);
@@ -56,7 +62,7 @@ class Probes::Responder {
   base::Status serve(const Ports& ports, const Ports::Group& group, const Ports::Port& port) {
     return ports.serve(group, port, runtime_.home(), server_, standby_options(group));
   }
-  base::Status hold(const Ports::Group& group, const Ports::Port& port);
+  base::Status hold(const Ports& ports, const Ports::Group& group, const Ports::Port& port);
   void start();
   void set_outage(const web::Outage& outage) {
     runtime_.loop().post([this, outage] { outage_ = outage; });
@@ -69,6 +75,8 @@ class Probes::Responder {
   };
   struct HeldPort {
     net::BoundPort* socket;
+    bool clear_text;
+    std::shared_ptr<net::TlsPolicy> tls;  // null: none
     rpc::ServerOptions options;
     std::unique_ptr<net::Listener> listener;
     std::list<Held> held;  // limited by the descriptors that the listener leaves to clients
@@ -96,10 +104,14 @@ Probes::Responder::~Responder() {
   }
 }
 
-base::Status Probes::Responder::hold(const Ports::Group& group, const Ports::Port& port) {
+base::Status Probes::Responder::hold(const Ports& ports, const Ports::Group& group, const Ports::Port& port) {
   base::Result<std::unique_ptr<net::Listener>> listener = port.socket->accept_on(runtime_.home());
   if (!listener.ok()) return listener.status();
-  held_ports_.push_back({port.socket.get(), standby_options(group), std::move(*listener), {}});
+  rpc::ServerOptions options = standby_options(group);
+  options.serve_http = true;  // for doctor, also on a port for gRPC only
+  const bool clear_text = port.clear_text && group.options.serve_http;
+  held_ports_.push_back(
+      {port.socket.get(), clear_text, port.tls ? ports.client_tls() : nullptr, std::move(options), std::move(*listener), {}});
   net::spawn(runtime_.home().get_executor(), "hold clients", accept(&held_ports_.back()));
   return {};
 }
@@ -124,8 +136,12 @@ void Probes::Responder::answer_held_probes() {
   for (HeldPort& port : held_ports_) {
     for (Held& held : port.held) {
       net::Socket& socket = held.connection.socket;
-      if (now - held.since >= kProbeHoldTime && has_sent_probe(socket)) {
-        server_.serve(net::make_socket_stream(runtime_.home(), socket.release(), held.connection.peer), port.options);
+      const std::string sent = now - held.since >= kProbeHoldTime ? peek(socket) : std::string();
+      const bool is_tls_probe = port.tls != nullptr && net::is_probe_hello(sent);
+      if (is_tls_probe || (port.clear_text && is_probe_request(sent))) {
+        std::unique_ptr<net::Stream> stream = net::make_socket_stream(runtime_.home(), socket.release(), held.connection.peer);
+        if (is_tls_probe) stream = net::make_tls_server(std::move(stream), port.tls->current());
+        server_.serve(std::move(stream), port.options);
       } else if (port.held.size() > kHeldBeforeCleanup && has_hung_up(socket)) {
         socket.close();
       }
@@ -180,9 +196,10 @@ base::Status Probes::take_client_ports() {
     if (group.kind != web::Port::kClient) continue;
     for (const Ports::Port& port : group.ports) {
       const bool holds = clients_ == Clients::kHold;
-      if (holds ? port.clear_text && group.options.serve_http : clients_ == Clients::kReject) {
+      if (holds ? port.tls || group.options.serve_http : clients_ == Clients::kReject) {
         if (on_client_ports_ == nullptr) on_client_ports_ = std::make_unique<Responder>(config_, outage_);
-        if (status.ok()) status = holds ? on_client_ports_->hold(group, port) : on_client_ports_->serve(ports_, group, port);
+        if (status.ok())
+          status = holds ? on_client_ports_->hold(ports_, group, port) : on_client_ports_->serve(ports_, group, port);
       } else if (!holds) {
         port.socket->refuse();
       }

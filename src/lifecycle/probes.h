@@ -2,7 +2,8 @@
 // until the member is ready, and from its closing until it is ready again. It has threads of its own, because opening and
 // importing a store block the core loop. The answers are those of web/pages.h. Owner: core loop.
 //
-// A client port with TLS cannot hold connections: only its first request shows a probe, and a TLS session cannot be passed on.
+// A TLS session cannot be passed on, so a held TLS connection is answered only if its ClientHello shows a probe, as doctor's
+// does.
 #pragma once
 
 #include <memory>

@@ -1,5 +1,6 @@
 #include "lifecycle/service.h"
 
+#include <absl/strings/str_join.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -54,6 +55,21 @@ void set_niceness(int niceness) {
   if (!base::may_have_seccomp_filter()) (void)setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), niceness);
 }
 void lower_priority() { set_niceness(kSideNiceness); }
+
+// One line, which `etcdctl doctor` prints.
+web::Outage describe_wait_for_quorum(const cluster::Membership& membership, const peer::HttpTransport& transport) {
+  std::string reason = "etcdserver: this member is starting; it waits for a quorum, or is catching up";
+  for (const auto& [id, listed] : membership.members()) {
+    const peer::StreamFailure failure = transport.stream_failure(id);
+    if (failure.error.ok()) continue;
+    reason +=
+        "; " + (listed.name.empty() ? base::hex(id.value()) : listed.name) + " at " + absl::StrJoin(listed.peer_urls, ",");
+    reason += failure.is_other_cluster
+                  ? " has a cluster ID mismatch: it first started with another --initial-cluster or --initial-cluster-token"
+                  : " is unreachable: " + std::string(failure.error.text());
+  }
+  return {reason, std::nullopt};
+}
 
 std::string random_secret() {
   std::string secret;
@@ -282,7 +298,7 @@ void Service::start() {
                                                       {"listen-client-urls", texts(config_.listen_client_urls)},
                                                       {"listen-metrics-urls", texts(config_.listen_metrics_urls)}});
   context_.probes.release(web::Port::kMetrics);
-  context_.probes.set_outage({"etcdserver: this member is starting; it waits for a quorum, or is catching up", std::nullopt});
+  context_.probes.set_outage(describe_wait_for_quorum(node_->components().membership, link_->transport()));
   if (auto_member_ != nullptr) auto_member_->set_start_over([this] { hand_over_and_close(event::Removed{true}); });
   for (Frontend& frontend : frontends_) {
     if (frontend.group.kind != web::Port::kClient) serve_ports(frontend);
@@ -303,6 +319,7 @@ void Service::start() {
 void Service::report_catching_up() {
   runtime_.loop().after(kCatchUpReportInterval, [this] {
     if (result_ || on_catching_up_ == nullptr) return;
+    context_.probes.set_outage(describe_wait_for_quorum(node_->components().membership, link_->transport()));
     if (node_->leader() != base::kNoNode || node_->installing()) on_catching_up_();
     report_catching_up();
   });

@@ -126,6 +126,11 @@ bool HttpTransport::is_linked(NodeId id) const {
   return peer != peers_.end() && peer->second->is_linked();
 }
 
+StreamFailure HttpTransport::stream_failure(NodeId id) const {
+  const auto peer = peers_.find(id);
+  return peer != peers_.end() ? peer->second->stream_failure() : StreamFailure();
+}
+
 bool HttpTransport::is_dialed_by(NodeId id) const {
   const auto peer = peers_.find(id);
   return peer != peers_.end() && peer->second->has_writer();

@@ -45,6 +45,7 @@ class HttpTransport final : public Transport {
   bool understands_promises(base::NodeId id) const override;
   base::Duration round_trip(base::NodeId id) const override;
   void stop(std::function<void()> done) override;
+  StreamFailure stream_failure(base::NodeId id) const;
 
   // --- for the peer port ---
   const Identity& us() const { return shared_->us; }

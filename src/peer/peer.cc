@@ -598,21 +598,21 @@ asio::awaitable<void> Peer::read_streams(std::shared_ptr<Peer>, Channel channel)
   base::log::info("started stream reader with remote peer", {{"stream-reader-type", stream_name(channel)},
                                                              {"local-member-id", base::hex(shared_->us.self.value())},
                                                              {"remote-peer-id", name()}});
-  bool was_open = false;
   while (!closed_) {
     const base::Instant began = shared_->now();
     const std::string used = url();
     HttpClient client(shared_->dialer, shared_->timers);
-    was_open = false;
+    StreamAttempt attempt;
     Status ended;
     {
       const Listed listed(clients_, &client);
-      ended = co_await read_stream(channel, client, used, &was_open);
+      ended = co_await read_stream(channel, client, used, &attempt);
     }
     if (closed_) break;
     rotate(used);
     set_inactive(ended);
-    if (!was_open && ended.cause() == base::Cause::kConnectionRefused)
+    if (!attempt.was_open && channel == Channel::kMessage) stream_failure_ = {ended, attempt.met_other_cluster};
+    if (!attempt.was_open && ended.cause() == base::Cause::kConnectionRefused)
       refused_urls_.insert(used);
     else
       refused_urls_.erase(used);
@@ -625,7 +625,7 @@ asio::awaitable<void> Peer::read_streams(std::shared_ptr<Peer>, Channel channel)
                                                              {"remote-peer-id", name()}});
 }
 
-asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, std::string url, bool* was_open) {
+asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, std::string url, StreamAttempt* attempt) {
   Status status = co_await client.open(url, shared_->timeouts.dial);
   if (!status.ok()) co_return status;
   http1::Fields fields = shared_->fields_for(id_, {});
@@ -647,6 +647,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   if (meaning == StreamAnswer::kNo) {
     if (answered == 412) {
       const std::string their_cluster(client.head().find("x-etcd-cluster-id"));
+      attempt->met_other_cluster = !their_cluster.empty() && their_cluster != base::hex(shared_->us.cluster_id);
       event = co_await client.next(shared_->timeouts.read);
       const bool has_body = event.ok() && *event == http1::Event::kBody;
       co_return log_stream_refusal(shared_->us, id_, their_cluster, has_body ? client.body() : std::string_view());
@@ -654,7 +655,8 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
     co_return Status(Code::kUnavailable, "unhandled stream status " + http1::reason_phrase(answered));
   }
   if (!shared_->admits_lineage(id_, client.head().find(kLineageField))) co_return Status(Code::kUnavailable, kLineageMismatch);
-  *was_open = true;
+  attempt->was_open = true;
+  if (channel == Channel::kMessage) stream_failure_ = {};
   round_trip_ = shared_->now() - asked;
   set_active();
   base::log::info("established TCP streaming connection with remote peer",

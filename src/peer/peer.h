@@ -104,6 +104,12 @@ struct Shared {
   }
 };
 
+// Why the last request for a member's message stream failed.
+struct StreamFailure {
+  base::Status error;  // ok: it did not fail, or none has ended yet
+  bool is_other_cluster = false;
+};
+
 class Peer : public std::enable_shared_from_this<Peer> {
  public:
   // `full`: we listen to it and probe it; else it is only sent to (it knows us before we know it).
@@ -130,6 +136,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   // Its message stream has delivered something, at least a heartbeat, within the read timeout, and it has responded to one of
   // our last two requests.
   bool is_linked() const;
+  const StreamFailure& stream_failure() const { return stream_failure_; }
   // Of the last probe or request for a stream.
   base::Duration round_trip() const { return round_trip_; }
   // As announced for its current message stream. Without that stream, another release may be running at its address.
@@ -144,6 +151,9 @@ class Peer : public std::enable_shared_from_this<Peer> {
  private:
   struct Writer;
   struct Pause;
+  struct StreamAttempt {
+    bool was_open = false, met_other_cluster = false;
+  };
 
   bool refuses() const;
   void tell_if_gone();
@@ -156,7 +166,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   // `self` keeps us alive from before the coroutine begins to run.
   asio::awaitable<void> write_stream(std::shared_ptr<Peer> self, std::shared_ptr<Writer> writer);
   asio::awaitable<void> read_streams(std::shared_ptr<Peer> self, Channel channel);
-  asio::awaitable<base::Status> read_stream(Channel channel, HttpClient& client, std::string url, bool* was_open);
+  asio::awaitable<base::Status> read_stream(Channel channel, HttpClient& client, std::string url, StreamAttempt* attempt);
   asio::awaitable<base::Status> listen(Channel channel, HttpClient& client);
   void deliver(std::vector<raft::Message>& messages);
   asio::awaitable<void> work_pipeline(std::shared_ptr<Peer> self);
@@ -194,6 +204,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   base::Instant responded_at_{};           // the last response to a probe or to a request for that stream
   base::Instant asked_{};                  // when it last passed on what a client of its own wants
   base::Duration round_trip_{0};
+  StreamFailure stream_failure_;
   bool unreachable_posted_ = false;
   bool gone_told_ = true;               // since it was active last
   std::set<std::string> refused_urls_;  // those of its URLs where nobody listens, as of the last attempts

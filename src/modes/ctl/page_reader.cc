@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 
+#include "net/tls/probe_hello.h"
 #include "net/tls/tls_policy.h"
 #include "peer/fetch.h"
 
@@ -66,6 +67,7 @@ Result<std::string> read_page(const std::string& endpoint, const std::string& pa
     SSL_CTX_set_ex_data(native, facts_index(), facts);
     SSL_CTX_set_info_callback(native, on_handshake);
   }
+  if (how.tls != nullptr && path == "/readyz") net::offer_probe_protocols(how.tls->current()->client().native_handle());
   peer::Question question;
   question.address = *address;
   question.target = path;

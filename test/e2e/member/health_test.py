@@ -6,9 +6,11 @@ import re
 import shutil
 import subprocess
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
 from harness import Cluster, Member, wait_until
+from harness.certificates import Authority
 from harness.faulty_disk import FaultyDisk
 from harness.health_reports import Forwarder, HealthCase, console, doctor, findings, metrics, partitionable_cluster
 
@@ -146,6 +148,40 @@ class Health(HealthCase):
             said = member.ctl("doctor", check=False).stderr
             return "this member is starting; it waits for a quorum" in said and said
         self.assertNotIn("hung", wait_until("doctor names the cause", explanation))
+
+    def check_a_cluster_that_never_forms(self, *flags, **options):
+        absent, sound, mistaken = members = [Member(*flags, name=name, **options) for name in ("absent", "sound", "mistaken")]
+        for member in members:
+            self.addCleanup(member.remove)
+            member.flags.append("--initial-cluster=" + ",".join(f"{each.name}={each.peer_url}" for each in members))
+        mistaken.flags[-1] += f",extra={absent.peer_url.rpartition(':')[0]}:{harness.free_port()}"
+        sound.launch()
+        mistaken.launch()
+        endpoints = ",".join(member.client_url for member in members)
+
+        def explanation():
+            said = harness.ctl("doctor", "--command-timeout=2s", endpoint=endpoints, credentials=sound.credentials, check=False)
+            return f"mistaken at {mistaken.peer_url} has a cluster ID mismatch" in said.stderr and said.stderr
+        self.assertRegex(wait_until("doctor names the mismatch", explanation, 60),
+                         f"absent at {absent.peer_url} is unreachable: .*connection refused")
+        # A client that has waited meanwhile is served once there is a quorum.
+        waiting = self.enterContext(ThreadPoolExecutor()).submit(sound.get, "/v3/kv/range", "POST", '{"key":"a2V5"}')
+        mistaken.kill()
+        shutil.rmtree(mistaken.data_dir)
+        mistaken.flags[-1] = sound.flags[-1]
+        mistaken.start()
+        self.assertEqual(waiting.result()[0], 200)
+
+    def test_a_cluster_that_never_forms(self):
+        self.check_a_cluster_that_never_forms()
+
+    def test_a_cluster_that_never_forms_with_tls(self):
+        ca = Authority(self.enterContext(tempfile.TemporaryDirectory()))
+        pair = ca.sign("member", "member", "IP:127.0.0.1")
+        files = {"cert-file": pair[0], "key-file": pair[1], "trusted-ca-file": ca.file, "client-cert-auth": "true"}
+        self.check_a_cluster_that_never_forms(
+            *(f"--{side}{flag}={value}" for side in ("", "peer-") for flag, value in files.items()),
+            peer_scheme="https", credentials=harness.Credentials(ca.file, pair))
 
     def test_authentication_without_a_quorum(self):
         with Cluster("--bcrypt-cost=4") as cluster:

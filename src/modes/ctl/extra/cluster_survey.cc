@@ -70,6 +70,7 @@ class MemberProbe {
   // The member has no leader, so a login is impossible; only its public pages were read.
   bool is_anonymous() const { return responds() && failure_.code != cli::kExitOk; }
   const Exit& failure() const { return failure_; }
+  bool has_explained() const { return has_explained_; }
   // A gateway has led the request for the metrics to another member.
   bool is_balanced() const { return is_balanced_; }
   std::string compiler() const { return metrics_.member_id == id() ? metrics_.compiler : ""; }
@@ -138,11 +139,12 @@ class MemberProbe {
     return states;
   }
 
-  // A member that is starting holds its clients, as Go etcd does, but on a port without TLS it tells a probe why.
+  // A member that is starting holds its clients, as Go etcd does, but it tells a probe why.
   void explain_silence() {
     const Result<std::string> page = read("/readyz", std::min(setup_.command_timeout, kExplanationTimeout), nullptr);
     if (!page.ok() || (!page->starts_with("etcdserver: ") && !page->starts_with(kWaitingPrefix))) return;
     failure_.error = escape_name(page->substr(0, page->find('\n')));
+    has_explained_ = true;
     if (setup_.config.on_dialed) setup_.config.on_dialed(url_, Status());  // withdraws the advice for a silent server
   }
 
@@ -195,7 +197,7 @@ class MemberProbe {
   const Setup& setup_;
   const std::string url_;
   const bool is_explicit_;  // named by the user, not taken from the member list
-  bool is_balanced_ = false;
+  bool is_balanced_ = false, has_explained_ = false;
   EndpointConnection connection_;
   Exit failure_;
   MetricsFacts metrics_;
@@ -307,7 +309,8 @@ class ClusterSurvey {
       if (!view_.empty()) return {};
     }
     if (probes_.empty()) return cli::fail(cli::kExitBadConnection, "etcdclient: no available endpoints");
-    const auto failing = std::ranges::find_if(probes_, [](const MemberProbe& probe) { return !probe.responds(); });
+    auto failing = std::ranges::find_if(probes_, &MemberProbe::has_explained);
+    if (failing == probes_.end()) failing = std::ranges::find(probes_, false, &MemberProbe::responds);
     if (failing == probes_.end()) {
       return cli::fail(cli::kExitError, "no endpoint lists the members; name a voting member, not a learner or a gRPC proxy");
     }
