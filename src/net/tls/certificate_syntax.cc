@@ -165,26 +165,58 @@ bool has_well_formed_extensions(const X509* certificate) {
     if (!seen.insert(bytes_of_oid(id)).second || (is_never_critical && X509_EXTENSION_get_critical(extension) == 1))
       return false;
     const bool is_known = is_never_critical || std::ranges::count(kHandledExtensions, name) > 0;
-    if (is_known && !can_decode_extension(name, X509_EXTENSION_get_data(extension))) return false;
+    if (is_known && name != NID_certificate_policies && !can_decode_extension(name, X509_EXTENSION_get_data(extension)))
+      return false;
   }
   const auto basic = decode_extension<BASIC_CONSTRAINTS, BASIC_CONSTRAINTS_free>(certificate, NID_basic_constraints);
   if (basic != nullptr && basic->pathlen != nullptr && ASN1_STRING_type(basic->pathlen) == V_ASN1_NEG_INTEGER) return false;
   return !has_relative_distribution_point(certificate);
 }
 
-bool has_distinct_policies(const X509* certificate) {
-  const auto policies = decode_extension<CERTIFICATEPOLICIES, CERTIFICATEPOLICIES_free>(certificate, NID_certificate_policies);
-  std::set<std::string_view> seen;
-  for (int i = 0; i < sk_POLICYINFO_num(policies.get()); ++i) {
-    if (!seen.insert(bytes_of_oid(sk_POLICYINFO_value(policies.get(), i)->policyid)).second) return false;
+// Removes an element with this universal tag from the front, and returns its content.
+std::optional<std::string_view> take_der_element(std::string_view& der, int wanted) {
+  const auto *const begin = reinterpret_cast<const unsigned char*>(der.data()), *at = begin;
+  long length = 0;
+  int tag = 0, tag_class = 0;
+  const int form = ASN1_get_object(&at, &length, &tag, &tag_class, std::ssize(der));
+  if (form != (wanted == V_ASN1_SEQUENCE ? V_ASN1_CONSTRUCTED : 0) || tag != wanted || tag_class != V_ASN1_UNIVERSAL ||
+      ASN1_object_size(0, static_cast<int>(length), tag) != at + length - begin) {
+    return std::nullopt;
   }
-  return true;
+  const std::string_view content = der.substr(static_cast<size_t>(at - begin), static_cast<size_t>(length));
+  der.remove_prefix(static_cast<size_t>(at + length - begin));
+  return content;
+}
+
+// X.690 8.19.2: each arc is complete, and has no leading zeros.
+bool is_well_formed_oid(std::string_view oid) {
+  bool starts_arc = true;
+  for (const char byte : oid) {
+    if (starts_arc && byte == '\x80') return false;
+    starts_arc = static_cast<unsigned char>(byte) < 0x80;
+  }
+  return !oid.empty() && starts_arc;
 }
 
 }  // namespace
 
 std::string_view bytes_of_oid(const ASN1_OBJECT* id) {
   return {reinterpret_cast<const char*>(OBJ_get0_data(id)), OBJ_length(id)};
+}
+
+std::optional<std::set<std::string_view>> policies_of(const X509* certificate) {
+  std::set<std::string_view> ids;
+  const int at = X509_get_ext_by_NID(certificate, NID_certificate_policies, -1);
+  if (at < 0) return ids;
+  std::string_view value = text_of_asn1(X509_EXTENSION_get_data(X509_get_ext(certificate, at)));
+  std::optional<std::string_view> list = take_der_element(value, V_ASN1_SEQUENCE);
+  if (!list || !value.empty()) return std::nullopt;
+  while (!list->empty()) {
+    std::optional<std::string_view> policy = take_der_element(*list, V_ASN1_SEQUENCE);
+    const std::optional<std::string_view> id = policy ? take_der_element(*policy, V_ASN1_OBJECT) : std::nullopt;
+    if (!id || !is_well_formed_oid(*id) || !ids.insert(*id).second) return std::nullopt;
+  }
+  return ids;
 }
 
 int check_certificate_syntax(const X509* certificate) {
@@ -197,7 +229,7 @@ int check_certificate_syntax(const X509* certificate) {
   if (!is_well_formed_time(X509_get0_notBefore(certificate))) return X509_V_ERR_ERROR_IN_CERT_NOT_BEFORE_FIELD;
   if (!is_well_formed_time(X509_get0_notAfter(certificate))) return X509_V_ERR_ERROR_IN_CERT_NOT_AFTER_FIELD;
   if (!has_well_formed_key(certificate)) return X509_V_ERR_UNABLE_TO_DECODE_ISSUER_PUBLIC_KEY;
-  if (!has_well_formed_extensions(certificate) || !has_distinct_policies(certificate)) return X509_V_ERR_INVALID_EXTENSION;
+  if (!has_well_formed_extensions(certificate) || !policies_of(certificate)) return X509_V_ERR_INVALID_EXTENSION;
   const bool has_valid_names = has_valid_strings(X509_get_subject_name(certificate)) &&
                                has_valid_strings(X509_get_issuer_name(certificate)) && has_well_formed_names(certificate);
   return has_valid_names ? X509_V_OK : X509_V_ERR_UNSUPPORTED_NAME_SYNTAX;

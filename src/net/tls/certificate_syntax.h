@@ -4,11 +4,17 @@
 
 #include <openssl/types.h>
 
+#include <optional>
+#include <set>
 #include <string_view>
 
 namespace net {
 
 std::string_view bytes_of_oid(const ASN1_OBJECT* id);
+
+// The OIDs of the certificate's policies, which live as long as it does; nullopt if they are malformed or repeated. Their
+// qualifiers are only text for people, and are not read: CAs write them in many ways that OpenSSL cannot decode.
+std::optional<std::set<std::string_view>> policies_of(const X509* certificate);
 
 // X509_V_OK, or the closest of OpenSSL's reasons.
 int check_certificate_syntax(const X509* certificate);

@@ -135,10 +135,9 @@ class PolicyWalk {
 
   // 6.1.3 (d).
   Policies valid_in(const X509* certificate, bool allows_any) const {
-    const auto listed = decode_extension<CERTIFICATEPOLICIES, CERTIFICATEPOLICIES_free>(certificate, NID_certificate_policies);
     Policies valid;
-    for (int i = 0; i < sk_POLICYINFO_num(listed.get()); ++i) {
-      const std::string policy(bytes_of_oid(sk_POLICYINFO_value(listed.get(), i)->policyid));
+    for (const std::string_view id : policies_of(certificate).value_or(std::set<std::string_view>())) {
+      const std::string policy(id);
       if (policy == any_ && allows_any) valid.insert(expected_.begin(), expected_.end());
       if (policy != any_ && (expected_.contains(policy) || expected_.contains(any_))) valid.insert(policy);
     }

@@ -217,19 +217,24 @@ bool skip_certificate(std::string_view& der) {
   return true;
 }
 
-// Whether each block with this label that begins in PEM text also ends. A cut may be inside its first line.
-bool are_blocks_whole(std::string_view text, std::string_view label) {
-  const std::string boundary = "-----BEGIN " + std::string(label);
-  const auto whole =
-      std::ranges::count_if(pem_blocks(text), [label](const PemBlock& block) { return block.label.starts_with(label); });
-  std::ptrdiff_t begun = 0;
+// Also true for a line that is cut off inside the boundary.
+bool begins_block(std::string_view line, std::string_view boundary) {
+  return line.find(boundary) != line.npos || (line.starts_with("-----B") && boundary.starts_with(line));
+}
+
+// Whether PEM text begins more lists than the `whole` ones, or ends inside a certificate, behind which lists may have been.
+bool has_lost_lists(std::string_view text, size_t whole) {
+  size_t begun = 0;
+  bool is_in_certificate = false;
   for (; !text.empty(); base::take_prefix(text, "\n")) {
     std::string_view line = base::take_until(text, "\n");
     line = line.substr(0, line.find_last_not_of(" \t\r") + 1);
-    const bool is_cut = line.starts_with("-----B") && boundary.starts_with(line);
-    begun += is_cut || line.find(boundary) != line.npos ? 1 : 0;
+    if (line.starts_with('#')) continue;
+    if (begins_block(line, "-----BEGIN X509 CRL")) ++begun;
+    if (line.find("-----END CERTIFICATE") != line.npos) is_in_certificate = false;
+    if (begins_block(line, "-----BEGIN CERTIFICATE")) is_in_certificate = true;
   }
-  return begun == whole;
+  return begun != whole || is_in_certificate;
 }
 
 }  // namespace
@@ -249,18 +254,21 @@ Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl
     der.remove_prefix(static_cast<size_t>(at - begin));
     return true;
   };
-  std::string_view rest = *bytes;
-  while (take_list(rest) || skip_certificate(rest)) {
+  std::string text;  // all that is not DER, which may begin at any line
+  for (std::string_view rest = *bytes; !rest.empty(); ERR_clear_error()) {
+    if (take_list(rest) || skip_certificate(rest)) continue;
+    text += base::take_until(rest, "\n");
+    if (base::take_prefix(rest, "\n")) text += '\n';
   }
-  // A list that is skipped would undo its revocations. Each has a boundary in PEM, and the tag of an OID in DER.
-  const std::string text = base::decode_key_text(std::string(rest));
-  // A file that ends inside a certificate may have lost lists too.
-  bool is_whole = are_blocks_whole(text, "X509 CRL") && are_blocks_whole(text, "CERTIFICATE") &&
-                  text.find(char{V_ASN1_OBJECT}) == text.npos;
+  text = base::decode_key_text(text);
+  std::erase(text, '\0');  // the terminator of a C string
+  const size_t in_der = lists.size();
   for (const PemBlock& block : pem_blocks(text)) {
     std::string_view der = block.bytes;
-    if (block.label == "X509 CRL" && !take_list(der)) is_whole = false;
+    if (block.label == "X509 CRL") take_list(der);
   }
+  // A list that is skipped would undo its revocations. Each has a boundary in PEM, and the tag of an OID in DER.
+  const bool is_whole = !has_lost_lists(text, lists.size() - in_der) && text.find(char{V_ASN1_OBJECT}) == text.npos;
   ERR_clear_error();
   if (lists.empty() || !is_whole) return unusable("x509: malformed crl (" + crl_file + ")");
   return lists;

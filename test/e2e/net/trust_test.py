@@ -134,6 +134,32 @@ class Trust(unittest.TestCase):
             member = self.member(self.both, self.join("lists", *(self.folder / file for file in files)))
             self.assertEqual(admits(member, leaf, self.server), [False, True], files)
 
+    @harness.only_ours("A revocation file")
+    def test_comments_and_pasted_certificates_beside_a_list(self):
+        leaf = self.middle.sign("leaf", "leaf")
+        pem, certificate = Path(f"{self.middle.revoke(leaf[0])}.pem").read_bytes(), self.middle.file.read_bytes()
+        rows = {"an old list, commented out": b"#" + pem.replace(b"\n", b"\n#") + b"\n" + pem,
+                "an indented certificate": pem + b"  " + certificate.replace(b"\n", b"\n  "),
+                "no line end between certificates": pem + certificate.rstrip() + certificate,
+                "a certificate in DER": pem + ssl.PEM_cert_to_DER_cert(certificate.decode()),
+                "a C string": pem.rstrip() + b"\0"}
+        for name, content in rows.items():
+            with self.subTest(name):
+                (self.folder / "lists").write_bytes(content)
+                self.assertEqual(admits(self.member(self.both, self.folder / "lists"), leaf, self.server), [False, True])
+
+    def test_the_qualifiers_of_a_policy_are_not_read(self):
+        rows = {"a notice that openssl writes for BMP:Legal":
+                ("301e301c 06032b0508 30153013 06082b06010505070202 3007 1e05 4c6567616c", True),
+                "a statement's URL in UTF-8": ("301b3019 06032b0508 30123010 06082b06010505070201 0c0468747470", True),
+                "a repeated policy": ("300e 3005 06032b0508 3005 06032b0508", False),
+                "an incomplete OID": ("3007 3005 06032b0588", False)}
+        member = self.member(self.root.file)
+        for name, (der, is_valid) in rows.items():
+            (self.folder / "policy.ext").write_text(f"[x]\n2.5.29.32=DER:{der.replace(' ', '')}\n")
+            pair = self.root.sign("leaf", "leaf", options=("-extfile", self.folder / "policy.ext"))
+            self.assertEqual(admits(member, pair), [is_valid], name)
+
     def test_a_broken_ca_file_does_not_delay_a_revocation(self):
         leaf = self.root.sign("leaf", "leaf")
         member = self.member(self.both, self.root.revoke())
