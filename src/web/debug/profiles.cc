@@ -90,8 +90,8 @@ struct CpuProfiler {
 const CpuProfiler& cpu_profiler() {
   static const CpuProfiler profiler = [] {
     CpuProfiler found;
-    // Its unwinder calls mincore, which systemd's @system-service lacks.
-    if (base::may_have_seccomp_filter() && std::getenv("PROFILE_UNDER_SECCOMP") == nullptr) return found;
+    // Its unwinder calls mincore, which systemd's @system-service lacks. The default filters of containers allow it.
+    if (base::may_have_seccomp_filter() && ::getpid() != 1 && std::getenv("PROFILE_UNDER_SECCOMP") == nullptr) return found;
     std::signal(SIGPROF, SIG_IGN);  // It takes no samples if a signal handler is already installed when it loads.
     if (void* const library = dlopen("libprofiler.so.0", RTLD_NOW); library != nullptr) {
       found.start = reinterpret_cast<int (*)(const char*)>(dlsym(library, "ProfilerStart"));
