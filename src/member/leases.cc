@@ -90,7 +90,7 @@ bool Leases::may_work() const { return lessor_.is_primary() && !parts_.consensus
 
 // Renewals that arrive during a stall wait in the sockets, and the expiry timer may fire before they are read. One heartbeat
 // interval of each stall does count, so that leases still expire on a leader that stalls all the time.
-// No time counts while the store blocks applying: a renewal that needs a read barrier or an entry cannot finish then.
+// No time counts while the store blocks applying or the leader is silent: a renewal that needs a read barrier cannot finish.
 Instant Leases::lessor_now() {
   const Instant now = loop_.clock().now(), before = std::exchange(last_running_, now);
   const base::Duration interval = std::chrono::milliseconds(parts_.config.heartbeat_ms);

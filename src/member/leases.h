@@ -69,7 +69,7 @@ class Leases final : public mvcc::LeaseRegistry {
     Consensus& consensus;
     std::function<bool()> leads;            // RaftDriver::leads()
     std::function<bool()> is_transferring;  // a leadership transfer is in progress
-    std::function<bool()> is_blocked;       // applying has waited for the store for a long time
+    std::function<bool()> is_blocked;       // for a long time, no read barrier can finish
     // Like Consensus::propose_message, but the request is never forwarded or queued: it is refused unless leads().
     std::function<void(wire::Op, const google::protobuf::Message&, Consensus::Done)> propose_in_term;
   };

@@ -136,7 +136,10 @@ void Node::create_store() {
       .consensus = *this,
       .leads = [this] { return driver_->leads(); },
       .is_transferring = [this] { return driver_->is_transferring(); },
-      .is_blocked = [this] { return disk_liveness_->apply_wait() >= std::chrono::milliseconds(config_.election_ms); },
+      .is_blocked =
+          [this] {
+            return driver_->is_silent() || disk_liveness_->apply_wait() >= std::chrono::milliseconds(config_.election_ms);
+          },
       .propose_in_term = std::bind_front(&Node::propose_in_term, this),
   });
   store_->set_leases(leases_.get());

@@ -16,7 +16,8 @@ bool is_available(const VoterFacts& voter) {
 bool misses(const Offer& offer, NodeId id) { return offer.unreached && offer.unreached->contains(id); }
 
 // A transfer that finds no quorum leaves the cluster without a leader.
-bool can_be_elected(const LeadershipFacts& facts, NodeId candidate, const Offer& offer) {
+bool can_be_elected(const LeadershipFacts& facts, NodeId candidate, Reason reason) {
+  const Offer& offer = *facts.voters.at(candidate).offer;
   const bool is_stuck = facts.handicap == Handicap::kStalledLog || facts.handicap == Handicap::kBlockedStore;
   const auto will_vote = [&](const auto& pair) {
     const auto& [id, voter] = pair;
@@ -24,6 +25,7 @@ bool can_be_elected(const LeadershipFacts& facts, NodeId candidate, const Offer&
     const bool dials_candidate = voter.offer && voter.offer->unreached && !misses(*voter.offer, candidate);
     if (misses(offer, id) && !dials_candidate) return false;
     if (id == facts.leader) return !is_stuck;
+    if (reason == Reason::kHandicapWithUnknownLinks && is_stuck && offer.possibly_reached.contains(id)) return true;
     // Only the candidate can vouch for a voter that the leader does not hear.
     if (!voter.responds) return offer.unreached.has_value();
     return voter.has_synced || !is_stuck;
@@ -61,7 +63,7 @@ bool is_better_than_leader(const LeadershipFacts& facts, NodeId candidate, Reaso
   if (reason == Reason::kCutLink) return reaches_more_than_leader(facts, *voter.offer);
   if (reason == Reason::kBlockedDials) return accepts_more_dials_than_leader(facts, candidate);
   if (voter.offer->has_handed_over && !reaches_unheard_voter(facts, *voter.offer)) return false;
-  return voter.has_synced && can_be_elected(facts, candidate, *voter.offer);
+  return voter.has_synced && can_be_elected(facts, candidate, reason);
 }
 
 // The fewest missing links come first, then the highest priority, then the longest log.
@@ -99,11 +101,13 @@ std::optional<LeaderChoice> choose_leader(const LeadershipFacts& facts) {
     const std::optional<LeaderChoice> best = choose_by_priority(facts, cluster::kDefaultLeaderPriority);
     return best && best->successor == facts.self ? best : std::nullopt;
   }
-  if (facts.handicap != Handicap::kNone) return choose_successor(facts, Reason::kHandicap);
-  for (const Reason reason : {Reason::kCutLink, Reason::kBlockedDials}) {
-    if (const std::optional<LeaderChoice> better_linked = choose_successor(facts, reason)) return better_linked;
-  }
-  return choose_by_priority(facts, facts.priority);
+  const auto first_successor = [&facts](Reason one, Reason other) {
+    const std::optional<LeaderChoice> choice = choose_successor(facts, one);
+    return choice ? choice : choose_successor(facts, other);
+  };
+  if (facts.handicap != Handicap::kNone) return first_successor(Reason::kHandicap, Reason::kHandicapWithUnknownLinks);
+  const std::optional<LeaderChoice> better_linked = first_successor(Reason::kCutLink, Reason::kBlockedDials);
+  return better_linked ? better_linked : choose_by_priority(facts, facts.priority);
 }
 
 }  // namespace member

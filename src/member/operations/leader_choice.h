@@ -1,6 +1,7 @@
 // Decides whether the leader stays, or the leadership is transferred to one voter. Pure; leader_placement.h gathers the facts
 // and acts. In the order of precedence, the leadership moves
-//   1. from a leader with a handicap, to a voter that has synced an entry since then and can be elected;
+//   1. from a leader with a handicap, to a voter that has synced an entry since then and can be elected. If that voter
+//      cannot report its links, a stuck leader falls silent instead, and the voter's pre-vote tests them;
 //   2. from a leader that cannot reach a running voter, to one that reaches that voter and all that the leader does;
 //   3. from a leader that a voter cannot dial, to one that all can dial, because lease renewals are forwarded that way;
 //   4. to a fit voter with a strictly higher priority that lacks none of the leader's links.
@@ -31,6 +32,8 @@ struct Offer {
   std::optional<std::set<base::NodeId>> unreached;
   // Members that answered it, and then did not answer the leader.
   std::set<base::NodeId> gained;
+  // Without `unreached`: members to which the leader's request timed out afterwards. They may be running behind a cut link.
+  std::set<base::NodeId> possibly_reached;
 };
 
 struct VoterFacts {
@@ -61,7 +64,7 @@ struct LeadershipFacts {
 };
 
 struct LeaderChoice {
-  enum class Reason { kHandicap, kCutLink, kBlockedDials, kPriority };
+  enum class Reason { kHandicap, kHandicapWithUnknownLinks, kCutLink, kBlockedDials, kPriority };
   base::NodeId successor;
   Reason reason;
 };

@@ -15,6 +15,7 @@
 namespace member {
 namespace {
 
+using base::Code;
 using base::NodeId;
 
 constexpr std::string_view kProbePage = "/raft/probing";  // Every release of etcd answers it at once.
@@ -187,6 +188,7 @@ void LeaderPlacement::transfer(const LeaderChoice& choice) {
   if (choice.reason == LeaderChoice::Reason::kCutLink) {
     for (const NodeId id : target.offer->gained) parts_.fitness.on_link_cut(id);
   }
+  if (choice.reason == LeaderChoice::Reason::kHandicapWithUnknownLinks) return driver_.fall_silent();
   driver_.transfer_leader(choice.successor);
 }
 
@@ -207,21 +209,22 @@ bool LeaderPlacement::is_silent(NodeId id) const {
          clock_.now() - leader_since_ >= kElectionsUntilStuck * election_timeout_;
 }
 
-void LeaderPlacement::test_link(NodeId id, std::function<void(bool works)> done) {
+void LeaderPlacement::test_link(NodeId id, std::function<void(Code)> done) {
   const cluster::Member* member = membership_.find(id);
-  if (member == nullptr || parts_.environment.members == nullptr) return done(false);
+  if (member == nullptr || parts_.environment.members == nullptr) return done(Code::kUnavailable);
   peer::Question question;
   question.target = kProbePage;
   // A proxy in front of a member that is down answers with a 5xx status.
-  parts_.environment.members->ask(
-      *member, std::move(question), kResponseTimeout + distance_to(parts_.environment, id),
-      [done = std::move(done)](const base::Result<peer::Answer>& answer) { done(answer.ok() && answer->status < 500); });
+  parts_.environment.members->ask(*member, std::move(question), kResponseTimeout + distance_to(parts_.environment, id),
+                                  [done = std::move(done)](const base::Result<peer::Answer>& answer) {
+                                    done(answer.ok() && answer->status >= 500 ? Code::kUnavailable : answer.status().code());
+                                  });
 }
 
 void LeaderPlacement::make_offer(FitnessCheck::Done done) {
   std::vector<NodeId> others = driver_.conf_state().voters;
   std::erase(others, membership_.self());
-  const auto on_tested = [this, others, done = std::move(done)](const std::vector<bool>& works) {
+  const auto on_tested = [this, others, done = std::move(done)](const std::vector<Code>& results) {
     browsepb::MemberFitness offer = parts_.fitness.own_fitness(parts_.fitness.condition(), true);
     // An entry proves nothing about the store. If ours has to be waited for as well, the leader's is no worse.
     const bool is_unable = handicap_ != Handicap::kNone || clock_.now() < store_busy_until_;
@@ -229,11 +232,11 @@ void LeaderPlacement::make_offer(FitnessCheck::Done done) {
     offer.set_has_handed_over(clock_.now() < declines_until_);
     offer.clear_unreached_peers();
     for (size_t i = 0; i < others.size(); ++i) {
-      if (!works[i]) offer.add_unreached_peers(others[i].value());
+      if (results[i] != Code::kOk) offer.add_unreached_peers(others[i].value());
     }
     done(std::move(offer));
   };
-  base::gather<bool>(others, std::bind_front(&LeaderPlacement::test_link, this), on_tested);
+  base::gather<Code>(others, std::bind_front(&LeaderPlacement::test_link, this), on_tested);
 }
 
 void LeaderPlacement::ask_for_offer(const cluster::Member& member) {
@@ -252,16 +255,22 @@ void LeaderPlacement::on_offer(NodeId id, base::Instant asked_at, const browsepb
   voter.asking = false;
   voter.offer_asked_at = asked_at;
   voter.offer = Offer{.is_willing = fitness.problem().empty(), .has_handed_over = fitness.has_handed_over()};
-  if (!fitness.self_reported()) return;
-  voter.offer->unreached = unreached_by(fitness);
+  if (fitness.self_reported()) voter.offer->unreached = unreached_by(fitness);
   // Our request comes second, so a member that has just started answers it too.
   for (const NodeId other : driver_.conf_state().voters) {
-    if (!is_silent(other) || voter.offer->unreached->contains(other)) continue;
-    test_link(other, [this, id, other](bool works) {
-      const auto still = voters_.find(id);
-      if (!works && still != voters_.end() && still->second.offer) still->second.offer->gained.insert(other);
-    });
+    const bool is_in_question = voter.offer->unreached ? is_silent(other) && !voter.offer->unreached->contains(other)
+                                                       : handicap_ != Handicap::kNone && other != leader_ && !responds(other);
+    if (is_in_question) test_link(other, std::bind_front(&LeaderPlacement::on_link_tested, this, id, other));
   }
+}
+
+void LeaderPlacement::on_link_tested(NodeId offerer, NodeId other, Code result) {
+  const auto found = voters_.find(offerer);
+  if (result == Code::kOk || found == voters_.end() || !found->second.offer) return;
+  Offer& offer = *found->second.offer;
+  if (offer.unreached && !offer.unreached->contains(other)) offer.gained.insert(other);
+  // A member that refuses the connection is down.
+  if (!offer.unreached && result == Code::kDeadlineExceeded) offer.possibly_reached.insert(other);
 }
 
 // --- priorities ---

@@ -101,7 +101,8 @@ class LeaderPlacement {
 
   void ask_for_offer(const cluster::Member& member);
   void on_offer(base::NodeId id, base::Instant asked_at, const browsepb::MemberFitness& fitness);
-  void test_link(base::NodeId id, std::function<void(bool works)> done);
+  void test_link(base::NodeId id, std::function<void(base::Code)> done);
+  void on_link_tested(base::NodeId offerer, base::NodeId other, base::Code result);
   bool responds(base::NodeId id) const;
   bool is_silent(base::NodeId id) const;
 

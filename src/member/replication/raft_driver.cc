@@ -193,6 +193,10 @@ void RaftDriver::run_promise_waits() {
 void RaftDriver::tick() {
   run_promise_waits();
   if (paused_by_failpoint()) return;
+  if (is_silent()) {
+    --silent_ticks_left_;
+    return;
+  }
   raft_->tick();
   wal_->save_commit_soon();
   if (catch_up_.tick(*raft_)) wal_->purge();
@@ -219,6 +223,11 @@ void RaftDriver::transfer_leader(NodeId to) {
   propose_batch();
   raft_->transfer_leader(to);
   wake();
+}
+
+// An election timer runs for less than two election timeouts. The rest is for the pre-vote.
+void RaftDriver::fall_silent() {
+  if (leads()) silent_ticks_left_ = uint64_t{5} * config_.election_ticks() / 2;
 }
 
 NodeId RaftDriver::successor() const {
@@ -295,7 +304,7 @@ bool RaftDriver::waits_for_store() const {
 
 bool RaftDriver::accepts_proposals() const { return raft_->leader() != base::kNoNode && !is_transferring() && !full(); }
 
-bool RaftDriver::is_transferring() const { return raft_->transferee() != base::kNoNode; }
+bool RaftDriver::is_transferring() const { return raft_->transferee() != base::kNoNode || is_silent(); }
 bool RaftDriver::leads() const { return raft_->role() == raft::Role::kLeader && !is_transferring(); }
 
 void RaftDriver::propose_or_hold(uint64_t id, std::shared_ptr<const std::string> data, std::function<bool()> awaited) {
@@ -427,6 +436,7 @@ bool RaftDriver::handle_output() {
     if (message.type == raft::MessageType::kHeartbeat) observe_heartbeat(message.to);
   }
   std::erase_if(output.messages, [](const raft::Message& message) { return message.type == raft::MessageType::kSnap; });
+  if (is_silent()) output.messages.clear();
   const bool any = !output.messages.empty() || !output.reads.empty() || (raft_->has_unsaved() && !wal_->busy());
   if (any && raft_->role() == raft::Role::kLeader) FAILPOINT(raftBeforeLeaderSend);
   if (!output.messages.empty() && environment_.peers != nullptr) environment_.peers->send(std::move(output.messages));
@@ -440,6 +450,7 @@ void RaftDriver::observe_leader() {
   elections_->on_leader_change();
   log_leader_change(*raft_, before);
   heartbeats_.clear();
+  silent_ticks_left_ = 0;
   parts_.on_leader_change(before, leader_);
 }
 

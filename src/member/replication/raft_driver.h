@@ -126,6 +126,10 @@ class RaftDriver final : public peer::Events {
   // --- leadership ---
   // On a follower, this asks the leader for the transfer.
   void transfer_leader(base::NodeId to);
+  // The leader sends nothing until every follower's election timer has fired. If the others are a connected quorum, they elect
+  // one of them; otherwise their pre-votes fail and this member leads on. To Raft it is a pause, and it counts as a transfer.
+  void fall_silent();
+  bool is_silent() const { return silent_ticks_left_ > 0; }
   // On a leader: the best reachable voter, or kNoNode. Voters that respond and have caught up come first, then the highest
   // priority, then the longest log.
   base::NodeId successor() const;
@@ -264,6 +268,7 @@ class RaftDriver final : public peer::Events {
   base::Index last_change_at_start_;   // the last membership change that the WAL had as committed
   base::Index commit_at_conf_change_;  // members that were removed by it may have acknowledged writes up to here
   std::map<base::NodeId, Candidacy> candidacies_;
+  uint64_t silent_ticks_left_ = 0;
   bool turn_posted_ = false;
   bool founding_ = false;  // the cluster has never had a leader
 

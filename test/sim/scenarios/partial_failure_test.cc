@@ -105,6 +105,35 @@ TEST_CASE("partial failure: a stuck leader without a successor keeps serving rea
   CHECK(group.terms() == 0);
 }
 
+TEST_CASE("partial failure: beside Go etcd, a stuck leader lets the others find out whether they are a quorum") {
+  ServingGroup group(1);
+  group.cluster.set_on_answer([](peer::Answer& answer) {
+    browsepb::MemberFitness fitness;
+    if (fitness.ParseFromString(answer.body) && fitness.self_reported()) answer.status = 404;
+  });
+  group.start_clients();
+  group.stall_log(0);
+  SUBCASE("only the leader's link to a follower is cut") {
+    group.cut(0, 2);
+    group.run_for(12s);
+    CHECK(group.check_goal({1, 2}) == "");
+    CHECK(group.terms() == 1);
+  }
+  SUBCASE("that follower is cut off from all") {
+    group.cut_off(group[2]);
+    group.run_for(40s);
+    CHECK(group.longest_gap(1, wire::Op::kRange) < kServiceGapMax);
+    CHECK(group.has_lease(1));
+    CHECK(group.terms() == 0);
+  }
+  SUBCASE("it is down") {
+    group[2].kill();
+    group.run_for(12s);
+    CHECK(group.longest_gap(1, wire::Op::kRange) < 1s);
+    CHECK(group.terms() == 0);
+  }
+}
+
 TEST_CASE("partial failure: no transfer starts to a member whose disk has not been tested") {
   ServingGroup group(1);
   group[2].kill();
