@@ -77,17 +77,36 @@ asio::awaitable<Status> grant(SitePtr site, RestRequestPtr request, int64_t leas
   co_return granted.status;
 }
 
+// After other errors, such as a timeout, the write may have been applied.
+bool is_refused_write(const LocalAnswer& answer, bool conditional) {
+  const Code code = answer.status.code();
+  if (code == Code::kPermissionDenied || code == Code::kInvalidArgument || code == Code::kResourceExhausted) return true;
+  etcdserverpb::TxnResponse response;
+  return code == Code::kOk && conditional && response.ParseFromString(answer.message) && !response.succeeded();
+}
+
+// If this fails, the lease expires.
+asio::awaitable<void> revoke(SitePtr site, RestRequestPtr request, int64_t lease) {
+  etcdserverpb::LeaseRevokeRequest message;
+  message.set_id(lease);
+  (void)co_await call_service(site, request, "/etcdserverpb.Lease/LeaseRevoke", message.SerializeAsString());
+}
+
 }  // namespace
 
 asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precondition precondition, int64_t ttl_s) {
   int64_t lease = co_await reusable_lease(site, request, ttl_s);
-  bool is_reused = lease != 0;
-  // The write is tried before the grant, so that a refused write leaves no lease behind.
-  if (!is_reused) lease = fresh_lease_id(site->parts, request->key, ttl_s);
   // Leases are granted for at least 1.5 election timeouts.
   const int64_t granted_s_max = std::max(ttl_s, static_cast<int64_t>(site->parts.config.election_ms) * 3 / 2000 + 1);
   int64_t written_revision = 0;  // the revision of an earlier round's write, whose lease turned out to be unusable
-  for (int round = 0; round < kRoundsMax; ++round) {
+  for (int round = 0; round < kRoundsMax; ++round, lease = 0) {
+    const bool is_reused = lease != 0;
+    if (!is_reused) {
+      lease = fresh_lease_id(site->parts, request->key, ttl_s);
+      const Status granted = co_await grant(site, request, lease, ttl_s);
+      if (wire::etcd_errors::kLeaseExists.matches(granted)) continue;
+      if (!granted.ok()) co_return request->fail(granted);
+    }
     std::string message;
     const bool conditional = precondition.kind != Precondition::Kind::kNone;
     if (conditional) {
@@ -101,14 +120,8 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
     }
     const char* method = conditional ? "/etcdserverpb.KV/Txn" : "/etcdserverpb.KV/Put";
     const LocalAnswer answer = co_await call_service(site, request, method, std::move(message));
-    if (answer.status == mvcc::errors::lease_not_found()) {
-      lease = fresh_lease_id(site->parts, request->key, ttl_s);
-      is_reused = false;
-      const Status granted = co_await grant(site, request, lease, ttl_s);
-      if (wire::etcd_errors::kLeaseExists.matches(granted)) lease = fresh_lease_id(site->parts, request->key, ttl_s);
-      if (!granted.ok() && !wire::etcd_errors::kLeaseExists.matches(granted)) co_return request->fail(granted);
-      continue;
-    }
+    if (answer.status == mvcc::errors::lease_not_found()) continue;
+    if (!is_reused && is_refused_write(answer, conditional)) co_await revoke(site, request, lease);
     if (!answer.status.ok()) co_return request->fail(answer.status);
     int64_t revision = 0;
     if (conditional) {
@@ -131,8 +144,6 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
     written_revision = revision;
     precondition.kind = is_foreign ? Precondition::Kind::kRevisionEquals : Precondition::Kind::kAbsent;
     precondition.revision = revision;
-    lease = fresh_lease_id(site->parts, request->key, ttl_s);
-    is_reused = false;
   }
   request->fail(Status(Code::kUnavailable, "the key's lease repeatedly expired before it could be renewed"));
 }

@@ -176,6 +176,8 @@ class Rest(unittest.TestCase):
         self.assertEqual(self.client.get("/kv/session")[1]["X-Etcd-Lease"], lease)
         self.assertEqual(len(self.member.ctl("lease", "list").stdout.split()), 4)  # found 1 leases, and its id
         self.assertEqual(self.client.put("/kv/session?ttl=1m", "c", If_None_Match="*")[0], 412)
+        self.assertEqual(self.client.put("/kv/session?ttl=2m", "c", If_None_Match="*")[0], 412)
+        self.assertEqual(self.member.ctl("lease", "list").stdout.split()[3:], [lease])
         self.member.ctl("lease", "revoke", lease)
         self.assertEqual(self.client.get("/kv/session")[0], 404)
         self.assertEqual(self.client.put("/kv/session?ttl=1m", "d", If_None_Match="*")[0], 200)

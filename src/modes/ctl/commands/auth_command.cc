@@ -18,11 +18,12 @@ struct EnableOptions {
 };
 
 // Creates the user root, or replaces it. Does nothing if authentication is on: the client has then logged in with the password.
-Status create_root(const std::string& password, Connection& connection) {
+Status create_root(const std::string& password, Connection& connection, bool* is_created) {
   etcdserverpb::AuthStatusResponse state;
   Status status = connection.client->call("/etcdserverpb.Auth/AuthStatus", etcdserverpb::AuthStatusRequest(), Retry::kRead,
                                           connection.end, state);
   if (!status.ok() || state.enabled()) return status;
+  *is_created = true;
   etcdserverpb::AuthUserAddRequest add;
   add.set_name("root");
   add.set_password(password);
@@ -46,11 +47,13 @@ Exit run_enable(const Invocation& invocation, const EnableOptions& options) {
   Connection connection;
   Exit exit = open_session(invocation, setup, connection);
   if (exit.code != kExitOk) return exit;
+  bool is_created = false;
   if (options.create_root) {
     if (setup.config.user != "root" || setup.config.password.empty()) {
       return fail(kExitBadArguments, "--create-root needs --user root and a password");
     }
-    if (const Status created = create_root(setup.config.password, connection); !created.ok()) return failed(created);
+    const Status created = create_root(setup.config.password, connection, &is_created);
+    if (!created.ok()) return failed(created);
   }
   const auto call = [&](const char* method, const google::protobuf::MessageLite& request,
                         google::protobuf::MessageLite&& response) {
@@ -58,8 +61,9 @@ Exit run_enable(const Invocation& invocation, const EnableOptions& options) {
                                    response);
   };
   using namespace etcdserverpb;
-  Status status = call("AuthEnable", AuthEnableRequest(), AuthEnableResponse());
-  if (wire::etcd_errors::kRootRoleMissing.matches(status)) {
+  // A new user lacks the role, and every member would log the refusal.
+  Status status = is_created ? Status() : call("AuthEnable", AuthEnableRequest(), AuthEnableResponse());
+  if (is_created || wire::etcd_errors::kRootRoleMissing.matches(status)) {
     AuthRoleAddRequest add;
     add.set_name("root");
     status = call("RoleAdd", add, AuthRoleAddResponse());
