@@ -20,6 +20,7 @@
 #include "cli/text.h"
 #include "client/srv_endpoints.h"
 #include "modes/ctl/extra/checked_output.h"
+#include "modes/ctl/extra/readable.h"
 
 namespace ctl {
 namespace {
@@ -180,6 +181,8 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   flags.explains_errors = is_for_reading(invocation.command, STDERR_FILENO);
   if (flags.explains_errors) base::log::use_brief_format();
   if (Exit exit = read_environment(invocation.command); exit.code != kExitOk) return exit;
+  // This is the way to etcdctl's output for a script under `ssh -t`.
+  if (flags.write_out == "simple" && inherited_flags(invocation.command).at("write-out")->changed) keep_output_raw();
   if (flags.debug) {
     for (const auto& [name, flag] : inherited_flags(invocation.command)) {
       invocation.terminal.err << base::flags::environment_name(kPrefix, name) << "=" << flag->text() << "\n";

@@ -25,6 +25,39 @@ def release():
     return re.search(r"C\+\+ release: (\d+)", harness.run_server("--version").stdout)[1]
 
 
+class StoredText(unittest.TestCase):
+    RAW, ESCAPED = "\x1b[2J\u009b", r"\x1b[2J\u009b"
+
+    def setUp(self):
+        self.member = self.enterContext(harness.Member(name="m" + self.RAW))
+        self.lease = self.member.ctl("lease", "grant", "3600").stdout.split()[1]
+        self.key, self.value = "k\n" + self.RAW, "v\\\t\n" + self.RAW
+        for line in (["put", self.key, self.value, "--lease", self.lease], ["user", "add", "u" + self.RAW, "--no-password"],
+                     ["role", "add", "r" + self.RAW], ["user", "add", "u", "--no-password"],
+                     ["user", "grant-role", "u", "r" + self.RAW],
+                     ["role", "grant-permission", "r" + self.RAW, "read", self.key, "--prefix"]):
+            self.member.ctl(*line)
+
+    def test_control_characters_are_escaped(self):
+        url = self.member.client_url
+        self.assertEqual(shown(url, "get", "k", "--prefix", PATIENT).stdout, f"k\\n{self.ESCAPED}\nv\\\t\n{self.ESCAPED}\n")
+        for line in (f"lease timetolive {self.lease} --keys", "user list", "user get u", "user get u --detail", "role list",
+                     "member list", "member list -w table", "member list -w json", "member list -w protobuf",
+                     "user list -w json", "get k --prefix -w fields", "export"):
+            with self.subTest(line):
+                text = shown(url, *line.split(), PATIENT).stdout
+                self.assertIn(r"[2J\u009b", text)
+                self.assertNotRegex(text, "\x1b\\[2J|\u009b")
+        with Terminal(harness.SERVER, "ctl", f"--endpoints={url}", "watch", "k", "--prefix", "--rev=1") as terminal:
+            self.assertNotIn("\x1b", terminal.read_until(f"\t\n{self.ESCAPED}\n"))
+
+    def test_scripts_get_the_bytes(self):
+        line = f"--endpoints={self.member.client_url}", "--dial-timeout=30s", PATIENT, "get", "k", "--prefix"
+        for text in (harness.run_server("ctl", *line).stdout, run_on_terminal(harness.CTL, *line).stdout,
+                     run_on_terminal(harness.SERVER, "ctl", *line, "-w", "simple").stdout):
+            self.assertEqual(text, f"{self.key}\n{self.value}\n")
+
+
 class Errors(unittest.TestCase):
     def test_no_server(self):
         endpoint = f"127.0.0.1:{harness.free_port()}"

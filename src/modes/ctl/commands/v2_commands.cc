@@ -11,6 +11,7 @@
 #include "cli/line_reader.h"
 #include "client/client_tls.h"
 #include "modes/ctl/commands/commands.h"
+#include "modes/ctl/extra/readable.h"
 #include "modes/ctl/page_reader.h"
 #include "modes/ctl/session.h"
 #include "net/run_until.h"
@@ -131,18 +132,18 @@ void print(const V2Response& response, const std::string& output, std::ostream& 
   const Json &node = part("node"), &before = part("prevNode");
   const bool deleted = text_of(response.json, "action") == "delete";
   if (output == "json") {
-    out << response.json.dump() << '\n';
+    out << response.json.dump(-1, ' ', /*ensure_ascii=*/escapes_output()) << '\n';
   } else if (output == "extended") {
-    out << "Key: " << text_of(node, "key") << "\nCreated-Index: " << text_of(node, "createdIndex")
+    out << "Key: " << printed_name(text_of(node, "key")) << "\nCreated-Index: " << text_of(node, "createdIndex")
         << "\nModified-Index: " << text_of(node, "modifiedIndex") << '\n';
-    if (!before.empty()) out << "PrevNode.Value: " << text_of(before, "value") << '\n';
+    if (!before.empty()) out << "PrevNode.Value: " << printed_value(text_of(before, "value")) << '\n';
     const std::string ttl = text_of(node, "ttl");
     out << "TTL: " << (ttl.empty() ? "0" : ttl) << "\nIndex: " << response.index << '\n';
-    if (!deleted) out << '\n' << text_of(node, "value") << '\n';
+    if (!deleted) out << '\n' << printed_value(text_of(node, "value")) << '\n';
   } else if (deleted) {
-    out << "PrevNode.Value: " << text_of(before, "value") << '\n';
+    out << "PrevNode.Value: " << printed_value(text_of(before, "value")) << '\n';
   } else {
-    out << text_of(node, "value") << '\n';
+    out << printed_value(text_of(node, "value")) << '\n';
   }
 }
 
@@ -165,7 +166,7 @@ Exit run_v2_get(const Invocation& invocation, const V2Options& options, V2Client
 }
 
 void list_nodes(const Json& node, const V2Options& options, std::ostream& out) {
-  out << text_of(node, "key") << (options.slash && is_dir(node) ? "/" : "") << '\n';
+  out << printed_name(text_of(node, "key")) << (options.slash && is_dir(node) ? "/" : "") << '\n';
   if (!node.contains("nodes")) return;
   for (const Json& child : node["nodes"]) list_nodes(child, options, out);
 }
@@ -175,7 +176,7 @@ Exit run_v2_ls(const Invocation& invocation, const V2Options& options, V2Client&
   const std::string key = invocation.arguments.empty() ? "/" : invocation.arguments[0];
   if (Exit exit = v2_client.send("GET", key, read_query(options), "", &response); exit.code != kExitOk) return exit;
   const Json& node = response.json["node"];
-  if (!is_dir(node)) invocation.terminal.out << text_of(node, "key") << '\n';
+  if (!is_dir(node)) invocation.terminal.out << printed_name(text_of(node, "key")) << '\n';
   if (!node.contains("nodes")) return Exit();
   for (const Json& child : node["nodes"]) list_nodes(child, options, invocation.terminal.out);
   return Exit();
@@ -252,7 +253,7 @@ Exit run_v2_watch(const Invocation& invocation, const V2Options& options, V2Clie
   return wait(invocation.arguments[0], options, v2_client, [&](const V2Response& response) {
     std::ostream& out = invocation.terminal.out;
     if (options.recursive)
-      out << '[' << text_of(response.json, "action") << "] " << text_of(response.json["node"], "key") << '\n';
+      out << '[' << text_of(response.json, "action") << "] " << printed_name(text_of(response.json["node"], "key")) << '\n';
     print(response, options.output, out);
     out.flush();
     return !options.forever;

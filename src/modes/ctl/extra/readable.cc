@@ -1,11 +1,15 @@
 #include "modes/ctl/extra/readable.h"
 
+#include <absl/strings/str_join.h>
+#include <absl/strings/str_split.h>
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 
 #include "base/text/shell_word.h"
 #include "base/text/utf8.h"
+#include "cli/invocation.h"
 #include "cli/text.h"
 
 namespace ctl {
@@ -13,6 +17,8 @@ namespace {
 
 using base::hex_escaped;
 using base::is_control;
+
+bool g_keeps_output_raw = false;
 
 // The length of the ASCII prefix that needs no escaping.
 size_t plain_bytes(std::string_view text) {
@@ -51,5 +57,20 @@ std::string escape_for_terminal(std::string_view bytes, bool is_name) {
 
 std::string escape_name(std::string_view bytes) { return escape_for_terminal(bytes, true); }
 std::string escape_line(std::string_view text) { return escape_for_terminal(text, false); }
+
+std::string escape_lines(std::string_view text) {
+  return absl::StrJoin(absl::StrSplit(std::string(text), '\n'), "\n",
+                       [](std::string* out, const auto& line) { *out += escape_line({line.data(), line.size()}); });
+}
+
+bool escapes_output() {
+  static const bool kIsRead = cli::prints_for_reading(STDOUT_FILENO);
+  return kIsRead && !g_keeps_output_raw;
+}
+
+void keep_output_raw() { g_keeps_output_raw = true; }
+
+std::string printed_name(std::string_view bytes) { return escapes_output() ? escape_name(bytes) : std::string(bytes); }
+std::string printed_value(std::string_view bytes) { return escapes_output() ? escape_lines(bytes) : std::string(bytes); }
 
 }  // namespace ctl

@@ -4,6 +4,7 @@
 #include <google/protobuf/message.h>
 
 #include "base/verify.h"
+#include "modes/ctl/extra/readable.h"
 
 namespace ctl {
 namespace {
@@ -47,8 +48,10 @@ base::JsonWriter& write_json_value(const Message& message, const FieldDescriptor
 
 }  // namespace
 
+base::JsonEscaping json_escaping() { return escapes_output() ? base::kTerminalJson : base::kGoJson; }
+
 std::string json_object(const Message& message) {
-  base::JsonWriter json(base::kGoJson);
+  base::JsonWriter json(json_escaping());
   write_json_fields(message, json.begin_object());
   return json.end_object().take();
 }

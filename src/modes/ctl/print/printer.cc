@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/text/size_text.h"
 #include "member/backup_service.h"
+#include "modes/ctl/extra/readable.h"
 
 namespace ctl {
 namespace {
@@ -62,9 +63,9 @@ std::string lease_text(int64_t id) { return fmt::format("{:016x}", static_cast<u
 Cells member_cells(const etcdserverpb::MemberListResponse& response) {
   Cells cells{{"ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"}, {}};
   for (const etcdserverpb::Member& member : response.members()) {
-    cells.rows.push_back({base::hex(member.id()), member.name().empty() ? "unstarted" : "started", member.name(),
-                          absl::StrJoin(member.peerurls(), ","), absl::StrJoin(member.clienturls(), ","),
-                          yes_no(member.islearner())});
+    cells.rows.push_back({base::hex(member.id()), member.name().empty() ? "unstarted" : "started", printed_name(member.name()),
+                          printed_name(absl::StrJoin(member.peerurls(), ",")),
+                          printed_name(absl::StrJoin(member.clienturls(), ",")), yes_no(member.islearner())});
   }
   return cells;
 }

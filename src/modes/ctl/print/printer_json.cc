@@ -14,7 +14,7 @@ constexpr size_t kJsonPartBytes = 32u << 10;
 
 // A writer inside a new object.
 JsonWriter begin_go_object() {
-  JsonWriter json(base::kGoJson);
+  JsonWriter json(json_escaping());
   json.begin_object();
   return json;
 }
@@ -176,7 +176,7 @@ class JsonPrinter final : public Printer {
   }
 
   Exit endpoint_health(const std::vector<EndpointHealth>& list) override {
-    JsonWriter json(base::kGoJson);
+    JsonWriter json(json_escaping());
     write_go_slice(list, json, [&](const EndpointHealth& health) {
       json.begin_object().field("endpoint", health.endpoint).field("health", health.healthy).field("took", health.took);
       if (!health.error.empty()) json.field("error", health.error);
@@ -186,7 +186,7 @@ class JsonPrinter final : public Printer {
   }
 
   Exit endpoint_status(const std::vector<EndpointStatus>& list) override {
-    JsonWriter json(base::kGoJson);
+    JsonWriter json(json_escaping());
     write_go_slice(list, json, [&](const EndpointStatus& item) {
       const auto& [endpoint, status] = item;
       json.begin_object().field("Endpoint", endpoint).key("Status").begin_object();
@@ -202,7 +202,7 @@ class JsonPrinter final : public Printer {
   }
 
   Exit endpoint_hash(const std::vector<EndpointHash>& list) override {
-    JsonWriter json(base::kGoJson);
+    JsonWriter json(json_escaping());
     write_go_slice(list, json, [&](const EndpointHash& item) {
       const auto& [endpoint, hash] = item;
       json.begin_object().field("Endpoint", endpoint).key("HashKV").raw(json_object(hash)).end_object();

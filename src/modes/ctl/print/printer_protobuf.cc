@@ -1,5 +1,6 @@
 #include <ostream>
 
+#include "modes/ctl/extra/readable.h"
 #include "modes/ctl/print/printer.h"
 
 namespace ctl {
@@ -60,7 +61,7 @@ class ProtobufPrinter final : public Printer {
     return print(response.header().SerializeAsString());
   }
   Exit print(const std::string& bytes) {
-    out() << bytes;
+    out() << printed_value(bytes);
     return Exit();
   }
 };

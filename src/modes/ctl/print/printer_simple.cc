@@ -5,6 +5,7 @@
 #include "base/text/shell_word.h"
 #include "cli/text.h"
 #include "client/key_requests.h"
+#include "modes/ctl/extra/readable.h"
 #include "modes/ctl/print/printer.h"
 #include "wire/message_text.h"
 
@@ -86,7 +87,7 @@ class SimplePrinter final : public Printer {
     out() << " granted with TTL(" << response.grantedttl() << "s), remaining(" << response.ttl() << "s)";
     if (keys) {
       out() << ", attached keys([";
-      for (int i = 0; i < response.keys_size(); ++i) out() << (i == 0 ? "" : " ") << response.keys(i);
+      for (int i = 0; i < response.keys_size(); ++i) out() << (i == 0 ? "" : " ") << printed_name(response.keys(i));
       out() << "])";
     }
     out() << "\n";
@@ -137,19 +138,19 @@ class SimplePrinter final : public Printer {
   }
 
   Exit user_get(const std::string& user, const etcdserverpb::AuthUserGetResponse& response) override {
-    out() << "User: " << user << "\nRoles:";
-    for (const std::string& role : response.roles()) out() << " " << role;
+    out() << "User: " << printed_name(user) << "\nRoles:";
+    for (const std::string& role : response.roles()) out() << " " << printed_name(role);
     out() << "\n";
     return Exit();
   }
 
   Exit user_list(const etcdserverpb::AuthUserListResponse& response) override {
-    for (const std::string& user : response.users()) out() << user << "\n";
+    for (const std::string& user : response.users()) out() << printed_name(user) << "\n";
     return Exit();
   }
 
   Exit role_get(const std::string& role, const etcdserverpb::AuthRoleGetResponse& response) override {
-    out() << "Role " << role << "\n";
+    out() << "Role " << printed_name(role) << "\n";
     if (role == "root" && response.perm().empty()) {
       out() << "KV Read:\n\t[, <open ended>\nKV Write:\n\t[, <open ended>\n";
       return Exit();
@@ -165,7 +166,7 @@ class SimplePrinter final : public Printer {
   }
 
   Exit role_list(const etcdserverpb::AuthRoleListResponse& response) override {
-    for (const std::string& role : response.roles()) out() << role << "\n";
+    for (const std::string& role : response.roles()) out() << printed_name(role) << "\n";
     return Exit();
   }
 
@@ -186,18 +187,18 @@ class SimplePrinter final : public Printer {
 
  private:
   void print(const mvccpb::KeyValue& pair) {
-    if (!values_only_) out() << (hex() ? base::hex_escaped(pair.key()) : pair.key()) << "\n";
-    out() << (hex() ? base::hex_escaped(pair.value()) : pair.value()) << "\n";
+    if (!values_only_) out() << (hex() ? base::hex_escaped(pair.key()) : printed_name(pair.key())) << "\n";
+    out() << (hex() ? base::hex_escaped(pair.value()) : printed_value(pair.value())) << "\n";
   }
 
   void print(const authpb::Permission& permission) {
     const std::string &key = permission.key(), &end = permission.range_end();
     if (end.empty()) {
-      out() << "\t" << key << "\n";
+      out() << "\t" << printed_name(key) << "\n";
       return;
     }
-    out() << "\t" << range_text(key, end);
-    if (!key.empty() && prefix_range_end(key) == end) out() << " (prefix " << key << ")";
+    out() << "\t" << printed_name(range_text(key, end));
+    if (!key.empty() && prefix_range_end(key) == end) out() << " (prefix " << printed_name(key) << ")";
     out() << "\n";
   }
 
