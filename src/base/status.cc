@@ -23,6 +23,9 @@ Cause cause_of_errno(int error) {
       return Cause::kReadOnlyFileSystem;
     case ECONNREFUSED:
       return Cause::kConnectionRefused;
+    case ECONNRESET:
+    case EPIPE:
+      return Cause::kConnectionReset;
     default:
       return Cause::kOther;
   }

@@ -47,6 +47,7 @@ enum class Cause : uint8_t {
   kIoError,
   kReadOnlyFileSystem,
   kConnectionRefused,
+  kConnectionReset,  // also a write to a connection that the other side has closed
   kEndOfStream,
   // The server that was dialed
   kNoSuchHost,  // DNS responded that the name has no such records
@@ -59,6 +60,8 @@ enum class Cause : uint8_t {
   kCertificateRequired,  // by the other side
   kCertificateRejected,  // by the other side
   kCertificateExpired,   // ours, according to the other side
+  kOutdatedCertificate,  // the other side's, or its CA, has expired or is not valid yet
+  kRevokedCertificate,   // of either side
   // A discovery service
   kDiscoveryFailed,
   kClusterFull,

@@ -169,6 +169,10 @@ Executed usage_error(Exit exit) { return Executed{std::move(exit), true}; }
 
 Exit fail(int code, std::string error) { return Exit{code, std::move(error)}; }
 
+Exit fail(int code, const base::Status& status) {
+  return Exit{code, std::string(status.text()), status.code() == base::Code::kDeadlineExceeded};
+}
+
 std::string error_line(const std::string& error) { return error.empty() ? error : "Error: " + as_typed(error) + "\n"; }
 
 Command& Command::add(std::unique_ptr<Command> child) {
@@ -340,7 +344,7 @@ int run_program(Command& root, int argc, char** argv, bool repeats_usage_errors)
   base::log::flush();
   const bool told = executed.usage_error && (!repeats_usage_errors || prints_for_reading(STDERR_FILENO));
   const bool is_explained = !executed.usage_error && executed.exit.code != kExitOk && root.explain_failure;
-  if (!told) std::cerr << (is_explained ? root.explain_failure(executed.exit.error) : error_line(executed.exit.error));
+  if (!told) std::cerr << (is_explained ? root.explain_failure(executed.exit) : error_line(executed.exit.error));
   return executed.exit.code;
 }
 

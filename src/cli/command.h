@@ -11,6 +11,7 @@
 #include <type_traits>
 #include <vector>
 
+#include "base/status.h"
 #include "cli/flag_set.h"
 
 namespace cli {
@@ -31,8 +32,10 @@ enum ExitCode : int {
 struct Exit {
   int code = kExitOk;
   std::string error;
+  bool timed_out = false;  // a request has passed its deadline
 };
 Exit fail(int code, std::string error);
+Exit fail(int code, const base::Status& status);
 // "Error: text" and a newline; empty without a text.
 std::string error_line(const std::string& error);
 
@@ -106,7 +109,7 @@ class Command {
   std::string help_footer;               // after each help text
   bool hide_help_flag = false;
   // What run_program() prints for a command that failed, instead of error_line().
-  std::function<std::string(const std::string& error)> explain_failure;
+  std::function<std::string(const Exit&)> explain_failure;
   // The keys and folders that begin with `typed`. The flags of `command` have been read.
   std::function<std::vector<std::string>(Command& command, const std::string& typed)> complete_key;
 

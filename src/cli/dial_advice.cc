@@ -14,9 +14,6 @@ namespace {
 // The endpoints are printed after it. Empty: there is none.
 std::string advice_for(const std::string& endpoint, const base::Status& outcome, bool has_certificate) {
   if (outcome.ok()) return "connected to";
-  if (outcome.text().find("x509: certificate has expired") != std::string_view::npos) {
-    return "the server's certificate or its CA has expired or is not valid yet; check the clock, or renew it at";
-  }
   switch (outcome.cause()) {
     case base::Cause::kConnectionRefused:
     case base::Cause::kNoSuchFile:  // a unix socket that no longer exists
@@ -27,6 +24,8 @@ std::string advice_for(const std::string& endpoint, const base::Status& outcome,
       return "the server does not use TLS; use http:// and omit the certificates for";
     case base::Cause::kUnknownAuthority:
       return "--cacert must name the CA that signed the certificate of";
+    case base::Cause::kOutdatedCertificate:
+      return "the server's certificate or its CA has expired or is not valid yet; check the clock, or renew it at";
     case base::Cause::kCertificateRequired:
       return "a client certificate (--cert, --key) is required by";
     case base::Cause::kCertificateRejected:
@@ -55,9 +54,9 @@ std::string unexplained(const base::Status& why) {
   return text + ": cannot connect to";
 }
 
-// The client words each failed request in one of these ways.
-bool is_request_error(std::string_view error) {
-  constexpr std::string_view kMarks[] = {"etcdserver: ", "rpc error: ", "context deadline exceeded"};
+// A server's error has no cause, but the client words it in one of these ways.
+bool is_server_error(std::string_view error) {
+  constexpr std::string_view kMarks[] = {"etcdserver: ", "rpc error: "};
   return std::ranges::any_of(kMarks, [error](std::string_view mark) { return error.find(mark) != std::string_view::npos; });
 }
 
@@ -104,13 +103,13 @@ std::string DialAdvice::text() const {
   return out;
 }
 
-std::string DialAdvice::one_line(const std::string& error, const std::vector<std::string>& endpoints) const {
-  const bool timed_out = error.ends_with("context deadline exceeded");
+std::string DialAdvice::one_line(const Exit& failure, const std::vector<std::string>& endpoints) const {
+  const auto& [code, error, timed_out] = failure;
   if (attempts_.empty()) return timed_out ? "no response in time from " + absl::StrJoin(endpoints, ", ") : error;
   const std::string known = absl::StrJoin(lines(/*with_unexplained=*/true), "; ");
   if (!connected_) return known;
   const bool all_connected = std::ranges::all_of(attempts_, &base::Status::ok, &Attempt::outcome);
-  if (error.empty() || (all_connected && !is_request_error(error))) return error;
+  if (error.empty() || (all_connected && !timed_out && !is_server_error(error))) return error;
   return error + (timed_out ? "; the cluster may lack a quorum (" : " (") + known + ")";
 }
 

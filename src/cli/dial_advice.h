@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "cli/command.h"
 
 namespace cli {
 
@@ -33,7 +34,7 @@ class DialAdvice {
   // known.
   std::string text() const;
   // What replaces Go's error text for a person: the cause and the endpoints. `endpoints` are named if no attempt has ended.
-  std::string one_line(const std::string& error, const std::vector<std::string>& endpoints) const;
+  std::string one_line(const Exit& failure, const std::vector<std::string>& endpoints) const;
 
  private:
   struct Attempt {

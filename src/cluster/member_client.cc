@@ -38,7 +38,7 @@ asio::awaitable<Result<peer::Answer>> ask_in_turn(std::shared_ptr<peer::Connecti
     Result<peer::Answer> answer = co_await pool->fetch(std::move(one), deadline, connected_by);
     if (answer.ok()) co_return answer;
     const std::string context = question.url_in_error ? "Get \"" + url + question.target + "\": " : "";
-    last = Status(answer.status().code(), context + std::string(answer.status().text()));
+    last = Status(answer.status().code(), context + std::string(answer.status().text()), answer.status().cause());
     if (last.code() == Code::kDeadlineExceeded) break;  // The member accepted the request and used up the time.
   }
   co_return last;

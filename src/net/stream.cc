@@ -131,7 +131,7 @@ class SocketStream final : public Stream {
   }
   Status error() const override {
     if (error_ == 0) return Status(Code::kUnavailable, "use of closed network connection");
-    return Status(Code::kUnavailable, errno_text(error_));
+    return Status(Code::kUnavailable, errno_text(error_), base::cause_of_errno(error_));
   }
   void set_patient(bool patient) override { socket_.is_patient = patient; }
   const std::string& peer() const override { return peer_; }

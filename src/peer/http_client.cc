@@ -133,7 +133,7 @@ asio::awaitable<Result<http1::Event>> HttpClient::next(base::Duration stall) {
     if (got.state == net::IoState::kFailed) co_return why(stream_->error());
     if (got.state == net::IoState::kEnd) {
       if (parser_->finish() == http1::Event::kEnd) co_return http1::Event::kEnd;
-      co_return Status(Code::kOutOfRange, "EOF");
+      co_return Status(Code::kOutOfRange, "EOF", base::Cause::kEndOfStream);
     }
     arm(stall);
     Status ready = co_await stream_->readable();

@@ -172,13 +172,13 @@ std::vector<Observation> check_observer(const std::vector<browsepb::Certificate>
   return out;
 }
 
-std::optional<Observation> check_handshake(const std::string& where, const std::string& url, std::string_view error) {
-  if (error.find("certificate has expired") != std::string_view::npos) {
+std::optional<Observation> check_handshake(const std::string& where, const std::string& url, MemberState::ErrorCause cause) {
+  if (cause == MemberState::OUTDATED_CERTIFICATE) {
     return Observation{
         "certificate_expired", where, "the certificate at " + url + ", or its CA, has expired or is not valid yet",
         "if the clocks are right, replace the member's certificate files (`etcdutl init renew`); it needs no restart"};
   }
-  if (error.find(" revoked") == std::string_view::npos) return std::nullopt;
+  if (cause != MemberState::REVOKED_CERTIFICATE) return std::nullopt;
   return Observation{"certificate_expired", where, "a certificate for " + url + " has been revoked",
                      "issue a new certificate and key, and replace the files; a member needs no restart"};
 }

@@ -21,6 +21,7 @@ std::vector<Observation> check_configuration(const std::vector<browsepb::MemberS
 // The client certificate of the program that collected the facts.
 std::vector<Observation> check_observer(const std::vector<browsepb::Certificate>& certificates, int64_t unix_s);
 // The finding behind a failed connection, if its error blames a certificate that is outdated or revoked.
-std::optional<Observation> check_handshake(const std::string& where, const std::string& url, std::string_view error);
+std::optional<Observation> check_handshake(const std::string& where, const std::string& url,
+                                           browsepb::MemberState::ErrorCause cause);
 
 }  // namespace member

@@ -611,7 +611,7 @@ class Assessment {
         return add("member_not_started", name, "was added and has never started",
                    listed.islearner() ? "start it, or remove it" : "start it, or remove it: it counts toward the quorum");
       }
-      const std::optional<Observation> refused = check_handshake(name, state.endpoint(), state.error());
+      const std::optional<Observation> refused = check_handshake(name, state.endpoint(), state.error_cause());
       return add(
           "member_down", name,
           "does not answer" + (state.endpoint().empty() ? "" : " at " + state.endpoint()) + ": " + state.error(),
@@ -777,7 +777,7 @@ class Assessment {
   void check_address(const AddressProblem& problem) {
     const std::string name = name_by_id(problem.member_id),
                       no_response = "does not answer at " + problem.url + ": " + problem.error;
-    if (const std::optional<Observation> refused = check_handshake(name, problem.url, problem.error)) {
+    if (const std::optional<Observation> refused = check_handshake(name, problem.url, problem.cause)) {
       add(refused->check, refused->where, refused->what, refused->advice);
       if (problem.kind != AddressProblem::Kind::kPeer) return;
     }
@@ -834,6 +834,11 @@ int64_t revision_to_compare(const std::vector<MemberState>& members) {
 
 int64_t clock_ahead_ms(int64_t remote_ms, int64_t sent_ms, int64_t received_ms) {
   return remote_ms > received_ms ? remote_ms - received_ms : std::min<int64_t>(remote_ms - sent_ms, 0);
+}
+
+MemberState::ErrorCause error_cause(const base::Status& error) {
+  if (error.cause() == base::Cause::kOutdatedCertificate) return MemberState::OUTDATED_CERTIFICATE;
+  return error.cause() == base::Cause::kRevokedCertificate ? MemberState::REVOKED_CERTIFICATE : MemberState::OTHER;
 }
 
 }  // namespace member

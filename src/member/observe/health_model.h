@@ -32,8 +32,12 @@ struct AddressProblem {
   Kind kind;
   uint64_t member_id;  // 0: unknown
   std::string url, error;
+  browsepb::MemberState::ErrorCause cause = browsepb::MemberState::OTHER;
   uint64_t dialer_id = 0;  // with kPeer: the member that tried
 };
+
+// The cause of a failed connection, in the form that a report carries to other processes.
+browsepb::MemberState::ErrorCause error_cause(const base::Status& error);
 
 struct ClusterFacts {
   std::vector<browsepb::MemberState> members;

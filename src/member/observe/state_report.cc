@@ -325,8 +325,12 @@ MemberState failed_state(const cluster::Member& member, std::string error) {
 
 MemberState parse_state(const Components& parts, const cluster::Member& member, int64_t sent_ms,
                         const base::Result<peer::Answer>& answer) {
-  if (!answer.ok()) return failed_state(member, std::string(answer.status().text()));
   MemberState state;
+  if (!answer.ok()) {
+    state = failed_state(member, std::string(answer.status().text()));
+    state.set_error_cause(error_cause(answer.status()));
+    return state;
+  }
   if (answer->status != 200 || !state.ParseFromString(answer->body)) {
     return failed_state(member, "unexpected response with HTTP status " + std::to_string(answer->status));
   }

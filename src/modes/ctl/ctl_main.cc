@@ -1,13 +1,17 @@
 #include "modes/ctl/ctl_main.h"
 
+#include <unistd.h>
+
 #include <cstdlib>
 #include <string_view>
 
 #include "cli/completion.h"
+#include "cli/invocation.h"
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/commands/old_flags.h"
 #include "modes/ctl/extra/checked_output.h"
 #include "modes/ctl/extra/own_commands.h"
+#include "modes/ctl/extra/readable.h"
 #include "modes/ctl/key_completion.h"
 #include "modes/ctl/session.h"
 
@@ -24,9 +28,10 @@ std::unique_ptr<Command> make_ctl_commands(Api api) {
   add_global_flags(root->handed_down(), *flags);
   for (auto& [name, flag] : root->handed_down().all()) flag.hidden = true;  // `etcdctl options` lists them
   root->state = flags;
-  root->explain_failure = [flags](const std::string& error) {
-    if (flags->explains_errors) return cli::error_line(flags->dial_advice.one_line(error, flags->endpoints));
-    return cli::error_line(error) + flags->dial_advice.text();
+  root->explain_failure = [flags](const Exit& failure) {
+    const std::string text = flags->explains_errors ? cli::error_line(flags->dial_advice.one_line(failure, flags->endpoints))
+                                                    : cli::error_line(failure.error) + flags->dial_advice.text();
+    return cli::prints_for_reading(STDERR_FILENO) ? escape_lines(text) : text;
   };
   root->prefix_matching = true;
   root->hide_help_flag = true;

@@ -240,7 +240,7 @@ Exit connect(const client::ClientConfig& config, Connection& connection) {
     return Exit();
   }
   const bool bad_files = client.status().code() == base::Code::kInvalidArgument;
-  return fail(bad_files ? kExitBadArguments : kExitBadConnection, std::string(client.status().text()));
+  return fail(bad_files ? kExitBadArguments : kExitBadConnection, client.status());
 }
 
 namespace {
@@ -282,14 +282,14 @@ Exit list_endpoints(const Setup& setup, bool cluster, std::vector<std::string>& 
   }
   Connection connection;
   Exit exit = connect(setup.config, connection);
-  if (exit.code != kExitOk) return fail(kExitError, exit.error);
+  if (exit.code != kExitOk) return {kExitError, exit.error, exit.timed_out};
   etcdserverpb::MemberListRequest request;
   request.set_linearizable(true);
   etcdserverpb::MemberListResponse response;
   const Status status = connection.client->call("/etcdserverpb.Cluster/MemberList", request, client::Retry::kRead,
                                                 connection.deadline(setup), response);
   if (!status.ok()) {
-    return fail(kExitError, "failed to fetch endpoints from etcd cluster member list: " + std::string(status.text()));
+    return failed(status.with_context("failed to fetch endpoints from etcd cluster member list"));
   }
   for (const etcdserverpb::Member& member : response.members()) {
     endpoints.insert(endpoints.end(), member.clienturls().begin(), member.clienturls().end());
@@ -303,11 +303,11 @@ client::ClientConfig config_for(const Setup& setup, const std::string& endpoint)
   return config;
 }
 
-Exit failed(const Status& status) { return fail(kExitError, std::string(status.text())); }
+Exit failed(const Status& status) { return fail(kExitError, status); }
 
 void leave(const Invocation& invocation, const Exit& end) {
   const Exit exit = check_output_written(invocation, end);
-  if (exit.code != kExitOk) invocation.terminal.err << invocation.command.root().explain_failure(exit.error);
+  if (exit.code != kExitOk) invocation.terminal.err << invocation.command.root().explain_failure(exit);
   invocation.terminal.err << std::flush;
   base::log::flush_and_exit(exit.code);
 }

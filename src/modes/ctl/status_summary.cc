@@ -111,7 +111,7 @@ void print_columns(const std::vector<cli::Row>& rows, std::ostream& out) {
 std::string failure_text(const Setup& setup, const StatusSource& source) {
   cli::DialAdvice advice;
   advice.record_attempt(source.url, source.connection.dial_status(), !setup.config.tls.certificate.empty());
-  return advice.one_line(source.failure.error, {source.url});
+  return advice.one_line(source.failure, {source.url});
 }
 
 // Replaces the endpoints with those of all members, and the password with a token, because a learner refuses logins. The list

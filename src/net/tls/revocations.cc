@@ -64,7 +64,8 @@ base::Status Revocations::check_peer(const SSL* connection) const {
   const X509* const revoked = find_revoked(connection);
   if (revoked == nullptr) return {};
   return base::Status(base::Code::kUnavailable,
-                      "transport: certificate serial " + base::hex_bytes(serial_of(revoked)) + " revoked");
+                      "transport: certificate serial " + base::hex_bytes(serial_of(revoked)) + " revoked",
+                      base::Cause::kRevokedCertificate);
 }
 
 void Revocations::set_next(std::shared_ptr<const Revocations> next) {

@@ -145,6 +145,7 @@ Status tls_error(std::string text, Cause cause = Cause::kOther) { return Status(
 Cause alert_cause(int alert) {
   if (alert == SSL_AD_CERTIFICATE_REQUIRED) return Cause::kCertificateRequired;
   if (alert == SSL_AD_CERTIFICATE_EXPIRED) return Cause::kCertificateExpired;
+  if (alert == SSL_AD_CERTIFICATE_REVOKED) return Cause::kRevokedCertificate;
   return alert == SSL_AD_BAD_CERTIFICATE || alert == SSL_AD_UNKNOWN_CA ? Cause::kCertificateRejected : Cause::kOther;
 }
 
@@ -181,7 +182,8 @@ Status verify_error(long why, const std::string& detail = "") {
                        Cause::kUnknownAuthority);
     case X509_V_ERR_CERT_HAS_EXPIRED:
     case X509_V_ERR_CERT_NOT_YET_VALID:
-      return tls_error("tls: failed to verify certificate: x509: certificate has expired or is not yet valid" + detail);
+      return tls_error("tls: failed to verify certificate: x509: certificate has expired or is not yet valid" + detail,
+                       Cause::kOutdatedCertificate);
     case X509_V_ERR_INVALID_PURPOSE:
       return tls_error("tls: failed to verify certificate: x509: certificate specifies an incompatible key usage" + detail);
     case X509_V_ERR_CERT_REJECTED:

@@ -132,7 +132,8 @@ asio::awaitable<Status> ClientConnection::open() {
 
 Status ClientConnection::read_error(const Status& error, bool before_settings) {
   if (!before_settings) return error.with_context("error reading from server");
-  const base::Cause cause = error.cause() == base::Cause::kOther ? base::Cause::kClosedWithoutResponse : error.cause();
+  const bool is_unexplained = error.cause() == base::Cause::kOther || error.cause() == base::Cause::kConnectionReset;
+  const base::Cause cause = is_unexplained ? base::Cause::kClosedWithoutResponse : error.cause();
   return Status(error.code(), "error reading server preface: " + std::string(error.text()), cause);
 }
 

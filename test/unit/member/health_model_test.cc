@@ -308,6 +308,14 @@ TEST_CASE("health model: different histories are one finding, which blames neith
         "m2 at revision 900 (b, restored from state c)");
 }
 
+TEST_CASE("health model: the cause of a failed connection blames a certificate, and its text does not") {
+  ClusterFacts facts = healthy(3);
+  facts.addresses.push_back({AddressProblem::Kind::kEndpoint, 0, "u", "certificate has expired, or was revoked"});
+  CHECK(findings_of(facts).find("does not answer at u") != std::string::npos);
+  facts.addresses[0].cause = member::error_cause({base::Code::kUnavailable, "failed", base::Cause::kRevokedCertificate});
+  CHECK(findings_of(facts).ends_with("a certificate for u has been revoked"));
+}
+
 TEST_CASE("health model: a full store is one finding, whichever members report it") {
   ClusterFacts facts = healthy(3);
   for (MemberState& state : facts.members) state.mutable_status()->set_dbsizeinuse(1'900'000'000);

@@ -88,7 +88,7 @@ class Writers {
       Result<std::unique_ptr<client::Client>> client = client::Client::open(loop_, clock_, config);
       if (!client.ok()) {
         const bool bad_files = client.status().code() == base::Code::kInvalidArgument;
-        return fail(bad_files ? kExitBadArguments : kExitBadConnection, std::string(client.status().text()));
+        return fail(bad_files ? kExitBadArguments : kExitBadConnection, client.status());
       }
       clients_.push_back(std::move(*client));
       idle_.push_back(i);

@@ -56,7 +56,7 @@ Exit run_lease_grant(const Invocation& invocation) {
   etcdserverpb::LeaseGrantResponse response;
   const Status status =
       connection.client->call("/etcdserverpb.Lease/LeaseGrant", request, client::Retry::kRead, connection.end, response);
-  if (!status.ok()) return fail(kExitError, "failed to grant lease (" + std::string(status.text()) + ")");
+  if (!status.ok()) return failed(Status(status.code(), "failed to grant lease (" + std::string(status.text()) + ")"));
   return setup.printer->lease_grant(response);
 }
 
@@ -71,7 +71,7 @@ Exit run_lease_revoke(const Invocation& invocation) {
   etcdserverpb::LeaseRevokeResponse response;
   const Status status = connection.client->call("/etcdserverpb.Lease/LeaseRevoke", request, client::Retry::kRead,
                                                 connection.deadline(setup), response);
-  if (!status.ok()) return fail(kExitError, "failed to revoke lease (" + std::string(status.text()) + ")");
+  if (!status.ok()) return failed(Status(status.code(), "failed to revoke lease (" + std::string(status.text()) + ")"));
   return setup.printer->lease_revoke(id, response);
 }
 
@@ -97,7 +97,7 @@ Exit run_time_to_live(const Invocation& invocation, const TimeToLiveOptions& opt
   // --command-timeout does not count for this one, nor for the list and keep-alive.
   const Status status =
       connection.client->call("/etcdserverpb.Lease/LeaseTimeToLive", request, client::Retry::kRead, std::nullopt, response);
-  if (!status.ok()) return fail(kExitBadConnection, std::string(status.text()));
+  if (!status.ok()) return fail(kExitBadConnection, status);
   return setup.printer->lease_time_to_live(response, options.keys);
 }
 
@@ -109,7 +109,7 @@ Exit run_lease_list(const Invocation& invocation) {
   etcdserverpb::LeaseLeasesResponse response;
   const Status status = connection.client->call("/etcdserverpb.Lease/LeaseLeases", etcdserverpb::LeaseLeasesRequest(),
                                                 client::Retry::kRead, std::nullopt, response);
-  if (!status.ok()) return fail(kExitBadConnection, std::string(status.text()));
+  if (!status.ok()) return fail(kExitBadConnection, status);
   return setup.printer->lease_list(response);
 }
 
@@ -163,7 +163,7 @@ Exit run_keep_alive(const Invocation& invocation, const KeepAliveOptions& option
   if (exit.code != kExitOk) return exit;
   if (options.once) {
     const OnceAnswer answer = keep_alive_once(connection, id);
-    if (!answer.status.ok()) return fail(kExitBadConnection, std::string(client::in_words(answer.status, false).text()));
+    if (!answer.status.ok()) return fail(kExitBadConnection, client::in_words(answer.status, false));
     if (answer.response.ttl() <= 0) return fail(kExitBadConnection, "etcdserver: requested lease not found");
     return setup.printer->lease_keep_alive(answer.response);
   }
@@ -179,7 +179,7 @@ Exit run_keep_alive(const Invocation& invocation, const KeepAliveOptions& option
   net::run_until(connection.loop, [&keeper] { return keeper.stopped(); });
   // Go's etcdctl reports an expiry, and succeeds, even if it has never reached a server.
   if (const cli::DialAdvice& advice = global_flags(invocation.command).dial_advice; !advice.has_connected()) {
-    if (cli::is_mode_typed()) leave(invocation, fail(kExitBadConnection, "context deadline exceeded"));
+    if (cli::is_mode_typed()) leave(invocation, {kExitBadConnection, "context deadline exceeded", /*timed_out=*/true});
     invocation.terminal.err << advice.text();
   }
   if (exit.code == kExitOk && setup.printer->format() == Format::kSimple) {

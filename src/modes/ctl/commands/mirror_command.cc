@@ -67,7 +67,7 @@ Exit run_mirror(const Invocation& invocation, const MirrorCommandOptions& option
   setup.config.on_dialed = report_outages("source", invocation.terminal.err, setup.config.on_dialed);
   set_user(options.user, options.password, "Destination ", invocation.terminal, config);
   auto opened = client::Client::open(connection.loop, connection.clock, config);
-  if (!opened.ok()) return fail(kExitBadConnection, "destination: " + std::string(opened.status().text()));
+  if (!opened.ok()) return fail(kExitBadConnection, opened.status().with_context("destination"));
   exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit;
   Interrupts interrupts(connection.loop);

@@ -336,13 +336,13 @@ Exit run_save(const Invocation& invocation) {
   const std::vector<std::string>& endpoints = setup.config.endpoints;
   if (endpoints.size() != 1) {
     const Result<std::string> chosen = choose_source(setup);
-    if (!chosen.ok()) return fail(kExitInterrupted, std::string(chosen.status().text()));
+    if (!chosen.ok()) return fail(kExitInterrupted, chosen.status());
     invocation.terminal.err << "Saving the snapshot of " << *chosen << "\n";
     setup.config = config_for(setup, *chosen);
   }
   setup.config.only_for_snapshot = true;
   exit = connect(setup.config, connection);
-  if (exit.code != kExitOk) return exit.code == kExitBadConnection ? fail(kExitInterrupted, exit.error) : exit;
+  if (exit.code != kExitOk) return exit.code == kExitBadConnection ? Exit{kExitInterrupted, exit.error, exit.timed_out} : exit;
   std::string version;
   int signal = 0;
   Interrupts interrupts(connection.loop);
@@ -354,7 +354,7 @@ Exit run_save(const Invocation& invocation) {
     cli::terminate_by_signal(signal);
     leave(invocation, fail(kExitInterrupted, "interrupted"));
   }
-  if (!status.ok()) return fail(kExitInterrupted, std::string(status.text()));
+  if (!status.ok()) return fail(kExitInterrupted, status);
   if (to_output) return Exit();
   invocation.terminal.out << "Snapshot saved at " << invocation.arguments[0] << "\n";
   if (!version.empty()) invocation.terminal.out << "Server version " << version << "\n";

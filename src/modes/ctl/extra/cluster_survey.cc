@@ -71,6 +71,7 @@ class MemberProbe {
   bool is_anonymous() const { return responds() && failure_.code != cli::kExitOk; }
   const Exit& failure() const { return failure_; }
   bool has_explained() const { return has_explained_; }
+  MemberState::ErrorCause cause() const { return member::error_cause(connection_.dial_status()); }
   // A gateway has led the request for the metrics to another member.
   bool is_balanced() const { return is_balanced_; }
   std::string compiler() const { return metrics_.member_id == id() ? metrics_.compiler : ""; }
@@ -93,7 +94,7 @@ class MemberProbe {
     const bool was_connected = failure_.code == cli::kExitOk;
     if (!status.ok() && was_connected) failure_ = failed(status);
     const Status& dialed = connection_.dial_status();
-    if (!dialed.ok()) failure_.error = dialed.text();
+    if (!dialed.ok()) failure_ = cli::fail(failure_.code, dialed);
     if (!dialed.ok() || (was_connected && status.code() == Code::kDeadlineExceeded)) return;
     read_metrics();
     if (status.ok()) {
@@ -143,8 +144,8 @@ class MemberProbe {
   void explain_silence() {
     const Result<std::string> page = read("/readyz", std::min(setup_.command_timeout, kExplanationTimeout), nullptr);
     if (!page.ok() || (!page->starts_with("etcdserver: ") && !page->starts_with(kWaitingPrefix))) return;
-    failure_.error = escape_name(page->substr(0, page->find('\n')));
     has_explained_ = true;
+    failure_ = cli::fail(failure_.code, escape_name(page->substr(0, page->find('\n'))));
     if (setup_.config.on_dialed) setup_.config.on_dialed(url_, Status());  // withdraws the advice for a silent server
   }
 
@@ -247,9 +248,8 @@ class ClusterSurvey {
       return facts_.unix_s < own.not_before() || facts_.unix_s >= own.not_after();
     });
     for (const MemberProbe& probe : probes_) {
-      const std::string& error = probe.failure().error;
-      if (is_own_outdated || error.find("certificate has expired") != std::string::npos) {
-        facts_.addresses.push_back({AddressProblem::Kind::kEndpoint, 0, probe.url(), error});
+      if (is_own_outdated || probe.cause() == MemberState::OUTDATED_CERTIFICATE) {
+        facts_.addresses.push_back({AddressProblem::Kind::kEndpoint, 0, probe.url(), probe.failure().error, probe.cause()});
       }
     }
   }
@@ -314,7 +314,7 @@ class ClusterSurvey {
     if (failing == probes_.end()) {
       return cli::fail(cli::kExitError, "no endpoint lists the members; name a voting member, not a learner or a gRPC proxy");
     }
-    return cli::fail(failing->failure().code, failing->url() + ": " + failing->failure().error);
+    return {failing->failure().code, failing->url() + ": " + failing->failure().error, failing->failure().timed_out};
   }
 
   void probe_advertised_urls(const etcdserverpb::Member& listed) {
@@ -339,7 +339,8 @@ class ClusterSurvey {
     MemberProbe* const probe = probe_of(seen.member().id());
     if (probe == nullptr) return seen.has_status() ? seen : unreachable(seen);
     if (!seen.has_status() && !seen.error().empty() && best.status().leader() != 0 && probe->status().leader() != 0) {
-      facts_.addresses.push_back({AddressProblem::Kind::kPeer, seen.member().id(), seen.endpoint(), seen.error(), best.id()});
+      facts_.addresses.push_back(
+          {AddressProblem::Kind::kPeer, seen.member().id(), seen.endpoint(), seen.error(), seen.error_cause(), best.id()});
     }
     facts_.compilers[probe->id()] = probe->compiler();
     MemberState state = seen;
@@ -373,6 +374,7 @@ class ClusterSurvey {
       if (probe == nullptr) continue;
       state.set_endpoint(url);
       state.set_error(probe->responds() ? "another member answers there" : probe->failure().error);
+      state.set_error_cause(probe->cause());
       if (!probe->responds()) break;
     }
     // Go etcd cannot ask its peers for us, but its metrics show whether it is connected to them.
@@ -398,7 +400,7 @@ class ClusterSurvey {
                    "another member answers at " + url + ", of a different cluster"};
       } else {
         problem = {probe->is_explicit() ? AddressProblem::Kind::kEndpoint : AddressProblem::Kind::kAdvertised, id, url,
-                   probe->failure().error};
+                   probe->failure().error, probe->cause()};
       }
     }
     if (problem) facts_.addresses.push_back(*problem);
@@ -413,7 +415,7 @@ class ClusterSurvey {
       if (is_foreign(probe)) {
         facts_.addresses.push_back({AddressProblem::Kind::kOtherCluster, 0, probe.url(), ""});
       } else if (!probe.responds() && all_respond && !is_reported) {
-        facts_.addresses.push_back({AddressProblem::Kind::kEndpoint, 0, probe.url(), probe.failure().error});
+        facts_.addresses.push_back({AddressProblem::Kind::kEndpoint, 0, probe.url(), probe.failure().error, probe.cause()});
       }
     }
   }

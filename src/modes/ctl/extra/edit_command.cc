@@ -108,7 +108,9 @@ Status read_pair(const Setup& setup, const std::string& key, mvccpb::KeyValue& p
 
 Status put_if_unchanged(const Setup& setup, const mvccpb::KeyValue& pair, const std::string& value, int64_t& revision) {
   Connection connection;
-  if (const Exit exit = connect(setup.config, connection); exit.code != kExitOk) return Status(Code::kUnavailable, exit.error);
+  if (const Exit exit = connect(setup.config, connection); exit.code != kExitOk) {
+    return Status(exit.timed_out ? Code::kDeadlineExceeded : Code::kUnavailable, exit.error);
+  }
   etcdserverpb::TxnRequest request;
   etcdserverpb::Compare& unchanged = *request.add_compare();
   unchanged.set_key(pair.key());
@@ -160,7 +162,7 @@ Exit run_edit(const Invocation& invocation) {
   if (changed) status = put_if_unchanged(setup, pair, value, revision);
   if (!status.ok()) {
     file.keep();
-    return fail(kExitError, std::string(status.text()) + "; your text is in " + file.path());
+    return failed(Status(status.code(), std::string(status.text()) + "; your text is in " + file.path()));
   }
   if (is_json) {
     invocation.terminal.out << base::flat_json({{"changed", changed}, {"revision", revision}}) << "\n";

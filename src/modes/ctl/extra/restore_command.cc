@@ -308,7 +308,8 @@ Exit run_restore(const Invocation& invocation, RestoreOptions options) {
   const Status status = restore.run(**restored);
   if (!status.ok()) {
     const std::string so_far = restore.changed() > 0 ? "; " + std::to_string(restore.changed()) + " keys are back already" : "";
-    return fail(interruption.interrupted() ? kExitInterrupted : kExitError, std::string(status.text()) + so_far);
+    return fail(interruption.interrupted() ? kExitInterrupted : kExitError,
+                Status(status.code(), std::string(status.text()) + so_far));
   }
   restore.report((*restored)->reached());
   if (restore.matched_nothing()) warn_of_no_match(**restored, options, invocation.terminal);

@@ -43,7 +43,8 @@ class ClusterAccess::EndpointClient {
   // Logs in, unless a token is given.
   EndpointClient(const Setup& setup, const std::string& url, const std::string& token = "") {
     if (const Exit exit = connection_.open(setup, url, token); exit.code != cli::kExitOk) {
-      failure_ = Status(exit.code == cli::kExitBadArguments ? Code::kInvalidArgument : Code::kUnavailable, exit.error);
+      const Code code = exit.timed_out ? Code::kDeadlineExceeded : Code::kUnavailable;
+      failure_ = Status(exit.code == cli::kExitBadArguments ? Code::kInvalidArgument : code, exit.error);
     }
   }
 
