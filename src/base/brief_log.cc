@@ -18,31 +18,6 @@ namespace {
 constexpr std::string_view kNoticeLogger = "notice";
 constexpr size_t kDetailsBytesMax = 200;
 
-// etcd fixes the levels of its messages. These prefixes mark the ones whose level misleads a reader.
-constexpr std::string_view kNotableInfos[] = {
-    "waiting ", "db file is flocked", "taking over the database", "received signal", "ready to proxy", "activated",
-};
-constexpr std::string_view kRoutineWarnings[] = {
-    // The default settings cause these.
-    "Running http and grpc server on single port",
-    "it isn't recommended to use default name",
-    "'data-dir' was empty",
-    // These accompany the line about a lost peer or leader.
-    "peer became inactive",  // If the cause lasts, the prober reports it.
-    "lost TCP streaming connection",
-    "closed TCP streaming connection",
-    "waiting for ReadIndex response",
-    "failed to get version",
-    // Members that start together connect before they have applied the member list.
-    "failed to find remote peer",
-    // This repeats "failed to verify flags".
-    "advertise client URLs are not set",
-};
-constexpr std::string_view kFatalWarnings[] = {"failed to verify flags", "server error",
-                                               "failed to bootstrap; discovery token was already used"};
-// How the prober sees the end of a peer that has its own line. It names the address in its next report.
-constexpr std::string_view kClosedConnection[] = {"EOF", "connection reset by peer", "broken pipe"};
-
 constexpr std::string_view kCauseKeys[] = {"error", "reason", "cause"};
 constexpr std::string_view kRemedyKeys[] = {"remedy", "advice"};
 constexpr std::string_view kConstantKeys[] = {"local-member-id", "round-tripper-name"};
@@ -65,33 +40,22 @@ std::string plain_value(const Field& field) {
   return text;
 }
 
-std::string plain_value_of(std::span<const Field> fields, std::string_view key) {
-  const auto found = std::ranges::find(fields, key, &Field::key);
-  return found == fields.end() ? "" : plain_value(*found);
-}
-
-bool is_notable(const Line& line, std::span<const Field> fields) {
-  if (line.msg == "creating peer listener failed") return line.level == Level::kWarn;  // The fatal line repeats the error.
-  if (line.msg == "prober detected unhealthy status") {
-    const std::string cause = plain_value_of(fields, "error");
-    return std::ranges::none_of(kClosedConnection, [&cause](std::string_view end) { return cause.ends_with(end); });
-  }
-  const auto matches = [&line](std::string_view prefix) { return line.msg.starts_with(prefix); };
-  return line.level < Level::kWarn ? std::ranges::any_of(kNotableInfos, matches)
-                                   : std::ranges::none_of(kRoutineWarnings, matches);
+const Field* find_mark(std::span<const Field> fields, Mark mark) {
+  const auto found = std::ranges::find(fields, mark, &Field::mark);
+  return found == fields.end() ? nullptr : &*found;
 }
 
 // "warning: message: cause; remedy (key=value, key=value)". Only the part in parentheses is ever cut.
-std::string brief_text(const Line& line, std::span<const Field> fields, bool may_cut) {
-  if (may_cut && line.msg == "request stats") {
-    return escape_controls("warning: slow request: " + plain_value_of(fields, "response type") + " from " +
-                           plain_value_of(fields, "remote") + " took " + plain_value_of(fields, "time spent"));
-  }
-  const bool is_error = line.level > Level::kWarn || std::ranges::count(kFatalWarnings, line.msg) > 0;
+std::string line_text(const Line& line, std::span<const Field> fields, bool may_shorten) {
+  const bool is_error = line.level > Level::kWarn || find_mark(fields, Mark::kAsError) != nullptr;
   std::string text = is_error ? "error: " : line.level == Level::kWarn ? "warning: " : "";
+  if (const Field* const own = find_mark(fields, Mark::kText); own != nullptr && may_shorten) {
+    return escape_controls(text.append(own->mark_text()));
+  }
   text += line.msg;
   std::string details;
   for (const Field& field : fields) {
+    if (field.mark() != Mark::kNone) continue;
     const std::string value = plain_value(field);
     if (value.empty() || std::ranges::count(kConstantKeys, field.key()) > 0) continue;
     if (std::ranges::count(kCauseKeys, field.key()) > 0) {
@@ -102,25 +66,45 @@ std::string brief_text(const Line& line, std::span<const Field> fields, bool may
       details.append(details.empty() ? "" : ", ").append(field.key()).append("=").append(value);
     }
   }
-  if (may_cut && line.msg == "failed to apply request") details.clear();  // They are raw protobuf.
-  if (may_cut && details.size() > kDetailsBytesMax) details = details.substr(0, kDetailsBytesMax) + "...";
+  if (may_shorten && !is_error && details.size() > kDetailsBytesMax) details = details.substr(0, kDetailsBytesMax) + "...";
   return escape_controls(details.empty() ? text : text + " (" + details + ")");
 }
 
 }  // namespace
 
 std::string BriefFormat::format(const Line& line, std::span<const Field> fields) {
+  const bool hides_nothing = line.level > Level::kError || enabled(Level::kDebug);
+  if (!hides_nothing && find_mark(fields, Mark::kHidden) != nullptr) return {};
+  bool must_show = find_mark(fields, Mark::kShown) != nullptr;
+  for (const Field& field : fields) {
+    if (field.mark() == Mark::kBegins) must_show |= begin_state(field.mark_text());
+    if (field.mark() == Mark::kEnds) must_show |= end_state(field.mark_text());
+  }
   std::string text;
   if (line.logger == kNoticeLogger) {
     text = line.msg;
-  } else if (line.level > Level::kError || enabled(Level::kDebug)) {
-    text = brief_text(line, fields, /*may_cut=*/false);
-  } else if (is_notable(line, fields)) {
-    text = limit_repetitions(line, brief_text(line, fields, /*may_cut=*/line.level < Level::kError));
+  } else if (hides_nothing) {
+    text = line_text(line, fields, /*may_shorten=*/false);
+  } else if (line.level >= Level::kWarn || must_show) {
+    // A line that must be shown is counted too, so that its repetitions are hidden.
+    const std::string whole = line_text(line, fields, /*may_shorten=*/true);
+    text = limit_repetitions(line, whole);
+    if (must_show) text = whole;
   }
   if (text.empty()) return text;
   const std::string time = timestamp(line.unix_ns);
   return time.substr(time.find('T') + 1, std::string_view("15:04:05").size()) + " " + text;
+}
+
+// Returns whether the state is new.
+bool BriefFormat::begin_state(std::string_view state) {
+  const std::lock_guard lock(mutex_);
+  return bad_states_.size() < kStatesMax && bad_states_.emplace(state).second;
+}
+
+bool BriefFormat::end_state(std::string_view state) {
+  const std::lock_guard lock(mutex_);
+  return bad_states_.erase(std::string(state)) > 0;
 }
 
 std::string BriefFormat::limit_repetitions(const Line& line, std::string text) {
@@ -149,6 +133,10 @@ void notice(std::string_view text, const std::vector<std::string>& details) {
   std::string lines = escape_controls(text);
   for (const std::string& detail : details) lines += "\n  " + escape_controls(detail);
   write_named(kNoticeLogger, Level::kInfo, lines);
+}
+
+void notice_end(std::string_view state, std::string_view text) {
+  if (brief_format() != nullptr && brief_format()->end_state(state)) notice(text);
 }
 
 }  // namespace base::log

@@ -17,6 +17,8 @@
 #include <memory>
 #include <mutex>
 #include <nlohmann/json.hpp>
+#include <span>
+#include <utility>
 
 #include "base/brief_log.h"
 #include "base/json/writer.h"
@@ -308,6 +310,15 @@ Field::Field(std::string_view key, const std::vector<std::string>& texts) : key_
 
 Field::Field(std::string_view key, const Status& status) : Field(key, status.text()) {}
 
+Field::Field(Mark mark, std::string text) : json_(std::move(text)), mark_(mark) {}
+
+Field shown() { return Field(Mark::kShown); }
+Field hidden(bool is_hidden) { return Field(is_hidden ? Mark::kHidden : Mark::kByLevel); }
+Field as_error() { return Field(Mark::kAsError); }
+Field brief_text(std::string text) { return Field(Mark::kText, std::move(text)); }
+Field begins(std::string state) { return Field(Mark::kBegins, std::move(state)); }
+Field ends(std::string state) { return Field(Mark::kEnds, std::move(state)); }
+
 Field Field::json(std::string_view key, std::string json) {
   Field field;
   field.key_ = key;
@@ -350,7 +361,9 @@ std::string json_line(const Line& line, const Field* fields, size_t count) {
   if (!line.logger.empty()) json.field("logger", line.logger);
   json.field("caller", line.caller);
   write_log_text(json.key("msg"), line.msg);
-  for (size_t i = 0; i < count; ++i) json.key(fields[i].key()).raw(fields[i].value_json());
+  for (const Field& field : std::span(fields, count)) {
+    if (field.mark() == Mark::kNone) json.key(field.key()).raw(field.value_json());
+  }
   return json.end_object().take();
 }
 
@@ -366,15 +379,15 @@ std::string console_line(const Line& line, const Field* fields, size_t count) {
   out += line.caller;
   out += '\t';
   out += line.msg;
-  if (count == 0) return out;
-  out += "\t{";
-  for (size_t i = 0; i < count; ++i) {
-    if (i > 0) out += ", ";
-    append_json_string(out, fields[i].key(), kZapJson);
+  bool has_fields = false;
+  for (const Field& field : std::span(fields, count)) {
+    if (field.mark() != Mark::kNone) continue;
+    out += std::exchange(has_fields, true) ? ", " : "\t{";
+    append_json_string(out, field.key(), kZapJson);
     out += ": ";
-    append_spaced(out, fields[i].value_json());
+    append_spaced(out, field.value_json());
   }
-  out += '}';
+  if (has_fields) out += '}';
   return out;
 }
 

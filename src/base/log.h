@@ -27,6 +27,9 @@ inline constexpr uint64_t kSampleFirst = 100, kSampleThen = 100;
 
 enum class Level : int { kDebug = -1, kInfo = 0, kWarn = 1, kError = 2, kDPanic = 3, kPanic = 4, kFatal = 5 };
 
+// What a field tells the brief format, instead of having a key. The other formats omit such a field.
+enum class Mark : uint8_t { kNone, kByLevel, kShown, kHidden, kAsError, kText, kBegins, kEnds };
+
 // A key and its value, already as JSON text. Built only for lines that pass the level (the macros-free price: a string).
 class Field {
  public:
@@ -47,16 +50,37 @@ class Field {
   // zap's duration text, e.g. "1.5s", "100ms" (Go's time.Duration.String()).
   static Field duration(std::string_view key, int64_t ns);
 
+  explicit Field(Mark mark, std::string text = {});
+
   std::string_view key() const { return key_; }
   std::string_view value_json() const { return json_; }
+  Mark mark() const { return mark_; }
+  std::string_view mark_text() const { return json_; }
 
  private:
   Field() = default;
   std::string_view key_;  // outlives the call: a literal
   std::string json_;
+  Mark mark_ = Mark::kNone;
 };
 
 using Fields = std::initializer_list<Field>;
+
+// The brief format (base/brief_log.h) shows warnings and errors, with a limit on repetitions, and hides the rest. These fields
+// change that for one line.
+// Always shown. For an action that drops or replaces data or members, and for progress that a person waits for.
+Field shown();
+// Not shown, if `is_hidden`. For a warning that is routine, or that another line repeats.
+Field hidden(bool is_hidden = true);
+// A warning after which the process ends.
+Field as_error();
+// Replaces the message and the fields.
+Field brief_text(std::string text);
+// The line reports a bad state, which `state` identifies within the process. Every change of a state is shown, so the last line
+// about it is true. A state that nothing ends before the process does, such as a bad setting, needs no mark.
+Field begins(std::string state);
+// The line is shown if it ends a state that has begun. If there is no such line, call notice_end().
+Field ends(std::string state);
 
 bool enabled(Level level);
 // Whether the next such line is dropped, by its level or by sampling. If so, it has been counted and need not be built.

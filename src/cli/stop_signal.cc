@@ -16,7 +16,8 @@ asio::awaitable<int> wait_for_stop_signal() {
   asio::signal_set signals(co_await asio::this_coro::executor, SIGINT, SIGTERM);
   const auto [error, signal] = co_await signals.async_wait(net::kAwait);
   signals.clear();
-  base::log::info("received signal; shutting down", {{"signal", signal == SIGINT ? "interrupt" : "terminated"}});
+  base::log::info("received signal; shutting down",
+                  {{"signal", signal == SIGINT ? "interrupt" : "terminated"}, base::log::shown()});
   (void)notify_service_manager("STOPPING=1");
   co_return signal;
 }

@@ -130,7 +130,7 @@ void finish(Config& config) {
   if (!host.ok()) base::log::info("failed to detect default host", {{"error", host.status()}});
   if (config.data_dir.empty()) {
     config.data_dir = config.name + ".etcd";
-    base::log::warn("'data-dir' was empty; using default", {{"data-dir", config.data_dir}});
+    base::log::warn("'data-dir' was empty; using default", {{"data-dir", config.data_dir}, base::log::hidden()});
   }
 }
 

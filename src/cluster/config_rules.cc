@@ -102,7 +102,7 @@ Status require_one_allow_list(const TlsConfig& tls) {
 
 Rule log_as_peer_failure(const Status& status) {
   if (status.ok()) return status;
-  return {status, [status] { base::log::error("creating peer listener failed", {{"error", status}}); }};
+  return {status, [status] { base::log::error("creating peer listener failed", {{"error", status}, base::log::hidden()}); }};
 }
 
 Status check_listeners(const Config& c) {
@@ -191,7 +191,7 @@ Status check_settings(const Config& c) {
       refuse_if(!base::valid_utf8(c.name), "--name {} is not valid UTF-8", quote(c.name)),
       for_each_url({c.listen_peer_urls, c.listen_client_urls, c.listen_client_http_urls}, require_listen_host),
       warn_if(c.listen_client_http_urls.empty(),
-              "Running http and grpc server on single port. This is not recommended for production."),
+              "Running http and grpc server on single port. This is not recommended for production.", {base::log::hidden()}),
       for_each_url({c.listen_metrics_urls}, require_listen_host),
       require_advertised_hosts("--initial-advertise-peer-urls", c.advertise_peer_urls, R"("host:port")"),
       require_advertised_hosts("--advertise-client-urls", c.advertise_client_urls,
@@ -221,7 +221,7 @@ Status check_settings(const Config& c) {
       warn_if(c.name == kDefaultName,
               "it isn't recommended to use default name, please set a value for --name. "
               "Note that etcd might run into issue when multiple members have the same default name",
-              {{"name", c.name}}),
+              {{"name", c.name}, base::log::hidden()}),
 
       require_known_tls_version(c.tls_min_version),
       require_known_tls_version(c.tls_max_version),

@@ -307,7 +307,7 @@ void Membership::apply(const raft::ConfChange& change) {
                                        {"local-member-id", base::hex(self_.value())},
                                        {"updated-remote-peer-id", base::hex(id.value())},
                                        {"updated-remote-peer-urls", context->member.peer_urls},
-                                       {"updated-remote-peer-is-learner", context->member.is_learner}});
+                                       {"updated-remote-peer-is-learner", context->member.is_learner}, base::log::shown()});
   } else if (context->is_promote) {
     members_[id].is_learner = false;
     base::log::info("promote member", {{"cluster-id", base::hex(cluster_id_)},

@@ -162,7 +162,7 @@ constexpr const char* kDisplacedSuffix = ".displaced";
 // Imports the database of a Go etcd into a new store. The store is renamed into place only when it is complete, and an older
 // store is set aside then. The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
 Status take_over(const FoundStore& database, io::Disk& disk, const std::string& store, LegacyStore* legacy) {
-  base::log::info("taking over the database of a Go etcd", {{"path", database.path}});
+  base::log::info("taking over the database of a Go etcd", {{"path", database.path}, base::log::shown()});
   Result<std::unique_ptr<io::File>> file = disk.open(database.path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
   Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
@@ -185,7 +185,7 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   }
   done = disk.rename(unfinished, store);
   if (done.ok()) done = disk.sync_dir(io::parent(store));
-  if (done.ok()) base::log::info("took over the database", {{"path", database.path}, {"rows", *count}});
+  if (done.ok()) base::log::info("took over the database", {{"path", database.path}, {"rows", *count}, base::log::shown()});
   return done;
 }
 

@@ -4,6 +4,7 @@
 #include <set>
 #include <span>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/conf_state_json.h"
@@ -199,7 +200,8 @@ Status force_new_cluster(DataDir* data) {
   if (commit > committed) {
     base::log::info("kept WAL entries that were not known to be committed", {{"commit-index-from-wal", commit_before.value()},
                                                                              {"last-wal-entry-index", commit.value()},
-                                                                             {"number-of-entries", commit - committed}});
+                                                                             {"number-of-entries", commit - committed},
+                                                                             base::log::shown()});
     // The last entry is written once more: a commit index alone would not be synced.
     first_changed = std::min(first_changed, log.entries.size() - 1);
   }
@@ -207,7 +209,9 @@ Status force_new_cluster(DataDir* data) {
   // 3. Remove all others, as of the end of the log.
   const Result<raft::ConfState> last_state = conf_state_after(group->state, group->applied, log.entries);
   if (!last_state.ok()) return last_state.status();
+  std::string dropped;
   for (const raft::ConfChange& change : changes_to_be_alone(*last_state, data->self)) {
+    if (change.type == raft::ConfChangeType::kRemoveNode) dropped += " " + base::hex(change.node_id.value());
     if (data->forced_after == Index(0)) data->forced_after = commit;
     commit = commit + 1;
     log.entries.push_back(to_entry(change, log.state.term, commit));
@@ -224,6 +228,7 @@ Status force_new_cluster(DataDir* data) {
                                              {"local-member-id", base::hex(data->self.value())},
                                              {"wal-commit-index", commit_before.value()},
                                              {"commit-index", commit.value()}});
+  base::log::notice("--force-new-cluster: this member continues alone" + (dropped.empty() ? "" : ", and removes" + dropped));
   return {};
 }
 

@@ -96,8 +96,9 @@ Status describe_received_database(io::Disk& disk, const std::string& path, raft:
   if (Status read = membership.recover(); !read.ok()) return read;
   complete_member_rows(rows, membership, named.data);
   if (Status read = membership.recover(); !read.ok()) return read;
-  base::log::info("the received database is ahead of its snapshot message; using the database's index",
-                  {{"incoming-snapshot-index", named.index.value()}, {"consistent-index", head->index.value()}});
+  base::log::info(
+      "the received database is ahead of its snapshot message; using the database's index",
+      {{"incoming-snapshot-index", named.index.value()}, {"consistent-index", head->index.value()}, base::log::shown()});
   message.snapshot = std::make_shared<const raft::Snapshot>(
       raft::Snapshot{cluster::v2_store_json(membership), members_of_database(membership, named.conf_state, message.to),
                      head->index, head->term});

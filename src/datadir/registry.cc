@@ -91,13 +91,15 @@ class RegistryClient {
   static Result<std::string> complete(Founders found, size_t size) {
     found.resize(size);
     if (Status checked = check_founders(found); !checked.ok()) return checked;
-    base::log::info("found all needed peers from discovery service", {{"clusterSize", size}, {"found-peers", size}});
+    base::log::info("found all needed peers from discovery service",
+                    {{"clusterSize", size}, {"found-peers", size}, base::log::shown()});
     return to_initial_cluster(found);
   }
 
   void wait_for_more(size_t found, size_t size) {
     if (std::exchange(missing_logged_, size - found) != size - found) {
-      base::log::info("waiting for peers from discovery service", {{"clusterSize", size}, {"found-peers", found}});
+      base::log::info("waiting for peers from discovery service",
+                      {{"clusterSize", size}, {"found-peers", found}, base::log::shown()});
     }
     sleep_(kFoundersPollInterval);
   }

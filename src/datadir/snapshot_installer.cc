@@ -215,7 +215,7 @@ Status finish_installation(storage::Engine& engine, io::Disk& disk, const std::s
     return Status(Code::kDataLoss, "the store is in the middle of installing a snapshot and " + path + " is not there; " +
                                        std::string(storage::kRecoveryAdvice));
   }
-  base::log::info("Recovering from snapshot backend", {{"path", path}, {"snapshot-index", index.value()}});
+  base::log::info("Recovering from snapshot backend", {{"path", path}, {"snapshot-index", index.value()}, base::log::shown()});
   SnapshotInstaller installer(engine, disk, path, index, options);
   for (;;) {
     Result<bool> done = installer.step();

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 
 namespace datadir {
@@ -46,8 +47,11 @@ void Verdict::save() {
   if (saved_.ok()) saved_ = text_ ? io::write_file_durably(disk_, path_, *text_) : remove_verdict(disk_, path_);
   retry_.reset();
   if (saved_.ok() && on_saved_) on_saved_();
-  if (saved_.ok()) return;
-  if (before.ok()) base::log::error("cannot save a verdict; it holds, and the write is retried", {{"error", saved_}});
+  if (saved_.ok()) return base::log::notice_end(path_, "saved the verdict");
+  if (before.ok()) {
+    base::log::error("cannot save a verdict; it holds, and the write is retried",
+                     {{"error", saved_}, base::log::begins(path_)});
+  }
   loop_.after(kVerdictRetryInterval, retry_.emplace().guard([this] { save(); }));
 }
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 #include "member/maintenance/database_export.h"
 #include "storage/wal/wal.h"
@@ -107,7 +108,12 @@ void DatabaseMirror::step(const std::shared_ptr<Job>& job) {
 }
 
 void DatabaseMirror::finish(const base::Status& status) {
-  if (!status.ok()) base::log::error("cannot update the database file", {{"path", database_.path()}, {"error", status}});
+  const std::string path = database_.path();
+  if (status.ok()) {
+    base::log::notice_end(path, "the database file is updated again");
+  } else {
+    base::log::error("cannot update the database file", {{"path", path}, {"error", status}, base::log::begins(path)});
+  }
   parts_.health.set_db_file_status(status);
   schedule(is_due_ ? base::Duration(0) : parts_.config.db_file_interval);
   if (on_present_ != nullptr) std::exchange(on_present_, nullptr)();

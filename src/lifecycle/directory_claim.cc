@@ -17,7 +17,7 @@ base::Status DirectoryClaim::take(const datadir::WaitForLock& wait) {
       if (settled.ok()) lock_ = std::move(*taken);
       return settled;
     }
-    if (wait && is_first) base::log::info("waiting for a restore to end", {{"data-dir", config_.data_dir}});
+    if (wait && is_first) base::log::info("waiting for a restore to end", {{"data-dir", config_.data_dir}, base::log::shown()});
     if (!wait || !wait()) return {base::Code::kUnavailable, "a restore is running in " + config_.data_dir};
   }
 }

@@ -78,9 +78,9 @@ void FileWatch::schedule() {
 
 void FileWatch::log_move(const base::Status& in_place) {
   if (std::exchange(is_moved_, !in_place.ok()) == !in_place.ok()) return;
-  if (in_place.ok()) return base::log::info("the member's files are back at their path");
+  if (in_place.ok()) return base::log::info("the member's files are back at their path", {base::log::shown()});
   base::log::error("the member's files were moved; it keeps using them, but a restart will not find them",
-                   {{"error", in_place}});
+                   {{"error", in_place}, base::log::shown()});
 }
 
 }  // namespace lifecycle

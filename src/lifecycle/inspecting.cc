@@ -14,7 +14,7 @@ datadir::WaitForLock StepContext::wait_for_store() const {
     if (!logged && took >= kLogAfter) {
       logged = true;
       base::log::info("db file is flocked by another process, or taking too long",
-                      {{"path", config.member_dir()}, base::log::Field::duration("took", took.count())});
+                      {{"path", config.member_dir()}, base::log::Field::duration("took", took.count()), base::log::shown()});
     }
     asio::io_context loop;
     asio::steady_timer(loop, kPause).wait();

@@ -77,7 +77,7 @@ Failure Ports::bind(const cluster::Config& config) {
   Status status = peer_tls.status();
   if (status.ok()) status = bind(config, web::Port::kPeer, config.listen_peer_urls, false, true);
   if (!status.ok()) {
-    base::log::error("creating peer listener failed", {{"error", status}});
+    base::log::error("creating peer listener failed", {{"error", status}, base::log::hidden()});
     return {status};
   }
   peer_tls_ = std::move(*peer_tls);

@@ -89,7 +89,7 @@ web::Outage Repair::outage() const {
 
 void Repair::start() {
   base::log::warn("starting the repair of the store",
-                  {{"local-member-id", base::hex(plan_.self.value())}, {"cause", plan_.cause}});
+                  {{"local-member-id", base::hex(plan_.self.value())}, {"cause", plan_.cause}, base::log::shown()});
   const int64_t now_ms = runtime_.clock().unix_ns() / 1'000'000;
   const base::Duration backoff = history_.backoff(now_ms);
   if (const size_t recent = history_.count_within(std::chrono::hours(24), now_ms); recent > 0) {

@@ -439,7 +439,8 @@ void Service::on_files_lost(const Status& loss) {
 
 void Service::on_removed() {
   if (result_) return;
-  base::log::warn("server error", {{"error", "the member has been permanently removed from the cluster"}});
+  base::log::warn("server error",
+                  {{"error", "the member has been permanently removed from the cluster"}, base::log::as_error()});
   result_ = event::Removed();
   const auto on_checked = [this](bool is_forced_out) {
     base::log::warn(is_forced_out ? "the cluster was forced without this member; it starts over"

@@ -259,13 +259,15 @@ Outcome Applier::execute_alarm(std::string_view body) {
     case etcdserverpb::AlarmRequest::ACTIVATE:
       if (type == AlarmType::kNone) break;
       if (parts_.alarms.activate(alarm))
-        base::log::warn("alarm raised", {{"alarm", alarm_name(type)}, {"from", base::hex(alarm.member.value())}});
+        base::log::warn("alarm raised",
+                        {{"alarm", alarm_name(type)}, {"from", base::hex(alarm.member.value())}, base::log::shown()});
       parts_.metrics.set_alarm(base::hex(alarm.member.value()), std::string(alarm_name(type)), true);
       add(alarm);
       break;
     case etcdserverpb::AlarmRequest::DEACTIVATE:
       if (!parts_.alarms.deactivate(alarm)) break;
-      base::log::warn("alarm disarmed", {{"alarm", alarm_name(type)}, {"from", base::hex(alarm.member.value())}});
+      base::log::warn("alarm disarmed",
+                      {{"alarm", alarm_name(type)}, {"from", base::hex(alarm.member.value())}, base::log::shown()});
       parts_.metrics.set_alarm(base::hex(alarm.member.value()), std::string(alarm_name(type)), false);
       add(alarm);
       break;

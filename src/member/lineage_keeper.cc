@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/gather.h"
 #include "base/log.h"
@@ -57,8 +58,11 @@ void LineageKeeper::set(Lineage lineage) {
 
 void LineageKeeper::save() {
   const base::Status saved = markers_.set_lineage(membership_.self(), lineage_);
-  if (saved.ok()) return;
-  if (may_log()) base::log::error("cannot save the identity of the history; will retry", {{"error", saved}});
+  if (saved.ok()) return base::log::notice_end("lineage file", "saved the identity of the history");
+  if (may_log()) {
+    base::log::error("cannot save the identity of the history; will retry",
+                     {{"error", saved}, base::log::begins("lineage file")});
+  }
   environment_.loop.after(kLineageTimeout, [this] {
     if (!parts_.consensus.stopping()) save();
   });
@@ -101,7 +105,11 @@ bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
   const Lineage other = datadir::parse_lineage(text);
   const bool is_member = membership_.find(from) != nullptr;
   if (is_member || announced_.size() < kAnnouncedMax) announced_[from] = other;
-  if (!datadir::are_in_conflict(lineage_, other)) return true;
+  if (!datadir::are_in_conflict(lineage_, other)) {
+    const std::string id = base::hex(from.value());
+    if (other.is_known()) base::log::notice_end("history of " + id, "member " + id + " has this member's history now");
+    return true;
+  }
   log_other_history(from, other);
   if (may_exchange_snapshot(from, other)) return true;
   if (is_member) adopt_if_logs_match(from, other);
@@ -164,15 +172,15 @@ void LineageKeeper::adopt_if_logs_match(base::NodeId id, const Lineage& other) {
 
 void LineageKeeper::log_other_history(base::NodeId from, const Lineage& other) {
   if (!may_log()) return;
-  base::log::error(
-      "another member has the same cluster id but another history; neither changes the other's data",
-      {{"remote-peer-id", base::hex(from.value())},
-       {"local-lineage", describe_lineage(lineage_)},
-       {"remote-lineage", describe_lineage(other)},
-       {"local-revision", parts_.revision()},
-       {"remedy",
-        "decide which data to keep; stop the members of the other history, move their data directories away, and "
-        "add them again; if the members that you keep are no quorum, first restart one with --force-new-cluster"}});
+  base::log::error("another member has the same cluster id but another history; neither changes the other's data",
+                   {{"remote-peer-id", base::hex(from.value())},
+                    {"local-lineage", describe_lineage(lineage_)},
+                    {"remote-lineage", describe_lineage(other)},
+                    {"local-revision", parts_.revision()},
+                    {"remedy",
+                     "decide which data to keep; stop the members of the other history, move their data directories away, and "
+                     "add them again; if the members that you keep are no quorum, first restart one with --force-new-cluster"},
+                    base::log::begins("history of " + base::hex(from.value()))});
 }
 
 bool LineageKeeper::is_outvoted() const {

@@ -18,7 +18,9 @@ std::string ReadQueue::take_request(base::Instant now) {
       base::log::info("first commit in current term: resending ReadIndex request");
     } else {
       base::log::warn("waiting for ReadIndex response took too long, retrying",
-                      {{"sent-request-id", last_sent_id_}, base::log::Field::duration("retry-timeout", kRetryAfter.count())});
+                      {{"sent-request-id", last_sent_id_},
+                       base::log::Field::duration("retry-timeout", kRetryAfter.count()),
+                       base::log::hidden()});
     }
     rounds_.pop_back();  // The retry takes its place.
   }

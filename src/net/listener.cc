@@ -12,6 +12,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 #include "net/resolve.h"
 #include "net/sys.h"
@@ -53,6 +54,9 @@ class SocketListener final : public Listener {
         Accepted accepted{Socket(fd), address_text(reinterpret_cast<sockaddr*>(&peer), size)};
         while (!closed_ && !has_room(&accepted.socket)) co_await wait(EMFILE);
         if (closed_) break;
+        if (next_log_ != std::chrono::steady_clock::time_point()) {
+          base::log::notice_end(address_, "accepting connections at " + address_ + " again");
+        }
         co_return std::move(accepted);
       }
       const int why = errno;
@@ -108,7 +112,7 @@ class SocketListener final : public Listener {
     if (now < next_log_) return;
     next_log_ = now + kLogPause;
     const base::log::Field address("address", address_), error("error", errno_text(why));
-    base::log::warn("failed to accept a connection; pausing", {address, error});
+    base::log::warn("failed to accept a connection; pausing", {address, error, base::log::begins(address_)});
   }
 
   Descriptor descriptor_;

@@ -219,7 +219,8 @@ std::optional<Refusal> HttpTransport::admit_stream(const Request& request, Chann
     add_remote(request);
     base::log::warn("failed to find remote peer in cluster", {{"local-member-id", base::hex(shared_->us.self.value())},
                                                               {"remote-peer-id-from", base::hex(from->value())},
-                                                              {"cluster-id", base::hex(shared_->us.cluster_id)}});
+                                                              {"cluster-id", base::hex(shared_->us.cluster_id)},
+                                                              base::log::hidden()});
     return Refusal{404, "error sender not found", {}, "sender"};
   }
   if (request.header("x-raft-to") != base::hex(shared_->us.self.value())) {

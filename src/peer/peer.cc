@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <ctime>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/read_time.h"
@@ -57,6 +58,13 @@ std::optional<int64_t> parse_time(const std::string& text) {
   return ns;
 }
 
+// The brief log reports a peer's exit once, when the member finds it unreachable.
+bool is_closed_by_peer(const Status& status) {
+  return status.cause() == base::Cause::kEndOfStream || status.cause() == base::Cause::kConnectionReset;
+}
+
+std::string stream_state(NodeId remote) { return "stream from " + base::hex(remote.value()); }
+
 // A stream request was answered with 412; `body` says why. Start scripts wait for these lines of etcd's.
 Status log_stream_refusal(const Identity& us, NodeId remote, const std::string& their_cluster, std::string_view body) {
   const std::string reason(body.substr(0, body.find('\n')).substr(0, 256));
@@ -66,11 +74,12 @@ Status log_stream_refusal(const Identity& us, NodeId remote, const std::string& 
                      {"remote-peer-cluster-id", their_cluster},
                      {"local-member-id", base::hex(us.self.value())},
                      {"local-member-cluster-id", base::hex(us.cluster_id)},
-                     {"error", reason}});
+                     {"error", reason}, base::log::begins(stream_state(remote))});
   } else if (reason == kIncompatibleVersion) {
     base::log::warn(
         "request sent was ignored by remote peer due to server version incompatibility",
-        {{"local-member-id", base::hex(us.self.value())}, {"remote-peer-id", base::hex(remote.value())}, {"error", reason}});
+        {{"local-member-id", base::hex(us.self.value())}, {"remote-peer-id", base::hex(remote.value())}, {"error", reason},
+         base::log::begins(stream_state(remote))});
   }
   return Status(Code::kUnavailable, reason.empty() ? "unhandled stream status Precondition Failed" : reason);
 }
@@ -228,7 +237,8 @@ void Peer::set_active() {
 void Peer::set_inactive(const Status& why) {
   if (!active_since_ || closed_) return;
   active_since_.reset();
-  base::log::warn("peer became inactive (message send to peer failed)", {{"peer-id", name()}, {"error", why}});
+  base::log::warn("peer became inactive (message send to peer failed)", {{"peer-id", name()}, {"error", why},
+                                                                         base::log::hidden()});
   shared_->metrics.active_peers.with({base::hex(shared_->us.self.value()), name()}).set(0);
   shared_->metrics.disconnected_peers.with({base::hex(shared_->us.self.value()), name()}).add();
 }
@@ -350,7 +360,7 @@ void Peer::attach(Channel channel, std::shared_ptr<Outlet> outlet) {
     base::log::warn("closed TCP streaming connection with remote peer",
                     {{"stream-writer-type", stream_name(channel)},
                      {"local-member-id", base::hex(shared_->us.self.value())},
-                     {"remote-peer-id", name()}});
+                     {"remote-peer-id", name()}, base::log::hidden()});
   }
   slot = std::make_shared<Writer>(*shared_, channel, std::move(outlet));
   slot->outlet->on_closed([writer = std::weak_ptr<Writer>(slot)] {
@@ -415,7 +425,7 @@ asio::awaitable<void> Peer::write_stream(std::shared_ptr<Peer>, std::shared_ptr<
   if (!lost || closed_) co_return;
   base::log::warn("lost TCP streaming connection with remote peer", {{"stream-writer-type", stream_name(writer->channel)},
                                                                      {"local-member-id", base::hex(shared_->us.self.value())},
-                                                                     {"remote-peer-id", name()}});
+                                                                     {"remote-peer-id", name()}, base::log::hidden()});
   if (!writer->queue.empty()) shared_->metrics.sent_failures.with({name()}).add(writer->queue.size());
   report_unreachable();
   tell_if_gone();
@@ -663,14 +673,20 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
                   {{"stream-reader-type", stream_name(channel)},
                    {"local-member-id", base::hex(shared_->us.self.value())},
                    {"remote-peer-id", name()}});
-  if (channel == Channel::kMessage) heard_at_ = responded_at_ = shared_->now();
+  if (channel == Channel::kMessage) {
+    heard_at_ = responded_at_ = shared_->now();
+    base::log::notice_end(stream_state(id_), "the stream from peer " + name() + " is open again");
+  }
   status = co_await listen(channel, client);
   if (channel == Channel::kMessage) heard_at_.reset();
   if (!closed_) {
+    const bool is_routine = channel != Channel::kMessage || is_closed_by_peer(status);
     base::log::warn("lost TCP streaming connection with remote peer", {{"stream-reader-type", stream_name(channel)},
                                                                        {"local-member-id", base::hex(shared_->us.self.value())},
                                                                        {"remote-peer-id", name()},
-                                                                       {"error", status}});
+                                                                       {"error", status},
+                                                                       base::log::hidden(is_routine),
+                                                                       base::log::begins(stream_state(id_))});
     count_received_failure();
   }
   co_return status;
@@ -683,7 +699,7 @@ asio::awaitable<Status> Peer::listen(Channel channel, HttpClient& client) {
   for (;;) {
     Result<http1::Event> event = co_await client.next(shared_->timeouts.read);
     if (!event.ok()) co_return event.status();
-    if (*event == http1::Event::kEnd) co_return Status(Code::kOutOfRange, "EOF");
+    if (*event == http1::Event::kEnd) co_return Status(Code::kOutOfRange, "EOF", base::Cause::kEndOfStream);
     if (*event != http1::Event::kBody) continue;
     if (channel == Channel::kMessage) heard_at_ = shared_->now();
     received_bytes_.add(client.bytes_received() - std::exchange(counted, client.bytes_received()));
@@ -728,18 +744,23 @@ asio::awaitable<void> Peer::probe(std::shared_ptr<Peer>) {
     else
       client.reset();
     const bool drifts = drift > kClockDriftMax || drift < -kClockDriftMax;
+    if (probed.ok()) base::log::notice_end("probe of " + name(), "peer " + name() + " responds again");
+    if (probed.ok() && !drifts) base::log::notice_end("clock of " + name(), "the clock of peer " + name() + " agrees again");
     if ((probed.ok() && !drifts) || shared_->now() - reported < kProbeReportInterval) continue;
     reported = shared_->now();
     if (!probed.ok()) {
       base::log::warn("prober detected unhealthy status", {{"round-tripper-name", "ROUND_TRIPPER_RAFT_MESSAGE"},
                                                            {"remote-peer-id", name()},
                                                            base::log::Field::duration("rtt", round_trip.count()),
-                                                           {"error", probed}});
+                                                           {"error", probed},
+                                                           base::log::hidden(is_closed_by_peer(probed)),
+                                                           base::log::begins("probe of " + name())});
     } else {
       base::log::warn("prober found high clock drift", {{"round-tripper-name", "ROUND_TRIPPER_RAFT_MESSAGE"},
                                                         {"remote-peer-id", name()},
                                                         base::log::Field::duration("clock-drift", drift.count()),
-                                                        base::log::Field::duration("rtt", round_trip.count())});
+                                                        base::log::Field::duration("rtt", round_trip.count()),
+                                                        base::log::begins("clock of " + name())});
     }
   }
 }

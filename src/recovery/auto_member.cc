@@ -163,9 +163,10 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
     const auto log_and_answer = [join, step](const Status& changed) {
       if (changed.ok()) {
         const bool removed = step.kind == AdmissionStep::Kind::kRemove;
-        base::log::info(
-            removed ? "removed a member that has come back without its data" : "admitted a member as a learner",
-            {{"name", join->joiner.name}, {"member-id", base::hex((removed ? step.predecessor : join->joiner.id).value())}});
+        base::log::info(removed ? "removed a member that has come back without its data" : "admitted a member as a learner",
+                        {{"name", join->joiner.name},
+                         {"member-id", base::hex((removed ? step.predecessor : join->joiner.id).value())},
+                         base::log::shown()});
       }
       join->done(changed.ok() ? changed : retryable_error("the membership change failed", changed));
     };
@@ -216,7 +217,7 @@ void AutoMember::propose_promotion() {
   const auto done = [this](const Status& promoted) {
     promotion_step_running_ = false;
     const std::string id = base::hex(self().value());
-    if (promoted.ok()) return base::log::info("promoted this member to a voter", {{"local-member-id", id}});
+    if (promoted.ok()) return base::log::info("promoted this member to a voter", {{"local-member-id", id}, base::log::shown()});
     base::log::warn("failed to promote this member; will retry", {{"local-member-id", id}, {"error", promoted}});
   };
   const std::string context = cluster::promotion_json(self());
@@ -271,7 +272,7 @@ void AutoMember::check_own_address() {
       parts_.environment.loop.after(kReportTimeout, [this] { is_checking_address_ = false; });
     } else if (has_moved_) {
       base::log::info("this member has moved; updated its peer URLs",
-                      {{"peer-urls", net::texts(parts_.config.advertise_peer_urls)}});
+                      {{"peer-urls", net::texts(parts_.config.advertise_peer_urls)}, base::log::shown()});
     }
   };
   const auto update = [this, finish](Move move) {

@@ -123,7 +123,7 @@ Status Starter::inspect(const datadir::WaitForLock& wait_for_lock) {
 Status Starter::rename_cluster(uint64_t cluster_id) {
   VERIFY(local_.own.lineage.is_pending && !local_.restored_voters.empty() && cluster_id != 0);
   if (Status renamed = rename_restored_cluster(config_, parts_.disk, cluster_id); !renamed.ok()) return renamed;
-  base::log::info("gave the restored cluster a new id", {{"cluster-id", base::hex(cluster_id)}});
+  base::log::info("gave the restored cluster a new id", {{"cluster-id", base::hex(cluster_id)}, base::log::shown()});
   local_.own.cluster_id = cluster_id;
   log_fingerprint_ = log_fingerprint(config_, parts_.disk);
   return {};
@@ -297,7 +297,7 @@ Status Starter::save_markers() {
     if (saved.ok() && excludes) saved = take_next_id();
     if (!saved.ok()) return saved;
     local_.exclusion = exclusion;
-    if (!excludes) base::log::info("the log may run again", {{"reason", unsaved_->reason}});
+    if (!excludes) base::log::info("the log may run again", {{"reason", unsaved_->reason}, base::log::shown()});
     if (!local_.keeps_id()) {
       base::log::warn("taking a new member id",
                       {{"reason", unsaved_->reason}, {"local-member-id", base::hex(local_.next_id.value())}});
@@ -323,7 +323,9 @@ Status Starter::take_next_id() {
 Status Starter::prepare_start(const datadir::Bootstrap& bootstrap) {
   verify_bootstrap(local_, contacts_, bootstrap);
   base::log::info(bootstrap.founders.empty() ? "joining the cluster" : "founding the cluster",
-                  {{"local-member-id", base::hex(bootstrap.self.value())}, {"cluster-id", base::hex(bootstrap.cluster_id)}});
+                  {{"local-member-id", base::hex(bootstrap.self.value())},
+                   {"cluster-id", base::hex(bootstrap.cluster_id)},
+                   base::log::shown()});
   return prepare_first_start(config_, parts_.disk, bootstrap);
 }
 
@@ -339,7 +341,7 @@ void Starter::wait(const std::string& reason, const std::string& remedy, bool me
   const base::Instant now = parts_.loop.clock().now();
   if (logged_reason_.empty() || now - logged_at_ >= (wording == logged_reason_ ? kLogIntervalMax : kLogIntervalMin)) {
     base::log::write(remedy.empty() ? base::log::Level::kInfo : base::log::Level::kWarn, "waiting to start",
-                     {{"reason", reason}, {"remedy", remedy}});
+                     {{"reason", reason}, {"remedy", remedy}, base::log::shown()});
     logged_reason_ = wording;
     logged_at_ = now;
   }

@@ -193,7 +193,7 @@ class StoreReplacement {
     if (disk_.stat(copy.path()).ok() && !copy.set_aside()) return Status(Code::kUnavailable, "cannot rename " + copy.path());
     if (store_lock_ == nullptr) return {};
     const Result<std::string> aside = datadir::set_aside(disk_, store_);
-    if (aside.ok()) base::log::info("set the damaged store aside", {{"path", *aside}});
+    if (aside.ok()) base::log::info("set the damaged store aside", {{"path", *aside}, base::log::shown()});
     return aside.status();
   }
 
@@ -202,7 +202,8 @@ class StoreReplacement {
                                            {"cause", plan_.cause},
                                            {"source", source},
                                            {"applied-index", applied.value()},
-                                           base::log::Field::duration("took", (clock_.now() - started_at_).count())});
+                                           base::log::Field::duration("took", (clock_.now() - started_at_).count()),
+                                           base::log::shown()});
     datadir::prune_set_aside(disk_, store_);
   }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/failpoint/failpoint.h"
 #include "base/json/writer.h"
@@ -391,6 +392,11 @@ void Pages::serve_debug(HttpExchange exchange) {
   exchange.finish(not_found());
 }
 
+// Probes of one path can have different results at the same time, so the brief log follows each kind.
+static std::string probe_state(const Target& target, bool serializable) {
+  return target.path + (serializable ? " serializable" : "") + (target.has("exclude") ? " with exclusions" : "");
+}
+
 void Pages::serve_health(const HttpExchange& exchange) {
   const Target& target = exchange.target;
   if (!exchange.is_get()) {
@@ -405,18 +411,20 @@ void Pages::serve_health(const HttpExchange& exchange) {
   for (const auto& [name, value] : target.query) {
     if (name == "serializable" && !seen_serializable) serializable = value == "true", seen_serializable = true;
   }
-  const auto answer = [this, exchange](const std::string& reason) {
+  const auto answer = [this, exchange, state = probe_state(target, serializable)](const std::string& reason) {
     const bool healthy = reason.empty();
     std::string json = health_json(healthy, reason);
     (healthy ? parts_.environment.metrics.health_success : parts_.environment.metrics.health_failures).add();
+    if (healthy) base::log::notice_end(state, "/health succeeds again");
     if (healthy) return exchange.finish(with_body("text/plain; charset=utf-8", std::move(json)));
-    base::log::warn("/health error", {{"output", json}, {"status-code", 503}});
+    base::log::warn("/health error", {{"output", json}, {"status-code", 503}, base::log::begins(state)});
     exchange.finish(plain_error(503, std::move(json)));
   };
   for (const member::Alarm& alarm : parts_.alarms.all()) {
     if (excluded(alarm.type)) continue;
     base::log::warn("serving /health false due to an alarm", {{"alarm", "memberID:" + std::to_string(alarm.member.value()) +
-                                                                            " alarm:" + std::string(alarm_name(alarm.type))}});
+                                                                            " alarm:" + std::string(alarm_name(alarm.type))},
+                                                              base::log::hidden()});
     return answer("ALARM " + std::string(alarm_name(alarm.type)));
   }
   if (const Status& failure = parts_.health.failure(); !failure.ok()) return answer(std::string(failure.text()));
@@ -426,12 +434,12 @@ void Pages::serve_health(const HttpExchange& exchange) {
         status.ok() ? serve_health(exchange) : answer("RANGE ERROR:" + std::string(status.text()));
       });
     }
-    base::log::warn("serving /health false; no leader");
+    base::log::warn("serving /health false; no leader", {base::log::hidden()});
     return answer("RAFT NO LEADER");
   }
   const auto on_read = [answer](const Status& read) {
     if (read.ok()) return answer("");
-    base::log::warn("serving /health false; Range fails", {{"error", read}});
+    base::log::warn("serving /health false; Range fails", {{"error", read}, base::log::hidden()});
     answer("RANGE ERROR:" + std::string(read.text()));
   };
   const base::Instant began = parts_.environment.loop.clock().now();
@@ -472,6 +480,7 @@ void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
     std::erase_if(checks, [](const Check& check) { return check.kind == Check::kLinearizableRead; });
   }
   const auto answer = [this, exchange, checks, path = target.path, verbose = target.has("verbose"),
+                       state = probe_state(target, /*serializable=*/false),
                        type = std::string(root.substr(1))](const Status& linearizable) {
     std::string lines;
     bool healthy = true;
@@ -485,9 +494,11 @@ void Pages::serve_checks(const HttpExchange& exchange, std::string_view root) {
       parts_.environment.metrics.record_health_check(type, check.name, result.ok());
     }
     if (!healthy) {
-      base::log::error("Health check error", {{"path", path}, {"reason", lines}, {"status-code", 503}});
+      base::log::error("Health check error",
+                       {{"path", path}, {"reason", lines}, {"status-code", 503}, base::log::begins(state)});
       return exchange.finish(plain_error(503, std::move(lines)));
     }
+    base::log::notice_end(state, path + " succeeds again");
     HttpResponse response = with_body("text/plain; charset=utf-8", (verbose ? lines : std::string()) + "ok\n");
     response.headers.add("X-Content-Type-Options", "nosniff");
     exchange.finish(std::move(response));

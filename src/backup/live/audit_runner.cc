@@ -48,10 +48,12 @@ void AuditRunner::finish(const AuditRequest& request, const AuditResult& result)
   }
   // Before anything was written, a missing backup is not worth logging.
   if (!verdict.ok() && verdict != verdict_ && request.reach != base::Index(0)) {
-    base::log::error("the backup cannot be restored to the cluster's current state", {{"error", verdict}});
+    base::log::error("the backup cannot be restored to the cluster's current state",
+                     {{"error", verdict}, base::log::begins("backup audit")});
   }
   if (verdict.ok() && !verdict_.ok())
-    base::log::info("read the backup back; it is restorable", {{"revision", result.end.revision}});
+    base::log::info("read the backup back; it is restorable",
+                    {{"revision", result.end.revision}, base::log::ends("backup audit")});
   retry_ = verdict.ok() || verdict_.ok() ? kAuditRetry : std::min<base::Duration>(2 * retry_, kAuditRetryMax);
   verdict_ = std::move(verdict);
   if (verdict_.ok()) passed_at_ms_ = request.unix_ms;

@@ -2,6 +2,7 @@
 
 #include "backup/prune.h"
 #include "backup/time_text.h"
+#include "base/brief_log.h"
 #include "base/log.h"
 
 namespace backup {
@@ -23,7 +24,7 @@ void Housekeeper::watch_clock() {
   steady_since_ = member_.now();
   no_pruning_until_ = member_.now() + kNoPruningAfterStep;
   base::log::warn("the system clock jumped; times in the backup jump with it, and pruning is paused",
-                  {{"step", base::log::duration_text(step * kNsPerMs)}});
+                  {{"step", base::log::duration_text(step * kNsPerMs)}, base::log::begins("backup clock")});
 }
 
 void Housekeeper::merge_if_due(const Header& last) {
@@ -52,7 +53,10 @@ void Housekeeper::merge(const TimelineId& timeline) {
       [this, round, is_append_only, keep_running = merging_] {
         *keep_running = false;
         merge_at_ = *is_append_only ? kAppendOnlyMergeAt : kMergedFiles;
-        if (!round->ok()) return base::log::warn("cannot merge log chunks of the backup", {{"error", round->status()}});
+        if (!round->ok())
+          return base::log::warn("cannot merge log chunks of the backup",
+                                 {{"error", round->status()}, base::log::begins("backup merge")});
+        base::log::notice_end("backup merge", "log chunks of the backup are merged again");
         if (round->value().append_only) base::log::info("the backup storage refuses removals; merged chunks keep their inputs");
         if (round->value().damage.ok()) return;
         base::log::error("found damage while merging log chunks of the backup", {{"error", round->value().damage}});
@@ -62,6 +66,7 @@ void Housekeeper::merge(const TimelineId& timeline) {
 
 void Housekeeper::prune() {
   if (keep_ == base::Duration(0) || member_.now() < no_pruning_until_) return;
+  base::log::notice_end("backup clock", "pruning of the backup has resumed");
   const Retention retention{unix_ms(member_.loop().clock()), to_ms(keep_), to_ms(member_.now() - steady_since_)};
   io_.submit(
       [retention, id = member_.cluster_id()](Archive& archive) {
@@ -69,10 +74,11 @@ void Housekeeper::prune() {
         const Result<uint64_t> removed =
             cluster.ok() ? backup::prune(archive, *cluster, retention_start(archive, *cluster, retention), retention.now_ms)
                          : cluster.status();
+        if (removed.ok()) base::log::notice_end("backup pruning", "old backups can be removed again");
         if (!removed.ok()) {
-          base::log::warn("cannot remove old backups", {{"error", removed.status()}});
+          base::log::warn("cannot remove old backups", {{"error", removed.status()}, base::log::begins("backup pruning")});
         } else if (*removed > 0) {
-          base::log::info("removed old backups", {{"files", *removed}});
+          base::log::info("removed old backups", {{"files", *removed}, base::log::shown()});
         }
       },
       [] {});

@@ -110,8 +110,8 @@ void BackupScheduler::update_role() {
   role_.update(std::move(own));
   if (role_.is_writer() == is_writing_) return;
   is_writing_ = !is_writing_;
-  base::log::info(is_writing_ ? "this member writes the backup now" : "this member no longer writes the backup");
-  if (is_writing_) return;
+  if (is_writing_) return base::log::info("this member writes the backup now");
+  base::log::info("this member no longer writes the backup", {base::log::ends(kWriteState), base::log::ends(kCopyState)});
   writer_.release();
   copies_.cancel();
   housekeeper_.cancel_merge();
@@ -171,12 +171,15 @@ void BackupScheduler::finish_copy(const TimelineId& timeline, const Result<CopyI
   next_copy_ = member_->now() + (is_first ? kFirstCopyRetry : kCopyRetry);
   if (!copy.ok()) {
     failures_.add();
-    base::log::warn("cannot write a full copy of the backup; retrying", {{"error", copy.status()}});
+    base::log::warn("cannot write a full copy of the backup; retrying",
+                    {{"error", copy.status()}, base::log::begins(kCopyState)});
     if (is_first && is_unreadable(copy.status()) && member_->now() >= next_repair_) restart_timeline(copy.status());
     return;
   }
-  base::log::info("the backup has a new full copy",
-                  {{"timeline", timeline_text(timeline)}, {"index", copy->index.value()}, {"bytes", copy->bytes}});
+  base::log::info("the backup has a new full copy", {{"timeline", timeline_text(timeline)},
+                                                     {"index", copy->index.value()},
+                                                     {"bytes", copy->bytes},
+                                                     base::log::ends(kCopyState)});
   next_copy_ = {};
   if (!is_current) return;
   // By this member's clock: that of the member which wrote it may be far off, and each new copy would be due at once.
@@ -254,7 +257,7 @@ void BackupScheduler::repair(const AuditResult& result) {
   copies_locally_ = true;
   // A copy of the same entry would have the name of the existing one.
   if (!result.is_tail_sound || result.newest_copy >= member_->state().applied) return restart_timeline(result.damage);
-  base::log::warn("repairing the backup with a new full copy", {{"error", result.damage}});
+  base::log::warn("repairing the backup with a new full copy", {{"error", result.damage}, base::log::begins(kCopyState)});
   pause_repairs();
   copies_.cancel();
   writer_.set_copy(std::nullopt);
@@ -339,8 +342,9 @@ void BackupScheduler::refresh_metrics() {
 void BackupScheduler::log_rewind() {
   const std::optional<Rewind>& found = rewind();
   if (std::exchange(is_rewind_logged_, found.has_value()) == found.has_value()) return;
-  if (!found) return base::log::info("the cluster is no longer behind its backup");
-  base::log::error("the cluster has lost data that its backup has; nothing is pruned", {{"error", rewind_text(*found)}});
+  if (!found) return base::log::info("the cluster is no longer behind its backup", {base::log::shown()});
+  base::log::error("the cluster has lost data that its backup has; nothing is pruned",
+                   {{"error", rewind_text(*found)}, base::log::shown()});
 }
 
 // Logs at kBehindLimit, and again each time the lag has doubled.
@@ -348,11 +352,12 @@ void BackupScheduler::log_lag() {
   const browsepb::BackupState now = health();
   if (now.behind_ms() >= log_lag_at_ms_) {
     while (log_lag_at_ms_ <= now.behind_ms()) log_lag_at_ms_ *= 2;
-    base::log::error("the backup is behind: losing the cluster now would lose data",
-                     {{"behind", base::log::duration_text(now.behind_ms() * kNsPerMs)}, {"error", now.error()}});
+    base::log::error(
+        "the backup is behind: losing the cluster now would lose data",
+        {{"behind", base::log::duration_text(now.behind_ms() * kNsPerMs)}, {"error", now.error()}, base::log::shown()});
   } else if (now.error().empty() && log_lag_at_ms_ > to_ms(kBehindLimit)) {
     log_lag_at_ms_ = to_ms(kBehindLimit);
-    base::log::info("the backup is up to date again");
+    base::log::info("the backup is up to date again", {base::log::shown()});
   }
 }
 

@@ -72,7 +72,8 @@ void TimelineWriter::release() {
 }
 
 void TimelineWriter::restart_timeline(const Status& reason) {
-  base::log::warn("cannot continue the backup's timeline; starting a new one with a full copy", {{"error", reason}});
+  base::log::warn("cannot continue the backup's timeline; starting a new one with a full copy",
+                  {{"error", reason}, base::log::begins(kCopyState)});
   drop_position();
   needs_new_timeline_ = true;
 }
@@ -113,7 +114,7 @@ void TimelineWriter::after_catching_up(std::function<void()> then) {
 }
 
 void TimelineWriter::record_success() {
-  if (!failure_.ok()) base::log::info("the backup is written again");
+  if (!failure_.ok()) base::log::info("the backup is written again", {base::log::ends(kWriteState)});
   failure_ = {};
   retry_ = kRetryMin;
 }
@@ -122,7 +123,7 @@ void TimelineWriter::record_failure(const Status& reason) {
   failures_.add();
   if (failure_.code() != reason.code() || member_.now() >= failure_logged_ + kFailureLogInterval) {
     failure_logged_ = member_.now();
-    base::log::warn("cannot write the backup; retrying", {{"error", reason}});
+    base::log::warn("cannot write the backup; retrying", {{"error", reason}, base::log::begins(kWriteState)});
   }
   failure_ = reason;
   next_step_ = member_.now() + retry_;

@@ -30,6 +30,9 @@ inline constexpr auto kChunkInterval = std::chrono::seconds(1);  // from the sta
 inline constexpr auto kChunkIntervalMin = std::chrono::milliseconds(250);
 inline constexpr auto kFirstHeartbeatAfter = std::chrono::seconds(2);  // after the last chunk
 inline constexpr auto kRetryMin = std::chrono::seconds(1), kRetryMax = std::chrono::seconds(5);
+// Bad states, for the brief log: a chunk cannot be written; a full copy is missing.
+inline constexpr const char* kWriteState = "backup write";
+inline constexpr const char* kCopyState = "backup copy";
 
 class TimelineWriter {
  public:

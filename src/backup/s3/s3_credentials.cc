@@ -7,6 +7,7 @@
 #include <pugixml.hpp>
 
 #include "backup/s3/credential_process.h"
+#include "base/brief_log.h"
 #include "base/json/document.h"
 #include "base/log.h"
 #include "base/text/trimmed.h"
@@ -317,6 +318,7 @@ Result<Credentials> CredentialProvider::get(int64_t now_s) {
   const Result<TemporaryCredentials> fresh =
       source.ok() ? fetch_credentials(http_, *source, settings_.stall_timeout) : source.status();
   if (fresh.ok()) {
+    base::log::notice_end("S3 credentials", "refreshed the S3 credentials");
     cached_ = fresh->keys;
     expires_at_s_ = fresh->expires_at_s.value_or(now_s + kUnlimitedLifetimeS);
     const int64_t lifetime_s = expires_at_s_ - now_s;
@@ -326,7 +328,7 @@ Result<Credentials> CredentialProvider::get(int64_t now_s) {
   }
   if (!cached_ || now_s >= expires_at_s_ || fresh.status().code() == Code::kCancelled) return fresh.status();
   base::log::warn("cannot refresh the S3 credentials; using the current ones until they expire",
-                  {{"seconds-left", expires_at_s_ - now_s}, {"error", fresh.status()}});
+                  {{"seconds-left", expires_at_s_ - now_s}, {"error", fresh.status()}, base::log::begins("S3 credentials")});
   refresh_at_s_ = std::min(now_s + kRefreshRetryS, expires_at_s_);
   return *cached_;
 }

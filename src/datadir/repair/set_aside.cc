@@ -54,7 +54,7 @@ void prune_set_aside(io::Disk& disk, const std::string& path) {
     const std::string old = set_aside_path(path, (*numbers)[i]);
     const base::Status removed = io::remove_tree(disk, old);
     if (removed.ok()) {
-      base::log::info("removed an old set-aside copy", {{"path", old}});
+      base::log::info("removed an old set-aside copy", {{"path", old}, base::log::shown()});
     } else {
       base::log::warn("cannot remove an old set-aside copy", {{"path", old}, {"error", removed}});
     }

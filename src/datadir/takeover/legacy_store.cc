@@ -159,7 +159,8 @@ Status check_peer_versions(const PeerGetter& ask, const cluster::Membership& mem
 void log_stale_members(const StoreHead& head, const cluster::Membership& at_end_of_log) {
   for (const NodeId id : head.members) {
     if (at_end_of_log.find(id) != nullptr || at_end_of_log.is_removed(id)) continue;
-    base::log::warn("dropped a stale member that is not in Raft's configuration", {{"member-id", base::hex(id.value())}});
+    base::log::warn("dropped a stale member that is not in Raft's configuration",
+                    {{"member-id", base::hex(id.value())}, base::log::shown()});
   }
 }
 
@@ -217,7 +218,7 @@ Status complete_members(storage::Backend& store, const cluster::Membership& rebu
     }
     storage::put_row(store, Bucket::kMembers, base::hex(id.value()), cluster::member_json(member));
     base::log::warn("restored a member that was missing in the database",
-                    {{"member-id", base::hex(id.value())}, {"peer-urls", member.peer_urls}});
+                    {{"member-id", base::hex(id.value())}, {"peer-urls", member.peer_urls}, base::log::shown()});
   }
   return {};
 }

@@ -70,7 +70,7 @@ Status drop_stale_members(const DataDir& data) {
     std::string row;
     if (const Result<bool> found = data.engine->get(key, &row); !found.ok()) return found.status();
     base::log::warn("dropped a stale member that is not in Raft's configuration",
-                    {{"member-id", base::hex(id.value())}, {"member", row}});
+                    {{"member-id", base::hex(id.value())}, {"member", row}, base::log::shown()});
     batch.erase(key);
     dropped = true;
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "auth/errors.h"
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/key_file.h"
 #include "base/log.h"
@@ -163,8 +164,10 @@ void Tokens::reload_keys() {
         if (!job_status.ok()) return;
         reload_error_ = reload->status;
         if (!reload->status.ok()) {
-          return base::log::warn("failed to reload the JWT keys; the previous keys stay in use", {{"error", reload->status}});
+          return base::log::warn("failed to reload the JWT keys; the previous keys stay in use",
+                                 {{"error", reload->status}, base::log::begins("JWT keys")});
         }
+        base::log::notice_end("JWT keys", "the JWT key files are valid again");
         if (reload->jwt == nullptr) return;
         base::log::info("reloaded the JWT keys");
         jwt_ = reload->jwt;

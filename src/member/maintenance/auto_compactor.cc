@@ -122,14 +122,17 @@ void AutoCompactor::finish(int64_t revision, Instant started, const Status& stat
   const std::string_view kind = mode_ == cluster::CompactionMode::kPeriodic ? "periodic" : "revision";
   if (done) {
     plan_.compacted(now, revision);
-    base::log::info("completed auto " + std::string(kind) + " compaction",
-                    {{"revision", revision}, retention, Field::duration("took", (now - started).count())});
+    base::log::info("completed auto " + std::string(kind) + " compaction", {{"revision", revision},
+                                                                            retention,
+                                                                            Field::duration("took", (now - started).count()),
+                                                                            base::log::ends("auto compaction")});
   } else {
     base::log::warn("failed auto " + std::string(kind) + " compaction",
                     {{"revision", revision},
                      retention,
                      Field::duration("retry-interval", plan_.check_interval().count()),
-                     {"error", status}});
+                     {"error", status},
+                     base::log::begins("auto compaction")});
   }
 }
 

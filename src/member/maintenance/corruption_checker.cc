@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/read_time.h"
@@ -141,7 +142,9 @@ void CorruptionChecker::schedule_full_check(base::Instant last_due) {
   full_timer_ = environment_.loop.at(due, [this, due] {
     if (!consensus_.is_leader()) return schedule_full_check(due);
     run_full_check([this, due](const Status& status) {
-      if (!status.ok()) base::log::warn("could not complete the corruption check", {{"error", status}});
+      if (!status.ok()) {
+        base::log::warn("could not complete the corruption check", {{"error", status}, base::log::begins("corruption check")});
+      }
       schedule_full_check(due);
     });
   });
@@ -157,7 +160,8 @@ void CorruptionChecker::finish_full_check(const HashAnswer& before, const PeerHa
   const auto conclude = [this, before, peers, done](const HashAnswer& after) {
     if (const std::optional<NodeId> suspect = judge_full_check(membership_.self(), before, peers, after)) blame(*suspect);
     const auto answers = std::ranges::count_if(peers, [](const PeerHash& peer) { return peer.answer.ok(); });
-    base::log::info("finished peer corruption check", {{"number-of-peers-checked", answers}});
+    base::log::info("finished peer corruption check",
+                    {{"number-of-peers-checked", answers}, base::log::ends("corruption check")});
     done({});
   };
   // A sound follower may apply an entry before we do. After the barrier, its answer cannot be ahead of our store.
@@ -209,10 +213,14 @@ void CorruptionChecker::ask_peers(const HashAnswer& own, base::Reply<PeerHashes>
   fetch_hashes(environment_.members, membership_, own.revision, timeout, [this, own, done](const PeerHashes& peers) {
     if (stopped_) return;
     for (const PeerHash& peer : peers) {
-      if (peer.is_comparable(own)) continue;
+      const std::string id = base::hex(peer.member.id.value());
+      if (peer.is_comparable(own)) {
+        base::log::notice_end("hash of " + id, "hashes can be compared with member " + id + " again");
+        continue;
+      }
       const std::string_view why = peer.answer.ok() ? "its compact revision differs" : peer.answer.status().text();
       base::log::warn("cannot compare hashes with a member",
-                      {{"remote-peer-id", base::hex(peer.member.id.value())}, {"revision", own.revision}, {"error", why}});
+                      {{"remote-peer-id", id}, {"revision", own.revision}, {"error", why}, base::log::begins("hash of " + id)});
     }
     done(peers);
   });

@@ -385,7 +385,8 @@ void DivergenceMonitor::finish_hashes(const HashRound& round, std::vector<HashRe
   // Agreement at an older revision says nothing about the later ones.
   if (!is_contested && !agreeing.empty() && round.step != HashStep::kOlderRevision) {
     if (std::exchange(hash_needed_, false)) {
-      base::log::info("the stored data matches that of another member", {{"revision", round.point.revision}});
+      base::log::info("the stored data matches that of another member",
+                      {{"revision", round.point.revision}, base::log::shown()});
     }
     if (accept_agreement(agreeing)) return;
   }
@@ -441,11 +442,12 @@ void DivergenceMonitor::set_state(DivergenceState state, const char* evidence) {
   environment_.metrics.data_disputed.set(state.kind == Divergence::kDisputed ? 1 : 0);
   if (state.kind == Divergence::kNone) {
     return base::log::info("this member's data agrees with the other members' again",
-                           {{"evidence", std::string_view(evidence)}});
+                           {{"evidence", std::string_view(evidence)}, base::log::shown()});
   }
   std::vector<base::log::Field> fields{{"local-member-id", base::hex(membership_.self().value())},
                                        {"index", state.index.value()},
-                                       {"evidence", std::string_view(evidence)}};
+                                       {"evidence", std::string_view(evidence)},
+                                       base::log::shown()};
   if (has_diverged()) {
     base::log::write_fields(base::log::Level::kError, "this member's data differs from the majority; refusing client requests",
                             fields);

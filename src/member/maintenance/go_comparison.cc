@@ -4,6 +4,7 @@
 #include <charconv>
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/read_time.h"
@@ -210,12 +211,16 @@ void GoComparison::finish_hash_round(const Round& round) {
     if (round.results[i].differs()) {
       differing_.insert(round.voters[i]);
       base::log::error("another member's data differs from this member's; run etcdctl doctor",
-                       {{"remote-member-id", id}, {"index", round.index.value()}, {"evidence", evidence_of(round.results[i])}});
+                       {{"remote-member-id", id},
+                        {"index", round.index.value()},
+                        {"evidence", evidence_of(round.results[i])},
+                        base::log::begins("data of " + id)});
     } else if (round.results[i].kind == Comparison::Kind::kEqual) {
       differing_.erase(round.voters[i]);
+      base::log::notice_end("data of " + id, "the data of member " + id + " matches again");
       has_match = true;
       if (hashed_index_ > base::Index(0) || round.differing() > 0) continue;
-      base::log::info("the stored data matches that of a Go member", {{"remote-member-id", id}});
+      base::log::info("the stored data matches that of a Go member", {{"remote-member-id", id}, base::log::shown()});
     }
   }
   // A round without a match is repeated sooner, also if no entry follows. That is of no use if the store is empty, or if

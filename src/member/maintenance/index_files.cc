@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 #include "base/os/free_memory.h"
 #include "base/verify.h"
@@ -228,7 +229,8 @@ void IndexFiles::discard_damaged(uint32_t number, const Status& damage) {
 }
 
 void IndexFiles::discard_after_error(const Status& error) {
-  base::log::warn("cannot write the index; the next start reads all keys", {{"path", dir_}, {"error", error}});
+  base::log::warn("cannot write the index; the next start reads all keys",
+                  {{"path", dir_}, {"error", error}, base::log::begins(dir_)});
   discard();
 }
 
@@ -323,6 +325,7 @@ Result<bool> IndexFiles::step_rows() {
   files_.push_back(file);
   rows.output->keep();
   renew_seal();
+  if (!rows.more) base::log::notice_end(dir_, "the index is written again");
   if (!rows.more) return false;
   rows_ = std::make_unique<Rows>(rows.view, rows.is_mid_transaction, rows.block_bytes);
   return true;

@@ -137,7 +137,8 @@ void Quota::clear(NodeId member) {
   base::log::info("enough space is free; clearing the NOSPACE alarm",
                   {{"from", base::hex(member.value())},
                    {"quota-size-bytes", limit_bytes_},
-                   {"backend-size-in-use-bytes", parts_.disk.store_used_bytes()}});
+                   {"backend-size-in-use-bytes", parts_.disk.store_used_bytes()},
+                   base::log::shown()});
   ++attempts_running_;
   consensus_.propose_message(wire::Op::kAlarm, no_space_request(member, AlarmRequest::DEACTIVATE),
                              [this](const Status&) { --attempts_running_; });

@@ -48,8 +48,9 @@ void ReleaseMonitor::report() {
   std::string current = problem();
   if (current == reported_) return;
   reported_ = std::move(current);
-  if (reported_.empty()) return base::log::info("all members run compatible releases again");
-  base::log::error("a member runs an incompatible release; the members' data may diverge", {{"problem", reported_}});
+  if (reported_.empty()) return base::log::info("all members run compatible releases again", {base::log::shown()});
+  base::log::error("a member runs an incompatible release; the members' data may diverge",
+                   {{"problem", reported_}, base::log::shown()});
 }
 
 void ReleaseMonitor::check_auth_enable(std::function<void(const base::Status&)> done) {

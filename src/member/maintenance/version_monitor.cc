@@ -148,8 +148,9 @@ void VersionMonitor::decide(const std::vector<cluster::Member>& members, const s
       servers[answer.member] = datadir::parse_minor_version(answer.versions->server);
       is_held |= answer.versions->holds_cluster_version;
     } else if (!waits_for_founders()) {
-      base::log::warn("failed to get version",
-                      {{"remote-member-id", base::hex(answer.member.value())}, {"error", answer.versions.status()}});
+      base::log::warn(
+          "failed to get version",
+          {{"remote-member-id", base::hex(answer.member.value())}, {"error", answer.versions.status()}, base::log::hidden()});
     }
   }
   if (!consensus_.is_leader()) return;
@@ -185,8 +186,11 @@ void VersionMonitor::propose(datadir::MinorVersion version) {
   request.set_ver(version.text());
   consensus_.propose_message(wire::Op::kClusterVersionSet, request, [this, version](const Status& done) {
     proposing_ = false;
-    if (done.ok()) return base::log::info("cluster version is updated", {{"cluster-version", minor_text(version)}});
-    base::log::warn("failed to update cluster version", {{"error", done}});
+    if (done.ok()) {
+      return base::log::info("cluster version is updated",
+                             {{"cluster-version", minor_text(version)}, base::log::ends("cluster version")});
+    }
+    base::log::warn("failed to update cluster version", {{"error", done}, base::log::begins("cluster version")});
   });
 }
 

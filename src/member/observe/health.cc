@@ -9,12 +9,13 @@ namespace member {
 
 void Health::start_serving() {
   if (!failure_.ok()) return;
-  base::log::info("grpc service status changed", {{"service", ""}, {"status", "SERVING"}});
+  base::log::info("grpc service status changed", {{"service", ""}, {"status", "SERVING"}, base::log::ends("gRPC health")});
   set(true);
 }
 
 void Health::stop_serving(std::string_view reason) {
-  base::log::warn("grpc service status changed", {{"service", ""}, {"status", "NOT_SERVING"}, {"reason", reason}});
+  base::log::warn("grpc service status changed", {{"service", ""}, {"status", "NOT_SERVING"}, {"reason", reason},
+                                                  base::log::begins("gRPC health")});
   set(false);
 }
 

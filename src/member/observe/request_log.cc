@@ -154,6 +154,7 @@ void log_applied(const cluster::Config& config, Metrics& metrics, const wire::Re
   std::vector<Field> fields{Field::duration("took", entry.took.count()), Field("request", request),
                             Field("response", response)};
   add_error(fields, entry.outcome.status);
+  fields.push_back(base::log::brief_text("failed to apply request: " + std::string(internal_error_text(entry.outcome.status))));
   base::log::write_fields(base::log::Level::kWarn, "failed to apply request", fields);
 }
 
@@ -315,8 +316,12 @@ void log_call(const base::Clock& clock, const rpc::FinishedUnary& call) {
   if (call.status == errors::unmarshal()) return;
   constexpr std::string_view kMessage = "request stats";
   const auto level = base::log::enabled(base::log::Level::kDebug) ? base::log::Level::kDebug : base::log::Level::kWarn;
+  const std::string_view path = call.context.path;
+  if (path == "/browsepb.Browse/Traffic" && level == base::log::Level::kWarn) return;  // It waits for a sample by design.
   if (base::log::skips(level, kMessage)) return;
   const Stats stats = stats_of(call);
+  const std::string brief = "slow request: " + std::string(path) + " from " + std::string(call.context.peer) + " took " +
+                            base::log::duration_text(call.took.count());
   base::log::write(level, kMessage,
                    {{"start time", base::log::timestamp(clock.unix_ns() - call.took.count())},
                     Field::duration("time spent", call.took.count()),
@@ -326,7 +331,8 @@ void log_call(const base::Clock& clock, const rpc::FinishedUnary& call) {
                     {"request size", stats.request_size},
                     {"response count", stats.response_count},
                     {"response size", stats.response_size},
-                    {"request content", stats.content}});
+                    {"request content", stats.content},
+                    base::log::brief_text(brief)});
 }
 
 }  // namespace member

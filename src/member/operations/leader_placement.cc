@@ -178,11 +178,12 @@ void LeaderPlacement::transfer(const LeaderChoice& choice) {
                      {"current-leader-member-id", base::hex(leader_.value())},
                      {"current-leader-priority", leader_priority},
                      {"transferee-member-id", successor},
-                     {"transferee-priority", target.checks.priority}});
+                     {"transferee-priority", target.checks.priority},
+                     base::log::shown()});
   } else {
     declines_until_ = clock_.now() + kPauseMax;
     base::log::warn(transfer_message(choice.reason, handicap_),
-                    {{"local-member-id", self}, {"transferee-member-id", successor}});
+                    {{"local-member-id", self}, {"transferee-member-id", successor}, base::log::shown()});
   }
   // Under the new leader, both ends of a cut link will look fit, although they are no quorum without it.
   if (choice.reason == LeaderChoice::Reason::kCutLink) {

@@ -550,7 +550,8 @@ void RaftDriver::send_snapshot(raft::Message message) {
 
 void RaftDriver::on_snapshot_sent(NodeId id, bool sent) {
   if (sent) {
-    base::log::info("sent merged snapshot", {{"from", base::hex(membership_.self().value())}, {"to", base::hex(id.value())}});
+    base::log::info("sent merged snapshot",
+                    {{"from", base::hex(membership_.self().value())}, {"to", base::hex(id.value())}, base::log::shown()});
   }
   outgoing_.on_sent(id, sent);
 }

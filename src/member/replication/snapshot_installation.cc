@@ -113,7 +113,8 @@ void SnapshotInstallation::finish() {
                    {"incoming-leader-snapshot-term", job->term.value()},
                    {"rows-written", job->installer->rows_written()},
                    base::log::Field::duration("pause", (parts_.environment.loop.clock().now() - before).count()),
-                   {"current-rev", position->revision}});
+                   {"current-rev", position->revision},
+                   base::log::shown()});
   parts_.environment.helper.submit(
       [job] {
         job->installer->remove_database();

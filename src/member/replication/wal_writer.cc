@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 #include "base/verify.h"
 #include "datadir/data_dir.h"
@@ -160,7 +161,8 @@ void WalWriter::purge() {
     const size_t keep_count = is_short ? 1 : parts_.config.max_wals;
     Status purged = storage::Wal::purge(parts_.environment.files, dir, keep_count, first_locked, needed, held_max).status();
     if (purged.ok() && is_short) purged = storage::Wal::drop_surplus_spare(parts_.environment.files, dir);
-    if (!purged.ok()) base::log::warn("failed to purge WAL files", {{"error", purged}});
+    if (purged.ok()) return base::log::notice_end("WAL purge", "WAL files are purged again");
+    base::log::warn("failed to purge WAL files", {{"error", purged}, base::log::begins("WAL purge")});
   };
   parts_.environment.helper.submit(remove, [] {});
 }

@@ -147,14 +147,16 @@ asio::awaitable<void> Gateway::follow_members() {
     if (wrong.empty()) wrong = co_await check_addresses();
     if (!wrong.empty()) {
       if (wrong.ends_with('\n')) wrong.pop_back();
-      base::log::warn("failed to refresh the member list; keeping the previous one", {{"error", wrong}});
+      base::log::warn("failed to refresh the member list; keeping the previous one", {{"error", wrong},
+                                                                                      base::log::begins("member list")});
       continue;
     }
+    base::log::notice_end("member list", "the member list is refreshed again");
     std::vector<std::string> before, now;
     for (const Backend& backend : proxy_->backends()) before.push_back(backend.address());
     for (const Backend& backend : backends_) now.push_back(backend.address());
     if (now == before) continue;
-    base::log::info("the member list changed", {{"endpoints", now}});
+    base::log::info("the member list changed", {{"endpoints", now}, base::log::shown()});
     proxy_->replace_backends(backends_);
   }
 }

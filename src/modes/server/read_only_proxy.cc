@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/brief_log.h"
 #include "base/json/document.h"
 #include "base/log.h"
 #include "cli/notify.h"
@@ -110,7 +111,12 @@ asio::awaitable<void> ReadOnlyProxy::keep_refreshing() {
     const bool is_due = co_await net::await_expiry(refresh_timer_);
     if (!is_due) co_return;
     const Status refreshed = co_await refresh();
-    if (!refreshed.ok()) base::log::warn("failed to refresh the member list; keeping the previous one", {{"error", refreshed}});
+    if (refreshed.ok()) {
+      base::log::notice_end("member list", "the member list is refreshed again");
+    } else {
+      base::log::warn("failed to refresh the member list; keeping the previous one",
+                      {{"error", refreshed}, base::log::begins("member list")});
+    }
   }
 }
 
@@ -140,7 +146,7 @@ std::vector<ReadOnlyProxy::Endpoint> ReadOnlyProxy::endpoints_to_try() {
 }
 
 void ReadOnlyProxy::mark_failed(const Endpoint& endpoint, const Status& error) {
-  base::log::warn("a member did not answer", {{"endpoint", endpoint.text}, {"error", error}});
+  base::log::warn("a member did not answer", {{"endpoint", endpoint.text}, {"error", error}, base::log::begins(endpoint.text)});
   const auto known = std::ranges::find(endpoints_, endpoint.text, &Endpoint::text);
   if (known != endpoints_.end()) known->failed_until = clock_.now() + options_.failure_wait;
 }
@@ -149,6 +155,7 @@ asio::awaitable<void> ReadOnlyProxy::forward(std::shared_ptr<rpc::HttpCall> call
   const std::vector<Endpoint> endpoints = endpoints_to_try();
   for (const Endpoint& endpoint : endpoints) {
     const Status status = co_await forward_to(call, endpoint.url);
+    if (status.ok()) base::log::notice_end(endpoint.text, endpoint.text + " answers again");
     if (status.ok() || call->closed()) co_return;
     if (status.code() != Code::kResourceExhausted) mark_failed(endpoint, status);
   }
@@ -251,7 +258,7 @@ asio::awaitable<void> ReadOnlyProxy::run_until_signal() {
   }
   std::vector<std::string> endpoints;
   for (const Endpoint& endpoint : endpoints_) endpoints.push_back(endpoint.text);
-  base::log::info("ready to proxy client requests", {{"endpoints", endpoints}});
+  base::log::info("ready to proxy client requests", {{"endpoints", endpoints}, base::log::shown()});
   (void)notify_service_manager("READY=1");
   net::spawn(loop_.get_executor(), "read-only proxy members", keep_refreshing());
   stop_signal_ = co_await wait_for_stop_signal();

@@ -115,7 +115,8 @@ void Process::explain_slow_start(std::string_view last_reason) {
 
 void Process::on_signal(int signal) {
   stop_signal_ = signal;
-  base::log::info("received signal; shutting down", {{"signal", signal == SIGINT ? "interrupt" : "terminated"}});
+  base::log::info("received signal; shutting down",
+                  {{"signal", signal == SIGINT ? "interrupt" : "terminated"}, base::log::shown()});
   (void)notify_service_manager("STOPPING=1");
   // The other steps survive a kill at any point, and some of them block for long.
   if (state_ != State::kServing) end_process(signal, 0);
@@ -131,7 +132,8 @@ void Process::report_failure() const {
   base::log::warn("failed to bootstrap; discovery token was already used",
                   {{"discovery-token", discovery.endpoints.empty() ? discovery.v2_url : discovery.token},
                    {"discovery-endpoints", discovery.endpoints},
-                   {"error", failure_.error}});
+                   {"error", failure_.error},
+                   base::log::as_error()});
   base::log::warn("do not reuse discovery token; generate a new one to bootstrap a cluster");
 }
 

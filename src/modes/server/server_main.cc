@@ -64,8 +64,10 @@ void check_architecture() {
 }
 
 [[noreturn]] void refuse(const std::string& why, const std::string& hint) {
-  base::log::warn("failed to verify flags", {{"error", why}});
-  if (why == cluster::kAdvertiseUnset) base::log::warn("advertise client URLs are not set", {{"error", why}});
+  base::log::warn("failed to verify flags", {{"error", why}, base::log::as_error()});
+  if (why == cluster::kAdvertiseUnset) {
+    base::log::warn("advertise client URLs are not set", {{"error", why}, base::log::hidden()});
+  }
   base::log::flush();
   print(stderr, hint);
   std::exit(1);

@@ -3,6 +3,7 @@
 #include <openssl/ssl.h>
 #include <sys/stat.h>
 
+#include "base/brief_log.h"
 #include "base/log.h"
 #include "net/tls/certificate.h"
 #include "net/tls/go_compat.h"
@@ -182,8 +183,12 @@ std::shared_ptr<const TlsMaterial> TlsPolicy::current() {
   marks_ = now;
   reload_error_ = load();
   if (!reload_error_.ok()) {
-    base::log::warn("failed to reload TLS files; keeping the previous ones",
-                    {{"cert-file", options_.cert_file}, {"key-file", options_.key_file}, {"error", reload_error_}});
+    base::log::warn("failed to reload TLS files; keeping the previous ones", {{"cert-file", options_.cert_file},
+                                                                              {"key-file", options_.key_file},
+                                                                              {"error", reload_error_},
+                                                                              base::log::begins("TLS " + options_.cert_file)});
+  } else {
+    base::log::notice_end("TLS " + options_.cert_file, "reloaded the TLS files of " + options_.cert_file);
   }
   return material_;
 }

@@ -85,7 +85,7 @@ Proxy::Proxy(asio::io_context& loop, const base::Clock& clock, net::Dns& dns, co
 void Proxy::start(std::vector<std::unique_ptr<net::Listener>> listeners) {
   std::vector<std::string> addresses;
   for (const Backend& backend : backends()) addresses.push_back(backend.address());
-  base::log::info("ready to proxy client requests", {{"endpoints", addresses}});
+  base::log::info("ready to proxy client requests", {{"endpoints", addresses}, base::log::shown()});
   for (std::unique_ptr<net::Listener>& listener : listeners) {
     Ear& ear = ears_.emplace_back(loop_, std::move(listener));
     net::spawn(loop_.get_executor(), "gateway accept", accept(&ear));
@@ -122,7 +122,7 @@ asio::awaitable<void> Proxy::serve(net::Socket client) {
     pool->balancer.set_active(*backend, false);
     base::log::warn("deactivated endpoint", {{"address", pool->backends[*backend].address()},
                                              base::log::Field::duration("interval", interval_.count()),
-                                             {"error", socket.status()}});
+                                             {"error", socket.status()}, base::log::shown()});
     if (!pool->balancer.any_active()) retry_timer_.cancel();  // monitor() waits less from now on.
   }
   for (Ear& ear : ears_) ear.room.notify();
@@ -165,7 +165,7 @@ asio::awaitable<void> Proxy::retry(PoolPtr pool, size_t backend, bool tells) {
   Result<net::Socket> socket = co_await reach(pool, backend);
   if (socket.ok()) {
     pool->balancer.set_active(backend, true);
-    base::log::info("activated", {{"address", address}});
+    base::log::info("activated", {{"address", address}, base::log::shown()});
   } else if (tells) {
     base::log::warn(
         "failed to activate endpoint (stay inactive for another interval)",

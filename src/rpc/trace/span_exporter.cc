@@ -139,7 +139,7 @@ void SpanExporter::on_response(const Result<std::string>& result) {
   sending_ = false;
   if (state_ == State::kStopped) return;
   if (result.ok()) {
-    if (std::exchange(outage_logged_, false)) base::log::info("trace collector is reachable again");
+    if (std::exchange(outage_logged_, false)) base::log::info("trace collector is reachable again", {base::log::shown()});
     otlp::ExportResponse response;
     const bool readable = response.ParseFromString(*result);
     const int64_t reported = readable ? response.partial_success().rejected_spans() : 0;
@@ -150,7 +150,7 @@ void SpanExporter::on_response(const Result<std::string>& result) {
     const base::Duration since = loop_.clock().now() - batch_started_at_;
     if (is_retryable(result.status()) && state_ == State::kRunning && since + retry_after_ <= kRetryWindow) {
       if (!std::exchange(outage_logged_, true)) {
-        base::log::warn("trace collector is unreachable; retrying", {{"error", result.status()}});
+        base::log::warn("trace collector is unreachable; retrying", {{"error", result.status()}, base::log::shown()});
       }
       timer_ = loop_.after(retry_after_, [this] {
         timer_ = base::kNoTimer;

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/no_wait.h"
@@ -754,11 +755,12 @@ Result<bool> LevelDbEngine::run_gc_step() {
     impl_->mover.reset();
     if (more.status().code() != Code::kResourceExhausted) return more;
     if (!std::exchange(impl_->logged_disk_full, true)) {
-      base::log::warn("no disk space to move values; their space will be reclaimed later", {{"error", more.status()}});
+      base::log::warn("no disk space to move values; their space will be reclaimed later",
+                      {{"error", more.status()}, base::log::shown()});
     }
     return false;
   }
-  impl_->logged_disk_full = false;
+  if (std::exchange(impl_->logged_disk_full, false)) base::log::notice("there is disk space to move values again");
   if (*more && is_empty(batch)) return true;
   if (!*more) {
     impl_->values.drop(impl_->mover->file());

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/failpoint/failpoint.h"
@@ -671,10 +672,12 @@ Result<bool> Wal::prepare() {
     next_zero_end_ = std::min(options_.segment_bytes, kWalZeroSliceBytes);
     if (done.ok()) done = zero_fill(*next_file_, 0, next_zero_end_);
     if (done.ok()) done = sync(*next_file_);
+    if (done.ok()) base::log::notice_end("WAL space", "there is disk space for the next WAL segment again");
     if (done.ok()) return true;
     if (done.code() != Code::kResourceExhausted) return done;
     // There is half a segment left to write to, and what is free is for the store, which may be about to give some back.
-    base::log::warn("not enough disk space to preallocate the next WAL segment", {{"error", done}});
+    base::log::warn("not enough disk space to preallocate the next WAL segment", {{"error", done},
+                                                                                  base::log::begins("WAL space")});
     lacks_room_ = true;
     next_file_.reset();
     (void)disk_.unlink(next_path_);

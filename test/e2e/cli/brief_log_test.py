@@ -11,10 +11,14 @@ import unittest
 
 import harness
 from harness import certificates, dns_server
+from harness.backup_load import backup_lag
+from harness.s3_mock import Bucket
+from harness.store_damage import wait_for_line
 from harness.terminal import Terminal, run_on_terminal
 
 START = [harness.SERVER, "server", "start"]
 GATEWAY = [harness.SERVER, "gateway", "start"]
+BRIEF = "--log-format=brief"
 LAST_LINE = "put greeting hello\n"
 
 
@@ -116,6 +120,61 @@ class Server(unittest.TestCase):
         cluster.members[1].start()
         self.assertNotRegex(terminal.read_until(" is the leader in term "), "TCP streaming|became inactive|status: EOF")
 
+    def test_a_forced_cluster_names_the_members_that_it_drops(self):
+        with harness.Cluster() as cluster:
+            first, dropped = cluster.members[0], [member.status()["header"]["member_id"] for member in cluster.members[1:]]
+            for member in cluster.members:
+                member.kill()
+            first.flags.append("--force-new-cluster")
+            with Terminal(*START, *first.command()[1:]) as terminal:
+                text = terminal.read_until(LAST_LINE)
+        self.assertIn("continues alone, and removes " + " ".join(f"{id:x}" for id in sorted(map(int, dropped))) + "\n", text)
+
+    def test_a_backup_fails_and_recovers_twice(self):
+        bucket = self.enterContext(Bucket())
+        member = self.member(f"--backup-url={bucket.url}", BRIEF, environment=bucket.environment).start()
+        harness.wait_until("the backup has begun", lambda: backup_lag(member) == 0)
+        for _ in range(2):
+            start = len(member.log.lines)
+            bucket.failure_mode = "full"
+            member.ctl("put", "a", "1")
+            wait_for_line(member, "warning: cannot write the backup", start)
+            bucket.failure_mode = None
+            wait_for_line(member, "the backup is written again", start)
+
+    def test_a_peer_hangs_and_continues(self):
+        cluster = harness.Cluster(size=2)
+        member, peer = cluster.members
+        member.flags.append(BRIEF)
+        with cluster:
+            wait_for_line(peer, '"stream-writer-type":"stream Message"')  # A member can be ready before its streams are open.
+            member.ctl("put", "a", "1")
+            peer.pause()
+            wait_for_line(member, "warning: lost TCP streaming connection")
+            peer.resume()
+            wait_for_line(member, " is open again")
+
+    def test_an_alarm_and_the_probes_that_it_fails_end(self):
+        member = self.member(BRIEF).start()
+        alarm = {"alarm": "NOSPACE", "memberID": member.status()["header"]["member_id"]}
+        for _ in range(2):
+            for action, lines in (("ACTIVATE", ["alarm raised", "/health error"]),
+                                  ("DEACTIVATE", ["alarm disarmed", "/health succeeds again"])):
+                start = len(member.log.lines)
+                member.get("/v3/maintenance/alarm", "POST", json.dumps({"action": action, **alarm}))
+                member.get("/health")
+                for line in lines:
+                    wait_for_line(member, line, start)
+
+    def test_a_transfer_by_priority_gives_its_reason(self):
+        cluster = harness.Cluster(BRIEF, size=2)
+        unwilling, other = cluster.members
+        unwilling.flags.append("--leader-priority=0")
+        with cluster:
+            harness.wait_until("the other leads", lambda: cluster.leader() is other, 90)
+            other.ctl("move-leader", f'{int(unwilling.status()["header"]["member_id"]):x}', check=False)
+            wait_for_line(unwilling, "transferring the leadership to a member with a higher priority")
+
     def test_an_automatic_start_says_what_it_waits_for(self):
         cluster = harness.Cluster("--initial-cluster-state=auto")
         self.addCleanup(cluster.__exit__)
@@ -130,6 +189,22 @@ class Server(unittest.TestCase):
                 state.get("release") for state in json.loads(member.get("/v3/browse/members", "POST", "{}")[2])["members"]])
 
 
+class SuccessfulUse(unittest.TestCase):
+    def test_commands_and_routes_log_no_warning(self):
+        with harness.Member("--warning-apply-duration=1h", "--bcrypt-cost=4") as member:
+            start = len(member.log_objects())
+            for line in ("put a/b 1", "get a/b", "ls", "tree", "du", "top --once", "history a/b", "diff 1", "export",
+                         "quota set a/ --keys 9", "quota list", "quota remove a/", "lock l true"):
+                member.ctl(*line.split())
+            for path, headers in (("t?ttl=1m", {}), ("t?ttl=1m", {}), ("t?ttl=2m", {}), ("u?ttl=1m", {"If-None-Match": "*"})):
+                self.assertEqual(member.get("/kv/" + path, "PUT", "v", headers)[0], 200)
+            member.ctl("auth", "enable", "--create-root", "--user=root:secret")
+            member.stop()
+            for line in member.log_objects()[start:]:  # On a busy machine, anything may be slow.
+                is_slow = line["msg"] in ("request stats", "slow fdatasync") and "Traffic" not in line.get("response type", "")
+                self.assertTrue(line["level"] == "info" or is_slow, line)
+
+
 class Gateway(unittest.TestCase):
     def test_addresses_and_a_lost_member(self):
         port, absent = harness.free_port(), f"127.0.0.1:{harness.free_port()}"
@@ -138,6 +213,17 @@ class Gateway(unittest.TestCase):
                              rf"\A.*listens on 127.0.0.1:{port}\n.*\n\Z")
             with socket.create_connection(("127.0.0.1", port)):
                 terminal.read_until("warning: deactivated endpoint: ")
+
+    def test_a_member_that_fails_twice_is_reported_each_time(self):
+        port, backend = harness.free_port(), harness.free_port()
+        with Terminal(*GATEWAY, f"--listen-addr=127.0.0.1:{port}", f"--endpoints=127.0.0.1:{backend}") as terminal:
+            terminal.read_until("ready to proxy")
+            for _ in range(2):
+                terminal.shown = b""
+                with socket.create_connection(("127.0.0.1", port)):
+                    terminal.read_until("warning: deactivated endpoint: ")
+                with socket.create_server(("127.0.0.1", backend)):
+                    terminal.read_until(" activated (address=")
 
     def test_an_explicit_format(self):
         for name, expected in (("json", '"level":"info"'), ("console", "\tinfo\t"), ("x", "must be json, console or brief")):

@@ -217,6 +217,14 @@ class Beside35(unittest.TestCase):
 
 
 class Divergence(unittest.TestCase):
+    def test_the_brief_log_shows_the_first_match(self):
+        with harness.Cluster(programs=[go_etcd("3.6.18")] * 3) as cluster:
+            ours = cluster.members[0]
+            cluster.put("first", "value")
+            ours.flags.append("--log-format=brief")
+            switch(ours, harness.SERVER)
+            store_damage.wait_for_line(ours, "the stored data matches that of a Go member")
+
     def diverge(self, release, flags=(), options=None):
         """Authentication is enabled through a Go member, which then applies a transaction that ours refuses."""
         with harness.Cluster(FAST_BCRYPT, "--snapshot-count=500", *flags, programs=[go_etcd(release)] * 3,

@@ -48,10 +48,35 @@ TEST_CASE_FIXTURE(BriefLog, "brief log: repetitions are hidden for a minute") {
   CHECK(shown(Level::kWarn, "slow") == "warning: slow");
 }
 
-TEST_CASE_FIXTURE(BriefLog, "brief log: a closed peer connection is hidden, but not a TLS failure") {
-  constexpr std::string_view kProbe = "prober detected unhealthy status";
-  CHECK(shown(Level::kWarn, kProbe, {{"error", "EOF"}}).empty());
-  CHECK(shown(Level::kWarn, kProbe, {{"error", "tls: bad certificate"}}).ends_with("tls: bad certificate"));
+TEST_CASE_FIXTURE(BriefLog, "brief log: marks choose a line, and its text does not") {
+  CHECK(shown(Level::kInfo, "activated").empty());
+  CHECK(shown(Level::kWarn, "peer became inactive", {hidden(false)}) == "warning: peer became inactive");
+  CHECK(shown(Level::kError, "a", {hidden()}).empty());
+  CHECK(shown(Level::kWarn, "b", {as_error(), {"n", 1}}) == "error: b (n=1)");
+  CHECK(shown(Level::kWarn, "c", {{"n", 1}, brief_text("d\n")}) == R"(warning: d\n)");
+  for (size_t i = 0; i <= BriefFormat::kSimilarLinesMax; ++i) CHECK(shown(Level::kInfo, "e", {log::shown()}) == "e");
+}
+
+TEST_CASE_FIXTURE(BriefLog, "brief log: every change of a state is shown, and nothing else about it") {
+  for (size_t i = 0; i <= BriefFormat::kSimilarLinesMax; ++i) {
+    CHECK(shown(Level::kInfo, "works", {ends("a")}).empty());
+    CHECK(shown(Level::kWarn, "fails", {begins("a")}) == "warning: fails");
+    CHECK(shown(Level::kWarn, "fails", {begins("a")}).empty());
+    CHECK(shown(Level::kInfo, "works", {ends("b")}).empty());
+    CHECK(shown(Level::kInfo, "works", {ends("a")}) == "works");
+  }
+  CHECK(shown(Level::kWarn, "closed", {begins("a"), hidden()}).empty());
+  CHECK_FALSE(format.end_state("a"));
+}
+
+TEST_CASE("brief log: the other formats omit marks") {
+  const Line line{Level::kInfo, 0, {}, "a.cc:1", "m"};
+  const std::vector<Field> plain{{"a", 1}, {"b", 2}};
+  const std::vector<Field> marked{shown(), {"a", 1}, hidden(false), begins("s"), {"b", 2}, brief_text("t")};
+  for (const auto format : {json_line, console_line}) {
+    CHECK(format(line, marked.data(), marked.size()) == format(line, plain.data(), plain.size()));
+    CHECK(format(line, marked.data(), 1) == format(line, nullptr, 0));
+  }
 }
 
 TEST_CASE_FIXTURE(BriefLog, "brief log: level debug hides nothing") {
