@@ -39,6 +39,19 @@ class Certificates(WithFolder):
             pair[0].unlink()
             self.expect(lambda: doctor(member), {("certificate_expiring", "default"), ("certificate_unreadable", "default")}, 0)
 
+    def test_a_member_reports_the_expired_certificate_of_its_peer(self):
+        authority = Authority(self.folder())
+        good, old = (authority.sign(name, name, names="IP:127.0.0.1") for name in ("good", "old"))
+        cluster = Cluster(f"--peer-trusted-ca-file={authority.file}", peer_scheme="https")
+        for member, pair in zip(cluster.members, (good, good, old)):
+            member.flags += [f"--peer-cert-file={pair[0]}", f"--peer-key-file={pair[1]}"]
+        with cluster:
+            cluster.members[2].stop()
+            authority.backdate(*old, days_ago=9, days_left=-2)
+            cluster.members[2].launch()
+            wait_until("the advice", lambda: any("replace the member's certificate files" in finding.get("advice", "")
+                                                 for finding in doctor(cluster.members[0])["findings"]), 60)
+
     def test_a_fresh_short_lived_certificate_is_no_finding(self):
         authority = Authority(self.folder())
         with self.peer_member(authority, authority.sign("peer", names="IP:127.0.0.1", days=7)) as member:
