@@ -142,7 +142,7 @@ std::string rpc_error_text(const Status& status) {
 Status in_words(const Status& status, bool deadline_passed) {
   if (status.ok() || is_catalogued(status.text())) return status;
   const bool is_cancelled = status.code() == Code::kDeadlineExceeded || status.code() == Code::kCancelled;
-  if (deadline_passed && is_cancelled) return Status(status.code(), kDeadlineText);
+  if (deadline_passed && is_cancelled) return Status(Code::kDeadlineExceeded, kDeadlineText);
   return Status(status.code(), rpc_error_text(status));
 }
 
