@@ -32,7 +32,7 @@ struct Offer {
   std::optional<std::set<base::NodeId>> unreached;
   // Members that answered it, and then did not answer the leader.
   std::set<base::NodeId> gained;
-  // Without `unreached`: members to which the leader's request timed out afterwards. They may be running behind a cut link.
+  // Without `unreached`: members that the leader does not hear, but that did not refuse its connection afterwards.
   std::set<base::NodeId> possibly_reached;
 };
 

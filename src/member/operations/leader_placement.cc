@@ -215,11 +215,15 @@ void LeaderPlacement::test_link(NodeId id, std::function<void(Code)> done) {
   if (member == nullptr || parts_.environment.members == nullptr) return done(Code::kUnavailable);
   peer::Question question;
   question.target = kProbePage;
-  // A proxy in front of a member that is down answers with a 5xx status.
-  parts_.environment.members->ask(*member, std::move(question), kResponseTimeout + distance_to(parts_.environment, id),
-                                  [done = std::move(done)](const base::Result<peer::Answer>& answer) {
-                                    done(answer.ok() && answer->status >= 500 ? Code::kUnavailable : answer.status().code());
-                                  });
+  const base::Duration timeout = kResponseTimeout + distance_to(parts_.environment, id);
+  const auto on_answer = [&clock = clock_, deadline = clock_.now() + timeout,
+                          done = std::move(done)](const base::Result<peer::Answer>& answer) {
+    // A proxy in front of a member that is down answers with a 5xx status.
+    if (answer.ok()) return done(answer->status < 500 ? Code::kOk : Code::kUnavailable);
+    // The error of a dial that times out has the same code as a refusal.
+    done(clock.now() >= deadline ? Code::kDeadlineExceeded : Code::kUnavailable);
+  };
+  parts_.environment.members->ask(*member, std::move(question), timeout, on_answer);
 }
 
 void LeaderPlacement::make_offer(FitnessCheck::Done done) {
@@ -267,11 +271,11 @@ void LeaderPlacement::on_offer(NodeId id, base::Instant asked_at, const browsepb
 
 void LeaderPlacement::on_link_tested(NodeId offerer, NodeId other, Code result) {
   const auto found = voters_.find(offerer);
-  if (result == Code::kOk || found == voters_.end() || !found->second.offer) return;
+  if (found == voters_.end() || !found->second.offer) return;
   Offer& offer = *found->second.offer;
-  if (offer.unreached && !offer.unreached->contains(other)) offer.gained.insert(other);
+  if (offer.unreached && !offer.unreached->contains(other) && result != Code::kOk) offer.gained.insert(other);
   // A member that refuses the connection is down.
-  if (!offer.unreached && result == Code::kDeadlineExceeded) offer.possibly_reached.insert(other);
+  if (!offer.unreached && result != Code::kUnavailable) offer.possibly_reached.insert(other);
 }
 
 // --- priorities ---

@@ -168,12 +168,16 @@ class Machine::Members final : public cluster::MemberClient {
     const auto answer = [asked, alive = alive_](base::Result<peer::Answer> what) {
       if (*alive && *asked) std::exchange(*asked, nullptr)(std::move(what));
     };
-    machine_.loop().after(timeout, [answer] { answer(Status(base::Code::kDeadlineExceeded, "context deadline exceeded")); });
     Machine* other = member.peer_urls.empty() ? nullptr : cluster.by_url(member.peer_urls.front());
+    const bool connects = other != nullptr && cluster.network().open(machine_.id(), other->id()) &&
+                          cluster.network().may_dial(machine_.id(), other->id());
+    const Status late = connects ? Status(base::Code::kDeadlineExceeded, "context deadline exceeded")
+                                 : Status(base::Code::kUnavailable, "dial tcp: i/o timeout");
+    machine_.loop().after(timeout, [answer, late] { answer(late); });
     if (other == nullptr || !other->up()) {
       return machine_.loop().post([answer] { answer(Status(base::Code::kUnavailable, "connection refused")); });
     }
-    if (!cluster.network().open(machine_.id(), other->id()) || !cluster.network().may_dial(machine_.id(), other->id())) return;
+    if (!connects) return;
     rpc::HttpRequest request = to_request(question.method, question.target, question.body);
     for (const auto& [name, value] : question.fields) request.headers.add(name, value);
     (void)world.after(cluster.network().delay(), &other->loop(), [&cluster, other, request, answer, asker = &machine_] {

@@ -119,6 +119,14 @@ TEST_CASE("partial failure: beside Go etcd, a stuck leader lets the others find 
     CHECK(group.check_goal({1, 2}) == "");
     CHECK(group.terms() == 1);
   }
+  SUBCASE("that follower answers requests, but its messages wait behind its proposals") {
+    group.cluster.network().set_loss([from = group[2].id(), to = group[0].id()](const raft::Message& message) {
+      return message.from == from && message.to == to;
+    });
+    group.run_for(12s);
+    CHECK(group.check_goal({1, 2}) == "");
+    CHECK(group.terms() == 1);
+  }
   SUBCASE("that follower is cut off from all") {
     group.cut_off(group[2]);
     group.run_for(40s);
