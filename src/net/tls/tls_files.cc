@@ -222,19 +222,21 @@ bool begins_block(std::string_view line, std::string_view boundary) {
   return line.find(boundary) != line.npos || (line.starts_with("-----B") && boundary.starts_with(line));
 }
 
-// Whether PEM text begins more lists than the `whole` ones, or ends inside a certificate, behind which lists may have been.
+// Whether PEM text begins or ends more lists than the `whole` ones, or ends inside a certificate, behind which lists may have
+// been.
 bool has_lost_lists(std::string_view text, size_t whole) {
-  size_t begun = 0;
+  size_t begun = 0, ended = 0;
   bool is_in_certificate = false;
   for (; !text.empty(); base::take_prefix(text, "\n")) {
     std::string_view line = base::take_until(text, "\n");
     line = line.substr(0, line.find_last_not_of(" \t\r") + 1);
     if (line.starts_with('#')) continue;
     if (begins_block(line, "-----BEGIN X509 CRL")) ++begun;
+    if (line.find("-----END X509 CRL") != line.npos) ++ended;
     if (line.find("-----END CERTIFICATE") != line.npos) is_in_certificate = false;
     if (begins_block(line, "-----BEGIN CERTIFICATE")) is_in_certificate = true;
   }
-  return begun != whole || is_in_certificate;
+  return begun != whole || ended > whole || is_in_certificate;
 }
 
 }  // namespace
@@ -267,8 +269,11 @@ Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl
     std::string_view der = block.bytes;
     if (block.label == "X509 CRL") take_list(der);
   }
-  // A list that is skipped would undo its revocations. Each has a boundary in PEM, and the tag of an OID in DER.
-  const bool is_whole = !has_lost_lists(text, lists.size() - in_der) && text.find(char{V_ASN1_OBJECT}) == text.npos;
+  // A list that is skipped would undo its revocations. Each has a boundary in PEM, and in DER the tag of an OID after
+  // that of a long sequence.
+  constexpr std::string_view kDerMarks[] = {"\x06", "\x30\x81", "\x30\x82", "\x30\x83"};
+  const bool has_der = std::ranges::any_of(kDerMarks, [&text](std::string_view mark) { return text.find(mark) != text.npos; });
+  const bool is_whole = !has_lost_lists(text, lists.size() - in_der) && !has_der;
   ERR_clear_error();
   if (lists.empty() || !is_whole) return unusable("x509: malformed crl (" + crl_file + ")");
   return lists;

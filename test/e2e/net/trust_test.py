@@ -118,7 +118,9 @@ class Trust(unittest.TestCase):
         member = self.member(self.both, lists)
         cut_boundary = lists.read_bytes()[:lists.read_bytes().rindex(b"GIN X509 CRL")]
         cut_certificate = self.join("annotated", f"{first}.pem", self.middle.file).read_bytes()[:-40]
-        for broken in (cut_boundary, cut_certificate, lists.read_bytes()[:-40],
+        cut_start = self.join("headless", f"{first}.pem").read_bytes() + Path(f"{last}.pem").read_bytes()[40:]
+        cut_der = Path(first).read_bytes() + Path(last).read_bytes()[:5]
+        for broken in (cut_boundary, cut_certificate, lists.read_bytes()[:-40], cut_start, cut_der,
                        self.join("der", first, last).read_bytes()[:-40], self.join("mixed", f"{first}.pem", last).read_bytes()):
             lists.write_bytes(broken)
             self.assertEqual(admits(member, leaf, self.server), [False, True])
