@@ -10,6 +10,8 @@
 #include <filesystem>
 #include <optional>
 
+#include "base/text/shell_word.h"
+
 namespace cli {
 namespace {
 
@@ -62,9 +64,12 @@ std::optional<Obstacle> obstacle_inside(const fs::path& dir) {
 // No remedy changes the owner of a directory above `dir`, which may be /var/lib.
 std::string remedy(const fs::path& dir, const Obstacle& obstacle) {
   std::error_code error;
-  if (fs::exists(dir, error)) return fmt::format("run `chown -R {}:{} {}` as root", ::geteuid(), ::getegid(), dir.string());
+  if (fs::exists(dir, error)) {
+    const fs::path target = fs::canonical(dir, error);  // chown -R does not follow a link.
+    return fmt::format("run `chown -R {}:{} {}` as root", ::geteuid(), ::getegid(), base::shell_word(error ? dir : target));
+  }
   if (error) return "let this user enter " + obstacle.path.string();
-  return fmt::format("run `install -d -m 700 -o {} -g {} {}` as root", ::geteuid(), ::getegid(), dir.string());
+  return fmt::format("run `install -d -m 700 -o {} -g {} {}` as root", ::geteuid(), ::getegid(), base::shell_word(dir));
 }
 
 }  // namespace

@@ -39,12 +39,18 @@ class RootsFiles(unittest.TestCase):
     def check_remedy(self, obstacle):
         error = self.error()
         self.assertRegex(error, f"permission denied; etcd runs as user {USER}.*, but {obstacle} belongs to root: .*--user 0")
-        subprocess.run(re.search("`(.*)`", error)[1].split(), check=True)
+        subprocess.run(re.search("`(.*)`", error)[1], shell=True, check=True)
         self.member.start().ctl("put", "key", "value")
         self.member.stop()
 
     def test_a_new_volume(self):
         self.data.mkdir()
+        self.check_remedy(self.data)
+
+    def test_a_link_to_a_volume_with_a_blank_in_its_name(self):
+        volume = self.member.root / "my volume"
+        volume.mkdir()
+        self.data.symlink_to(volume)
         self.check_remedy(self.data)
 
     def test_a_new_volume_with_auto(self):
