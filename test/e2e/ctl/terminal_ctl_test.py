@@ -43,7 +43,8 @@ class StoredText(unittest.TestCase):
         self.assertEqual(shown(url, "get", "k", "--prefix", PATIENT).stdout, f"k\\n{self.ESCAPED}\nv\\\t\n{self.ESCAPED}\n")
         for line in (f"lease timetolive {self.lease} --keys", "user list", "user get u", "user get u --detail", "role list",
                      "member list", "member list -w table", "member list -w json", "member list -w protobuf",
-                     "user list -w json", "get k --prefix -w fields", "export"):
+                     "user list -w json", "get k --prefix -w fields", "export", f"user get u{self.RAW} --detail",
+                     f"role add other{self.RAW}"):
             with self.subTest(line):
                 text = shown(url, *line.split(), PATIENT).stdout
                 self.assertIn(r"[2J\u009b", text)

@@ -4,6 +4,7 @@
 #include "cli/password.h"
 #include "modes/ctl/commands/auth_change.h"
 #include "modes/ctl/commands/commands.h"
+#include "modes/ctl/extra/readable.h"
 
 namespace ctl {
 namespace {
@@ -131,7 +132,7 @@ Exit run_user_get(const Invocation& invocation, const UserGetOptions& options) {
   base::Status status = connection.client->call("/etcdserverpb.Auth/UserGet", request, Retry::kRead, connection.end, response);
   if (!status.ok()) return failed(status);
   if (!options.detail) return setup.printer->user_get(user, response);
-  invocation.terminal.out << "User: " << user << "\n";
+  invocation.terminal.out << "User: " << printed_name(user) << "\n";
   for (const std::string& role : response.roles()) {
     invocation.terminal.out << "\n";
     etcdserverpb::AuthRoleGetRequest role_request;

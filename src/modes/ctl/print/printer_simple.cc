@@ -127,7 +127,7 @@ class SimplePrinter final : public Printer {
   }
 
   Exit auth_change(const AuthChange& change) override {
-    out() << change.what << "\n";
+    out() << printed_value(change.what) << "\n";
     return Exit();
   }
 
