@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <ostream>
 
 #include "modes/ctl/commands/commands.h"
@@ -17,27 +18,47 @@ struct EnableOptions {
   bool create_root = false;
 };
 
-// Creates the user root, or replaces it. Does nothing if authentication is on: the client has then logged in with the password.
-Status create_root(const std::string& password, Connection& connection, bool* is_created) {
-  etcdserverpb::AuthStatusResponse state;
-  Status status = connection.client->call("/etcdserverpb.Auth/AuthStatus", etcdserverpb::AuthStatusRequest(), Retry::kRead,
-                                          connection.end, state);
+template <class Response>
+Status call_auth(Connection& connection, const std::string& method, const google::protobuf::MessageLite& request,
+                 Response&& response, Retry retry = Retry::kWrite) {
+  return connection.client->call("/etcdserverpb.Auth/" + method, request, retry, connection.end, response);
+}
+
+Status grant_root_role(Connection& connection, bool exists) {
+  using namespace etcdserverpb;
+  AuthRoleAddRequest add;
+  add.set_name("root");
+  const Status added = exists ? Status() : call_auth(connection, "RoleAdd", add, AuthRoleAddResponse());
+  if (!added.ok() && !wire::etcd_errors::kRoleExists.matches(added)) return added;
+  AuthUserGrantRoleRequest grant;
+  grant.set_user("root");
+  grant.set_role("root");
+  return call_auth(connection, "UserGrantRole", grant, AuthUserGrantRoleResponse());
+}
+
+// Creates the user root with its role, or replaces it. Does nothing if authentication is on: the client has then logged in with
+// the password. It looks at what exists first, because every member would log a refused request.
+Status create_root(const std::string& password, Connection& connection) {
+  using namespace etcdserverpb;
+  AuthStatusResponse state;
+  Status status = call_auth(connection, "AuthStatus", AuthStatusRequest(), state, Retry::kRead);
   if (!status.ok() || state.enabled()) return status;
-  *is_created = true;
-  etcdserverpb::AuthUserAddRequest add;
+  AuthUserListResponse users;
+  AuthRoleListResponse roles;
+  status = call_auth(connection, "UserList", AuthUserListRequest(), users, Retry::kRead);
+  if (status.ok()) status = call_auth(connection, "RoleList", AuthRoleListRequest(), roles, Retry::kRead);
+  // A password change would leave a user that was added with --no-password unable to log in.
+  if (status.ok() && std::ranges::count(users.users(), "root") > 0) {
+    AuthUserDeleteRequest remove;
+    remove.set_name("root");
+    status = call_auth(connection, "UserDelete", remove, AuthUserDeleteResponse());
+  }
+  AuthUserAddRequest add;
   add.set_name("root");
   add.set_password(password);
   add.mutable_options()->set_no_password(false);
-  etcdserverpb::AuthUserAddResponse added;
-  status = connection.client->call("/etcdserverpb.Auth/UserAdd", add, Retry::kWrite, connection.end, added);
-  if (!wire::etcd_errors::kUserExists.matches(status)) return status;
-  // A password change would leave a user that was added with --no-password unable to log in.
-  etcdserverpb::AuthUserDeleteRequest remove;
-  remove.set_name("root");
-  etcdserverpb::AuthUserDeleteResponse removed;
-  status = connection.client->call("/etcdserverpb.Auth/UserDelete", remove, Retry::kWrite, connection.end, removed);
-  return status.ok() ? connection.client->call("/etcdserverpb.Auth/UserAdd", add, Retry::kWrite, connection.end, added)
-                     : status;
+  if (status.ok()) status = call_auth(connection, "UserAdd", add, AuthUserAddResponse());
+  return status.ok() ? grant_root_role(connection, std::ranges::count(roles.roles(), "root") > 0) : status;
 }
 
 // Creates and grants the root role if that is all that is missing.
@@ -47,32 +68,19 @@ Exit run_enable(const Invocation& invocation, const EnableOptions& options) {
   Connection connection;
   Exit exit = open_session(invocation, setup, connection);
   if (exit.code != kExitOk) return exit;
-  bool is_created = false;
   if (options.create_root) {
     if (setup.config.user != "root" || setup.config.password.empty()) {
       return fail(kExitBadArguments, "--create-root needs --user root and a password");
     }
-    const Status created = create_root(setup.config.password, connection, &is_created);
-    if (!created.ok()) return failed(created);
+    if (const Status created = create_root(setup.config.password, connection); !created.ok()) return failed(created);
   }
-  const auto call = [&](const char* method, const google::protobuf::MessageLite& request,
-                        google::protobuf::MessageLite&& response) {
-    return connection.client->call(std::string("/etcdserverpb.Auth/") + method, request, Retry::kWrite, connection.end,
-                                   response);
+  const auto enable = [&connection] {
+    return call_auth(connection, "AuthEnable", etcdserverpb::AuthEnableRequest(), etcdserverpb::AuthEnableResponse());
   };
-  using namespace etcdserverpb;
-  // A new user lacks the role, and every member would log the refusal.
-  Status status = is_created ? Status() : call("AuthEnable", AuthEnableRequest(), AuthEnableResponse());
-  if (is_created || wire::etcd_errors::kRootRoleMissing.matches(status)) {
-    AuthRoleAddRequest add;
-    add.set_name("root");
-    status = call("RoleAdd", add, AuthRoleAddResponse());
-    if (wire::etcd_errors::kRoleExists.matches(status)) status = Status();
-    AuthUserGrantRoleRequest grant;
-    grant.set_user("root");
-    grant.set_role("root");
-    if (status.ok()) status = call("UserGrantRole", grant, AuthUserGrantRoleResponse());
-    if (status.ok()) status = call("AuthEnable", AuthEnableRequest(), AuthEnableResponse());
+  Status status = enable();
+  if (wire::etcd_errors::kRootRoleMissing.matches(status)) {
+    status = grant_root_role(connection, /*exists=*/false);
+    if (status.ok()) status = enable();
   }
   if (!status.ok()) return failed(status);
   invocation.terminal.out << "Authentication Enabled\n";
