@@ -385,8 +385,7 @@ void DivergenceMonitor::finish_hashes(const HashRound& round, std::vector<HashRe
   // Agreement at an older revision says nothing about the later ones.
   if (!is_contested && !agreeing.empty() && round.step != HashStep::kOlderRevision) {
     if (std::exchange(hash_needed_, false)) {
-      base::log::info("the stored data matches that of another member",
-                      {{"revision", round.point.revision}, base::log::shown()});
+      base::log::info("the stored data matches that of another member", {{"revision", round.point.revision}});
     }
     if (accept_agreement(agreeing)) return;
   }
