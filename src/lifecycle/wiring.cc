@@ -58,7 +58,8 @@ member::HistoryRecorder::Parts recorder_parts(const member::Node& node) {
           .alarms = all.alarms,
           .maintainer = all.maintainer,
           .repair = all.repair,
-          .db_size_bytes = all.db_size_bytes};
+          .db_size_bytes = all.db_size_bytes,
+          .leader = [&driver = all.driver] { return driver.raft().leader(); }};
 }
 
 backup::MemberParts backup_parts(const member::Node& node) {

@@ -133,7 +133,7 @@ void HistoryRecorder::record_changes() {
 }
 
 ClusterView HistoryRecorder::current_view() {
-  ClusterView view{{}, parts_.consensus.leader(), parts_.consensus.term().value(), parts_.alarms.all()};
+  ClusterView view{{}, parts_.leader(), parts_.consensus.term().value(), parts_.alarms.all()};
   if (view.leader == base::kNoNode && view_) view.term = view_->term;
   const peer::Transport* const peers = parts_.environment.peers;
   for (const auto& [id, member] : parts_.membership.members()) {

@@ -45,6 +45,8 @@ class HistoryRecorder {
     const Maintainer& maintainer;
     const SelfRepair& repair;
     std::function<uint64_t()> db_size_bytes;
+    // Of the current term. Consensus::leader() follows a new term only at the next turn.
+    std::function<base::NodeId()> leader;
   };
 
   // `history` outlives this, and the core loop does not run once this is gone.

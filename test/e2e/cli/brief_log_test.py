@@ -154,6 +154,19 @@ class Server(unittest.TestCase):
             peer.resume()
             wait_for_line(member, " is open again")
 
+    def test_a_leader_that_was_frozen_names_its_successor(self):
+        with harness.Cluster(BRIEF) as cluster:
+            frozen, (follower, _) = cluster.leader(), cluster.followers()
+            term = int(frozen.status()["raftTerm"])
+            frozen.pause()
+            harness.wait_until("a successor", lambda: follower.ctl("put", "a", "1", check=False).returncode == 0)
+            start = len(frozen.log.lines)
+            frozen.resume()
+            self.assertTrue(frozen.log.wait_for(" is the leader in term ", 60, start))
+            frozen.ctl("put", "a", "2", "--command-timeout=60s")
+            named = re.findall(r"(\S+) is the leader in term (\d+)", frozen.log.text())
+            self.assertNotIn(frozen.name, [name for name, number in named if int(number) > term])
+
     def test_an_alarm_and_the_probes_that_it_fails_end(self):
         member = self.member(BRIEF).start()
         alarm = {"alarm": "NOSPACE", "memberID": member.status()["header"]["member_id"]}
@@ -198,7 +211,8 @@ class SuccessfulUse(unittest.TestCase):
                 member.ctl(*line.split())
             for path, headers in (("t?ttl=1m", {}), ("t?ttl=1m", {}), ("t?ttl=2m", {}), ("u?ttl=1m", {"If-None-Match": "*"})):
                 self.assertEqual(member.get("/kv/" + path, "PUT", "v", headers)[0], 200)
-            member.ctl("auth", "enable", "--create-root", "--user=root:secret")
+            for line in ("enable --create-root", "disable", "enable --create-root"):
+                member.ctl("auth", *line.split(), "--user=root:secret")
             member.stop()
             for line in member.log_objects()[start:]:  # On a busy machine, anything may be slow.
                 is_slow = line["msg"] in ("request stats", "slow fdatasync") and "Traffic" not in line.get("response type", "")
