@@ -675,7 +675,9 @@ class Assessment {
         return problem.kind == AddressProblem::Kind::kPeer && problem.member_id == peer.member().id();
       });
       if (peer_is_cut_off || has_wrong_url || (&peer < &state && is_disconnected_from(peer, state))) continue;
-      add("peer_link_down", name_of(state), "has no connection to " + name_of(peer), advice);
+      const bool is_to_leader = state.member().id() == leader_ || peer.member().id() == leader_;
+      add("peer_link_down", name_of(state), "has no connection to " + name_of(peer),
+          advice + (is_to_leader ? advise_better_leader() : ""));
     }
   }
 

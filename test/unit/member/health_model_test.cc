@@ -91,6 +91,8 @@ int tolerated(const ClusterFacts& facts) { return member::assess_health(facts).f
 TEST_CASE("health model: the advice for a cut link names a leader that reaches all") {
   ClusterFacts facts = healthy(3, 0);
   cut(facts, 0, 1);
+  // The follower still has its leader if the leader can dial it.
+  CHECK(member::assess_health(facts).findings(0).advice().find("`etcdctl move-leader 3`") != std::string::npos);
   facts.members[1].mutable_status()->set_leader(0);
   CHECK(member::assess_health(facts).findings(0).advice().find("`etcdctl move-leader 3`") != std::string::npos);
   cut(facts, 1, 2);
