@@ -28,6 +28,8 @@ base::Duration distance_to(const Environment& environment, NodeId id) {
 }
 
 const char* transfer_message(LeaderChoice::Reason reason, Handicap handicap) {
+  if (reason == LeaderChoice::Reason::kHandicapWithUnknownLinks)
+    return "writes have stalled; pausing heartbeats to allow an election";
   if (reason == LeaderChoice::Reason::kBlockedDials)
     return "a voter cannot connect to this member; transferring the leadership";
   switch (handicap) {
@@ -110,7 +112,7 @@ void LeaderPlacement::observe_self() {
     handicap_since_ = now;
     is_marker_current_ = false;
   }
-  if (handicap_ != Handicap::kNone && now < declines_until_) declines_until_ = now + kPauseMax;
+  if (handicap_ != Handicap::kNone && now < declines_until_) declines_until_ = std::max(declines_until_, now + kPauseMax);
   if (parts_.disk.apply_wait() > base::Duration(0)) store_busy_until_ = now + election_timeout_;
 }
 
@@ -181,7 +183,10 @@ void LeaderPlacement::transfer(const LeaderChoice& choice) {
                      {"transferee-priority", target.checks.priority},
                      base::log::shown()});
   } else {
+    // A member that was still resting rests twice as long, and makes no offer in the first half.
+    const bool was_resting = clock_.now() < declines_until_;
     declines_until_ = clock_.now() + kPauseMax;
+    if (was_resting) declines_until_ += kPauseMax;
     base::log::warn(transfer_message(choice.reason, handicap_),
                     {{"local-member-id", self}, {"transferee-member-id", successor}, base::log::shown()});
   }
@@ -232,7 +237,8 @@ void LeaderPlacement::make_offer(FitnessCheck::Done done) {
   const auto on_tested = [this, others, done = std::move(done)](const std::vector<Code>& results) {
     browsepb::MemberFitness offer = parts_.fitness.own_fitness(parts_.fitness.condition(), true);
     // An entry proves nothing about the store. If ours has to be waited for as well, the leader's is no worse.
-    const bool is_unable = handicap_ != Handicap::kNone || clock_.now() < store_busy_until_;
+    const bool is_unable =
+        handicap_ != Handicap::kNone || clock_.now() < std::max(store_busy_until_, declines_until_ - kPauseMax);
     if (offer.problem().empty() && is_unable) offer.set_problem("declines to lead");
     offer.set_has_handed_over(clock_.now() < declines_until_);
     offer.clear_unreached_peers();

@@ -266,6 +266,20 @@ TEST_CASE("partial failure: a member that has just handed over takes over again 
   CHECK(group.terms() == 2);
 }
 
+TEST_CASE("partial failure: a member with a flapping disk takes over again at most once a minute") {
+  ServingGroup group(1);
+  group.start_clients();
+  for (int i = 0; i < 3; ++i) {
+    group.cluster.network().heal();
+    group.stall_log(0, 4s);
+    group.run_for(6s);
+    group.cut(1, 2);
+    group.run_for(6s);
+  }
+  CHECK(group.terms() == 3);
+  CHECK(group.cluster.leader() != &group[0]);
+}
+
 // --- false alarms ---
 
 TEST_CASE("partial failure: the leader stays if no other member would do better") {
