@@ -647,7 +647,10 @@ class Assessment {
   // A Go leader does not hand over by itself when one of its links is cut.
   std::string advise_better_leader() const {
     for (const MemberState& state : members_) {
-      const auto is_linked = [&](const MemberState& peer) { return &peer == &state || !is_disconnected_from(state, peer); };
+      // The followers forward lease renewals over their own connections.
+      const auto is_linked = [&](const MemberState& peer) {
+        return &peer == &state || !(peer.peers_known() ? is_disconnected_from(peer, state) : is_disconnected_from(state, peer));
+      };
       if (state.member().id() == leader_ || state.member().islearner() || !state.peers_known() || lacks_leader(state)) continue;
       if (!std::ranges::all_of(members_, is_linked)) continue;
       return "; until then, `etcdctl move-leader " + base::hex(state.member().id()) + "` chooses a leader that reaches all";
@@ -675,7 +678,8 @@ class Assessment {
         return problem.kind == AddressProblem::Kind::kPeer && problem.member_id == peer.member().id();
       });
       if (peer_is_cut_off || has_wrong_url || (&peer < &state && is_disconnected_from(peer, state))) continue;
-      const bool is_to_leader = state.member().id() == leader_ || peer.member().id() == leader_;
+      const bool is_to_leader =
+          peer.member().id() == leader_ || (state.member().id() == leader_ && is_disconnected_from(peer, state));
       add("peer_link_down", name_of(state), "has no connection to " + name_of(peer),
           advice + (is_to_leader ? advise_better_leader() : ""));
     }

@@ -99,6 +99,17 @@ TEST_CASE("health model: the advice for a cut link names a leader that reaches a
   CHECK(member::assess_health(facts).findings(0).advice().find("move-leader") == std::string::npos);
 }
 
+TEST_CASE("health model: the advice names no leader that the others cannot dial") {
+  ClusterFacts facts = healthy(3, 0);
+  for (const int index : {0, 1}) {
+    facts.members[index].clear_connected_peers();
+    facts.members[index].add_connected_peers(facts.members[1 - index].member().id());
+  }
+  const browsepb::HealthReport report = member::assess_health(facts);
+  REQUIRE(report.findings_size() > 0);
+  for (const browsepb::Finding& finding : report.findings()) CHECK(finding.advice().find("move-leader") == std::string::npos);
+}
+
 TEST_CASE("health model: healthy clusters have no finding") {
   for (const auto& [voters, learners] : {std::pair(1, 0), std::pair(1, 1), std::pair(3, 0), std::pair(3, 1), std::pair(5, 2)}) {
     CHECK(findings_of(healthy(voters, learners)) == "");
