@@ -280,6 +280,8 @@ void LeaderPlacement::on_link_tested(NodeId offerer, NodeId other, Code result) 
   if (found == voters_.end() || !found->second.offer) return;
   Offer& offer = *found->second.offer;
   if (offer.unreached && !offer.unreached->contains(other) && result != Code::kOk) offer.gained.insert(other);
+  // Without pre-votes, a follower that fails to be elected would depose us, and nobody would serve reads.
+  if (!parts_.config.pre_vote) return;
   // A member that refuses the connection is down.
   if (!offer.unreached && result != Code::kUnavailable) offer.possibly_reached.insert(other);
 }

@@ -105,12 +105,32 @@ TEST_CASE("partial failure: a stuck leader without a successor keeps serving rea
   CHECK(group.terms() == 0);
 }
 
+void hide_offer(peer::Answer& answer) {
+  browsepb::MemberFitness fitness;
+  if (fitness.ParseFromString(answer.body) && fitness.self_reported()) answer.status = 404;
+}
+
+TEST_CASE("partial failure: beside Go etcd without pre-votes, a stuck leader keeps serving reads") {
+  ServingGroup group(1);
+  for (const auto& machine : group.cluster.machines()) {
+    machine->kill();
+    machine->next_config().pre_vote = false;
+  }
+  group.bring_back();
+  group.transfer_to(0);
+  group.run_for(2s);
+  REQUIRE(group.cluster.leader() == &group[0]);
+  group.cluster.set_on_answer(hide_offer);
+  group.start_clients();
+  group.stall_log(0);
+  group.cut_off(group[2]);
+  group.run_for(12s);
+  CHECK(group.longest_gap(1, wire::Op::kRange) < 1s);
+}
+
 TEST_CASE("partial failure: beside Go etcd, a stuck leader lets the others find out whether they are a quorum") {
   ServingGroup group(1);
-  group.cluster.set_on_answer([](peer::Answer& answer) {
-    browsepb::MemberFitness fitness;
-    if (fitness.ParseFromString(answer.body) && fitness.self_reported()) answer.status = 404;
-  });
+  group.cluster.set_on_answer(hide_offer);
   group.start_clients();
   group.stall_log(0);
   SUBCASE("only the leader's link to a follower is cut") {
