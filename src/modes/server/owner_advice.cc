@@ -65,7 +65,8 @@ std::optional<Obstacle> obstacle_inside(const fs::path& dir) {
 std::string remedy(const fs::path& dir, const Obstacle& obstacle) {
   std::error_code error;
   if (fs::exists(dir, error)) {
-    const fs::path target = fs::canonical(dir, error);  // chown -R does not follow a link.
+    // chown -R does not follow a link.
+    const fs::path target = fs::canonical(fs::is_symlink(obstacle.path, error) ? obstacle.path : dir, error);
     return fmt::format("run `chown -R {}:{} {}` as root", ::geteuid(), ::getegid(), base::shell_word(error ? dir : target));
   }
   if (error) return "let this user enter " + obstacle.path.string();

@@ -78,6 +78,11 @@ class RootsFiles(unittest.TestCase):
                 (path,) = self.data.glob(pattern)
                 os.chown(path, 0, 0)
                 self.check_remedy(path)
+        wal = self.data / "member/wal"
+        moved = wal.rename(self.member.root / "elsewhere")
+        wal.symlink_to(moved)
+        os.chown(moved, 0, 0)
+        self.check_remedy(wal)
 
     def test_the_database_of_go_etcd(self):
         self.member.start().stop()
