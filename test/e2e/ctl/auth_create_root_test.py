@@ -16,6 +16,12 @@ class CreateRoot(unittest.TestCase):
         self.assertIn("user name is empty", member.ctl("get", "a", check=False).stderr)
         self.assertEqual(member.ctl("user", "list", environment=ROOT).stdout, "root\n")
 
+    def test_a_refused_password_leaves_the_old_root(self):
+        with harness.Member(FAST_BCRYPT) as member:
+            member.ctl("user", "add", "root:old")
+            self.assertIn("72 bytes", member.ctl(*ENABLE, "--user=root:" + "x" * 80, check=False).stderr)
+            self.assertEqual(member.ctl("user", "list").stdout, "root\n")
+
     def test_it_can_be_repeated_but_does_not_change_a_password_in_use(self):
         with harness.Member(FAST_BCRYPT) as member:
             self.check_enables(member)

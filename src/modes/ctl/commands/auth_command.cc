@@ -47,11 +47,15 @@ Status create_root(const std::string& password, Connection& connection) {
   AuthRoleListResponse roles;
   status = call_auth(connection, "UserList", AuthUserListRequest(), users, Retry::kRead);
   if (status.ok()) status = call_auth(connection, "RoleList", AuthRoleListRequest(), roles, Retry::kRead);
-  // A password change would leave a user that was added with --no-password unable to log in.
+  // The change shows that the password is acceptable. Alone, it would leave a user with --no-password unable to log in.
   if (status.ok() && std::ranges::count(users.users(), "root") > 0) {
+    AuthUserChangePasswordRequest change;
+    change.set_name("root");
+    change.set_password(password);
+    status = call_auth(connection, "UserChangePassword", change, AuthUserChangePasswordResponse());
     AuthUserDeleteRequest remove;
     remove.set_name("root");
-    status = call_auth(connection, "UserDelete", remove, AuthUserDeleteResponse());
+    if (status.ok()) status = call_auth(connection, "UserDelete", remove, AuthUserDeleteResponse());
   }
   AuthUserAddRequest add;
   add.set_name("root");
