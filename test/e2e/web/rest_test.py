@@ -177,7 +177,7 @@ class Rest(unittest.TestCase):
         self.assertEqual(len(self.member.ctl("lease", "list").stdout.split()), 4)  # found 1 leases, and its id
         self.assertEqual(self.client.put("/kv/session?ttl=1m", "c", If_None_Match="*")[0], 412)
         self.assertEqual(self.client.put("/kv/session?ttl=2m", "c", If_None_Match="*")[0], 412)
-        self.assertEqual(self.member.ctl("lease", "list").stdout.split()[3:], [lease])
+        self.assertEqual([int(one, 16) for one in self.member.ctl("lease", "list").stdout.split()[3:]], [int(lease, 16)])
         self.member.ctl("lease", "revoke", lease)
         self.assertEqual(self.client.get("/kv/session")[0], 404)
         self.assertEqual(self.client.put("/kv/session?ttl=1m", "d", If_None_Match="*")[0], 200)
