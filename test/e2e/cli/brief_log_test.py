@@ -157,15 +157,15 @@ class Server(unittest.TestCase):
     def test_a_leader_that_was_frozen_names_its_successor(self):
         with harness.Cluster(BRIEF) as cluster:
             frozen, (follower, _) = cluster.leader(), cluster.followers()
-            term = int(frozen.status()["raftTerm"])
             frozen.pause()
             harness.wait_until("a successor", lambda: follower.ctl("put", "a", "1", check=False).returncode == 0)
             start = len(frozen.log.lines)
             frozen.resume()
             self.assertTrue(frozen.log.wait_for(" is the leader in term ", 60, start))
             frozen.ctl("put", "a", "2", "--command-timeout=60s")
-            named = re.findall(r"(\S+) is the leader in term (\d+)", frozen.log.text())
-            self.assertNotIn(frozen.name, [name for name, number in named if int(number) > term])
+            logs = "\n".join(member.log.text() for member in cluster.members)
+            named = set(re.findall(r"(\S+) is the leader in term (\d+)", logs))
+            self.assertEqual(len(named), len({term for _, term in named}), named)
 
     def test_an_alarm_and_the_probes_that_it_fails_end(self):
         member = self.member(BRIEF).start()

@@ -26,7 +26,7 @@ class DeadStream(unittest.TestCase):
 
     @unittest.skipIf(FIREWALL is None, "needs root, nft and a network namespace")
     def test_a_leader_to_which_no_renewal_can_be_forwarded_hands_over(self):
-        with harness.Cluster() as cluster:
+        with harness.Cluster(harness.STEADY_3S) as cluster:
             leader, (blocked, other) = cluster.leader(), cluster.followers()
             lease = leader.ctl("lease", "grant", "600").stdout.split()[1]
             number, term = hex_id(blocked), int(leader.status()["raftTerm"])
