@@ -45,7 +45,13 @@ struct Below {
   bool sees = false;
   std::array<unsigned char, SSL3_RT_HEADER_LENGTH + SSL3_HM_HEADER_LENGTH> head{};
   size_t head_size = 0;
+  bool was_read_short = false;  // the last read returned all that had arrived
 };
+
+// SSL_get_error() needs an empty error queue. Clearing it costs several times as much as a look at it.
+void clear_errors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
+}
 
 int bio_write(BIO* bio, const char* from, int size) {
   Stream* below = static_cast<Below*>(BIO_get_data(bio))->stream;
@@ -67,6 +73,7 @@ int bio_read(BIO* bio, char* to, int size) {
     return static_cast<int>(n);
   }
   const IoResult result = below->try_read(to, static_cast<size_t>(size));
+  data->was_read_short = result.bytes < static_cast<size_t>(size);
   if (result.state == IoState::kDone) {
     if (data->sees && data->head_size < data->head.size() && !data->see(to, result.bytes)) return -1;
     return static_cast<int>(result.bytes);
@@ -221,6 +228,7 @@ class TlsStream final : public Stream {
     BIO_set_init(bio, 1);
     SSL_set_bio(ssl_, bio, bio);
     SSL_set_mode(ssl_, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    SSL_set_read_ahead(ssl_, 1);  // Otherwise a record's header and its body each take a system call.
     if (!server) name_peer(server_name);
   }
   ~TlsStream() override {
@@ -280,16 +288,16 @@ class TlsStream final : public Stream {
     if (has_been_revoked()) return {IoState::kFailed, 0};
     size_t total = 0;
     while (total < size_max) {
-      ERR_clear_error();
+      clear_errors();
       const int rc = SSL_read(ssl_, to + total, static_cast<int>(std::min<size_t>(size_max - total, INT_MAX)));
       if (rc > 0) {
         total += static_cast<size_t>(rc);
-        blocked_inside_ = false;
+        read_state_ = IoState::kDone;
+        if (beneath_.was_read_short && !SSL_has_pending(ssl_)) break;
         continue;
       }
       const IoResult last = classify(rc, read_wants_write_);
-      // A pending part of a record is no reason to try again before more bytes came.
-      blocked_inside_ = last.state == IoState::kBlocked;
+      read_state_ = last.state;
       if (total == 0) return last;
       break;  // What ended the loop is found again by the next call.
     }
@@ -302,7 +310,7 @@ class TlsStream final : public Stream {
     // A call seals one record of up to 16 KB.
     size_t total = 0;
     while (total < bytes.size()) {
-      ERR_clear_error();
+      clear_errors();
       const int rc = SSL_write(ssl_, bytes.data() + total, static_cast<int>(std::min<size_t>(bytes.size() - total, INT_MAX)));
       if (rc > 0) {
         total += static_cast<size_t>(rc);
@@ -317,7 +325,9 @@ class TlsStream final : public Stream {
 
   asio::awaitable<Status> readable() override {
     if (clear_text_) return beneath_.first.empty() ? below_->readable() : ready();
-    if (SSL_has_pending(ssl_) && !blocked_inside_) return ready();
+    // The socket does not report what OpenSSL has read ahead: records, a close_notify or an error. A part of a record is no
+    // reason to try again before more bytes arrive.
+    if (read_state_ == IoState::kDone ? SSL_has_pending(ssl_) : read_state_ != IoState::kBlocked) return ready();
     return read_wants_write_ ? below_->writable() : below_->readable();
   }
   asio::awaitable<Status> writable() override {
@@ -363,7 +373,12 @@ class TlsStream final : public Stream {
   }
 
  private:
-  asio::awaitable<Status> ready() { co_return Status(); }
+  // It yields, because a fast sender can keep OpenSSL's buffer from ever being empty.
+  asio::awaitable<Status> ready() {
+    const asio::any_io_executor executor = co_await asio::this_coro::executor;
+    co_await asio::post(executor, asio::use_awaitable);
+    co_return closed() ? Status(Code::kCancelled, "use of closed network connection") : Status();
+  }
 
   void name_peer(std::string server_name) {
     while (server_name.ends_with('.')) server_name.pop_back();
@@ -494,7 +509,7 @@ class TlsStream final : public Stream {
   Status error_;
   bool read_wants_write_ = false;
   bool write_wants_write_ = true;
-  bool blocked_inside_ = false;
+  IoState read_state_ = IoState::kDone;  // the result of the last SSL_read
 };
 
 constexpr unsigned char kOffered[] = "\x02h2";
