@@ -5,8 +5,7 @@
 #include <utility>
 
 #include "base/verify.h"
-#include "net/sockets_first.h"
-#include "net/turn_meter.h"
+#include "net/turn.h"
 
 namespace net {
 
@@ -39,12 +38,11 @@ void AsioLoop::arm() {
   if (due_.empty()) return;
   timer_.expires_at(armed_for_);
   timer_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
-    if (!error) fire();  // A cancelled wait was replaced by an earlier one.
+    if (!error) run_turn(context_, [this] { fire(); });  // A cancelled wait was replaced by an earlier one.
   }));
 }
 
 void AsioLoop::fire() {
-  note_work();
   armed_for_ = base::Instant::max();
   const base::Instant now = clock_.now();
   while (!due_.empty() && due_.begin()->first.first <= now) {
@@ -104,10 +102,7 @@ void WorkerThread::run() {
     if (!job.work) return;
     job.work();
     job.work = nullptr;  // What it holds goes on this thread, as it did the work.
-    asio::post(home_, [done = std::move(job.done)] {
-      note_work();
-      done();
-    });
+    post_input(home_, std::move(job.done));
     --unfinished_;
   }
 }

@@ -10,11 +10,13 @@
 #include <utility>
 
 #include "net/sys.h"
+#include "net/turn.h"
 
 namespace net {
 namespace {
 
 constexpr int kEventsPerCall = 128;
+constexpr size_t kReadySocketsWhenBusy = 3;  // Two are common under light load: the responses of two followers.
 constexpr base::Duration kEventsAgeMax = std::chrono::milliseconds(1);
 constexpr uint32_t kFailedEvents = EPOLLHUP | EPOLLERR, kClosedEvents = EPOLLRDHUP | kFailedEvents;
 
@@ -82,7 +84,7 @@ bool SocketEvents::has_peer_closed(const Socket& socket) {
 bool SocketEvents::any_readable() {
   const size_t before = ready_.size();
   collect();
-  if (ready_.size() > before) asio::post(loop_, lifetime_.guard([this] { resume_ready(); }));
+  if (ready_.size() > before) post_input(loop_, lifetime_.guard([this] { resume_ready(); }));
   return has_prompt_input_;
 }
 
@@ -131,7 +133,7 @@ void SocketEvents::update_wait() {
     if (wait != waits_ || !std::exchange(is_waiting_, false)) return;  // It was cancelled.
     collect();
     update_wait();
-    resume_ready();
+    run_turn(loop_, [this] { resume_ready(); }, /*is_busy=*/ready_.size() >= kReadySocketsWhenBusy);
   }));
 }
 

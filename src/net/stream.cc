@@ -15,7 +15,6 @@
 
 #include "net/socket_events.h"
 #include "net/sys.h"
-#include "net/turn_meter.h"
 
 namespace net {
 
@@ -164,7 +163,6 @@ class SocketStream final : public Stream {
     if (closed_) co_return Status(Code::kCancelled, "use of closed network connection");
     if (Status prepared = events_.prepare_wait(socket_, wake); !prepared.ok()) co_return prepared;
     co_await wake.wait();
-    note_work();
     if (closed_) co_return Status(Code::kCancelled, "use of closed network connection");
     co_return Status();
   }

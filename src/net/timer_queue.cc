@@ -1,6 +1,7 @@
 #include "net/timer_queue.h"
 
 #include "base/verify.h"
+#include "net/turn.h"
 
 namespace net {
 
@@ -74,7 +75,7 @@ void TimerQueue::schedule() {
   wait_.async_wait(lifetime_.guard([this](const asio::error_code& error) {
     if (error) return;  // Replaced by an earlier wait, or stopped.
     scheduled_for_ = base::Instant::max();
-    run_due();
+    run_turn(loop_of(wait_.get_executor()), [this] { run_due(); });
   }));
 }
 

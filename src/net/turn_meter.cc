@@ -27,7 +27,9 @@ base::Duration thread_cpu_time() {
   return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
 }
 
-void end_turn() {
+}  // namespace
+
+void end_measured_turn() {
   Meter& meter = t_meter;
   if (!std::exchange(meter.in_turn, false)) return;
   const base::Duration took = base::RealClock().now() - meter.turn_start;
@@ -42,19 +44,21 @@ void end_turn() {
   meter.turn_cpu_times->observe_ns(cpu.count());
 }
 
-}  // namespace
-
 void measure_turns(asio::io_context& loop, base::metrics::Histogram* turns, base::metrics::Histogram* turn_cpu_times) {
   t_meter = {&loop, turns, turn_cpu_times, thread_cpu_time()};
 }
 
 void stop_measuring_turns() { t_meter = {}; }
 
-void note_work() {
+bool begin_measured_turn() {
   Meter& meter = t_meter;
-  if (meter.loop == nullptr || std::exchange(meter.in_turn, true)) return;
+  if (meter.loop == nullptr || std::exchange(meter.in_turn, true)) return false;
   meter.turn_start = base::RealClock().now();
-  asio::post(*meter.loop, [] { end_turn(); });
+  return true;
+}
+
+void end_measured_turn_at_next_poll() {
+  if (t_meter.in_turn) asio::post(*t_meter.loop, [] { end_measured_turn(); });
 }
 
 }  // namespace net

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/verify.h"
-#include "net/turn_meter.h"
+#include "net/turn.h"
 
 namespace net {
 
@@ -15,8 +15,7 @@ struct Wake::WaiterOf final : Waiter {
   Handler handler;
 };
 
-Wake::Wake(const asio::any_io_executor& executor)
-    : Wake(static_cast<asio::io_context&>(asio::query(executor, asio::execution::context))) {}
+Wake::Wake(const asio::any_io_executor& executor) : Wake(loop_of(executor)) {}
 
 template <class Token>
 auto Wake::suspend(Token&& token) {
@@ -35,10 +34,7 @@ void Wake::notify() {
     notified_ = true;
     return;
   }
-  asio::post(loop_, [waiter = std::shared_ptr<Waiter>(std::move(waiter_))] {
-    note_work();
-    waiter->resume();
-  });
+  post_before_sockets(loop_, [waiter = std::shared_ptr<Waiter>(std::move(waiter_))] { waiter->resume(); });
 }
 
 }  // namespace net

@@ -1,8 +1,7 @@
 #include "rpc/net_loop.h"
 
 #include "base/verify.h"
-#include "net/sockets_first.h"
-#include "net/turn_meter.h"
+#include "net/turn.h"
 #include "rpc/call.h"
 #include "rpc/connection.h"
 
@@ -27,10 +26,10 @@ void NetLoop::to_home(CallMessage message) {
   home_batch_.push_back(std::move(message));
   if (home_posted_) return;
   home_posted_ = true;
-  asio::post(io_, [self = shared_from_this()] {  // At the end of this turn: one wake-up for all of it.
+  net::post_before_sockets(io_, [self = shared_from_this()] {  // At the end of this turn: one wake-up for all of it.
     self->home_posted_ = false;
-    asio::post(self->home_, [batch = std::make_shared<std::vector<CallMessage>>(std::exchange(self->home_batch_, {})), self] {
-      net::note_work();
+    auto full = std::make_shared<std::vector<CallMessage>>(std::exchange(self->home_batch_, {}));
+    net::post_input(self->home_, [batch = std::move(full), self] {
       for (CallMessage& next : *batch) {
         Call* call = next.call;
         call->receive_at_home(std::move(next));
@@ -47,11 +46,11 @@ void NetLoop::to_owner(CallMessage message) {
   owner_batch_.push_back(std::move(message));
   if (owner_posted_) return;
   owner_posted_ = true;
-  asio::post(home_, [self = shared_from_this()] {
+  net::post_before_sockets(home_, [self = shared_from_this()] {
     self->owner_posted_ = false;
     auto full = std::make_shared<std::vector<CallMessage>>(std::exchange(self->owner_batch_, {}));
     self->owner_batch_.reserve(full->size());  // The next batch is likely to be as long.
-    asio::post(self->io_, [batch = std::move(full), self] {
+    net::post_input(self->io_, [batch = std::move(full), self] {
       for (CallMessage& m : *batch) {
         Call* call = m.call;
         call->receive_at_owner(std::move(m));
@@ -68,11 +67,10 @@ void NetLoop::mark_dirty(std::shared_ptr<Connection> connection) {
   }
   dirty_.push_back(std::move(connection));
   if (std::exchange(flush_posted_, true)) return;
-  asio::post(io_, [self = shared_from_this()] { self->flush_dirty(); });
+  net::post_before_sockets(io_, [self = shared_from_this()] { self->flush_dirty(); });
 }
 
 void NetLoop::flush_dirty() {
-  net::note_work();
   flush_posted_ = false;
   std::vector<std::shared_ptr<Connection>> now = std::exchange(dirty_, {});
   for (const std::shared_ptr<Connection>& connection : now) {

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "net/sockets_first.h"
+#include "net/turn.h"
 
 namespace net {
 
