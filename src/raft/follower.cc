@@ -42,6 +42,11 @@ void Raft::on_append(Follower& follower, Message append) {
   // This is the consistency check of thesis 3.5. Committed entries match even if they are compacted.
   if (append.index > committed_ && log_.term(append.index) != append.log_term) return reject_append(append);
 
+  // The leader needs no response to an append that only raises the commit index. If it was a probe, or if the acknowledgement
+  // of `matched` was lost, the leader asks again after the next heartbeat, and the commit index cannot rise for ever.
+  const Index known_commit = std::min(append.commit, follower.matched);
+  if (append.entries.empty() && append.index <= follower.matched && known_commit > committed_) return commit(known_commit);
+
   for (Entry& entry : append.entries) {
     // Only a conflict truncates: a late append must not remove what a newer one has brought.
     if (entry.index <= committed_ || log_.term(entry.index) == entry.term) continue;

@@ -40,6 +40,18 @@ TEST_CASE("raft: an append to the log 1 1 3 3 5 with commit 2") {
   }
 }
 
+TEST_CASE("raft: an append that only raises the commit index gets no response, but its repetition does") {
+  const From leader(2, 6);
+  Node node({.term = 6, .log = {1, 1, 3, 3, 5}, .commit = 2});
+  CHECK(node.answer(leader.append(at(5, 5), {6, 6}, 2)) == "to 2: ack t6 7");
+  for (const uint64_t commit : {6, 9}) {
+    CHECK(node.answer(leader.append(at(7, 6), {}, commit)) == kNothing);
+    CHECK(node.committed() == std::min<uint64_t>(commit, 7));
+    CHECK(node.answer(leader.append(at(7, 6), {}, commit)) == "to 2: ack t6 7");
+  }
+  CHECK(node.answer(leader.append(at(8, 6), {}, 8)) == "to 2: reject t6 8 hint 7@6");
+}
+
 TEST_CASE("raft: a joining member takes appends from a leader that it does not know") {
   Node node({.voters = {}, .term = 0, .log = {}, .commit = 0});
   CHECK(node.answer(From(9, 4).append(at(1, 1), {4})) == "to 9: reject t4 1 hint 0@0");
