@@ -110,6 +110,8 @@ class Engine {
   // long as that many bytes take: from the thread that writes, slice by slice (slices.h). Reads go on beside it. An empty
   // range: only what is in memory. An error means as with write().
   virtual base::Status compact(std::string_view begin, std::string_view limit) = 0;
+  // Whether revisions were replaced, as by a received snapshot, and lists are slower until compact() has covered them.
+  virtual bool has_replaced_revisions() const { return false; }
   // Of size_bytes(), what long values take that are kept apart, dead and alive.
   virtual uint64_t apart_bytes() const { return 0; }
   // How much garbage may remain in the value files.

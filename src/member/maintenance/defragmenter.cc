@@ -79,8 +79,8 @@ void Defragmenter::begin() {
                                     {"current-db-size-in-use", base::size_text(in_use_before_)}});
   slices_ = std::make_unique<storage::Slices>(engine_, kDefragmentSliceBytes);
   more_ = lacks_space_ = false;
-  if (size_before_ - in_use_before_ < kDeadBytesMin + in_use_before_ / 16) {
-    // There is nothing to reclaim. The pause lets health watchers see both the start and the end.
+  if (size_before_ - in_use_before_ < kDeadBytesMin + in_use_before_ / 16 && !engine_.has_replaced_revisions()) {
+    // There is nothing to gain. The pause lets health watchers see both the start and the end.
     environment_.loop.after(kDefragmentPause, [this] {
       if (!stopped_) on_copied();
     });

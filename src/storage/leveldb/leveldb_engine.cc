@@ -108,13 +108,23 @@ struct DamageReporter {
   std::function<void(const Status&)> handler;
 };
 
+// The value of kRewrittenKey in memory. It rises before the write that rewrites a row, and falls to 0 once the tables hold one
+// copy of each row. That helps only readers that begin afterwards: earlier ones have old tables, or need the old copies.
+struct RewrittenMark {
+  std::atomic<uint64_t> revision = 0;
+  std::atomic<uint64_t> epoch = 0;  // rises before `revision` falls; a reader notes it before it pins its rows
+};
+
 class Snapshot final : public EngineSnapshot {
  public:
-  Snapshot(const LevelDbHandle& db, const ValueFiles& values) : files_(values.pin([this, &db] { rows_.emplace(db); })) {}
+  Snapshot(const LevelDbHandle& db, const ValueFiles& values, uint64_t epoch)
+      : epoch_(epoch), files_(values.pin([this, &db] { rows_.emplace(db); })) {}
+  uint64_t epoch() const { return epoch_; }
   const LevelDbView& rows() const { return *rows_; }
   const ValueFiles::SetPointer& files() const { return files_; }
 
  private:
+  const uint64_t epoch_;
   std::optional<LevelDbView> rows_;
   const ValueFiles::SetPointer files_;
 };
@@ -179,8 +189,8 @@ std::string last_before(std::string_view begin, std::string_view limit) {
 // Finds revisions of which every copy is right, whatever moment the reader sees: in the tables, or else in LevelDB's memory.
 class RevisionFinder {
  public:
-  RevisionFinder(const TableDirectory& tables, const LevelDbHandle& db, const std::atomic<uint64_t>& rewritten_to)
-      : rows_(tables), db_(db), rewritten_to_(rewritten_to) {}
+  RevisionFinder(const TableDirectory& tables, const LevelDbHandle& db, const RewrittenMark& rewritten, uint64_t epoch)
+      : rows_(tables), db_(db), rewritten_(rewritten), epoch_(epoch) {}
 
   // Valid until the next call. nullopt: only a read of the reader's own moment can tell, and that also reports errors.
   std::optional<std::string_view> find(std::string_view key, const ValueFiles::Set& files) {
@@ -192,16 +202,19 @@ class RevisionFinder {
     } else if (!base::NoWait::refused() && db_.get(key, &newest_).ok() && is_readable_with(files, newest_)) {
       row = newest_;
     }
-    // rewritten_to is raised before the write that rewrites a row, so it is checked again after the read.
+    // The mark is raised before the write that rewrites a row, so it is checked again after the read.
     return has_one_copy(key) ? row : std::nullopt;
   }
 
  private:
-  bool has_one_copy(std::string_view key) const { return is_revision_key(key) && main_of(key) > rewritten_to_; }
+  bool has_one_copy(std::string_view key) const {
+    return is_revision_key(key) && main_of(key) > rewritten_.revision && epoch_ == rewritten_.epoch;
+  }
 
   LevelDbRows rows_;
   const LevelDbHandle& db_;
-  const std::atomic<uint64_t>& rewritten_to_;
+  const RewrittenMark& rewritten_;
+  const uint64_t epoch_;
   std::string newest_;
 };
 
@@ -328,12 +341,15 @@ struct LevelDbEngine::Impl {
 
   std::unique_ptr<EngineIterator> iterate(const EngineSnapshot* at, Iterator::ReadMode mode) const {
     const auto* const snapshot = static_cast<const Snapshot*>(at);
+    RevisionFinder revisions = finder(snapshot);
     std::unique_ptr<leveldb::Iterator> rows = snapshot != nullptr ? snapshot->rows().iterate() : nullptr;
     ValueFiles::SetPointer files = snapshot != nullptr ? snapshot->files() : values.pin([&] { rows = db.iterate(); });
-    return std::make_unique<Iterator>(std::move(rows), disk, values, std::move(files), mode, finder(),
+    return std::make_unique<Iterator>(std::move(rows), disk, values, std::move(files), mode, std::move(revisions),
                                       snapshot != nullptr ? std::optional(snapshot->rows()) : std::nullopt, reporter);
   }
-  RevisionFinder finder() const { return {tables, db, rewritten_to}; }
+  RevisionFinder finder(const Snapshot* snapshot) const {
+    return {tables, db, rewritten, snapshot != nullptr ? snapshot->epoch() : rewritten.epoch.load()};
+  }
   // Revisions are normally written once, in ascending order, so any table that has one has the right copy. A received snapshot
   // or a tool can replace existing revisions; this records up to which revision that happened.
   void track_revisions(const std::vector<Change>& changes, leveldb::WriteBatch& batch) {
@@ -342,26 +358,26 @@ struct LevelDbEngine::Impl {
     const auto end = std::lower_bound(changes.begin(), changes.end(), last_revision,
                                       [](const Change& change, const std::string& key) { return change.key < key; });
     if (end != changes.end() && end->is_erase && end->key == last_revision) {
-      put_rewritten_to(std::max(rewritten_to.load(), main_of(last_revision)), batch);
+      put_rewritten_to(std::max(rewritten.revision.load(), main_of(last_revision)), batch);
     }
     const auto is_revision = [](const Change& change) { return !change.is_erase && is_revision_key(change.key); };
     const auto first = std::find_if(changes.begin(), changes.end(), is_revision);
     if (first == changes.end()) return;
     if (first->key <= last_revision) raise_rewritten_to(main_of(last_revision), batch);
-    if (!has_rewritten_row) put_rewritten_to(rewritten_to, batch);
+    if (!has_rewritten_row) put_rewritten_to(rewritten.revision, batch);
     const auto last = std::find_if(changes.rbegin(), changes.rend(), is_revision);
     last_revision = std::max(last_revision, std::string(last->key));
   }
   void raise_rewritten_to(uint64_t to, leveldb::WriteBatch& batch) {
-    if (to <= rewritten_to) return;
-    rewritten_to = to;
-    put_rewritten_to(rewritten_to, batch);
+    if (to <= rewritten.revision) return;
+    rewritten.revision = to;
+    put_rewritten_to(rewritten.revision, batch);
   }
   void put_rewritten_to(uint64_t to, leveldb::WriteBatch& batch) {
     std::string value;
     base::append_be64(value, to);
     batch.Put(to_slice(kRewrittenKey), value);
-    has_rewritten_row = to == rewritten_to;
+    has_rewritten_row = to == rewritten.revision;
   }
 
   io::Disk& disk;
@@ -392,8 +408,8 @@ struct LevelDbEngine::Impl {
   // Buffers of write() and write_ahead(), reused from call to call.
   std::unique_ptr<WriteBuffers> write_buffers, ahead_buffers;
   std::string last_revision;
-  std::atomic<uint64_t> rewritten_to = 0;
-  bool has_rewritten_row = false;  // the row kRewrittenKey holds rewritten_to
+  RewrittenMark rewritten;
+  bool has_rewritten_row = false;  // the row kRewrittenKey holds rewritten.revision
 };
 
 void set_leveldb_options_for_test(std::function<void(LevelDbOptions&)> adjust) { g_adjust_options = std::move(adjust); }
@@ -479,7 +495,7 @@ Status LevelDbEngine::load_ledger(const std::string& left_over_suffix) {
     if (to_view(row->key()) == kSealKey) {
       impl_->is_sealed = true;
     } else if (to_view(row->key()) == kRewrittenKey) {
-      impl_->rewritten_to = row->value().size() == 8 ? base::load_be64(row->value().data()) : UINT64_MAX;
+      impl_->rewritten.revision = row->value().size() == 8 ? base::load_be64(row->value().data()) : UINT64_MAX;
       impl_->has_rewritten_row = true;
     } else if (to_view(row->key()) == kUnfinishedKey) {
       unfinished = row->value().ToString();
@@ -497,7 +513,7 @@ Status LevelDbEngine::load_ledger(const std::string& left_over_suffix) {
   if (last->Valid()) impl_->last_revision = last->key().ToString();
   // Earlier releases did not record which revisions were rewritten.
   const bool has_revisions = last->Valid() && last->key()[0] == static_cast<char>(Bucket::kKey);
-  if (has_revisions && !impl_->has_rewritten_row) impl_->rewritten_to = main_of(impl_->last_revision);
+  if (has_revisions && !impl_->has_rewritten_row) impl_->rewritten.revision = main_of(impl_->last_revision);
   if (!last->status().ok()) return from_leveldb(last->status());
   const auto verify_live = [this](uint32_t file) { return verify_live_values(impl_->db, impl_->values, file); };
   return impl_->values.open(verify_live, left_over_suffix);
@@ -548,7 +564,7 @@ Result<bool> LevelDbEngine::get(std::string_view key, std::string* value, const 
 Result<bool> LevelDbEngine::find(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const {
   const ValueFiles::SetPointer files =
       snapshot != nullptr ? static_cast<const Snapshot*>(snapshot)->files() : impl_->values.pin([] {});
-  RevisionFinder finder = impl_->finder();
+  RevisionFinder finder = impl_->finder(static_cast<const Snapshot*>(snapshot));
   const std::optional<std::string_view> row = finder.find(key, *files);
   if (!row) return base::NoWait::refused() ? base::NoWait::error() : get(key, value, snapshot);
   if (const std::optional<Reference> reference = parse_reference(*row)) {
@@ -569,7 +585,7 @@ std::unique_ptr<EngineIterator> LevelDbEngine::iterate_outlines(const EngineSnap
 }
 
 std::shared_ptr<const EngineSnapshot> LevelDbEngine::snapshot() const {
-  return std::make_shared<const Snapshot>(impl_->db, impl_->values);
+  return std::make_shared<const Snapshot>(impl_->db, impl_->values, impl_->rewritten.epoch);
 }
 
 Status LevelDbEngine::write(const Changes& changes, bool /*sync*/) {
@@ -845,10 +861,32 @@ uint64_t LevelDbEngine::range_bytes(std::string_view begin, std::string_view lim
   return impl_->db.range_bytes(begin, limit);
 }
 
+Status LevelDbEngine::compact(std::string_view begin, std::string_view limit) {
+  const Status compacted = compact_tables(begin, limit);
+  return compacted.ok() && has_replaced_revisions() ? clear_rewritten_mark() : compacted;
+}
+
+bool LevelDbEngine::has_replaced_revisions() const { return impl_->rewritten.revision > 0; }
+
+// The tables decide, not the ranges that were compacted: LevelDB may move an old copy deeper while a newer one is on its way.
+// REQUIRES: the memtable was flushed. If that failed, so does the write.
+Status LevelDbEngine::clear_rewritten_mark() {
+  // The stored mark may be the higher one; see track_revisions().
+  const uint64_t stored = impl_->has_rewritten_row ? 0 : main_of(impl_->last_revision);
+  if (impl_->tables.overlap_up_to(std::max(impl_->rewritten.revision.load(), stored))) return {};
+  leveldb::WriteBatch batch;
+  impl_->put_rewritten_to(0, batch);
+  if (Status done = commit(batch); !done.ok()) return done;
+  ++impl_->rewritten.epoch;
+  impl_->rewritten.revision = 0;
+  impl_->has_rewritten_row = true;
+  return {};
+}
+
 // LevelDB compacts a range from level to level, but rewrites the deepest level only where something merges into it. To reclaim
 // erased rows there, this flushes the memtable and then deletes an unused key at each end of the range. The table with these
 // two markers overlaps the whole range on its way down.
-Status LevelDbEngine::compact(std::string_view begin, std::string_view limit) {
+Status LevelDbEngine::compact_tables(std::string_view begin, std::string_view limit) {
   impl_->env.let_go();
   impl_->db.compact_range("", "");
   limit = std::min(limit, std::string_view(&kLedgerByte, 1));

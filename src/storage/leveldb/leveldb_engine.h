@@ -64,6 +64,7 @@ class LevelDbEngine final : public Engine {
   uint64_t size_bytes() const override;
   uint64_t range_bytes(std::string_view begin, std::string_view limit) const override;
   base::Status compact(std::string_view begin, std::string_view limit) override;
+  bool has_replaced_revisions() const override;
   uint64_t apart_bytes() const override;
   base::Result<bool> collect_value_garbage(GcLevel level) override;
   void report_damage(const base::Status& damage) const override;
@@ -89,6 +90,8 @@ class LevelDbEngine final : public Engine {
   base::Status erase_unfinished(const std::string& first);
   base::Status write_changes(const Changes& changes);
   base::Status maintain();
+  base::Status compact_tables(std::string_view begin, std::string_view limit);
+  base::Status clear_rewritten_mark();
   base::Status synced_write(leveldb::WriteBatch& batch);
   void merge_newest_revisions();
   base::Status end_write_ahead();

@@ -119,4 +119,16 @@ std::shared_ptr<const TableDirectory::Runs> TableDirectory::runs() const {
   return runs_;
 }
 
+bool TableDirectory::overlap_up_to(uint64_t main) const {
+  const std::shared_ptr<const Runs> current = runs();
+  std::vector<std::pair<RowPosition, RowPosition>> ranges;
+  for (const std::vector<Entry>& run : *current) {
+    for (const Entry& entry : run) {
+      if (entry.first.main <= main) ranges.emplace_back(entry.first, entry.last);
+    }
+  }
+  std::ranges::sort(ranges);
+  return std::ranges::adjacent_find(ranges, [](const auto& a, const auto& b) { return b.first <= a.second; }) != ranges.end();
+}
+
 }  // namespace storage

@@ -74,6 +74,8 @@ class TableDirectory {
   void follow_manifest(uint64_t offset, std::string_view bytes);
   // Must not outlive the directory.
   std::shared_ptr<const Runs> runs() const;
+  // Whether two tables may hold the same row of a revision up to `main`.
+  bool overlap_up_to(uint64_t main) const;
 
  private:
   void publish();

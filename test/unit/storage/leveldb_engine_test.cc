@@ -1342,6 +1342,53 @@ TEST_CASE("leveldb: a revision that was changed after all is found as it is, and
   check_finds(*engine->iterate_outlines(), rows, keys);
 }
 
+TEST_CASE("leveldb: replaced revisions are read directly again once the tables have one copy of each") {
+  io::MemDisk disk;
+  auto engine = open(disk);
+  Model rows = fill_revisions(*engine, 2000);
+  REQUIRE(engine->compact("", "\xff").ok());
+  std::vector<std::string> keys;
+  for (const auto& [key, value] : rows) keys.push_back(key);
+  const auto replace_all = [&](char filling) {
+    WriteBatch batch;
+    for (auto& [key, value] : rows) batch.put(key, value.assign(value.size(), filling));
+    REQUIRE(engine->write(batch, true).ok());
+    REQUIRE(engine->compact("", "").ok());
+    CHECK(engine->has_replaced_revisions());
+  };
+  const auto check_direct_reads = [&] {
+    CHECK_FALSE(engine->has_replaced_revisions());
+    wait_for_merges();
+    const auto it = engine->iterate_outlines();
+    const uint64_t reads = storage::LevelDbEnv::reads();
+    check_finds(*it, rows, keys);
+    CHECK(storage::LevelDbEnv::reads() == reads);
+  };
+  {
+    const Model old_rows = rows;
+    const auto old_view = engine->snapshot();
+    const auto old_iterator = engine->iterate_outlines();
+    check_finds(*old_iterator, old_rows, {keys[0]});  // It now holds the old tables.
+    replace_all('n');
+    check_finds(*engine->iterate_outlines(), rows, keys);
+    REQUIRE(engine->compact("", "\xff").ok());
+    check_direct_reads();
+    check_finds(*old_iterator, old_rows, keys);
+    check_finds(*engine->iterate_outlines(old_view.get()), old_rows, keys);
+    std::string value;
+    CHECK((*engine->find(keys[1], &value, old_view.get()) && value == old_rows.at(keys[1])));
+  }
+  engine.reset();
+  engine = open(disk);
+  check_direct_reads();
+
+  replace_all('m');
+  engine.reset();
+  engine = open(disk);
+  CHECK(engine->has_replaced_revisions());
+  check_finds(*engine->iterate_outlines(), rows, keys);
+}
+
 TEST_CASE("leveldb: revisions that come again are not taken from the tables of those that were erased") {
   io::MemDisk disk;
   auto engine = open(disk);
