@@ -60,20 +60,30 @@ def deployment(name, program, size):
         server.member.remove()
 
 
-def measure(members, load, server, nodes, options):
-    trial = Trial(nodes)
+@contextlib.contextmanager
+def running_load(load, nodes, options):
+    """Yields the benchmark's process once it has begun to measure, or has ended."""
     command = [*load, "kubernetes", f"--nodes={nodes}", f"--pods-per-node={options.pods_per_node}",
                f"--duration={options.kubernetes_seconds}s", "--timeout=10s"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as benchmark:
-        if not any(line.startswith("Measuring") for line in benchmark.stdout):
-            return trial
-        before = cpu_ns(members)
-        report = benchmark.stdout.read()
-    if not all(member.runs() for member in members):
+        any(line.startswith("Measuring") for line in benchmark.stdout)
+        yield benchmark
+
+
+def report_rows(report):
+    """{operation: (count, errors, p99 in ms)}"""
+    found = re.findall(r"^([a-z][a-z ]*?) +(\d+) +(\d+) +\S+ +(\S+) +\S+$", report, re.MULTILINE)
+    return {name: (int(count), int(errors), float(p99)) for name, count, errors, p99 in found}
+
+
+def measure(members, load, server, nodes, options):
+    trial = Trial(nodes)
+    with running_load(load, nodes, options) as benchmark:
+        before = cpu_ns(members) if all(member.runs() for member in members) else 0
+        rows = report_rows(benchmark.stdout.read())
+    if not rows or not all(member.runs() for member in members):
         return trial
     used_ns = cpu_ns(members) - before
-    found = re.findall(r"^([a-z][a-z ]*?) +(\d+) +(\d+) +\S+ +(\S+) +\S+$", report, re.MULTILINE)
-    rows = {name: (int(count), int(errors), float(p99)) for name, count, errors, p99 in found}
     writes, _, trial.write_p99_ms = rows["write"]
     trial.watch_p99_ms = rows["watch delay"][2]
     trial.held = max(trial.write_p99_ms, trial.watch_p99_ms) <= P99_MS_MAX and not any(row[1] for row in rows.values())
