@@ -113,7 +113,10 @@ void LeaderPlacement::observe_self() {
     is_marker_current_ = false;
   }
   if (handicap_ != Handicap::kNone && now < declines_until_) declines_until_ = std::max(declines_until_, now + kPauseMax);
-  if (parts_.disk.apply_wait() > base::Duration(0)) store_busy_until_ = now + election_timeout_;
+  if (parts_.disk.apply_wait() > base::Duration(0)) store_busy_until_ = std::max(store_busy_until_, now + election_timeout_);
+  // Among equally slow stores, chance decides whose write holds up applying. The rest lasts until the next such write shows.
+  const base::Duration stuck_after = kElectionsUntilStuck * election_timeout_;
+  if (parts_.disk.store_wait() >= stuck_after) store_busy_until_ = now + stuck_after + election_timeout_;
 }
 
 void LeaderPlacement::on_new_leader() {

@@ -24,12 +24,13 @@ class DiskLiveness {
 
   // `is_store_full`: applying cannot go on until the pending write to the store ends.
   void tick(base::Instant now, Writes log, Writes store, bool is_store_full);
-  // For how long the WAL has had a write pending, and applying has waited for the store, without a write finishing. Both are as
-  // of the last tick.
+  // For how long the WAL and the store have had a write pending, and applying has waited for the store, without a write
+  // finishing. All are as of the last tick.
   base::Duration log_wait() const { return ticked_at_ - log_.pending_since.value_or(ticked_at_); }
+  base::Duration store_wait() const { return ticked_at_ - store_.pending_since.value_or(ticked_at_); }
   base::Duration apply_wait() const { return ticked_at_ - apply_.pending_since.value_or(ticked_at_); }
   // The part of check() that concerns the store. It starts no sync.
-  bool has_store_stalled() const { return ticked_at_ - store_.pending_since.value_or(ticked_at_) >= kDiskStallMax; }
+  bool has_store_stalled() const { return store_wait() >= kDiskStallMax; }
   // An error if a write has been pending for kDiskStallMax.
   base::Status check();
 

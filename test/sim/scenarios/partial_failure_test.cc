@@ -310,10 +310,6 @@ TEST_CASE("partial failure: the leader stays if no other member would do better"
   SUBCASE("all WALs are slow") {
     for (const size_t number : {0, 1, 2}) group[number].disk_worker().set_cost(slow);
   }
-  SUBCASE("all stores are slow") {
-    for (const size_t number : {0, 1, 2}) group[number].commit_worker().set_cost(slow);
-    group.write_bulk(1);
-  }
   SUBCASE("the leader's WAL is slow") { group.slow_log(0, 1500ms); }
   SUBCASE("the link between the followers is cut") { group.cut(1, 2); }
   SUBCASE("no member can be dialed by all") {
@@ -331,6 +327,20 @@ TEST_CASE("partial failure: the leader stays if no other member would do better"
   group.run_for(15s);
   CHECK(group.terms() == 0);
   CHECK(group.cluster.leader() == &group[0]);
+}
+
+TEST_CASE("partial failure: the leader stays if all stores are slow") {
+  for (uint64_t seed = 1; seed <= sized(4, 30); ++seed) {
+    CAPTURE(seed);
+    ServingGroup group(seed);
+    group.start_clients();
+    base::Rng& rng = group.cluster.world().rng();
+    const auto slow = [&rng] { return 2500ms + std::chrono::milliseconds(rng.below(500)); };
+    for (const size_t number : {0, 1, 2}) group[number].commit_worker().set_cost(slow);
+    group.write_bulk(1);
+    group.run_for(15s);
+    CHECK(group.terms() == 0);
+  }
 }
 
 TEST_CASE("partial failure: an idle leader with a slow disk does not keep testing its followers") {
