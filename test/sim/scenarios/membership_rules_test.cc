@@ -90,6 +90,7 @@ TEST_CASE("membership rules: a change requested without a leader is made once th
   MembershipGroup group;
   Machine& dead = *group.cluster.leader();
   const std::vector<Machine*> others = group.others(dead);
+  group.cluster.network().set_fixed_delay(300us);  // Otherwise a message of the dead leader can be late.
   for (int i = 0; i < 200; ++i) {
     for (Machine* machine : others) group.ask(*machine, wire::Op::kPut, sample_put(), [](const sim::Answer&) {});
     group.cluster.world().run_for(100us);
