@@ -32,6 +32,7 @@ class TwoFaults {
     }
     if (kind >= 3 || !group[victim].up()) {
       story += " is cut from " + std::to_string(other) + "; ";
+      ends_of_cuts_.insert({victim, other});
       return group.cut(victim, other);
     }
     unsound_.insert(victim);
@@ -70,13 +71,16 @@ class TwoFaults {
     std::set<size_t> reached;
     for (size_t number = 0; number < size_ && !unsound_.contains(hub); ++number) {
       const base::NodeId from = group[number].id(), to = group[hub].id();
-      if (!unsound_.contains(number) && network.open(from, to) && network.may_dial(from, to)) reached.insert(number);
+      // A successor tests its link to a member that the leader has lost by dialing it.
+      const bool can_be_found = !ends_of_cuts_.contains(number) || network.may_dial(to, from);
+      const bool is_connected = network.open(from, to) && network.may_dial(from, to) && can_be_found;
+      if (!unsound_.contains(number) && is_connected) reached.insert(number);
     }
     return reached;
   }
 
   const size_t size_;
-  std::set<size_t> unsound_;
+  std::set<size_t> unsound_, ends_of_cuts_;
 
  public:
   ServingGroup group;
