@@ -157,8 +157,9 @@ asio::awaitable<Result<Answer>> HttpClient::answer(base::Duration stall, size_t 
     if (*event != http1::Event::kEnd) continue;
     out.status = head().status;
     out.fields = head().fields;
-    // Bytes after the response would be mistaken for the next one.
-    if (!head().keep_alive || !unparsed_.empty()) stream_->close();
+    // Bytes after the response would be mistaken for the next one. A stream answers the first read after a short one without
+    // asking the kernel, so that read happens here, and is_reusable() gives a current answer later.
+    if (!head().keep_alive || !unparsed_.empty() || !is_reusable()) stream_->close();
     co_return out;
   }
 }

@@ -48,6 +48,9 @@ TEST_CASE("connection pool: connections are reused until the server closes them"
   f.server.close_all();
   CHECK(f.ask("GET").ok());
   CHECK(f.server.accepted() == 5);
+  f.server.close_all();
+  CHECK(f.ask("POST").ok());  // It is not repeated, so the pool must notice the close before it sends.
+  CHECK(f.server.accepted() == 6);
 }
 
 TEST_CASE("connection pool: only a GET is repeated when a reused connection fails") {
