@@ -342,6 +342,7 @@ TEST_CASE("partial failure: the leader stays if all stores are slow") {
     group.write_bulk(1);
     group.run_for(15s);
     CHECK(group.terms() == 0);
+    CHECK(group.cluster.leader() == &group[0]);
   }
 }
 
