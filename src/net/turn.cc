@@ -6,7 +6,6 @@
 #include <deque>
 #include <utility>
 
-#include "base/clock.h"
 #include "net/turn_meter.h"
 
 namespace net {
@@ -26,7 +25,7 @@ class PostedWork final : public asio::execution_context::service {
 
   static void post(asio::io_context& loop, Task task);
   void post_input(std::function<void()> handler);
-  void run_turn(absl::FunctionRef<void()> handler, bool is_busy);
+  void run_turn(absl::FunctionRef<void()> handler, bool is_busy, const base::Clock& clock);
 
  private:
   void shutdown() override {}
@@ -60,12 +59,11 @@ void PostedWork::post_input(std::function<void()> handler) {
   ++tasks_in_asio_;
   asio::post(loop_, [this, input = std::move(handler)] {
     --tasks_in_asio_;
-    run_turn(input, /*is_busy=*/false);
+    run_turn(input, /*is_busy=*/false, base::RealClock());
   });
 }
 
-void PostedWork::run_turn(absl::FunctionRef<void()> handler, bool is_busy) {
-  const base::RealClock clock;
+void PostedWork::run_turn(absl::FunctionRef<void()> handler, bool is_busy, const base::Clock& clock) {
   const base::Instant end = clock.now() + kShortTurn;
   const auto is_light = [&] { return !is_busy && tasks_in_asio_ == 0 && clock.now() < end; };
   const bool has_begun_measuring = begin_measured_turn();
@@ -86,8 +84,8 @@ void PostedWork::run_turn(absl::FunctionRef<void()> handler, bool is_busy) {
 
 }  // namespace
 
-void run_turn(asio::io_context& loop, absl::FunctionRef<void()> handler, bool is_busy) {
-  asio::use_service<PostedWork>(loop).run_turn(handler, is_busy);
+void run_turn(asio::io_context& loop, absl::FunctionRef<void()> handler, bool is_busy, const base::Clock& clock) {
+  asio::use_service<PostedWork>(loop).run_turn(handler, is_busy, clock);
 }
 
 void post_input(asio::io_context& loop, std::function<void()> handler) {

@@ -17,6 +17,8 @@
 #include <chrono>
 #include <functional>
 
+#include "base/clock.h"
+
 namespace net {
 
 inline constexpr auto kShortTurn = std::chrono::microseconds(500);
@@ -27,7 +29,8 @@ inline asio::io_context& loop_of(const asio::any_io_executor& executor) {
 }
 
 // Runs `handler`, and then what it has posted if the loop is not busy. REQUIRES: called by a handler of `loop`.
-void run_turn(asio::io_context& loop, absl::FunctionRef<void()> handler, bool is_busy = false);
+void run_turn(asio::io_context& loop, absl::FunctionRef<void()> handler, bool is_busy = false,
+              const base::Clock& clock = base::RealClock());
 // Queues `handler`, which then runs inside run_turn(). Any thread.
 void post_input(asio::io_context& loop, std::function<void()> handler);
 // On a busy loop, `task` runs before the sockets that the next poll finds. Any thread.

@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "base/fatal_handler.h"
+#include "sim/harness/sim_loop.h"
 
 namespace turn_test {
 namespace {
@@ -15,8 +16,8 @@ struct Turns {
     return [this, name] { ran += name; };
   }
   // Runs `handler` as input, and nothing else of Asio's queue.
-  void run_input(std::function<void()> handler) {
-    net::post_input(io, std::move(handler));
+  void run_input(const std::function<void()>& handler, bool is_busy = false) {
+    asio::post(io, [&] { net::run_turn(io, handler, is_busy, clock); });
     REQUIRE(io.poll_one() == 1);
   }
   const std::string& run_rest() {
@@ -25,22 +26,22 @@ struct Turns {
     return ran;
   }
 
+  sim::SimClock clock;
   asio::io_context io{1};
   std::string ran;
 };
 
-TEST_CASE_FIXTURE(Turns, "turns: work that input causes runs in the same handler, unless the turn has become long") {
-  const auto began = std::chrono::steady_clock::now();
+TEST_CASE_FIXTURE(Turns, "turns: work that input causes runs in the same handler while the turn is short") {
   run_input([this] {
     net::post_behind_sockets(io, [this] {
       ran += 'a';
       net::post_before_sockets(io, task('c'));
     });
     net::post_before_sockets(io, task('b'));
+    clock.advance(net::kShortTurn - base::Duration(1));
     CHECK(ran.empty());
   });
-  if (std::chrono::steady_clock::now() - began < net::kShortTurn) CHECK(ran == "abc");  // The thread may be descheduled.
-  CHECK(run_rest().size() == 3);
+  CHECK(ran == "abc");
 }
 
 TEST_CASE_FIXTURE(Turns, "turns: after a long handler, posted work waits for a poll") {
@@ -49,15 +50,14 @@ TEST_CASE_FIXTURE(Turns, "turns: after a long handler, posted work waits for a p
     net::post_before_sockets(io, task('a'));
     net::post_behind_sockets(io, task('d'));
     net::post_before_sockets(io, task('b'));
-    asio::steady_timer(io, net::kShortTurn).wait();
+    clock.advance(net::kShortTurn);
   });
   CHECK(ran.empty());
   CHECK(run_rest() == "abcd");
 }
 
 TEST_CASE_FIXTURE(Turns, "turns: on a busy loop, posted work waits for a poll") {
-  asio::post(io, [this] { net::run_turn(io, [this] { net::post_before_sockets(io, task('a')); }, /*is_busy=*/true); });
-  REQUIRE(io.poll_one() == 1);
+  run_input([this] { net::post_before_sockets(io, task('a')); }, /*is_busy=*/true);
   CHECK(ran.empty());
   CHECK(run_rest() == "a");
 }
@@ -65,6 +65,7 @@ TEST_CASE_FIXTURE(Turns, "turns: on a busy loop, posted work waits for a poll") 
 TEST_CASE_FIXTURE(Turns, "turns: work that keeps posting itself does not keep the loop from its sockets and timers") {
   bool is_stopped = false;
   const std::function<void()> again = [&] {
+    clock.advance(net::kShortTurn / 10);
     if (!is_stopped) net::post_behind_sockets(io, again);
   };
   run_input(again);
