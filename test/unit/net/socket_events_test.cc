@@ -5,6 +5,7 @@
 
 #include "net/spawn.h"
 #include "net/stream.h"
+#include "net/turn.h"
 
 namespace socket_events_test {
 namespace {
@@ -12,6 +13,12 @@ namespace {
 asio::awaitable<void> record_wait(std::shared_ptr<net::Stream> stream, bool for_output, std::optional<base::Status>* result) {
   asio::awaitable<base::Status> wait = for_output ? stream->writable() : stream->readable();
   *result = co_await std::move(wait);
+}
+
+asio::awaitable<void> post_on_input(asio::io_context& io, std::shared_ptr<net::Stream> stream, std::function<void()> work) {
+  const base::Status waited = co_await stream->readable();
+  CHECK(waited.ok());
+  net::post_before_sockets(io, std::move(work));
 }
 
 struct SocketPair {
@@ -97,6 +104,24 @@ TEST_CASE_FIXTURE(SocketPair, "socket events: a reader and a writer wait indepen
   run();
   CHECK(input.value_or(base::Status()).code() == base::Code::kCancelled);
   CHECK(io.stopped());
+}
+
+TEST_CASE("socket events: with three sockets ready at once, the work that they cause waits for a poll") {
+  constexpr int kSockets = 3;
+  asio::io_context io;
+  std::vector<std::unique_ptr<net::Stream>> senders;
+  int done = 0;
+  for (int i = 0; i < kSockets; ++i) {
+    int ends[2];
+    REQUIRE(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0);
+    senders.push_back(net::make_socket_stream(io, ends[1], "theirs"));
+    net::spawn(io.get_executor(), "wait", post_on_input(io, net::make_socket_stream(io, ends[0], "ours"), [&] { ++done; }));
+  }
+  io.poll();
+  for (const auto& sender : senders) REQUIRE(sender->try_write("a").bytes == 1);
+  // Each piece of work is a handler of its own.
+  for (int before = 0; io.poll_one() == 1; before = done) CHECK(done - before <= 1);
+  CHECK(done == kSockets);
 }
 
 TEST_CASE("socket events: destroying the loop destroys the coroutines that wait") {
