@@ -4,17 +4,16 @@
 import socket
 import ssl
 import tempfile
-import time
 import unittest
 
 import harness
 from harness import certificates
 from harness.raw_grpc import DATA, END_STREAM, HEADERS, Connection, field, frame
+from harness.socket_queues import SOCKETS, socket_queues
 from harness.tls_client import LOCAL, REQUEST_SECONDS_MAX, TlsMember, context_for
 
 RANGE, PUT = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put"
 REQUEST = b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n"
-PAUSE_SECONDS = 0.01  # between two pieces, so that the member reads each alone
 RECORD_HEADER_BYTES = 5
 UNKNOWN_FRAME = 0xF0  # a type that HTTP/2 receivers ignore
 
@@ -46,12 +45,24 @@ class ManualTls:
             pass
 
     def send(self, *cuts):
-        """Sends all that is encrypted, with a pause at each of these offsets."""
+        """Sends all that is encrypted, and waits at each of these offsets until the member has read that piece."""
         data = self.output.read()
         for begin, end in zip((0, *cuts), (*cuts, None)):
             self.connection.sendall(data[begin:end])
             if end is not None:
-                time.sleep(PAUSE_SECONDS)
+                harness.wait_until("a read by the member", lambda: not any(row.unread_bytes for row in self.member_queues()))
+
+    def member_queues(self):
+        return [row for row in socket_queues() if row.local_port == self.connection.getpeername()[1]]
+
+    def wait_until_full(self):
+        """Until the member's socket holds unsent bytes, and has taken no more since the last look."""
+        looks = [0]
+
+        def is_full():
+            looks.append(sum(row.unsent_bytes for row in self.member_queues()))
+            return looks[-1] == looks[-2] > 0
+        harness.wait_until("a full socket", is_full)
 
     def recv(self, size):
         while True:
@@ -66,6 +77,7 @@ class ManualTls:
         self.connection.close()
 
 
+@unittest.skipUnless(SOCKETS.exists(), "the kernel does not list its sockets")
 class WithoutThreads(unittest.TestCase):
     NET_THREADS = 0
 
@@ -178,7 +190,7 @@ class WithoutThreads(unittest.TestCase):
             self.call(connection, PUT, field(1, b"full/%d" % number) + field(2, value))
         streams = {connection.start(RANGE, field(1, b"full/") + field(2, b"full0")): b"" for _ in range(80)}  # 12 MB
         connection.socket.send()
-        time.sleep(0.5)
+        connection.socket.wait_until_full()
         streams[connection.start(RANGE, field(1, b"full/") + field(2, b"full0"))] = b""  # while the member cannot send
         connection.socket.send()
         while streams:
