@@ -113,10 +113,6 @@ void LeaderPlacement::observe_self() {
     is_marker_current_ = false;
   }
   if (handicap_ != Handicap::kNone && now < declines_until_) declines_until_ = std::max(declines_until_, now + kPauseMax);
-  if (parts_.disk.apply_wait() > base::Duration(0)) store_busy_until_ = std::max(store_busy_until_, now + election_timeout_);
-  // Among equally slow stores, chance decides whose write holds up applying. The rest lasts until the next such write shows.
-  const base::Duration stuck_after = kElectionsUntilStuck * election_timeout_;
-  if (parts_.disk.store_wait() >= stuck_after) store_busy_until_ = now + stuck_after + election_timeout_;
 }
 
 void LeaderPlacement::on_new_leader() {
@@ -239,11 +235,10 @@ void LeaderPlacement::make_offer(FitnessCheck::Done done) {
   std::erase(others, membership_.self());
   const auto on_tested = [this, others, done = std::move(done)](const std::vector<Code>& results) {
     browsepb::MemberFitness offer = parts_.fitness.own_fitness(parts_.fitness.condition(), true);
-    // An entry proves nothing about the store. If ours has to be waited for as well, the leader's is no worse.
-    const bool is_unable =
-        handicap_ != Handicap::kNone || clock_.now() < std::max(store_busy_until_, declines_until_ - kPauseMax);
+    const bool is_unable = handicap_ != Handicap::kNone || clock_.now() < declines_until_ - kPauseMax;
     if (offer.problem().empty() && is_unable) offer.set_problem("declines to lead");
     offer.set_has_handed_over(clock_.now() < declines_until_);
+    offer.set_store_write_ms(static_cast<uint64_t>(parts_.disk.store_write_time() / std::chrono::milliseconds(1)));
     offer.clear_unreached_peers();
     for (size_t i = 0; i < others.size(); ++i) {
       if (results[i] != Code::kOk) offer.add_unreached_peers(others[i].value());
@@ -268,7 +263,11 @@ void LeaderPlacement::on_offer(NodeId id, base::Instant asked_at, const browsepb
   Voter& voter = found->second;
   voter.asking = false;
   voter.offer_asked_at = asked_at;
-  voter.offer = Offer{.is_willing = fitness.problem().empty(), .has_handed_over = fitness.has_handed_over()};
+  // The marker proves nothing about a store. Among equally slow ones, the leader never waits for as long as two writes take.
+  const base::Duration waited = kElectionsUntilStuck * election_timeout_ +
+                                (handicap_ != Handicap::kNone ? asked_at - handicap_since_ : base::Duration(0));
+  const bool is_fast_enough = std::cmp_less_equal(fitness.store_write_ms(), waited / std::chrono::milliseconds(2));
+  voter.offer = Offer{.is_willing = fitness.problem().empty() && is_fast_enough, .has_handed_over = fitness.has_handed_over()};
   if (fitness.self_reported()) voter.offer->unreached = unreached_by(fitness);
   // Our request comes second, so a member that has just started answers it too.
   for (const NodeId other : driver_.conf_state().voters) {

@@ -130,7 +130,6 @@ class LeaderPlacement {
   base::Instant handicap_since_{};  // or since the leader changed, if that is later
   base::Index marker_;              // the last empty entry that this member appended to test the followers' disks
   bool is_marker_current_ = false;  // it was appended since handicap_since_
-  base::Instant store_busy_until_{};
   base::Instant declines_until_{};
   bool lacks_successor_ = false;
 };

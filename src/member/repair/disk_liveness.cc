@@ -1,5 +1,6 @@
 #include "member/repair/disk_liveness.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace member {
@@ -18,7 +19,10 @@ void probe_disk(io::Disk& disk, const std::string& path) {
 
 void DiskLiveness::observe(base::Instant now, Writes writes, Progress& progress) {
   const bool moved = std::exchange(progress.completed, writes.completed) != writes.completed;
-  if (moved) last_write_at_ = now;
+  if (moved) {
+    progress.last_write_time = wait_of(progress);
+    last_write_at_ = progress.last_write_end = now;
+  }
   if (moved || !writes.pending) progress.pending_since.reset();
   if (writes.pending && !progress.pending_since) progress.pending_since = now;
 }
@@ -28,6 +32,11 @@ void DiskLiveness::tick(base::Instant now, Writes log, Writes store, bool is_sto
   observe(now, log, log_);
   observe(now, store, store_);
   observe(now, {store.pending && is_store_full, store.completed}, apply_);
+}
+
+base::Duration DiskLiveness::store_write_time() const {
+  const bool is_last_recent = ticked_at_ - store_.last_write_end < 2 * store_.last_write_time;
+  return std::max(wait_of(store_), is_last_recent ? store_.last_write_time : base::Duration(0));
 }
 
 base::Status DiskLiveness::check() {

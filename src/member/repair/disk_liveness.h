@@ -24,13 +24,14 @@ class DiskLiveness {
 
   // `is_store_full`: applying cannot go on until the pending write to the store ends.
   void tick(base::Instant now, Writes log, Writes store, bool is_store_full);
-  // For how long the WAL and the store have had a write pending, and applying has waited for the store, without a write
-  // finishing. All are as of the last tick.
-  base::Duration log_wait() const { return ticked_at_ - log_.pending_since.value_or(ticked_at_); }
-  base::Duration store_wait() const { return ticked_at_ - store_.pending_since.value_or(ticked_at_); }
-  base::Duration apply_wait() const { return ticked_at_ - apply_.pending_since.value_or(ticked_at_); }
+  // For how long the WAL has had a write pending, and applying has waited for the store, without a write finishing. Both are as
+  // of the last tick.
+  base::Duration log_wait() const { return wait_of(log_); }
+  base::Duration apply_wait() const { return wait_of(apply_); }
+  // The longer of the store's pending write and its last one. The last one counts for twice as long as it took.
+  base::Duration store_write_time() const;
   // The part of check() that concerns the store. It starts no sync.
-  bool has_store_stalled() const { return store_wait() >= kDiskStallMax; }
+  bool has_store_stalled() const { return wait_of(store_) >= kDiskStallMax; }
   // An error if a write has been pending for kDiskStallMax.
   base::Status check();
 
@@ -38,7 +39,10 @@ class DiskLiveness {
   struct Progress {
     uint64_t completed = 0;
     std::optional<base::Instant> pending_since;
+    base::Duration last_write_time{0};
+    base::Instant last_write_end{};
   };
+  base::Duration wait_of(const Progress& progress) const { return ticked_at_ - progress.pending_since.value_or(ticked_at_); }
   void observe(base::Instant now, Writes writes, Progress& progress);
 
   const cluster::Config& config_;

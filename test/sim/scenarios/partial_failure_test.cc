@@ -94,6 +94,41 @@ TEST_CASE("partial failure: a stuck leader hands over") {
   CHECK(group.terms() == 1);
 }
 
+TEST_CASE("partial failure: a stuck leader hands over although its followers' stores are slow") {
+  std::function<void(ServingGroup&)> stall;
+  SUBCASE("its WAL stalls") {
+    stall = [](ServingGroup& group) { group.stall_log(0); };
+  }
+  SUBCASE("its store stalls") {
+    stall = [](ServingGroup& group) { group.stall_store(0); };
+  }
+  for (uint64_t seed = 1; seed <= sized(1, 10); ++seed) {
+    CAPTURE(seed);
+    ServingGroup group(seed);
+    group.start_clients();
+    for (const size_t number : {1, 2}) group[number].commit_worker().set_cost([] { return 2200ms; });
+    for (int i = 0; i < 5; ++i) {
+      if (i == 1) stall(group);
+      group.write_bulk(1);
+      group.run_for(3s);
+    }
+    CHECK(group.cluster.leader() != &group[0]);
+    CHECK(group.terms() == 1);
+  }
+}
+
+TEST_CASE("partial failure: a stuck leader prefers the follower whose store is fast") {
+  for (const size_t slow : {1, 2}) {
+    ServingGroup group(1);
+    group[slow].commit_worker().set_cost([] { return 2200ms; });
+    group.write_bulk(1);
+    group.run_for(1s);
+    group.stall_log(0);
+    group.run_for(8s);
+    CHECK(group.cluster.leader() == &group[3 - slow]);
+  }
+}
+
 TEST_CASE("partial failure: a stuck leader without a successor keeps serving reads and renewals") {
   ServingGroup group(1);
   group.start_clients();
