@@ -257,17 +257,24 @@ void LeaderPlacement::ask_for_offer(const cluster::Member& member) {
   parts_.fitness.check(member, kOfferPage, std::bind_front(&LeaderPlacement::on_offer, this, member.id, now));
 }
 
+// The marker proves nothing about a voter's store.
+bool LeaderPlacement::accepts_store(uint64_t write_ms, base::Instant asked_at) const {
+  const base::Duration age = handicap_ == Handicap::kNone ? base::Duration(0) : asked_at - handicap_since_;
+  // Any working store is better than the other handicaps, once a voter with a fast one has had its chance.
+  if (handicap_ != Handicap::kBlockedStore && age >= election_timeout_) return true;
+  // Among equally slow stores, the leader does not wait for as long as two writes take.
+  const base::Duration waited = kElectionsUntilStuck * election_timeout_ + age;
+  return std::cmp_less_equal(write_ms, waited / 2 / std::chrono::milliseconds(1));
+}
+
 void LeaderPlacement::on_offer(NodeId id, base::Instant asked_at, const browsepb::MemberFitness& fitness) {
   const auto found = voters_.find(id);
   if (found == voters_.end()) return;
   Voter& voter = found->second;
   voter.asking = false;
   voter.offer_asked_at = asked_at;
-  // The marker proves nothing about a store. Among equally slow ones, the leader never waits for as long as two writes take.
-  const base::Duration waited = kElectionsUntilStuck * election_timeout_ +
-                                (handicap_ != Handicap::kNone ? asked_at - handicap_since_ : base::Duration(0));
-  const bool is_fast_enough = std::cmp_less_equal(fitness.store_write_ms(), waited / std::chrono::milliseconds(2));
-  voter.offer = Offer{.is_willing = fitness.problem().empty() && is_fast_enough, .has_handed_over = fitness.has_handed_over()};
+  voter.offer = Offer{.is_willing = fitness.problem().empty() && accepts_store(fitness.store_write_ms(), asked_at),
+                      .has_handed_over = fitness.has_handed_over()};
   if (fitness.self_reported()) voter.offer->unreached = unreached_by(fitness);
   // Our request comes second, so a member that has just started answers it too.
   for (const NodeId other : driver_.conf_state().voters) {

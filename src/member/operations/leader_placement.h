@@ -100,6 +100,7 @@ class LeaderPlacement {
   void transfer(const LeaderChoice& choice);
 
   void ask_for_offer(const cluster::Member& member);
+  bool accepts_store(uint64_t write_ms, base::Instant asked_at) const;
   void on_offer(base::NodeId id, base::Instant asked_at, const browsepb::MemberFitness& fitness);
   void test_link(base::NodeId id, std::function<void(base::Code)> done);
   void on_link_tested(base::NodeId offerer, base::NodeId other, base::Code result);

@@ -117,6 +117,18 @@ TEST_CASE("partial failure: a stuck leader hands over although its followers' st
   }
 }
 
+TEST_CASE("partial failure: a leader whose WAL stalls does not wait for the long writes of its followers' stores") {
+  ServingGroup group(1);
+  group.start_clients();
+  for (const size_t number : {1, 2}) group[number].commit_worker().set_cost([] { return 15s; });
+  group.run_for(20s);
+  group.stall_log(0);
+  group.run_for(kServiceGapMax);
+  CHECK(group.terms() == 1);
+  group.run_for(10s);
+  CHECK(group.check_goal({1, 2}) == "");
+}
+
 TEST_CASE("partial failure: a stuck leader prefers the follower whose store is fast") {
   for (const size_t slow : {1, 2}) {
     ServingGroup group(1);
