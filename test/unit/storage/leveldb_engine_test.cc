@@ -1412,6 +1412,32 @@ TEST_CASE("leveldb: revisions that come again are not taken from the tables of t
   check_finds(*engine->iterate_outlines(), rows, keys);
 }
 
+TEST_CASE("leveldb: a compaction keeps the mark for erased revisions that a table still holds") {
+  const QuietLog quiet;
+  io::MemDisk disk;
+  const LevelDbOptions options;  // The write buffer holds all rows, so the first restart leaves one table.
+  auto engine = open(disk, options);
+  fill_revisions(*engine, 10);
+  Model rows = fill_revisions(*engine, 2000);  // The mark in memory covers only the ten that this replaces.
+  engine.reset();
+  engine = open(disk, options);
+  REQUIRE(engine->has_replaced_revisions());
+  WriteBatch erased, again;
+  for (auto row = std::next(rows.begin(), 1000); row != rows.end(); ++row) {
+    erased.erase(row->first);
+    row->second = std::string(row->second.size(), 'n');
+    again.put(row->first, row->second);
+  }
+  REQUIRE(engine->write(erased, true).ok());
+  REQUIRE(engine->compact("", "").ok());
+  engine.reset();
+  engine = open(disk, options);
+  REQUIRE(engine->write(again, true).ok());
+  std::vector<std::string> keys;
+  for (const auto& [key, value] : rows) keys.push_back(key);
+  check_finds(*engine->iterate_outlines(), rows, keys);
+}
+
 TEST_CASE("leveldb: a snapshot that erases the last revision and adds later ones leaves the old ones as fast as they were") {
   io::MemDisk disk;
   auto engine = open(disk);
