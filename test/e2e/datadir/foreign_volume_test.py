@@ -12,6 +12,12 @@ from harness import Member
 from harness.etcdutl import utl
 
 USER = 65532
+LOADER_FAILED = 127
+
+
+def as_user(user, *command):
+    # setpriv can still reach a program in a directory that is closed to the user.
+    return ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", *command]
 
 
 class UsersMember(Member):
@@ -19,13 +25,14 @@ class UsersMember(Member):
     user = 0
 
     def command(self):
-        # setpriv can still reach a program in a directory that is closed to the user.
-        return ["setpriv", f"--reuid={self.user}", f"--regid={self.user}", "--clear-groups", *super().command()]
+        return as_user(self.user, *super().command())
 
 
 @unittest.skipUnless(os.geteuid() == 0, "needs root")
 class RootsFiles(unittest.TestCase):
     def setUp(self):
+        if subprocess.run(as_user(USER, harness.SERVER, "--version"), capture_output=True).returncode == LOADER_FAILED:
+            self.skipTest("other users cannot read the program's libraries, as in a conda environment below /root")
         self.member = UsersMember()
         self.addCleanup(self.member.remove)
         self.member.root.chmod(0o755)
