@@ -29,8 +29,8 @@ RECORDED_CALLS = """
     timerfd_create timerfd_settime uname unlinkat write""".split()
 # What other versions of the C library and the allocator call, and Python before exec.
 LIBRARY_CALLS = """
-    clock_nanosleep clone close_range exit_group fstat getegid getgid getuid mremap open poll readlink readlinkat
-    restart_syscall sched_yield sigaltstack statx""".split()
+    clock_nanosleep clone close_range exit_group fstat getegid getgid getuid lstat mremap open poll readlink readlinkat
+    restart_syscall sched_yield sigaltstack stat statx""".split()
 LARGE = "0123456789" * 30_000  # goes to a value file
 
 
