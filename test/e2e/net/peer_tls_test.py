@@ -76,6 +76,8 @@ class PeerTls(unittest.TestCase):
             shutil.move(ca.revoke(stolen[0]), others[0].root / "crl")
             wait_until("a finding", lambda: "differ in --peer-crl-file" in others[1].ctl("doctor", check=False).stdout)
             shutil.move(ca.revoke(stolen[0]), others[1].root / "crl")
+            # The first list alone can leave the thief without a leader, and the second takes up to a second to load.
+            wait_until("both to refuse the thief", lambda: all(' revoked"' in member.log.text() for member in others))
             wait_until("the thief to lose its leader", lambda: "leader" not in thief.status())
             cluster.put("secret", "new", at=others[0])
             self.assertNotIn("leader", thief.status())
