@@ -92,11 +92,12 @@ class Limited(unittest.TestCase):
             self.assertLess(max(self.peaks.values()), self.limit_bytes - CODE_BYTES)
 
     def test_many_writers_of_large_values(self) -> None:
+        if int(harness.net_threads()) > 2:  # Each thread takes room from the keys, and the member asks for a higher limit.
+            self.limit_bytes *= 2
         member = self.start(size=1).members[0]
         self.flood([member], writers=200, value_bytes=1_000_000, total_bytes=300 * MB)
         member.restart()
-        if int(harness.net_threads()) <= 2:  # Each further thread takes room from the keys.
-            self.assertNotIn(WARNING, member.log.text())
+        self.assertNotIn(WARNING, member.log.text())
         self.check_memory()
 
     @unittest.skipUnless(allows_huge_pages(os.getpid()), "transparent huge pages are off already")
