@@ -1218,6 +1218,19 @@ Model fill_revisions(Engine& engine, uint64_t count, uint64_t from = 1) {
   return rows;
 }
 
+// Erases all rows but the first 1000, as the leader's snapshot does on a member that was ahead.
+// Gives them new values in `rows`, and returns the batch that writes those.
+WriteBatch erase_for_reuse(Engine& engine, Model& rows) {
+  WriteBatch erased, again;
+  for (auto row = std::next(rows.begin(), 1000); row != rows.end(); ++row) {
+    erased.erase(row->first);
+    row->second = std::string(row->second.size(), 'n');
+    again.put(row->first, row->second);
+  }
+  REQUIRE(engine.write(erased, true).ok());
+  return again;
+}
+
 // Looks for each row in the order of `keys`.
 void check_finds(storage::EngineIterator& it, const Model& rows, const std::vector<std::string>& keys) {
   std::string value;
@@ -1394,13 +1407,7 @@ TEST_CASE("leveldb: revisions that come again are not taken from the tables of t
   auto engine = open(disk);
   Model rows = fill_revisions(*engine, 2000);
   REQUIRE(engine->compact("", "").ok());
-  WriteBatch erased, again;  // as when a snapshot of the leader mends a member that had more than all others
-  for (auto row = std::next(rows.begin(), 1000); row != rows.end(); ++row) {
-    erased.erase(row->first);
-    row->second = std::string(row->second.size(), 'n');
-    again.put(row->first, row->second);
-  }
-  REQUIRE(engine->write(erased, true).ok());
+  const WriteBatch again = erase_for_reuse(*engine, rows);
   SUBCASE("without a start") {}
   SUBCASE("after a start") {
     engine.reset();
@@ -1422,13 +1429,7 @@ TEST_CASE("leveldb: a compaction keeps the mark for erased revisions that a tabl
   engine.reset();
   engine = open(disk, options);
   REQUIRE(engine->has_replaced_revisions());
-  WriteBatch erased, again;
-  for (auto row = std::next(rows.begin(), 1000); row != rows.end(); ++row) {
-    erased.erase(row->first);
-    row->second = std::string(row->second.size(), 'n');
-    again.put(row->first, row->second);
-  }
-  REQUIRE(engine->write(erased, true).ok());
+  const WriteBatch again = erase_for_reuse(*engine, rows);
   REQUIRE(engine->compact("", "").ok());
   engine.reset();
   engine = open(disk, options);
