@@ -17,6 +17,7 @@ class DeadStream(unittest.TestCase):
     def test_a_follower_whose_peer_port_is_blocked_serves_again(self):
         for scheme, flags in (("http", []), ("https", ["--peer-auto-tls"])):
             with self.subTest(scheme), harness.Cluster(*flags, peer_scheme=scheme) as cluster:
+                cluster.wait_for_streams()
                 follower = cluster.followers()[0]
                 FIREWALL.block_port(follower)
                 harness.wait_until("the end of its streams", lambda member=follower: any(
@@ -27,6 +28,7 @@ class DeadStream(unittest.TestCase):
     @unittest.skipIf(FIREWALL is None, "needs root, nft and a network namespace")
     def test_a_leader_to_which_no_renewal_can_be_forwarded_hands_over(self):
         with harness.Cluster(harness.STEADY_3S) as cluster:
+            cluster.wait_for_streams()
             leader, (blocked, other) = cluster.leader(), cluster.followers()
             lease = leader.ctl("lease", "grant", "600").stdout.split()[1]
             number, term = hex_id(blocked), int(leader.status()["raftTerm"])
@@ -41,6 +43,7 @@ class DeadStream(unittest.TestCase):
 
     def test_a_follower_that_has_stopped_reading_catches_up_afterwards(self):
         with harness.Cluster(harness.STEADY_3S, "--raft-write-timeout=1h", "--raft-read-timeout=1h") as cluster:
+            cluster.wait_for_streams()
             leader, paused = cluster.leader(), cluster.followers()[0]
             paused.pause()
             start = len(leader.log.lines)

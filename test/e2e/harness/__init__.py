@@ -414,6 +414,14 @@ class Cluster:
         leader = self.leader()
         return [member for member in self.alive() if member is not leader]
 
+    def wait_for_streams(self):
+        """Until each member has opened both streams to each peer. A member can be ready earlier, and then posts messages."""
+        def streams_of(member):
+            return {(line["remote-peer-id"], line["stream-writer-type"]) for line in member.log_objects()
+                    if line["msg"].startswith("established TCP streaming") and "stream-writer-type" in line}
+        peers = len(self.members) - 1
+        wait_until("all streams", lambda: all(len(streams_of(member)) == 2 * peers for member in self.members))
+
     def wait_for_equal_hashes(self, seconds=30, revision=0):
         """All that run hold the same data of the same revision (0: the newest, at rest); gives (hash, revision)."""
         def look():

@@ -21,14 +21,6 @@ def alarmed(member):
     return "NOSPACE" in str(member.status().get("errors"))
 
 
-def wait_for_streams(member, peers):
-    """Until its streams are up, a member forwards proposals through a short queue, which drops a part of a burst."""
-    def writers():
-        return {line["remote-peer-id"] for line in member.log_objects()
-                if line["msg"].startswith("established TCP streaming") and line.get("stream-writer-type") == "stream Message"}
-    wait_until("the streams are up", lambda: len(writers()) == peers)
-
-
 def wait_for_writes(member):
     wait_until("a put succeeds", lambda: member.ctl("put", "after", "v", check=False).returncode == 0)
 
@@ -47,7 +39,7 @@ class Quota(unittest.TestCase):
     def test_the_alarm_of_a_dead_member_ends(self):
         with harness.Cluster(QUOTA, STEADY_5S) as cluster:
             raiser = cluster.followers()[0]
-            wait_for_streams(raiser, 2)
+            cluster.wait_for_streams()  # Posted proposals go through a short queue, which drops a part of a burst.
             put_at_once(raiser, [f"key{i}" for i in range(150)])
             self.assertTrue(alarmed(raiser))
             raiser.kill()
