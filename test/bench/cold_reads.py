@@ -12,6 +12,7 @@ from time import monotonic
 import harness
 from harness.auth_client import User
 from harness.raw_grpc import DATA, END_STREAM, HEADERS, Connection, field
+from harness.store_damage import drop_from_page_cache
 from secure_load import enable_authentication, finish_load, start_load
 
 READ_MS = 2
@@ -59,9 +60,8 @@ def evict(member):
                 raise OSError(ctypes.get_errno(), "process_madvise")
     os.close(process)
     for path in member.data_dir.rglob("*"):
-        with contextlib.suppress(FileNotFoundError, IsADirectoryError), open(path, "rb") as file:
-            os.fsync(file.fileno())
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        with contextlib.suppress(FileNotFoundError, IsADirectoryError):
+            drop_from_page_cache(path)
 
 
 def read_each_once(member, token, keys, goes_on):

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -87,6 +88,13 @@ def overwrite(folder, needle, pattern="*"):
 
 def damage_value(member, value):
     return overwrite(store_of(member), value[:2000], "*.values")
+
+
+def drop_from_page_cache(path):
+    """Has no effect on mapped pages, or in a memory file system."""
+    with open(path, "rb") as file:
+        os.fsync(file.fileno())
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def truncate(path):

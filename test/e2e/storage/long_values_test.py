@@ -5,7 +5,7 @@ import subprocess
 import unittest
 
 import harness
-from harness.store_damage import damage_value, wait_until_idle
+from harness.store_damage import damage_value, drop_from_page_cache, wait_until_idle
 
 KEYS, VALUE_BYTES, PUTS = 40, 100_000, 800
 IN_USE_BYTES = KEYS * VALUE_BYTES
@@ -38,17 +38,28 @@ class LongValues(unittest.TestCase):
         self.member.stop()
         self.assertEqual(self.utl("check", self.member.data_dir).returncode, 0)
 
-    def test_a_corrupt_value_is_never_served(self):
+    def check_a_corrupt_value_is_never_served(self, is_cached):
         value = "v" * VALUE_BYTES
         self.member.ctl("put", "key", stdin=value)
         self.assertTrue(self.member.ctl("get", "key").stdout == f"key\n{value}\n")
         self.member.stop()  # A new value is also in a cache.
         wait_until_idle(self.member.start())  # It reads all values half a second after its start.
         path = damage_value(self.member, value.encode())
+        if not is_cached:
+            drop_from_page_cache(path)
         done = self.member.ctl("get", "key", check=False)
         self.assertEqual((done.returncode != 0, len(done.stdout)), (True, 0), "the read must fail and return nothing")
+        self.assertTrue(self.member.log.wait_for(f"damaged value in {path} at offset ", 20))
+        # A read that had to wait for the disk only fails, and the kernel may drop any page. This write cannot just fail.
+        if self.member.runs():
+            self.assertNotEqual(self.member.ctl("put", "key", "--ignore-value", check=False).returncode, 0)
         self.assertNotEqual(self.member.wait(), 0)
-        self.assertIn(f"damaged value in {path} at offset ", self.member.log.text())
+
+    def test_a_corrupt_value_is_never_served(self):
+        self.check_a_corrupt_value_is_never_served(is_cached=True)
+
+    def test_a_corrupt_value_outside_the_page_cache_is_never_served(self):
+        self.check_a_corrupt_value_is_never_served(is_cached=False)
 
     def test_a_corrupt_value_is_reported_without_a_read(self):
         self.put_many()
