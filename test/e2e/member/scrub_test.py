@@ -10,7 +10,19 @@ import unittest
 import harness
 from harness import STEADY_5S, Cluster, Member, wait_until
 from harness.saved_index import KEYS, count, flip_a_byte, index_files, put, transact
-from harness.store_damage import SMALL_LOG, contents, doctor, fill, metric, stop, store_of, wait_for_line, wait_until_repaired
+from harness.store_damage import (
+    SMALL_LOG,
+    contents,
+    damage_value,
+    doctor,
+    fill,
+    metric,
+    stop,
+    store_of,
+    wait_for_line,
+    wait_until_idle,
+    wait_until_repaired,
+)
 
 REBUILT = '"rebuilt the index"'
 FREQUENT_SCRUB = "--scrub-interval=300ms"
@@ -85,9 +97,11 @@ class WithSavedIndex(unittest.TestCase):
                                      ("--garble", ["put", "k00005", "--ignore-value"], "")):
             member = self.copy()
             alter(member, "k00005", flag)
-            member.start().ctl(*command, stdin=stdin, check=False)
+            self.assertNotEqual(member.start().ctl(*command, stdin=stdin, check=False).returncode, 0)
+            self.assertRegex(wait_for_line(member, "the store is damaged"), "missing or malformed.*etcdutl salvage")
+            if member.runs():  # A read that had to wait for the disk only fails.
+                member.ctl("put", "k00005", "--ignore-value", check=False)
             self.assertNotEqual(member.wait(), 0)
-            self.assertRegex(member.log.text(), "missing or malformed.*etcdutl salvage")
 
     def test_the_scrub_finds_a_malformed_row(self):
         member = self.copy(FREQUENT_SCRUB)
@@ -108,6 +122,18 @@ class Others(unittest.TestCase):
             wait_until_repaired(member)
             self.assertEqual(wait_until("a read", lambda: member.ctl("get", "k00005", check=False).stdout), "k00005\nv\n")
             cluster.wait_for_equal_hashes()
+
+    def test_a_member_that_cannot_repair_its_store_reports_it_and_serves_the_rest(self):
+        for size, flags in ((1, []), (3, ["--self-repair=false"])):
+            with self.subTest(size), Cluster(FREQUENT_SCRUB, *flags, size=size) as cluster:
+                data = fill(cluster)
+                member = cluster.members[0]
+                wait_until_idle(member)
+                damage_value(member, data[b"key5"])
+                wait_until("the finding", lambda: ("damaged", member.name) in doctor(member))
+                cluster.put("later", "v", at=member)
+                for key, value in (("key10", data[b"key10"].decode()), ("later", "v")):
+                    self.assertEqual(member.ctl("get", key, "--print-value-only").stdout, value + "\n")
 
     def test_damaged_and_deleted_snap_files_are_replaced(self):
         with Member(FREQUENT_SCRUB) as member:
