@@ -1,7 +1,7 @@
 /* A disk that fails when it is told to, for a process that was not built for it: LD_PRELOAD this. The file named by TORTURE_FAULTS
  * is mapped; while its first byte is 1 every sync fails with EIO, while its second is 1 every write finds the disk full, while its
  * third is n every sync takes n * 10 ms longer, while it is 255 none ends. Only regular files, and not standard output and error:
- * what a process says of it shall be read. The fourth byte says how the store is read. */
+ * what a process says of it shall be read. The fourth byte says how the store is read, and the fifth what is broken. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -16,11 +16,13 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { kSyncFails, kDiskFull, kSlow, kReads, kBytes };
+enum { kSyncFails, kDiskFull, kSlow, kReads, kBroken, kBytes };
 enum { kStandsStill = 255 }; /* of kSlow */
 /* Of kReads. With the two after kBlocked, a read takes 2 ms and RWF_NOWAIT cannot tell. With the last, a read of one of LevelDB's
  * tables takes 100 ms instead. */
 enum { kAsTheyAre, kCached, kBlocked, kSlowUnsupported, kSlowAlwaysRefused, kSlowTables };
+/* Of kBroken. Reads fail with EIO or return a wrong byte, in the store or in all files of a member; or writes fail with EIO. */
+enum { kNothing, kStoreReadsFail, kAllReadsFail, kStoreReadsLie, kAllReadsLie, kWritesFail };
 
 static volatile unsigned char* control;
 
@@ -41,8 +43,8 @@ static int on_disk(int file) {
 }
 
 static int full(int file) {
-  if (!told(kDiskFull) || !on_disk(file)) return 0;
-  errno = ENOSPC;
+  if ((!told(kDiskFull) && told(kBroken) != kWritesFail) || !on_disk(file)) return 0;
+  errno = told(kDiskFull) ? ENOSPC : EIO;
   return 1;
 }
 
@@ -65,6 +67,19 @@ static int is_named(int file, const char* suffix) {
 
 static int is_value_file(int file) { return is_named(file, ".values"); }
 
+/* The result of a read that has put `got` bytes at `to`. */
+static ssize_t spoil(int file, char* to, ssize_t got) {
+  const int mode = told(kBroken);
+  if (mode == kNothing || mode == kWritesFail || got <= 0) return got;
+  if (!is_named(file, mode == kStoreReadsFail || mode == kStoreReadsLie ? "/member/store/" : "/member/")) return got;
+  if (mode == kStoreReadsLie || mode == kAllReadsLie) {
+    for (ssize_t at = got / 2 % 512; at < got; at += 512) to[at] ^= 4;
+    return got;
+  }
+  errno = EIO;
+  return -1;
+}
+
 #define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
 ssize_t pread64(int file, void* to, size_t size, off64_t at) {
@@ -74,12 +89,12 @@ ssize_t pread64(int file, void* to, size_t size, off64_t at) {
     do usleep(2000);
     while (told(kReads) == kBlocked);
   }
-  return NEXT(pread64)(file, to, size, at);
+  return spoil(file, to, NEXT(pread64)(file, to, size, at));
 }
 ssize_t preadv64v2(int file, const struct iovec* to, int count, off64_t at, int flags) {
   const int mode = told(kReads);
-  if (mode == kAsTheyAre) return NEXT(preadv64v2)(file, to, count, at, flags);
-  if (mode == kCached || (mode == kBlocked && !is_value_file(file))) return preadv(file, to, count, at);
+  if (mode == kAsTheyAre) return spoil(file, to->iov_base, NEXT(preadv64v2)(file, to, count, at, flags));
+  if (mode == kCached || (mode == kBlocked && !is_value_file(file))) return spoil(file, to->iov_base, preadv(file, to, count, at));
   errno = mode == kSlowUnsupported ? EOPNOTSUPP : EAGAIN;
   return -1;
 }

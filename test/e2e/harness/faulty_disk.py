@@ -1,12 +1,13 @@
-"""A disk that slows down, stalls or is full on demand, for members started with its environment (test/torture/faults.c). It
-does not work with real etcd, whose programs load no shared libraries."""
+"""A disk that slows down, stalls, fails or is full on demand, for members started with its environment (test/torture/faults.c).
+It does not work with real etcd, whose programs load no shared libraries."""
 
 from pathlib import Path
 
 from harness import preload
 
 SOURCE = Path(__file__).resolve().parents[2] / "torture/faults.c"
-CONTROL_BYTES, FULL, SLOW, READS = 4, 1, 2, 3
+CONTROL_BYTES, SYNCS_FAIL, FULL, SLOW, READS, BROKEN = 5, 0, 1, 2, 3, 4
+STORE_READS_FAIL, ALL_READS_FAIL, STORE_READS_LIE, ALL_READS_LIE, WRITES_FAIL = 1, 2, 3, 4, 5  # of BROKEN
 CACHED, BLOCKED, SLOW_UNSUPPORTED, SLOW_ALWAYS_REFUSED, SLOW_TABLES = 1, 2, 3, 4, 5
 SLOW_UNIT_MS = 10
 STALLED = 255
