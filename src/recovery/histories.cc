@@ -44,7 +44,10 @@ bool is_configured_with(const Report& own, const Contact& contact) {
   const std::string& name = is_plain && found != nullptr ? found->name : other.name;
   const bool has_our_name = !name.empty() && (name == contact.founder_name || (expected != nullptr && name == expected->name));
   if (is_plain) return has_our_name;
-  return other.token_digest == own.token_digest && (has_our_name || other.founders_digest == own.founders_digest);
+  // Names are often alike, and a stale DNS record or proxy may lead to a member that does not claim the address.
+  const bool is_misrouted = !other.peer_urls.empty() && !share_address(other.peer_urls, contact.urls);
+  return other.token_digest == own.token_digest &&
+         ((has_our_name && !is_misrouted) || other.founders_digest == own.founders_digest);
 }
 
 std::set<std::string> member_names(const Report& report) {
