@@ -363,8 +363,9 @@ void Leases::ask_leader(std::string_view path, peer::Question question, std::fun
   members->ask(*leader, std::move(question), kAskLeaderTimeout, [done = std::move(done)](Result<peer::Answer> answer) {
     if (!answer.ok()) return done(Status(Code::kUnavailable, std::string(answer.status().text())));
     if (answer->status == 200) return done(std::move(answer->body));
-    if (answer->status == 404) return done(lease_not_found());
-    if (answer->status == 403) return done(auth::errors::denied());
+    // A client gives up its lease after either, so a proxy's status must not pass for them.
+    if (answer->status == 404 && answer->body.starts_with("lease not found")) return done(lease_not_found());
+    if (answer->status == 403 && answer->body.starts_with("permission denied")) return done(auth::errors::denied());
     done(Status(Code::kUnavailable, "the leader answered " + std::to_string(answer->status)));
   });
 }

@@ -118,8 +118,9 @@ Sender sender_of(const Request& request) {
   return sender;
 }
 
-StreamAnswer judge_stream_answer(int status) {
-  return status == 200 ? StreamAnswer::kOpen : status == 410 ? StreamAnswer::kRemoved : StreamAnswer::kNo;
+bool tells_of_removal(const Identity& us, int status, std::string_view cluster, std::string_view body) {
+  return (status == 403 || status == 410) && cluster == base::hex(us.cluster_id) &&
+         body.find("removed member") != std::string_view::npos;
 }
 
 std::optional<PeerUrl> http_address(const net::Url& url) {

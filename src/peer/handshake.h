@@ -68,9 +68,9 @@ Sender sender_of(const Request& request);
 // <0, 0, >0 by major and minor; nullopt: one of the two is no version. Empty counts as 2.0.0.
 std::optional<int> compare_minor(std::string_view a, std::string_view b);
 
-// What an answer to a stream request of ours means.
-enum class StreamAnswer { kOpen, kRemoved, kNo };
-StreamAnswer judge_stream_answer(int status);
+// Whether the answer to a Raft request says that this member was removed. The status alone does not: a proxy may send any, and
+// Go etcd also answers 403 to a message for another member. `cluster`: the answer's X-Etcd-Cluster-ID.
+bool tells_of_removal(const Identity& us, int status, std::string_view cluster, std::string_view body);
 
 // "http://host:port[/]" apart; of a unix socket's URL all behind the slashes is its path. nullopt: no such URL.
 struct PeerUrl {

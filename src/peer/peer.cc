@@ -477,6 +477,12 @@ asio::awaitable<void> Peer::work_pipeline(std::shared_ptr<Peer>) {
   --pipeline_workers_;
 }
 
+bool Peer::report_removal(int status, std::string_view cluster, std::string_view body) const {
+  if (!tells_of_removal(shared_->us, status, cluster, body)) return false;
+  if (shared_->events != nullptr) shared_->events->on_self_removed();
+  return true;
+}
+
 asio::awaitable<Status> Peer::post_message(HttpClient& client, const raft::Message& message) {
   std::string body;
   append_message(message, body);
@@ -489,9 +495,9 @@ asio::awaitable<Status> Peer::post_message(HttpClient& client, const raft::Messa
   if (!answer.ok()) co_return answer.status();
   sent_bytes_.add(bytes);
   if (answer->status == 204) co_return Status();
-  if (answer->status == 403 && shared_->events != nullptr) shared_->events->on_self_removed();
-  if (answer->status == 412 && !answer->body.starts_with(kLineageMismatch)) {
-    const bool version = answer->body.starts_with(kIncompatibleVersion);
+  (void)report_removal(answer->status, answer->find("x-etcd-cluster-id"), answer->body);
+  const bool version = answer->body.starts_with(kIncompatibleVersion);
+  if (answer->status == 412 && (version || answer->body.starts_with(kClusterIdMismatch))) {
     base::log::warn(version ? "request sent was ignored by remote peer due to server version incompatibility"
                             : "request sent was ignored by remote peer due to cluster ID mismatch",
                     {{"remote-peer-id", name()}, {"local-member-cluster-id", base::hex(shared_->us.cluster_id)}});
@@ -597,7 +603,7 @@ asio::awaitable<Status> Peer::send_database(HttpClient& client, std::string url,
   }
   if (!answer.ok()) co_return answer.status();
   if (answer->status == 204) co_return Status();
-  if (answer->status == 403 && shared_->events != nullptr) shared_->events->on_self_removed();
+  (void)report_removal(answer->status, answer->find("x-etcd-cluster-id"), answer->body);
   co_return Status(Code::kUnavailable, "unexpected http status " + std::to_string(answer->status) +
                                            " while posting a database: " + answer->body.substr(0, 256));
 }
@@ -647,22 +653,19 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   Result<http1::Event> event = co_await client.next(shared_->timeouts.read);
   if (!event.ok()) co_return event.status();
   const int answered = client.head().status;
-  const StreamAnswer meaning = judge_stream_answer(answered);
-  if (meaning == StreamAnswer::kRemoved) {
-    base::log::warn("rejected stream from remote peer because it was removed",
-                    {{"local-member-id", base::hex(shared_->us.self.value())}, {"remote-peer-id", name()}});
-    if (shared_->events != nullptr) shared_->events->on_self_removed();
-    co_return Status(Code::kUnavailable, "the member has been permanently removed from the cluster");
-  }
-  if (meaning == StreamAnswer::kNo) {
-    if (answered == 412) {
-      const std::string their_cluster(client.head().find("x-etcd-cluster-id"));
-      attempt->met_other_cluster = !their_cluster.empty() && their_cluster != base::hex(shared_->us.cluster_id);
-      event = co_await client.next(shared_->timeouts.read);
-      const bool has_body = event.ok() && *event == http1::Event::kBody;
-      co_return log_stream_refusal(shared_->us, id_, their_cluster, has_body ? client.body() : std::string_view());
+  const std::string their_cluster(client.head().find("x-etcd-cluster-id"));
+  if (answered != 200 || their_cluster != base::hex(shared_->us.cluster_id)) {
+    const bool has_reason = answered == 410 || answered == 412;
+    if (has_reason) event = co_await client.next(shared_->timeouts.read);
+    const std::string_view body = event.ok() && *event == http1::Event::kBody ? client.body() : std::string_view();
+    if (report_removal(answered, their_cluster, body)) {
+      base::log::warn("rejected stream from remote peer because it was removed",
+                      {{"local-member-id", base::hex(shared_->us.self.value())}, {"remote-peer-id", name()}});
+      co_return Status(Code::kUnavailable, "the member has been permanently removed from the cluster");
     }
-    co_return Status(Code::kUnavailable, "unhandled stream status " + http1::reason_phrase(answered));
+    if (answered != 412) co_return Status(Code::kUnavailable, "unhandled stream status " + http1::reason_phrase(answered));
+    attempt->met_other_cluster = !their_cluster.empty() && their_cluster != base::hex(shared_->us.cluster_id);
+    co_return log_stream_refusal(shared_->us, id_, their_cluster, body);
   }
   if (!shared_->admits_lineage(id_, client.head().find(kLineageField))) co_return Status(Code::kUnavailable, kLineageMismatch);
   attempt->was_open = true;

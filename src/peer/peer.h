@@ -170,6 +170,8 @@ class Peer : public std::enable_shared_from_this<Peer> {
   asio::awaitable<base::Status> listen(Channel channel, HttpClient& client);
   void deliver(std::vector<raft::Message>& messages);
   asio::awaitable<void> work_pipeline(std::shared_ptr<Peer> self);
+  // Whether the answer says that this member was removed. If so, the events are told.
+  bool report_removal(int status, std::string_view cluster, std::string_view body) const;
   asio::awaitable<base::Status> post_message(HttpClient& client, const raft::Message& message);
   asio::awaitable<void> post_snapshot(std::shared_ptr<Peer> self, raft::Message message, std::unique_ptr<SnapshotBody> body);
   asio::awaitable<base::Status> send_database(HttpClient& client, std::string url, const raft::Message& message,

@@ -100,7 +100,7 @@ void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::
     });
     return;
   }
-  if (parts.membership.is_removed(to)) return refuse_donation(*call, 410, "this member was removed from the cluster");
+  if (parts.membership.is_removed(to)) return refuse_donation(*call, 410, kRemovedText);
   if (parts.membership.find(to) == nullptr) return refuse_donation(*call, 403, "it does not know this member");
   if (const Status status = check_own_data(parts); !status.ok()) return refuse_donation(*call, 503, status.text());
   if (const Status status = parts.divergence.check_source(); !status.ok()) return refuse_donation(*call, 503, status.text());

@@ -110,8 +110,9 @@ asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::
     }
   }
   if (answer.status != 200) {
+    const bool is_removed = answer.status == 410 && answer.body.starts_with(kRemovedText);
     const Outcome outcome = answer.status == 404   ? Outcome::kNoSnapshot
-                            : answer.status == 410 ? Outcome::kRemoved
+                            : is_removed           ? Outcome::kRemoved
                             : answer.status == 412 ? Outcome::kOtherCluster
                                                    : Outcome::kFailed;
     co_return RepairResult(outcome, Status(Code::kUnavailable, answer.body.substr(0, answer.body.find('\n'))));

@@ -14,8 +14,9 @@ namespace recovery {
 
 // GET on the peer port, followed by the lowest acceptable applied index in hex. The headers X-Etcd-Cluster-ID and
 // X-Server-From must name the cluster and one of its members. The response has the sender's term in kRepairTermHeader, in hex,
-// and a snapshot file as its body: a bbolt database and its SHA-256 digest. 410: the requester was removed.
+// and a snapshot file as its body: a bbolt database and its SHA-256 digest. A removed member gets 410 with kRemovedText.
 inline constexpr std::string_view kRepairSnapshotPage = "/members/snapshot/v1/";
+inline constexpr std::string_view kRemovedText = "this member was removed from the cluster";
 inline constexpr std::string_view kRepairTermHeader = "x-raft-term";
 // If the request has this header, the body begins with one kRepairFiller for each step in which the sender measures its store,
 // so that a slow sender is not silent. A database begins with a zero byte.

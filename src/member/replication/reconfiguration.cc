@@ -254,7 +254,9 @@ void Reconfiguration::ask_leader(std::shared_ptr<Promotion> promotion) {
   if (!promotion->token.empty()) question.fields.emplace_back("Authorization", promotion->token);
   parts_.environment.members->ask(
       *leader, std::move(question), promotion->deadline - now, [this, promotion](const Result<peer::Answer>& answer) {
-        if (!answer.ok()) return ask_leader_again(promotion);
+        if (!answer.ok() || answer->find("x-etcd-cluster-id") != base::hex(parts_.membership.cluster_id())) {
+          return ask_leader_again(promotion);
+        }
         const auto says = [&](const Status& status) { return answer->body.find(status.text()) != std::string::npos; };
         if (answer->status == 200) return promotion->done(Status());
         if (answer->status == 404) return promotion->done(errors::member_not_found());
