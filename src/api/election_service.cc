@@ -5,6 +5,7 @@
 #include "api/proto_call.h"
 #include "api/range_source.h"
 #include "api/wait_queue.h"
+#include "base/no_wait.h"
 #include "member/errors.h"
 #include "member/read_pool.h"
 #include "mvcc/deferred_reply.h"
@@ -171,8 +172,8 @@ class LeaderReader final : public member::Reader {
     const mvcc::KeyRecord* first = find_leader(parts_, name_);
     if (first == nullptr) return call_.finish(no_leader_error());
     if (first->newest.size <= mvcc::kShortAnswerBytesMax || answer_mode(call_.context()) != mvcc::Answer::kDeferred) {
-      if (const mvcc::PairBytes pair = parts_.store.try_load(*first, first->newest)) {
-        return call_.finish(leader_response(parts_, parts_.store.current_revision(), *pair));
+      if (const Result<mvcc::PairBytes> pair = parts_.store.try_load(*first, first->newest); pair.ok()) {
+        return call_.finish(leader_response(parts_, parts_.store.current_revision(), **pair));
       }
     }
     answer_deferred_read(parts_.kv, client_of(caller_), std::move(call_), parts_.store.current_revision(),
@@ -218,8 +219,9 @@ class Observer {
       if (!status.ok()) break;
       const mvcc::KeyRecord* first = find_leader(parts_, name_);
       const bool found = first != nullptr;
-      std::string response = found ? try_leader_response(*first) : std::string();
-      if (found && response.empty()) {
+      Result<std::string> response = found ? try_leader_response(*first) : std::string();
+      if (!response.ok()) co_return response.status();
+      if (found && response->empty()) {
         status = co_await wait_for_change();
         continue;
       }
@@ -230,7 +232,7 @@ class Observer {
       const Result<int64_t> id = watch_.add(request);
       if (!id.ok()) co_return id.status();
       if (found) {
-        status = co_await stream_->write(std::move(response));
+        status = co_await stream_->write(std::move(*response));
         if (status.ok()) status = co_await stream_proclamations();
       } else {
         status = co_await wait_for_change();
@@ -242,19 +244,20 @@ class Observer {
 
  private:
   // Empty: the value needs the disk. The observer is woken when it has been fetched.
-  std::string try_leader_response(const mvcc::KeyRecord& first) {
-    if (cold_ != nullptr && !cold_->is_fetched) return {};
+  Result<std::string> try_leader_response(const mvcc::KeyRecord& first) {
+    if (cold_ != nullptr && !cold_->is_fetched) return std::string();
     const mvcc::Store& store = parts_.store;
     const std::shared_ptr<mvcc::ColdRows> fetched = std::exchange(cold_, nullptr);
     const bool was_fetched = fetched != nullptr && fetched->rows.front().version.revision() == first.newest.revision();
-    mvcc::PairBytes pair = was_fetched ? fetched->find(first.newest) : store.try_load(first, first.newest);
-    if (pair == nullptr && was_fetched) pair = store.load(first, first.newest);  // It reports the damage.
-    if (pair != nullptr) return leader_response(parts_, store.current_revision(), *pair);
+    Result<mvcc::PairBytes> pair = was_fetched ? fetched->find(first.newest) : store.try_load(first, first.newest);
+    if (pair.ok() && *pair == nullptr) pair = store.load(first, first.newest);  // It reports the damage.
+    if (pair.ok()) return leader_response(parts_, store.current_revision(), **pair);
+    if (pair.status() != base::NoWait::error()) return pair.status();
     cold_ = std::make_shared<mvcc::ColdRows>();
     cold_->rows.push_back({first.newest});
     cold_->view = store.backend().view();
     parts_.kv.read_pool.fetch(client_of(caller_), cold_, [wake = wake_] { wake->notify(); });
-    return {};
+    return std::string();
   }
 
   // Takes the next event of the leader's key, as a response. Empty: the key was deleted.

@@ -9,6 +9,7 @@
 #include "api/range_source.h"
 #include "api/request_spans.h"
 #include "api/services.h"
+#include "base/no_wait.h"
 #include "member/applier.h"
 #include "member/errors.h"
 #include "member/maintenance/maintainer.h"
@@ -190,7 +191,23 @@ void range(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   parts.consensus.linearizable_read(std::make_unique<KvReader>(parts, Op::kRange, std::move(caller), std::move(call)));
 }
 
-template <Op op, bool has_caught_up = false>
+// Runs `propose` once this member has read the values that it will need to apply the request. If it cannot, the request fails:
+// an entry that a member cannot apply stops it.
+void read_values_on_fiber(const KvParts& parts, Op op, member::Caller caller, rpc::UnaryCall call,
+                          void (*propose)(const KvParts&, member::Caller, rpc::UnaryCall)) {
+  const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
+  const auto still_needed = [&parts, waiting] { return !parts.consensus.stopping() && !waiting->cancelled(); };
+  const auto work = [&parts, op, waiting] {
+    const mvcc::Store::Hold hold(parts.store, parts.store.current_revision());
+    return mvcc::check_needed_values(parts.store, op, waiting->request());
+  };
+  const auto done = [&parts, caller, waiting, propose](Status read, const ReadPermit&) {
+    read.ok() ? propose(parts, caller, std::move(*waiting)) : waiting->finish(std::move(read));
+  };
+  run_long_read(parts, {client_of(caller), mvcc::SortSize::kSmall, still_needed, work, done});
+}
+
+template <Op op, bool has_caught_up = false, bool has_read_values = false>
 void write(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   KvRequest local;
   const KvRequest& request = kv_request(parts, call, op, local);
@@ -212,6 +229,14 @@ void write(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
         caught_up.ok() ? write<Op::kTxn, true>(parts, caller, std::move(*waiting)) : waiting->finish(caught_up);
       });
     }
+  }
+  // Without permission the entry reads nothing, and the error must not name a key.
+  if (checked.needs_values && !has_read_values && parts.access.check_request(caller, op, body).ok()) {
+    Status read = mvcc::check_needed_values(parts.store, op, body);
+    if (read == base::NoWait::error()) {
+      return read_values_on_fiber(parts, op, std::move(caller), std::move(call), write<op, has_caught_up, true>);
+    }
+    if (!read.ok()) return call.finish(std::move(read));
   }
   std::unique_ptr<member::Waiter> waiter;
   if (op == Op::kCompaction) {

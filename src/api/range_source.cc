@@ -35,12 +35,6 @@ struct ResponseOrigin {
   bool is_write;
 };
 
-// The error of an applied write whose response could not begin. Its code is none that clients or proxies retry.
-Status unanswered_write(int64_t revision, const Status& cause) {
-  return Status(Code::kUnknown, "etcdserver: the request was applied at revision " + std::to_string(revision) +
-                                    ", but its response could not be completed: " + std::string(cause.text()));
-}
-
 // A unary response. REQUIRES: the producer's reader is measured.
 class RangeSource final : public rpc::Source {
  public:
@@ -261,7 +255,8 @@ class DeferredAnswer : public std::enable_shared_from_this<DeferredAnswer> {
   void finish(const Status& status) {
     memory_.resize(0);
     if (measured_) measured_(status, std::string_view(response_).substr(head_bytes_));
-    if (!status.ok()) return call_.finish(origin_.is_write ? unanswered_write(origin_.revision, status) : status);
+    if (!status.ok())
+      return call_.finish(origin_.is_write ? member::errors::unanswered_write(origin_.revision, status) : status);
     if (!response_.empty()) return call_.finish(std::move(response_));
     call_.finish(std::make_unique<RangeSource>(producer_, parts_.consensus.header(origin_.revision), origin_.is_write, 0,
                                                std::move(outline_)));

@@ -231,7 +231,7 @@ Outcome Applier::execute_kv(const wire::InternalRequest& request, mvcc::Answer a
   base::Result<mvcc::Reply> reply = mvcc::execute(parts_.store, request.op, request.body, answer, rules);
   if (!reply.ok()) return {reply.status(), 0, {}};
   parts_.checksums.add(reply->branches);
-  return {Status(), reply->revision, std::move(reply->fields), std::move(reply->deferred)};
+  return {Status(), reply->revision, std::move(reply->fields), std::move(reply->deferred), std::move(reply->unanswered)};
 }
 
 Outcome Applier::execute_v2(std::string_view body) {

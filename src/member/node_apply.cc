@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "member/access/access.h"
+#include "member/errors.h"
 #include "member/leases.h"
 #include "member/lineage_keeper.h"
 #include "member/maintenance/maintainer.h"
@@ -90,6 +91,8 @@ void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> wait
   const base::Duration took = environment_.loop.clock().now() - (deadline - request_timeout());
   metrics().record_request(op_name(request.op), true, took);
   if (took > kTraceThreshold) log_slow_write(environment_.loop.clock(), entry, took);
+  const Outcome& outcome = entry.outcome;
+  if (!outcome.unanswered.ok()) return waiter->done({errors::unanswered_write(outcome.revision, outcome.unanswered), 0, {}});
   waiter->done(std::move(entry.outcome));
 }
 

@@ -24,6 +24,7 @@ struct Outcome {
   int64_t revision = 0;
   std::string fields;
   std::shared_ptr<mvcc::DeferredReply> deferred = nullptr;  // replaces `fields`, for a Waiter that accepts it
+  base::Status unanswered = {};                             // see mvcc::Reply; a Waiter gets it as its `status`
 };
 
 class Waiter {

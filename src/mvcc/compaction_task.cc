@@ -81,12 +81,15 @@ bool CompactionTask::step_index() {
 void CompactionTask::read() {
   VERIFY(phase_ == Phase::kRows);
   const RowKey end({revision_ + 1, 0}, false);
-  if (rows_ == nullptr) {
+  if (hasher_ == nullptr) {
     std::sort(dropped_.begin(), dropped_.end());
     hasher_ = std::make_unique<KeyHasher>(previous_, revision_, dropped_, kept_any_);
-    rows_ = view_->iterate_outlines();  // values that are kept apart have their checksums with the rows
-    rows_->seek(RowKey({0, 0}, false).view());
   }
+  if (rows_ == nullptr) {
+    rows_ = view_->iterate_outlines();  // values that are kept apart have their checksums with the rows
+    rows_->seek(last_row_.empty() ? std::string(RowKey({0, 0}, false).view()) : last_row_ + '\0');
+  }
+  read_status_ = {};
   batch_.clear();
   next_ = 0;
   batch_bytes_ = 0;
@@ -101,11 +104,13 @@ void CompactionTask::read() {
     }
     ++rows;
     bytes += rows_->key().size() + rows_->value().size();
+    last_row_ = rows_->key();
     rows_->next();
     // A full batch is never the last, as in etcd: a pause follows it.
     if (rows == read_max || batch_.size() == dropped_max || bytes >= kReadBytesMax) return;
   }
   read_status_ = rows_->status();
+  if (!read_status_.ok()) return rows_.reset();
   rows_done_ = true;
   hash_ = hasher_->hash();
   // Here, not on the core loop: these are many.
@@ -116,11 +121,7 @@ void CompactionTask::read() {
 }
 
 bool CompactionTask::step_rows() {
-  if (!read_status_.ok()) {
-    status_ = read_status_;
-    phase_ = Phase::kDone;
-    return true;
-  }
+  status_ = read_status_;
   FAILPOINT(compactAfterAcquiredBatchTxLock);
   const size_t end = std::min(batch_.size(), next_ + kEraseStep);
   erased_ += end - next_;

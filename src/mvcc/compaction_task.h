@@ -39,6 +39,7 @@ class CompactionTask final : public Task {
   bool wants_read() const override { return phase_ == Phase::kRows && next_ == batch_.size(); }
   void read() override;
   bool step() override;
+  // The error of the last read. The task does not end with it: the next read() tries the same row again.
   const base::Status& status() const override { return status_; }
   int64_t revision() const { return revision_; }
   // Rows erased so far; the hash, once finished.
@@ -68,6 +69,7 @@ class CompactionTask final : public Task {
   bool kept_any_ = false;
   std::shared_ptr<const storage::View> view_;
   std::unique_ptr<storage::EngineIterator> rows_;
+  std::string last_row_;  // that was read
   std::unique_ptr<KeyHasher> hasher_;
   std::vector<Dropped> batch_;  // to erase in the next steps,
   size_t next_ = 0;             // from this one on

@@ -2,6 +2,8 @@
 
 #include <string>
 
+#include "base/no_wait.h"
+#include "base/text/quote.h"
 #include "base/verify.h"
 #include "mvcc/store.h"
 #include "storage/backend.h"
@@ -22,10 +24,17 @@ base::Result<wire::KeyValue> parse_stored_pair(const Store& store, int64_t main,
   return pair;
 }
 
-wire::KeyValue parse_stored_pair_or_stop(const Store& store, int64_t main, std::string_view bytes) {
-  const base::Result<wire::KeyValue> pair = parse_stored_pair(store, main, bytes);
-  if (!pair.ok()) base::fatal("cannot read the store: " + pair.status().to_string());
-  return *pair;
+base::Status unreadable(const base::Status& cause, std::string_view key) {
+  constexpr size_t kShownKeyBytesMax = 512;
+  if (cause.ok() || cause == base::NoWait::error()) return cause;
+  const std::string what = key.empty() ? "its store" : "key " + base::flags::quote(key.substr(0, kShownKeyBytesMax));
+  return {base::Code::kUnavailable,
+          "etcdserver: this member cannot read " + what + ": " + std::string(storage::without_recovery_advice(cause.text()))};
+}
+
+void stop_applying(const base::Status& error) {
+  base::fatal("cannot apply an entry: " + std::string(error.text()) + "; if that lasts, " +
+              std::string(storage::kRecoveryAdvice));
 }
 
 }  // namespace mvcc

@@ -54,7 +54,8 @@ bool needs_sort(const wire::RangeRequest& request) {
 
 Result<wire::KeyValue> without_value(const Store& store, const Version& version, const std::string& pair) {
   Result<wire::KeyValue> parsed = parse_stored_pair(store, version.main, pair);
-  if (parsed.ok()) parsed->value = {};
+  if (!parsed.ok()) return unreadable(parsed.status());
+  parsed->value = {};
   return parsed;
 }
 
@@ -661,14 +662,14 @@ Result<PairBytes> RangeReader::fetch(const KeyRecord* record, const Version& ver
   if (PairBytes pair = fetched(version)) return pair;
   if (const std::string_view pair = read_earlier(version); !pair.empty()) return std::make_shared<const std::string>(pair);
   if (record != nullptr && ((view_ == nullptr && !is_outline) || store_.has_hot(*record, version))) {
-    PairBytes pair = store_.load(*record, version);
-    if (pair == nullptr) return base::NoWait::error();
-    return pair;
+    return store_.load(*record, version);
   }
   Result<PairBytes> bytes =
       view_ != nullptr ? stored().read(version, is_outline) : PairReader(*store_.backend().view()).read(version, is_outline);
-  if (!bytes.ok()) return bytes;
-  if (*bytes == nullptr) return report_damaged_row(store_, version.main);
+  if (!bytes.ok() || *bytes == nullptr) {
+    return unreadable(bytes.ok() ? report_damaged_row(store_, version.main) : bytes.status(),
+                      record != nullptr ? record->key() : std::string_view());
+  }
   if (is_outline) units_ += (*bytes)->size() / kBytesPerUnit;
   return bytes;
 }
@@ -842,14 +843,15 @@ Result<bool> RangeReader::read_split(std::string* out, size_t bytes_max) {
 Status RangeReader::read_stored(std::string* out) {
   if (wanted_.empty()) return {};
   const bool is_pinned = view_ != nullptr;
-  if (!is_pinned && wanted_.size() < kViewedPairsMin) {
+  const auto read_singly = [&]() -> Status {
     for (const PairReader::Slot& pair : wanted_) {
       const Result<PairBytes> bytes = fetch(pair.record, pair.version);
       if (!bytes.ok()) return bytes.status();
       (*bytes)->copy(out->data() + pair.at, pair.version.size);
     }
     return {};
-  }
+  };
+  if (!is_pinned && wanted_.size() < kViewedPairsMin) return read_singly();
   const auto is_earlier = [](const PairReader::Slot& a, const PairReader::Slot& b) {
     return a.version.revision() < b.version.revision();
   };
@@ -858,8 +860,11 @@ Status RangeReader::read_stored(std::string* out) {
   std::optional<PairReader> own;
   PairReader& pairs = is_pinned ? stored() : own.emplace(*view);
   const Result<size_t> copied = pairs.copy(wanted_, out->data());
-  if (!copied.ok()) return copied.status();
-  if (*copied < wanted_.size()) return report_damaged_row(store_, wanted_[*copied].version.main);
+  if (base::NoWait::refused()) return base::NoWait::error();
+  if (!copied.ok() || *copied < wanted_.size()) {
+    stored_.reset();  // Its iterator keeps the error.
+    return read_singly();  // That error names the key.
+  }
   for (const PairReader::Slot& pair : wanted_) keep_copy(pair, out->data() + pair.at);
   return {};
 }

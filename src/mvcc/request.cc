@@ -6,6 +6,7 @@
 
 #include "base/no_wait.h"
 #include "base/verify.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/txn.h"
 
 namespace mvcc {
@@ -50,6 +51,7 @@ Result<Reply> run_put(Store& store, std::string_view body, Answer answer) {
   const PutOutcome outcome = run_put(store, write, request, answer);
   write.commit();
   Reply reply{store.current_revision(), {}};
+  reply.unanswered = outcome.unread;
   if (previous != nullptr) reply.deferred = std::make_shared<DeferredReply>(std::string(), std::move(previous));
   if (outcome.prev != nullptr && answer != Answer::kUnread) {
     wire::append_kv_prefix(outcome.prev->size(), reply.fields);  // prev_kv has the number that kvs have in a Range: 2.
@@ -63,21 +65,21 @@ Result<Reply> run_delete(Store& store, std::string_view body, Answer answer) {
   if (!wire::parse(body, request)) return errors::malformed();
   const CountedTxn counted(store.counters());
   ResponseReads reads(store, answer);
-  Result<ResponseReads::Read> previous = ResponseReads::Read();
+  ResponseReads::Read previous;
   const bool reads_previous = request.prev_kv && answer != Answer::kUnread;
   if (reads_previous) ++store.counters().ranges;
   Store::WriteTxn write(store);
   if (reads_previous)
     previous = reads.read_previous(request.key, request.range_end, write, RangeReader::Layout::kDeletePrevKvs);
-  if (!previous.ok()) base::fatal("cannot read the store: " + previous.status().to_string());
   wire::DeleteRangeResponse response;
   response.deleted = write.delete_range(request.key, request.range_end);
-  response.prev_kvs = std::move(previous->pairs);
+  response.prev_kvs = std::move(previous.pairs);
   write.commit();
   Reply reply{store.current_revision(), {}};
-  if (previous->deferred != nullptr) {
-    previous->deferred->retain();
-    reply.deferred = std::make_shared<DeferredReply>(fields_of(response), std::move(previous->deferred));
+  reply.unanswered = reads.status();
+  if (previous.deferred != nullptr) {
+    previous.deferred->retain();
+    reply.deferred = std::make_shared<DeferredReply>(fields_of(response), std::move(previous.deferred));
   } else if (answer != Answer::kUnread) {
     reply.fields = fields_of(response);
   }
@@ -95,6 +97,7 @@ Result<Reply> run_txn(Store& store, std::string_view body, Answer answer, Rules 
   if (!wire::parse(body, request)) return errors::malformed();
   Txn txn(store, request, answer, rules);
   Status status = prepare(store, txn);
+  if (txn.is_undecided()) stop_applying(status);
   if (!status.ok()) return status;
   Store::WriteTxn write(store);
   Result<Reply> reply = txn.run(&write);
@@ -189,8 +192,10 @@ Result<RangeAnswer> open_range(Store& store, const wire::RangeRequest& request, 
       return answer;
     }
     if (mode != Answer::kDeferred || found->version.size <= kShortAnswerBytesMax) {
-      const PairBytes pair = store.try_load(*record, found->version);
-      if (pair == nullptr) return open_cold_range(store, request, answer.reply.revision);
+      const Result<PairBytes> loaded = store.try_load(*record, found->version);
+      if (!loaded.ok() && loaded.status() != base::NoWait::error()) return loaded.status();
+      if (!loaded.ok()) return open_cold_range(store, request, answer.reply.revision);
+      const PairBytes& pair = *loaded;
       begin_reply(header, pair->size() + wire::kKvPrefixBytesMax + 2, answer);
       std::string& out = answer.reply.fields;
       wire::append_kv_prefix(pair->size(), out);

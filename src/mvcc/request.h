@@ -25,6 +25,8 @@ struct Reply {
   uint64_t branches = 0;  // of a transaction: a checksum of the results of its compares, nested ones included
   // Only with Answer::kDeferrable and kDeferred. If set, `fields` is empty and the response comes from here.
   std::shared_ptr<DeferredReply> deferred = nullptr;
+  // Of a write that is done: why a pair that only its response needs could not be read. The response must not be sent then.
+  base::Status unanswered = {};
 };
 
 // What the server decides the way of a request by.
@@ -32,6 +34,7 @@ struct Checked {
   bool serializable = false;  // Range: as asked; read-only Txn: every range in it
   bool read_only = false;     // Range; Txn of ranges alone: not logged
   bool physical = false;      // Compaction
+  bool needs_values = false;  // a write whose effects may depend on the value of a key that it names
   int64_t cost = 0;           // request_cost()
 };
 
@@ -60,6 +63,10 @@ base::Result<Reply> execute(Store& store, wire::Op op, std::string_view body, An
                             Rules rules = Rules::kSince37);
 // Why a transaction would fail as things are, if it would by the revision of a range: under kUpTo36 not to be proposed.
 base::Status check_ranges(const Store& store, std::string_view txn);
+// Reads the values for which a Put or Txn has Checked::needs_values, in all branches. A member that cannot read them could not
+// apply the entry. Errors: unreadable() of damaged_row.h; outside a fiber also base::NoWait::error(). REQUIRES on a fiber: a
+// Store::Hold of the current revision.
+base::Status check_needed_values(const Store& store, wire::Op op, std::string_view body);
 // The oldest revision that a transaction reads which only reads, if it looks at so much that it should run on a fiber
 // (base/fiber.h), under a Store::Hold of that revision. What is written meanwhile it does not see. nullopt: it is short.
 std::optional<int64_t> long_read(const Store& store, std::string_view txn);

@@ -11,6 +11,8 @@
 #include <variant>
 #include <vector>
 
+#include "base/fiber.h"
+#include "mvcc/damaged_row.h"
 #include "mvcc/key_intervals.h"
 #include "mvcc/request.h"
 #include "wire/codec.h"
@@ -191,6 +193,24 @@ void classify(const TxnRequest& request, Checked* checked) {
   }
 }
 
+// A compare over a range is left out: reading it twice could double the cost of the longest entries.
+std::vector<std::string_view> keys_with_needed_values(const TxnRequest& request) {
+  std::vector<std::string_view> keys;
+  for (const wire::Compare& compare : request.compare) {
+    if (compare.target == wire::CompareTarget::kValue && compare.range_end.empty()) keys.push_back(compare.key);
+  }
+  for (const auto* branch : {&request.success, &request.failure}) {
+    for (const RequestOp& op : *branch) {
+      if (const auto* put = std::get_if<PutRequest>(&op); put != nullptr && put->ignore_value) keys.push_back(put->key);
+      if (const auto* nested = std::get_if<Nested>(&op)) {
+        const std::vector<std::string_view> inner = keys_with_needed_values(**nested);
+        keys.insert(keys.end(), inner.begin(), inner.end());
+      }
+    }
+  }
+  return keys;
+}
+
 int64_t cost(const PutRequest& request) {
   return kPutOverheadBytes + static_cast<int64_t>(request.key.size() + request.value.size());
 }
@@ -245,6 +265,7 @@ Status check_request(wire::Op op, std::string_view body, size_t txn_ops_max, Che
       PutRequest request;
       if (!wire::parse(body, request)) return errors::malformed();
       out.cost = cost(request);
+      out.needs_values = request.ignore_value;
       return check_form(request);
     }
     case wire::Op::kDeleteRange: {
@@ -256,6 +277,7 @@ Status check_request(wire::Op op, std::string_view body, size_t txn_ops_max, Che
       TxnRequest request;
       if (!wire::parse(body, request)) return nests_too_deep(body) ? errors::too_many_ops() : errors::malformed();
       classify(request, &out);
+      out.needs_values = !out.read_only && !keys_with_needed_values(request).empty();
       out.cost = cost(request);
       if (Status fault = check_form(request); !fault.ok()) return fault;
       if (has_write_conflict(request.success) || has_write_conflict(request.failure)) return errors::duplicate_key();
@@ -274,6 +296,23 @@ Status check_request(wire::Op op, std::string_view body, size_t txn_ops_max, Che
     default:
       return {};
   }
+}
+
+Status check_needed_values(const Store& store, wire::Op op, std::string_view body) {
+  std::vector<std::string_view> keys;
+  if (PutRequest put; op == wire::Op::kPut && wire::parse(body, put) && put.ignore_value) keys = {put.key};
+  if (TxnRequest txn; op == wire::Op::kTxn && wire::parse(body, txn)) keys = keys_with_needed_values(txn);
+  for (const std::string_view key : keys) {
+    const KeyRecord* const record = store.index().find(key);
+    const std::optional<Located> at = record == nullptr ? std::nullopt : record->find(store.current_revision());
+    if (!at || store.has_hot(*record, at->version)) continue;
+    const base::Result<PairBytes> pair =
+        base::Fiber::inside() ? store.load_or_pause(*record, at->version) : store.try_load(*record, at->version);
+    if (!pair.ok()) return pair.status();
+    const Status parsed = parse_stored_pair(store, at->version.main, **pair).status();
+    if (!parsed.ok()) return unreadable(parsed, key);
+  }
+  return {};
 }
 
 Status check_range_stream(std::string_view body, Checked* checked) {

@@ -80,54 +80,52 @@ void Store::adopt(StoreImage& image) {
 
 // --- reading ---
 
-PairBytes Store::load_pair(Revision revision) const {
+// Null: there is no such row.
+Result<PairBytes> Store::load_pair(Revision revision) const {
   auto pair = std::make_shared<std::string>();
   const Result<bool> found = backend_.find(RowKey(revision, false).view(), pair.get());
-  if (base::NoWait::refused()) return nullptr;
-  if (!found.ok()) base::fatal("cannot read the store: " + found.status().to_string());
-  if (!*found) return nullptr;
-  return pair;
+  if (base::NoWait::refused()) return base::NoWait::error();
+  if (!found.ok()) return found.status();
+  return *found ? PairBytes(std::move(pair)) : nullptr;
 }
 
-PairBytes Store::load(const KeyRecord& record, const Version& version) const {
+Result<PairBytes> Store::load(const KeyRecord& record, const Version& version) const {
   const bool newest = version.revision() == record.newest.revision();
   if (newest && record.hot != 0) {
     ++statistics_.hot_hits;
-    return hot_.get(record);
+    return PairBytes(hot_.get(record));
   }
   ++statistics_.hot_misses;
-  PairBytes pair = load_checked(version);
-  if (pair != nullptr) keep_hot(record, version, pair);
+  Result<PairBytes> pair = load_checked(version, record.key());
+  if (pair.ok()) keep_hot(record, version, *pair);
   return pair;
 }
 
-// Null: the read was refused.
-PairBytes Store::load_checked(const Version& version) const {
-  PairBytes pair = load_pair(version.revision());
-  if (base::NoWait::refused()) return nullptr;
-  if (pair == nullptr || pair->size() != version.size) {
-    base::fatal("cannot read the store: " + report_damaged_row(*this, version.main).to_string());
-  }
+Result<PairBytes> Store::load_checked(const Version& version, std::string_view key) const {
+  Result<PairBytes> pair = load_pair(version.revision());
+  if (!pair.ok()) return unreadable(pair.status(), key);
+  if (*pair == nullptr || (*pair)->size() != version.size) return unreadable(report_damaged_row(*this, version.main), key);
   return pair;
 }
 
-PairBytes Store::try_load(const KeyRecord& record, const Version& version) const {
+Result<PairBytes> Store::try_load(const KeyRecord& record, const Version& version) const {
   if (!has_fetcher() || has_hot(record, version)) return load(record, version);
   const base::NoWait no_wait;
   return load(record, version);
 }
 
 std::optional<PairBytes> Store::try_load_pair(Revision revision) const {
-  if (!has_fetcher()) return load_pair(revision);
-  const base::NoWait no_wait;
-  PairBytes pair = load_pair(revision);
-  if (base::NoWait::refused()) return std::nullopt;
-  return pair;
+  std::optional<base::NoWait> no_wait;
+  if (has_fetcher()) no_wait.emplace();
+  Result<PairBytes> pair = load_pair(revision);
+  return pair.ok() ? std::optional(std::move(*pair)) : std::nullopt;
 }
 
-PairBytes Store::load_or_pause(const KeyRecord& record, const Version& version) const {
+Result<PairBytes> Store::load_or_pause(const KeyRecord& record, const Version& version) const {
   if (!base::Fiber::inside()) return load(record, version);
-  if (PairBytes cached = try_load(record, version)) return cached;
+  if (Result<PairBytes> cached = try_load(record, version); cached.ok() || cached.status() != base::NoWait::error()) {
+    return cached;
+  }
   const auto cold = std::make_shared<ColdRows>(ColdRows{{{version}}, backend_.view()});
   wait_for(cold);
   PairBytes pair = cold->find(version);
@@ -136,7 +134,7 @@ PairBytes Store::load_or_pause(const KeyRecord& record, const Version& version) 
   return pair;
 }
 
-std::vector<ColdRows::Row> Store::load_or_pause(std::span<const Version> versions) const {
+Result<std::vector<ColdRows::Row>> Store::load_or_pause(std::span<const Version> versions) const {
   std::vector<ColdRows::Row> rows;
   for (const Version& version : versions) rows.push_back({version});
   std::optional<base::NoWait> no_wait;
@@ -150,7 +148,10 @@ std::vector<ColdRows::Row> Store::load_or_pause(std::span<const Version> version
   }
   no_wait.reset();
   for (ColdRows::Row& row : rows) {
-    if (row.pair == nullptr) row.pair = load_checked(row.version);
+    if (row.pair != nullptr) continue;
+    Result<PairBytes> pair = load_checked(row.version, {});
+    if (!pair.ok()) return pair.status();
+    row.pair = std::move(*pair);
   }
   return rows;
 }

@@ -62,7 +62,7 @@ struct Event {
   std::string_view key;         // valid during the call; also inside `pair`
   PairBytes pair;               // KeyValue as a watcher gets it: of a delete, key and mod_revision
   int64_t create_revision = 0;  // of the pair put; 0 for a delete
-  // What the event replaced; main 0: nothing. Readable with Store::load_pair while the revision before is not compacted.
+  // What the event replaced; main 0: nothing. Readable with Store::try_load_pair while the revision before is not compacted.
   Revision prev;
   PairBytes prev_pair;  // may be null although there is one: not at hand
 };
@@ -160,21 +160,19 @@ class Store {
   const HashCache& hashes() const { return hashes_; }
 
   // --- below: for the request level of this module (request.h, range_reader.h) and the lessor's deletes ---------------------
-  // The stored pair of a version. fatal() if the row is missing: memory and disk disagree. Null: no such version (compacted).
-  // Both also return null if a base::NoWait scope refuses the read.
-  PairBytes load_pair(Revision revision) const;
-  PairBytes load(const KeyRecord& record, const Version& version) const;
-  // As load(), but null if it would wait for the disk and there is a fetcher.
-  PairBytes try_load(const KeyRecord& record, const Version& version) const;
-  // As load_pair(); nullopt in that case.
+  // The stored pair of a version. Errors: unreadable() of damaged_row.h, and base::NoWait::error() inside such a scope.
+  base::Result<PairBytes> load(const KeyRecord& record, const Version& version) const;
+  // As load(), inside a base::NoWait scope if there is a fetcher.
+  base::Result<PairBytes> try_load(const KeyRecord& record, const Version& version) const;
+  // The same for a revision that may have been compacted; then it is null. nullopt stands for any error.
   std::optional<PairBytes> try_load_pair(Revision revision) const;
   bool is_cold(const KeyRecord& record, const Version& version) const {
-    return has_fetcher() && !has_hot(record, version) && try_load(record, version) == nullptr;
+    return has_fetcher() && !has_hot(record, version) && !try_load(record, version).ok();
   }
   // As load(), but a fiber pauses instead of waiting for the disk. REQUIRES: a Hold or the applier keeps the version.
-  PairBytes load_or_pause(const KeyRecord& record, const Version& version) const;
+  base::Result<PairBytes> load_or_pause(const KeyRecord& record, const Version& version) const;
   // The same for versions that ascend, without the value cache.
-  std::vector<ColdRows::Row> load_or_pause(std::span<const Version> versions) const;
+  base::Result<std::vector<ColdRows::Row>> load_or_pause(std::span<const Version> versions) const;
   bool has_fetcher() const { return fetcher_ != nullptr; }
   // Pauses the fiber until the rows are fetched. It may be resumed earlier. REQUIRES: has_fetcher().
   void wait_for(const std::shared_ptr<ColdRows>& rows) const;
@@ -218,7 +216,8 @@ class Store {
   friend class CompactionTask;
   friend class RangeReader;
 
-  PairBytes load_checked(const Version& version) const;
+  base::Result<PairBytes> load_pair(Revision revision) const;
+  base::Result<PairBytes> load_checked(const Version& version, std::string_view key) const;
   void adopt(StoreImage& image);
   void save_dropped(const KeyRecord& record, Revision last_dropped);
   bool sweep_dropped();

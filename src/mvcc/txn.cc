@@ -35,10 +35,19 @@ using NestedResponse = std::unique_ptr<wire::TxnResponse>;
 // In the units of Fiber::worked().
 constexpr size_t kCompareStep = 1000;
 
-// Reads what compares need beyond the index.
+// The pair of a version, which points into `bytes`. It may pause.
+Result<wire::KeyValue> load_parsed(const Store& store, const KeyRecord& record, Version version, PairBytes* bytes) {
+  Result<PairBytes> loaded = store.load_or_pause(record, version);
+  if (!loaded.ok()) return loaded.status();
+  *bytes = std::move(*loaded);
+  Result<wire::KeyValue> pair = parse_stored_pair(store, version.main, **bytes);
+  return pair.ok() ? pair : unreadable(pair.status(), record.key());
+}
+
+// Reads what compares need beyond the index. A row that cannot be read is empty, and sets `error`.
 class ComparedRows {
  public:
-  explicit ComparedRows(const Store& store) : store_(store) {}
+  ComparedRows(const Store& store, Status* error) : store_(store), error_(error) {}
   int64_t lease(const KeyRecord& record, const Version& version) {
     const std::optional<int64_t> known = known_lease(&record, version);
     return known ? *known : read(record, version).lease;
@@ -46,13 +55,15 @@ class ComparedRows {
   // Valid until the next call.
   wire::KeyValue read(const KeyRecord& record, const Version& version) {
     units_ += read_units(version.size);
-    pair_ = store_.load_or_pause(record, version);
-    return parse_stored_pair_or_stop(store_, version.main, *pair_);
+    const Result<wire::KeyValue> pair = load_parsed(store_, record, version, &pair_);
+    if (!pair.ok()) *error_ = pair.status();
+    return pair.ok() ? *pair : wire::KeyValue();
   }
   size_t units() const { return units_; }
 
  private:
   const Store& store_;
+  Status* const error_;
   PairBytes pair_;
   size_t units_ = 0;
 };
@@ -88,13 +99,17 @@ bool compare_record(ComparedRows& rows, const Compare& compare, const KeyRecord*
 
 // Compares the values of many rows, which it reads in the order in which they are stored, so that each block is read once.
 // It may pause. REQUIRES: a Hold or the applier keeps the versions.
-bool compare_values(const Store& store, const Compare& compare, std::vector<Version> versions, bool keeps_pairs) {
+Result<bool> compare_values(const Store& store, const Compare& compare, std::vector<Version> versions, bool keeps_pairs) {
   std::ranges::sort(versions, {}, &Version::revision);
   for (std::span<const Version> rest = versions; !rest.empty() && !Fiber::cancelled();) {
     size_t count = 0, units = 0;
     while (count < rest.size() && units < kCompareStep) units += read_units(rest[count++].size);
-    for (const ColdRows::Row& row : store.load_or_pause(rest.first(count))) {
-      const wire::KeyValue pair = parse_stored_pair_or_stop(store, row.version.main, *row.pair);
+    const Result<std::vector<ColdRows::Row>> rows = store.load_or_pause(rest.first(count));
+    if (!rows.ok()) return rows.status();
+    for (const ColdRows::Row& row : *rows) {
+      const Result<wire::KeyValue> parsed = parse_stored_pair(store, row.version.main, *row.pair);
+      if (!parsed.ok()) return unreadable(parsed.status());
+      const wire::KeyValue& pair = *parsed;
       const KeyRecord* const record = keeps_pairs ? store.index().find(pair.key) : nullptr;
       if (record != nullptr) store.keep_hot(*record, row.version, row.pair);
       if (!satisfies(compare, pair.value <=> given_value(compare))) return false;
@@ -106,8 +121,9 @@ bool compare_values(const Store& store, const Compare& compare, std::vector<Vers
 }
 
 // Evaluates a compare of a single key. It may pause.
-bool compare_record(const Store& store, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at) {
-  std::optional<ComparedRows> rows(std::in_place, store);
+bool compare_record(const Store& store, const Compare& compare, const KeyRecord* record, const std::optional<Located>& at,
+                    Status* error) {
+  std::optional<ComparedRows> rows(std::in_place, store, error);
   const bool holds = compare_record(*rows, compare, record, at);
   const size_t units = rows->units();
   rows.reset();
@@ -160,7 +176,7 @@ class Deleted {
 
 // --- deciding ---
 
-bool Txn::holds(const Compare& compare) const {
+bool Txn::holds(const Compare& compare) {
   ++store_.counters().ranges;
   const KeyRange range = KeyRange::of(compare.key, compare.range_end);
   const KeyIndex& index = store_.index();
@@ -168,7 +184,7 @@ bool Txn::holds(const Compare& compare) const {
   if (range.single) {
     const KeyRecord* record = index.find(compare.key);
     const std::optional<Located> found = record == nullptr ? std::nullopt : record->find(revision_);
-    if (found) return compare_record(store_, compare, record, found);
+    if (found) return compare_record(store_, compare, record, found, &undecided_);
   } else {
     // In steps, since what pauses between them may change the index: each begins anew behind the last key.
     std::string key;
@@ -181,7 +197,7 @@ bool Txn::holds(const Compare& compare) const {
       if (!key.empty() && at.valid() && at.record().key() == key) at.next();
       const bool present = store_.is_present(revision_);
       if (present && at.valid() && !at.record().live()) at.next_live();
-      std::optional<ComparedRows> rows(std::in_place, store_);
+      std::optional<ComparedRows> rows(std::in_place, store_, &undecided_);
       size_t records = 0;
       bool holds_so_far = true;
       for (more = false; at.valid() && range.contains(at.record().key()); present ? at.next_live() : at.next()) {
@@ -206,11 +222,13 @@ bool Txn::holds(const Compare& compare) const {
       if (!holds_so_far) return false;
       if (unread.empty() || (more && unread.size() + kCompareStep <= ReadAhead::kPairsMax)) continue;
       if (!keeps_pairs.has_value()) keeps_pairs = store_.admits_list(compare.key, compare.range_end, totals_of(index, range));
-      if (!compare_values(store_, compare, std::exchange(unread, {}), *keeps_pairs)) return false;
+      const Result<bool> all_hold = compare_values(store_, compare, std::exchange(unread, {}), *keeps_pairs);
+      if (!all_hold.ok()) undecided_ = all_hold.status();
+      if (!all_hold.ok() || !*all_hold) return false;
     }
   }
   if (any) return true;
-  return compare.target != CompareTarget::kValue && compare_record(store_, compare, nullptr, std::nullopt);
+  return compare.target != CompareTarget::kValue && compare_record(store_, compare, nullptr, std::nullopt, &undecided_);
 }
 
 void Txn::lay_out(const TxnRequest& request, wire::TxnResponse& response) {
@@ -248,6 +266,7 @@ Status Txn::admit_range(const wire::RangeRequest& request, bool is_top_level) {
 
 Status Txn::prepare() {
   lay_out(request_, response_);
+  if (is_undecided()) return undecided_;
   Deleted deleted;
   return for_each_chosen(request_, response_, [&](const TxnRequest& txn, const RequestOp& op, wire::ResponseOp&) -> Status {
     if (const auto* range = std::get_if<wire::RangeRequest>(&op)) return admit_range(*range, &txn == &request_);
@@ -278,9 +297,10 @@ Result<bool> ResponseReads::fits_inline(RangeReader& reader) {
   return true;
 }
 
-Result<ResponseReads::Read> ResponseReads::read(const wire::RangeRequest& request, int64_t revision,
-                                                const Store::WriteTxn* write, RangeReader::Layout layout) {
+ResponseReads::Read ResponseReads::read(const wire::RangeRequest& request, int64_t revision, const Store::WriteTxn* write,
+                                        RangeReader::Layout layout) {
   Read read;
+  if (!status_.ok()) return read;
   RangeReader reader(store_, request, revision);
   const bool may_defer = answer_ == Answer::kDeferrable || answer_ == Answer::kDeferred;
   reader.fail_if_cold(may_defer);
@@ -295,15 +315,16 @@ Result<ResponseReads::Read> ResponseReads::read(const wire::RangeRequest& reques
     read.deferred->set_layout(layout);
     return read;
   }
-  if (!status.ok()) return status;
+  status_ = std::move(status);
+  if (!status_.ok()) return read;
   for (size_t i = first; i < pairs_.size(); ++i) read.pairs.push_back(*pairs_[i]);
   read.more = reader.more();
   read.count = reader.count();
   return read;
 }
 
-Result<ResponseReads::Read> ResponseReads::read_previous(std::string_view key, std::string_view range_end,
-                                                         const Store::WriteTxn& write, RangeReader::Layout layout) {
+ResponseReads::Read ResponseReads::read_previous(std::string_view key, std::string_view range_end, const Store::WriteTxn& write,
+                                                 RangeReader::Layout layout) {
   wire::RangeRequest request;
   request.key = key;
   request.range_end = range_end;
@@ -314,93 +335,81 @@ void Txn::keep_deferred(ResponseReads::Read& read) {
   if (read.deferred != nullptr) deferred_.emplace(operations_ - 1, std::move(read.deferred));
 }
 
-Status Txn::answer_range(const wire::RangeRequest& request, const Store::WriteTxn* write, wire::RangeResponse* out) {
+void Txn::answer_range(const wire::RangeRequest& request, const Store::WriteTxn* write, wire::RangeResponse* out) {
   out->header.revision = now(write);
   ++store_.counters().ranges;
-  if (answer_ == Answer::kUnread) return {};
-  Result<ResponseReads::Read> read =
+  if (answer_ == Answer::kUnread) return;
+  ResponseReads::Read read =
       reads_.read(request, request.revision > 0 ? request.revision : now(write), write, RangeReader::Layout::kRange);
-  if (!read.ok()) return read.status();
-  keep_deferred(*read);
-  out->kvs = std::move(read->pairs);
-  out->more = read->more;
-  out->count = read->count;
-  return {};
+  keep_deferred(read);
+  out->kvs = std::move(read.pairs);
+  out->more = read.more;
+  out->count = read.count;
 }
 
-Status Txn::answer_put(const wire::PutRequest& request, Store::WriteTxn& write, wire::PutResponse* out) {
+void Txn::answer_put(const wire::PutRequest& request, Store::WriteTxn& write, wire::PutResponse* out) {
   if (request.prev_kv && answer_ != Answer::kUnread) {
-    Result<ResponseReads::Read> read = reads_.read_previous(request.key, {}, write, RangeReader::Layout::kPutPrevKv);
-    if (!read.ok()) return read.status();
-    keep_deferred(*read);
-    out->has_prev_kv = !read->pairs.empty();
-    if (out->has_prev_kv) out->prev_kv = read->pairs.front();
+    ResponseReads::Read read = reads_.read_previous(request.key, {}, write, RangeReader::Layout::kPutPrevKv);
+    keep_deferred(read);
+    out->has_prev_kv = !read.pairs.empty();
+    if (out->has_prev_kv) out->prev_kv = read.pairs.front();
   }
   const PutOutcome outcome = run_put(store_, write, request, Answer::kUnread);
   out->header.revision = write.revision();
-  // Only ignore_value and ignore_lease read the old pair here. The size of the request does not bound that work.
+  // Only ignore_value reads the old pair here. The size of the request does not bound that work.
   Fiber::worked(2 * outcome.bytes_read / kBytesPerUnit);
-  return {};
 }
 
-Status Txn::answer_delete(const wire::DeleteRangeRequest& request, Store::WriteTxn& write, wire::DeleteRangeResponse* out) {
+void Txn::answer_delete(const wire::DeleteRangeRequest& request, Store::WriteTxn& write, wire::DeleteRangeResponse* out) {
   if (request.prev_kv && answer_ != Answer::kUnread) {
     ++store_.counters().ranges;
-    Result<ResponseReads::Read> read =
-        reads_.read_previous(request.key, request.range_end, write, RangeReader::Layout::kDeletePrevKvs);
-    if (!read.ok()) return read.status();
-    keep_deferred(*read);
-    out->prev_kvs = std::move(read->pairs);
+    ResponseReads::Read read = reads_.read_previous(request.key, request.range_end, write, RangeReader::Layout::kDeletePrevKvs);
+    keep_deferred(read);
+    out->prev_kvs = std::move(read.pairs);
   }
   out->deleted = write.delete_range(request.key, request.range_end);
   out->header.revision = write.revision();
-  return {};
 }
 
 PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRequest& request, Answer answer) {
   PutOutcome outcome;
   const bool keep_old = reuses_pair(request);
   if (keep_old || request.prev_kv) ++store.counters().ranges;
-  if (!keep_old && (!request.prev_kv || answer == Answer::kUnread)) {
-    write.put(request.key, request.value, LeaseId(request.lease));
-    return outcome;
-  }
+  const bool wants_prev = request.prev_kv && answer != Answer::kUnread;
+  const KeyRecord* const record = keep_old || wants_prev ? store.index().find(request.key) : nullptr;
+  const bool exists = record != nullptr && record->live();
+  VERIFY(!keep_old || exists);  // prepare() found it, and that nothing on the way takes it.
   PairBytes old;
-  wire::KeyValue pair;
-  if (const KeyRecord* record = store.index().find(request.key); record != nullptr && record->live()) {
-    old = store.load_or_pause(*record, record->newest);
-    pair = parse_stored_pair_or_stop(store, record->newest.main, *old);
+  std::string_view value = request.value;
+  if (exists && (request.ignore_value || wants_prev)) {
+    const Result<wire::KeyValue> pair = load_parsed(store, *record, record->newest, &old);
+    if (request.ignore_value && !pair.ok()) stop_applying(pair.status());
+    if (request.ignore_value) value = pair->value;
+    outcome.unread = pair.status();
   }
-  VERIFY(!keep_old || old != nullptr);  // prepare() found it, and that nothing on the way takes it.
-  write.put(request.key, request.ignore_value ? pair.value : request.value,
-            LeaseId(request.ignore_lease ? pair.lease : request.lease));
+  write.put(request.key, value, LeaseId(request.ignore_lease ? record->lease : request.lease));
   if (old != nullptr) outcome.bytes_read = old->size();
   if (request.prev_kv) outcome.prev = std::move(old);
   return outcome;
 }
 
 Result<Reply> Txn::run(Store::WriteTxn* write) {
-  Status status = for_each_chosen(request_, response_, [&](const TxnRequest&, const RequestOp& op, wire::ResponseOp& out) {
+  (void)for_each_chosen(request_, response_, [&](const TxnRequest&, const RequestOp& op, wire::ResponseOp& out) {
     ++operations_;
     if (const auto* range = std::get_if<wire::RangeRequest>(&op)) {
-      return answer_range(*range, write, &out.emplace<wire::RangeResponse>());
-    }
-    if (const auto* put = std::get_if<wire::PutRequest>(&op)) {
-      return answer_put(*put, *write, &out.emplace<wire::PutResponse>());
-    }
-    if (const auto* erase = std::get_if<wire::DeleteRangeRequest>(&op)) {
-      return answer_delete(*erase, *write, &out.emplace<wire::DeleteRangeResponse>());
+      answer_range(*range, write, &out.emplace<wire::RangeResponse>());
+    } else if (const auto* put = std::get_if<wire::PutRequest>(&op)) {
+      answer_put(*put, *write, &out.emplace<wire::PutResponse>());
+    } else if (const auto* erase = std::get_if<wire::DeleteRangeRequest>(&op)) {
+      answer_delete(*erase, *write, &out.emplace<wire::DeleteRangeResponse>());
     }
     return Status();
   });
-  if (!status.ok()) {
-    // Half of it may be done: to go on would make this member differ.
-    if (write != nullptr) base::fatal("cannot read the store inside a transaction: " + status.to_string());
-    return status;
-  }
+  if (write == nullptr && !reads_.status().ok()) return reads_.status();
   if (!unread_.ok()) return unread_;
   Reply reply{now(write), {}};
   reply.branches = branches_;
+  reply.unanswered = reads_.status();
   if (!deferred_.empty()) {
     // Until here no compaction step could run: the write was open, or the caller has a Store::Hold.
     for (const auto& [position, reader] : deferred_) reader->retain();

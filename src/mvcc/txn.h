@@ -32,11 +32,12 @@ class ResponseReads {
     std::unique_ptr<RangeReader> deferred;  // if set, the above are empty
   };
   // Reads at `revision`. If `write` has written that revision, its rows so far count and its later ones do not.
-  base::Result<Read> read(const wire::RangeRequest& request, int64_t revision, const Store::WriteTxn* write,
-                          RangeReader::Layout layout);
+  Read read(const wire::RangeRequest& request, int64_t revision, const Store::WriteTxn* write, RangeReader::Layout layout);
   // The pairs that a put or a delete is about to replace.
-  base::Result<Read> read_previous(std::string_view key, std::string_view range_end, const Store::WriteTxn& write,
-                                   RangeReader::Layout layout);
+  Read read_previous(std::string_view key, std::string_view range_end, const Store::WriteTxn& write,
+                     RangeReader::Layout layout);
+  // The error of the first read that failed. That read and all later ones are empty, so that the writes can go on.
+  const base::Status& status() const { return status_; }
 
  private:
   base::Result<bool> fits_inline(RangeReader& reader);
@@ -45,6 +46,7 @@ class ResponseReads {
   const Answer answer_;
   size_t units_ = 0, bytes_ = 0;  // spent inline
   std::vector<PairBytes> pairs_;
+  base::Status status_;
 };
 
 class Txn {
@@ -59,6 +61,8 @@ class Txn {
 
   // Decides and checks. An error: the transaction fails and nothing was touched. REQUIRES: first, and once.
   base::Status prepare();
+  // That error is of a compare that could not be read, so other members may decide otherwise.
+  bool is_undecided() const { return !undecided_.ok(); }
   // Runs the path. `write` null: REQUIRES that it only reads. An error with `write`: its writes are done, see Rules.
   base::Result<Reply> run(Store::WriteTxn* write);
 
@@ -66,14 +70,14 @@ class Txn {
   static base::Status check_put(const Store& store, const wire::PutRequest& request);
 
  private:
-  bool holds(const wire::Compare& compare) const;
+  bool holds(const wire::Compare& compare);
   // Evaluates the compares, and gives `response` one entry for each operation of the chosen branch.
   void lay_out(const wire::TxnRequest& request, wire::TxnResponse& response);
   base::Status admit_range(const wire::RangeRequest& request, bool is_top_level);
   int64_t now(const Store::WriteTxn* write) const { return write != nullptr ? write->revision() : revision_; }
-  base::Status answer_range(const wire::RangeRequest& request, const Store::WriteTxn* write, wire::RangeResponse* out);
-  base::Status answer_put(const wire::PutRequest& request, Store::WriteTxn& write, wire::PutResponse* out);
-  base::Status answer_delete(const wire::DeleteRangeRequest& request, Store::WriteTxn& write, wire::DeleteRangeResponse* out);
+  void answer_range(const wire::RangeRequest& request, const Store::WriteTxn* write, wire::RangeResponse* out);
+  void answer_put(const wire::PutRequest& request, Store::WriteTxn& write, wire::PutResponse* out);
+  void answer_delete(const wire::DeleteRangeRequest& request, Store::WriteTxn& write, wire::DeleteRangeResponse* out);
   void keep_deferred(ResponseReads::Read& read);
 
   const Store& store_;
@@ -82,6 +86,7 @@ class Txn {
   const Rules rules_;
   const int64_t revision_;
   base::Status unread_;  // why the ranges of kUpTo36 that would fail are not read
+  base::Status undecided_;
   // prepare() lays it out, which records the chosen branches; run() fills it in.
   wire::TxnResponse response_;
   uint64_t branches_ = 0;         // for Reply::branches
@@ -95,6 +100,7 @@ class Txn {
 struct PutOutcome {
   PairBytes prev;  // if asked for and there
   size_t bytes_read = 0;
+  base::Status unread;  // why `prev` could not be read; the put is done
 };
 PutOutcome run_put(const Store& store, Store::WriteTxn& write, const wire::PutRequest& request, Answer answer);
 

@@ -27,6 +27,7 @@ constexpr base::Duration kSleepBetweenBatches = std::chrono::milliseconds(1);
 // etcd sleeps this long after every 1,000 rows.
 constexpr base::Duration kSleepBetweenBatchesMax = std::chrono::milliseconds(10);
 constexpr base::Duration kRetryDelay = std::chrono::milliseconds(5);  // while an entry is applied, or a long read is under way
+constexpr base::Duration kUnreadableRowPause = std::chrono::seconds(1);
 // Backpressure: with this many erased rows waiting behind a slow commit, a compaction pauses, so that it cannot fill the store.
 constexpr uint64_t kPendingErasuresMax = 40'000;
 
@@ -267,11 +268,24 @@ void Maintainer::step() {
   }
   if (finished) return finish();
   if (running_->compaction == nullptr || !running_->task->wants_read()) return go_on();
-  environment_.loop.after(compaction_pause(), [this, at = generation_] {
+  const Status& stalled = running_->task->status();
+  if (!stalled.ok()) fail_waiters(stalled);
+  environment_.loop.after(stalled.ok() ? compaction_pause() : kUnreadableRowPause, [this, at = generation_] {
     if (stopped_ || at != generation_) return;
     FAILPOINT(compactAfterCommitBatch);
     go_on();
   });
+}
+
+// Answers those that wait for the running compaction, and the hashes that are queued behind it.
+void Maintainer::fail_waiters(const Status& why) {
+  std::vector<std::function<void(const Status&)>> failed;
+  for (Waiting& one : std::exchange(waiting_, {})) failed.push_back(std::move(one.done));
+  std::erase_if(queue_, [&failed](const std::unique_ptr<Work>& work) {
+    if (work->is_hash()) failed.push_back(std::move(work->done));
+    return work->is_hash();
+  });
+  for (const auto& done : failed) done(why);
 }
 
 base::Duration Maintainer::compaction_pause() {
@@ -283,11 +297,8 @@ base::Duration Maintainer::compaction_pause() {
 void Maintainer::finish() {
   const std::unique_ptr<Work> work = std::move(running_);
   const base::Duration took = environment_.loop.clock().now() - work->began;
-  const Status& status = work->task->status();
   if (work->compaction == nullptr) {
     report(*work);
-  } else if (!status.ok()) {
-    base::fatal("store: compaction found corrupt data: " + status.to_string());
   } else {
     Metrics& metrics = environment_.metrics;
     metrics.compaction_total_ms.observe(static_cast<double>(took.count()) / 1e6);
@@ -339,12 +350,7 @@ void Maintainer::on_commit() {
 
 void Maintainer::stop() {
   stopped_ = true;
-  std::vector<Waiting> waiting;
-  waiting.swap(waiting_);
-  for (Waiting& one : waiting) one.done(errors::stopped());
-  for (std::unique_ptr<Work>& work : queue_) {
-    if (work->done) work->done(errors::stopped());
-  }
+  fail_waiters(errors::stopped());
   queue_.clear();
   abandon_hash(errors::stopped());
   // The helper thread may still use the task, so it stays. Its completion goes, or give_up() would run it again.

@@ -117,6 +117,7 @@ class Maintainer {
   void next();
   void go_on();
   void step();
+  void fail_waiters(const base::Status& why);
   base::Duration compaction_pause();
   void finish();
   void read_hash();

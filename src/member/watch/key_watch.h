@@ -21,7 +21,7 @@ class KeyWatch final : public mvcc::WatchSink {
   struct Events {
     int64_t watch_id;
     int64_t revision;      // of the store when they happened
-    mvcc::WatchBody body;  // null: the watch has ended because its next events were compacted
+    mvcc::WatchBody body;  // null: the watch has ended because its next events were compacted or cannot be read
   };
 
   // `on_events` runs from inside the store's commit: it may only set a flag or wake a coroutine.
@@ -44,6 +44,7 @@ class KeyWatch final : public mvcc::WatchSink {
   void events(const mvcc::WatchEvents& events) override;
   void progress(int64_t, int64_t) override {}
   void compacted(int64_t watch_id, int64_t compact_revision) override;
+  void failed(int64_t watch_id, const base::Status&) override { enqueue({watch_id, 0, nullptr}); }
 
  private:
   void enqueue(Events events);

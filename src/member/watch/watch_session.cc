@@ -384,6 +384,12 @@ void WatchSession::compacted(int64_t watch_id, int64_t compact_revision) {
       nullptr, 0);
 }
 
+// Clients give up a cancelled watch for good, but resume it at another member when its stream ends. The end is posted, because
+// it calls back into the hub.
+void WatchSession::failed(int64_t, const Status& error) {
+  parts_.environment.loop.post([stream = stream_, error] { stream->end(error); });
+}
+
 double WatchSession::pending_events() {
   count_sent();
   return queue_bytes_ > 0 ? queue_events_ : 0;

@@ -60,6 +60,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   void long_events(const mvcc::LongWatchEvents& events) override;
   void progress(int64_t watch_id, int64_t revision) override;
   void compacted(int64_t watch_id, int64_t compact_revision) override;
+  void failed(int64_t watch_id, const base::Status& error) override;
 
   // About how many events wait in the queue.
   double pending_events();

@@ -125,7 +125,6 @@ void Watchers::resume() {
 void Watchers::step() {
   if (stopped_) return;
   if (!catch_up_->step()) return resume();
-  if (!catch_up_->status().ok()) base::fatal("store: a watch read damaged data: " + catch_up_->status().to_string());
   catch_up_.reset();
   if (hub_.has_work()) schedule();
 }

@@ -99,11 +99,19 @@ bool WatchCatchUp::wants_read() const {
 
 void WatchCatchUp::read() {
   if (phase_ == Phase::kLong) {
-    read_status_ = long_->read_ahead(limits_.long_step);
-    return;
+    return fail_walk(long_->read_ahead(limits_.long_step));
   }
   if (phase_ == Phase::kPrevRows) return read_prev_rows();
   while (!read_chunk()) {
+  }
+}
+
+// A row whose key is unknown is in the way of the watchers at which the walk began. Later ones may not need it.
+void WatchCatchUp::fail_walk(const base::Status& cause) {
+  if (cause.ok()) return;
+  read_status_ = cause;
+  for (Interest& interest : interests_) {
+    if (interest.next_revision <= begin_) interest.error = unreadable(cause);
   }
 }
 
@@ -150,7 +158,7 @@ bool WatchCatchUp::read_chunk() {
     }
     if (!match_row(parsed->revision, parsed->tombstone)) return true;
   }
-  if (read_status_.ok()) read_status_ = rows_->status();
+  fail_walk(rows_->status());
   rows_done_ = last == end_;
   chunk_end_ = last;
   return true;
@@ -199,17 +207,18 @@ PairBytes WatchCatchUp::pair_for_watchers(const Revision& revision, bool tombsto
     *pair = rows_->value();
   } else if (const base::Status read = rows_->read_value(pair.get()); !read.ok()) {
     read_status_ = read;
+    for (const uint32_t i : matches_) interests_[i].error = unreadable(read, outline.key);
   }
   return pair;
 }
 
-// False: the row begins the next chunk. A full chunk ends only at a row for some watcher, so that the last response of a
-// catch-up has the current revision.
+// False: the row begins the next chunk, or cannot be read. A full chunk ends only at a row for some watcher, so that the last
+// response of a catch-up has the current revision.
 bool WatchCatchUp::match_row(const Revision& revision, bool tombstone) {
   wire::KeyValue pair;
   if (!wire::parse(rows_->value(), pair)) {
-    read_status_ = report_damaged_row(hub_.store_, revision.main);
-    return true;
+    fail_walk(report_damaged_row(hub_.store_, revision.main));
+    return false;
   }
   if (!match(pair.key, revision.main, tombstone)) return true;
   if (is_full_before(revision.main)) return false;
@@ -217,7 +226,7 @@ bool WatchCatchUp::match_row(const Revision& revision, bool tombstone) {
   ChunkEvent& event =
       collect({revision.main, tombstone, is_create, {}, pair_for_watchers(revision, tombstone, pair), {}, nullptr});
   if (event.wants_prev && wire::parse(*event.pair, pair)) event.key = pair.key;
-  return true;
+  return read_status_.ok();
 }
 
 void WatchCatchUp::read_prev_rows() {
@@ -231,6 +240,10 @@ void WatchCatchUp::read_prev_rows() {
     auto pair = std::make_shared<std::string>();
     if (const base::Result<bool> found = pairs.read(event->prev, pair.get()); !found.ok()) {
       read_status_ = found.status();
+      for (Interest& interest : interests_) {
+        const bool has_event = std::ranges::binary_search(interest.events, static_cast<uint32_t>(event - chunk_.data()));
+        if (has_event && (interest.variant & Watcher::kPrevKv) != 0) interest.error = unreadable(read_status_, event->key);
+      }
       return;
     }
     if (!pair->empty()) event->prev_pair = std::move(pair);
@@ -241,7 +254,7 @@ void WatchCatchUp::read_prev_rows() {
 
 bool WatchCatchUp::step() {
   if (!read_status_.ok()) {
-    status_ = read_status_;
+    end_failed_watchers();
     hand_back();
     return true;
   }
@@ -497,6 +510,16 @@ void WatchCatchUp::finish() {
     while (!interest.watchers.alone()) hub_.make_synced(static_cast<Watcher&>(*interest.watchers.next));
   }
   if (hub_.has_work()) hub_.wake();
+}
+
+void WatchCatchUp::end_failed_watchers() {
+  for (Interest& interest : interests_) {
+    while (!interest.error.ok() && !interest.watchers.alone()) {
+      auto& watcher = static_cast<Watcher&>(*interest.watchers.next);
+      hub_.make_compacted(watcher);
+      if (watcher.stream->sink != nullptr) watcher.stream->sink->failed(watcher.id, interest.error);
+    }
+  }
 }
 
 // The rest is for another catch-up.

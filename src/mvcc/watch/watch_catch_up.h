@@ -45,7 +45,8 @@ class WatchCatchUp final : public Task {
   bool wants_read() const override;
   void read() override;
   bool step() override;
-  const base::Status& status() const override { return status_; }
+  // Not ok: a row could not be read. The watchers that need it have ended, and the others wait for the next catch-up.
+  const base::Status& status() const override { return read_status_; }
 
  private:
   friend class WatchHub;
@@ -57,6 +58,7 @@ class WatchCatchUp final : public Task {
     WatchLink watchers;     // the core loop's
     bool idle = false;      // nobody is left
     std::vector<uint32_t> events;  // collected and not handed out: positions in chunk_
+    base::Status error;            // of a row that they need
   };
   struct ChunkEvent {
     int64_t main = 0;
@@ -82,6 +84,7 @@ class WatchCatchUp final : public Task {
   bool read_chunk();
   void read_prev_rows();
   void stop_before(int64_t main, bool is_long);
+  void fail_walk(const base::Status& cause);
   bool match_row(const Revision& revision, bool tombstone);
   PairBytes pair_for_watchers(const Revision& revision, bool tombstone, const wire::KeyValue& outline);
   static bool passes(const Interest& interest, int64_t main, bool is_delete);
@@ -100,12 +103,12 @@ class WatchCatchUp final : public Task {
   void step_long();
   void deliver_long();
   void step_tail();
+  void end_failed_watchers();
   void hand_back();
   void finish();
 
   WatchHub& hub_;
   const WatchLimits& limits_;
-  base::Status status_;
   bool has_owed_ = false;  // one of the watchers was owed its events at the start
   Phase phase_ = Phase::kRows;
   std::deque<Interest> interests_;

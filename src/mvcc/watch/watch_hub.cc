@@ -216,7 +216,7 @@ void WatchSink::long_events(const LongWatchEvents& in) {
   auto all = std::make_shared<std::string>();
   for (PageReader reader(in.pages, 0, in.pages->pages()); !reader.at_end();) {
     const Result<WatchBody> page = reader.next();
-    if (!page.ok()) base::fatal("store: a watch found corruption: " + page.status().to_string());
+    if (!page.ok()) return failed(in.watch_id, page.status());
     if (*page != nullptr) *all += **page;
   }
   const WatchBody body = std::move(all);

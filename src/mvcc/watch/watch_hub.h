@@ -68,6 +68,8 @@ class WatchSink {
   virtual void progress(int64_t watch_id, int64_t revision) = 0;
   // The watcher has ended: what it had to hear is gone.
   virtual void compacted(int64_t watch_id, int64_t compact_revision) = 0;
+  // The watcher has ended: its next events cannot be read on this member.
+  virtual void failed(int64_t watch_id, const base::Status& error) = 0;
 };
 
 struct WatchRequest {

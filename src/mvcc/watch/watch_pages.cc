@@ -12,6 +12,7 @@
 #include "mvcc/store.h"
 #include "mvcc/watch/watcher.h"
 #include "storage/backend.h"
+#include "storage/damage.h"
 #include "storage/engine.h"
 #include "wire/watch.h"
 
@@ -352,7 +353,7 @@ Status WatchPages::encode(Window& window, size_t steps_max) const {
 Status WatchPages::after_encoding(Window& window, const Status& status) const {
   if (!status.ok()) {
     release(&window);
-    return status;
+    return storage::is_unreadable(status) ? unreadable(status) : status;
   }
   window.is_encoded = window.page == window.bodies.size() && window.runs.empty();
   if (window.is_encoded) std::vector<Gap>().swap(window.gaps);

@@ -63,7 +63,7 @@ struct Watcher : WatchLink {
     kReady,      // the hub's, by next_revision: to be caught up
     kBlocked,    // its stream's: the stream is full
     kCatchUp,    // one of the catch-up under way
-    kCompacted,  // none: ended by a compaction, but its id is taken until the client cancels it
+    kCompacted,  // none: ended by a compaction or an error, but its id is taken until the client cancels it
   };
 
   WatchStream* stream = nullptr;

@@ -28,11 +28,10 @@ struct Collector : member::FakePeers {
 
   member::FakeConsensus consensus;
   member::Alarms alarms{backend};
-  member::Health health;
   mvcc::Store store{backend};
   member::EngineCommits commits{{backend, machine.environment}};
   member::Maintainer maintainer{{machine.config, machine.environment, store, commits, consensus}};
-  member::SelfRepair repair{{machine.config, machine.environment, membership, alarms, health, nullptr}};
+  member::SelfRepair repair{{machine.config, machine.environment, membership, alarms, store, nullptr}};
   member::History history;
   member::HistoryRecorder recorder{{machine.config, machine.environment, consensus, membership, alarms, maintainer, repair},
                                    history};

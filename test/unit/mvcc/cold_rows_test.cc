@@ -55,7 +55,7 @@ struct ColdStore final : mvcc::RowFetcher {
     storage::LevelDbOptions options;
     options.block_cache_bytes = 0;
     engine = std::move(storage::LevelDbEngine::open(disk, "/store", options).value());
-    engine->set_damage_handler([this](const Status&) { ++damage_reports; });
+    engine->set_damage_handler([this](const Status&, storage::Evidence) { ++damage_reports; });
     leases.keys[kLease];
     f.store.reset();
     f.backend = std::make_unique<storage::Backend>(*engine);
@@ -461,7 +461,9 @@ TEST_CASE("cold rows: a damaged value is reported, and the read fails") {
   cold.f.put("key", std::string(5000, 'v'));
   cold.flush();
   cold.files.damage_for_test("/store/00000001.values", 2500, 1);
-  CHECK(cold.range(range_of("key")).status().code() == Code::kDataLoss);
+  const Status error = cold.range(range_of("key")).status();
+  CHECK(error.code() == Code::kUnavailable);
+  CHECK(error.text().starts_with("etcdserver: this member cannot read key \"key\": damaged value in /store/"));
   CHECK(cold.damage_reports > 0);
 }
 
@@ -501,6 +503,7 @@ struct PageKeeper final : mvcc::WatchSink {
   void long_events(const mvcc::LongWatchEvents& events) override { pages = events.pages; }
   void progress(int64_t, int64_t) override {}
   void compacted(int64_t, int64_t) override { FAIL("the watcher was cancelled"); }
+  void failed(int64_t, const base::Status& error) override { FAIL(error.to_string()); }
   std::shared_ptr<const mvcc::WatchPages> pages;
 };
 

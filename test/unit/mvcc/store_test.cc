@@ -28,7 +28,7 @@ class Listener final : public mvcc::Observer {
       line += (event.is_delete ? " del " : " put ") + pair.key() + (event.is_delete ? "" : "=" + pair.value());
       if (event.prev.main != 0) {
         line += " (was " + std::to_string(event.prev.main) + "/" + std::to_string(event.prev.sub) + ")";
-        const mvcc::PairBytes prev = event.prev_pair != nullptr ? event.prev_pair : store->load_pair(event.prev);
+        const mvcc::PairBytes prev = event.prev_pair != nullptr ? event.prev_pair : store->try_load_pair(event.prev).value();
         CHECK(pair_of(prev).mod_revision() == event.prev.main);
       }
     }
@@ -237,7 +237,7 @@ TEST_CASE("store: hot values stay below their bound and are never stale") {
   }
   const auto get = [&](const std::string& key) {
     const mvcc::KeyRecord* record = f.store->index().find(key);
-    return pair_of(f.store->load(*record, record->newest)).value();
+    return pair_of(f.store->load(*record, record->newest).value()).value();
   };
   for (int i = 0; i < 200; ++i) CHECK(get("key" + std::to_string(i)) == std::string(static_cast<size_t>(10 + i % 50), 'c'));
   // What is asked for again and again stays.

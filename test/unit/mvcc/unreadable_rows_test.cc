@@ -91,7 +91,7 @@ Status catch_up(mvcc::WatchHub& hub) {
   return {};
 }
 
-TEST_CASE("unreadable rows: a compaction that fails is not recorded as finished, and the next start completes it") {
+TEST_CASE("unreadable rows: a compaction waits at a row that it cannot read, and goes on later or after the next start") {
   FaultyStore faulty;
   Fixture healthy;
   for (Fixture* db : {&faulty.db, &healthy}) {
@@ -101,22 +101,31 @@ TEST_CASE("unreadable rows: a compaction that fails is not recorded as finished,
   healthy.compact(10);
   faulty.engine.bad_block = row_of(7);
   REQUIRE(faulty.db.store->compact(10).ok());
-  {
-    const auto task = faulty.db.store->next_compaction();
-    Fixture::run(*task);
-    CHECK(task->status().code() == Code::kDataLoss);
-    CHECK(task->erased() > 0);
+  auto task = faulty.db.store->next_compaction();
+  for (int steps = 0; steps < 100; ++steps) {
+    if (task->wants_read()) task->read();
+    REQUIRE_FALSE(task->step());
   }
+  CHECK(task->status().code() == Code::kDataLoss);
+  CHECK(task->erased() > 0);
   CHECK(faulty.db.store->finished_compact_revision() < 10);
   faulty.engine.bad_block.clear();
-  faulty.restart();
-  faulty.db.run_compactions();
+  SUBCASE("the row can be read again") {
+    Fixture::run(*task);
+    CHECK(task->status().ok());
+    CHECK(task->hash() == healthy.store->hashes().find(10)->hash);
+  }
+  SUBCASE("a start") {
+    task.reset();
+    faulty.restart();
+    faulty.db.run_compactions();
+  }
   CHECK(faulty.db.store->finished_compact_revision() == 10);
   CHECK(faulty.db.rows() == healthy.rows());
   CHECK(faulty.db.hash(0)->hash == healthy.hash(0)->hash);
 }
 
-TEST_CASE("unreadable rows: a catch-up that fails delivers nothing, and the next one delivers every event once") {
+TEST_CASE("unreadable rows: a watcher that needs one ends without events, and the next one gets every event once") {
   FaultyStore faulty;
   const std::string long_value(2000, 'v');
   faulty.db.put("a", "old");
@@ -145,10 +154,40 @@ TEST_CASE("unreadable rows: a catch-up that fails delivers nothing, and the next
   REQUIRE(hub.watch(stream, request).ok());
   CHECK(catch_up(hub).code() == Code::kDataLoss);
   CHECK(sink.take().empty());
+  CHECK(sink.errors[0].code() == Code::kUnavailable);
 
   faulty.engine.bad_block = faulty.engine.bad_value = faulty.engine.malformed = "";
+  REQUIRE(hub.watch(stream, request).ok());
   CHECK(catch_up(hub).ok());
-  CHECK(sink.take() == Responses{"0@3 PUT a=new/3(old) PUT b=" + long_value + "/3 PUT aa=last/3"});
+  CHECK(sink.take() == Responses{"1@3 PUT a=new/3(old) PUT b=" + long_value + "/3 PUT aa=last/3"});
+  hub.close(stream);
+}
+
+TEST_CASE("unreadable rows: watchers that share a catch-up with one that fails get their events") {
+  FaultyStore faulty;
+  for (const char* key : {"a", "b", "a"}) faulty.db.put(key, key == std::string("a") ? std::string(2000, 'v') : "short");
+  faulty.db.put("c", "last");
+  faulty.restart();
+  mvcc::WatchRequest needs_it = watch_of("a", "z", 2), other = watch_of("b", "z", 2);
+  SUBCASE("a value of another key") { faulty.engine.bad_value = row_of(2); }
+  SUBCASE("a block before its start") {
+    faulty.engine.bad_block = row_of(3);
+    other.start_revision = 5;
+  }
+  SUBCASE("a previous value that it does not want") {
+    faulty.engine.bad_value = row_of(2);
+    needs_it = other = watch_of("a", "z", 4);
+    needs_it.prev_kv = true;
+  }
+  Sink sink;
+  mvcc::WatchHub hub(*faulty.db.store, 1);
+  mvcc::WatchStream* stream = hub.open(sink);
+  REQUIRE((hub.watch(stream, needs_it).ok() && hub.watch(stream, other).ok()));
+  CHECK_FALSE(catch_up(hub).ok());
+  CHECK(catch_up(hub).ok());
+  CHECK((sink.errors.size() == 1 && sink.errors.contains(0)));
+  const Responses responses = sink.take();
+  CHECK((responses.size() == 1 && responses[0].starts_with("1@5 ") && responses[0].ends_with("PUT c=last/5")));
   hub.close(stream);
 }
 

@@ -50,6 +50,8 @@ class Sink final : public mvcc::WatchSink {
   }
   void progress(int64_t watch_id, int64_t revision) override { queue.push_back({watch_id, revision, {}, nullptr, true}); }
   void compacted(int64_t watch_id, int64_t revision) override { queue.push_back({watch_id, 0, {}, nullptr, false, revision}); }
+  void failed(int64_t watch_id, const base::Status& error) override { errors[watch_id] = error; }
+  std::map<int64_t, base::Status> errors;
   // "id@revision: PUT key=value/mod(prev) ..." of each response, and forgets them.
   std::vector<std::string> take() {
     std::vector<std::string> out;

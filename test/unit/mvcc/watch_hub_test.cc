@@ -638,6 +638,7 @@ struct PagedSink final : mvcc::WatchSink {
   void long_events(const mvcc::LongWatchEvents& events) override { pages.push_back(events.pages); }
   void progress(int64_t, int64_t) override {}
   void compacted(int64_t, int64_t) override {}
+  void failed(int64_t, const base::Status& error) override { FAIL(error.to_string()); }
   int whole = 0;
   std::vector<std::shared_ptr<const mvcc::WatchPages>> pages;
 };
