@@ -189,16 +189,28 @@ struct Exchange : std::enable_shared_from_this<Exchange> {
   const Metadata cors;
 };
 
-// Streams a response that is too large for memory. If reading fails, the connection is closed.
+// Streams a response that is too large for memory. If reading fails after it has begun, the connection is closed.
 asio::awaitable<void> send_source(std::shared_ptr<Exchange> exchange, std::unique_ptr<rpc::Source> source) {
-  exchange->call->begin(200, exchange->answer_headers());
   JsonFormat format;
   format.type = exchange->route.response;
+  bool has_begun = false;
+  const std::function<void()> begin = [&] {
+    has_begun = true;
+    exchange->call->begin(200, exchange->answer_headers());
+  };
   // Measuring reads the response twice, and delays its first byte.
   constexpr uint64_t kMeasuredBytesMax = 4u << 20;
-  const auto send = source->size() <= kMeasuredBytesMax ? send_json : send_json_in_chunks;
-  const Status sent = co_await send(exchange->call, std::move(source), format);
+  const bool is_read = source->is_safe_to_retry(), is_measured = source->size() <= kMeasuredBytesMax;
+  if (!is_read || !is_measured) begin();
+  Status sent;
+  if (is_measured) {
+    std::function<void()> on_measured = has_begun ? nullptr : begin;
+    sent = co_await send_json(exchange->call, std::move(source), format, std::move(on_measured));
+  } else {
+    sent = co_await send_json_in_chunks(exchange->call, std::move(source), format);
+  }
   if (sent.ok()) exchange->call->end();
+  if (!has_begun) exchange->fail(sent, true);
 }
 
 asio::awaitable<void> send_answers(std::shared_ptr<Exchange> exchange, std::shared_ptr<rpc::LocalStream> stream) {

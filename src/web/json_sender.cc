@@ -54,11 +54,12 @@ asio::awaitable<base::Result<uint64_t>> measure_json(std::shared_ptr<rpc::HttpCa
 }  // namespace
 
 asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::Source> source,
-                                        JsonFormat format) {
+                                        JsonFormat format, std::function<void()> on_measured) {
   std::unique_ptr<rpc::Source> preview = source->preview();
   if (preview == nullptr) co_return base::Status(base::Code::kInternal, "the length of the response is unknown");
   const base::Result<uint64_t> bytes = co_await measure_json(call, std::move(preview), format);
   if (!bytes.ok()) co_return bytes.status();
+  if (on_measured) on_measured();
   if (format.is_websocket) {
     std::string head;
     http1::append_websocket_frame_head(http1::WebSocketOpcode::kText, *bytes, &head);

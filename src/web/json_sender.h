@@ -3,6 +3,7 @@
 
 #include <asio.hpp>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string_view>
 
@@ -26,9 +27,9 @@ base::Result<std::string> format_json(std::string_view message, const JsonFormat
 
 // Sends the document as one HTTP chunk or WebSocket frame, because some clients parse each of those alone. Its length is
 // measured on the source's preview first. After an error the client may have an incomplete document, so the caller must break
-// off the connection.
+// off the connection. `on_measured`, if any, runs before the first write.
 asio::awaitable<base::Status> send_json(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::Source> source,
-                                        JsonFormat format);
+                                        JsonFormat format, std::function<void()> on_measured = nullptr);
 // The same in HTTP chunks of any size, which reads the source only once.
 asio::awaitable<base::Status> send_json_in_chunks(std::shared_ptr<rpc::HttpCall> call, std::unique_ptr<rpc::Source> source,
                                                   JsonFormat format);

@@ -242,15 +242,17 @@ std::string_view list_content_type(const RestRequest& request) {
   return wants_text(request) ? "text/plain; charset=utf-8" : "application/json";
 }
 
-// After a failure the connection is aborted, so that the list does not look complete.
+// After a failure beyond the first piece the connection is aborted, so that the list does not look complete.
 asio::awaitable<void> send_pairs(RestRequestPtr request, std::shared_ptr<SourceReader> source, PairPrinter printer) {
-  request->call->begin(200, request->stream_headers(list_content_type(*request)));
+  bool has_begun = false;
   for (std::string unparsed; source->left() > 0;) {
     std::string out;
     {  // The fields are released before the wait for the client.
       const Result<std::string> fields = co_await read_fields(request, source, &unparsed);
+      if (!fields.ok() && !has_begun) request->fail(fields.status());
       if (!fields.ok() || !printer.print(*fields, &out)) co_return;
     }
+    if (!std::exchange(has_begun, true)) request->call->begin(200, request->stream_headers(list_content_type(*request)));
     const Status written = co_await request->call->write(std::move(out));
     if (!written.ok()) co_return;
   }
