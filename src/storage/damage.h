@@ -6,6 +6,11 @@
 
 namespace storage {
 
+enum class Evidence {
+  kFailedRead,  // a checksum, a missing file or an I/O error; reading again shows whether it lasts
+  kWrongRow,    // a row that passes its checksum is missing or malformed, which only its reader can see
+};
+
 // A file is corrupt or missing.
 inline bool is_damage(const base::Status& error) {
   return error.code() == base::Code::kDataLoss || error.cause() == base::Cause::kNoSuchFile;

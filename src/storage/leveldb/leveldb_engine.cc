@@ -96,16 +96,16 @@ Status locate_corrupt_table(io::Disk& disk, const std::vector<std::string>& path
 
 // Passes errors that mean damage to the handler, and returns each status unchanged.
 struct DamageReporter {
-  Status check_read(Status result) const {
+  Status check_read(Status result, Evidence evidence = Evidence::kFailedRead) const {
     if (base::NoWait::refused()) return base::NoWait::error();  // not damage: the read will be repeated
-    if (!result.ok() && handler && is_unreadable(result)) handler(result);
+    if (!result.ok() && handler && is_unreadable(result)) handler(result, evidence);
     return result;
   }
   Status check_write(Status result) const {
-    if (!result.ok() && handler && is_damage(result)) handler(result);
+    if (!result.ok() && handler && is_damage(result)) handler(result, Evidence::kFailedRead);
     return result;
   }
-  std::function<void(const Status&)> handler;
+  LevelDbEngine::DamageHandler handler;
 };
 
 // The value of kRewrittenKey in memory. It rises before the write that rewrites a row, and falls to 0 once the tables hold one
@@ -764,11 +764,13 @@ Result<bool> LevelDbEngine::collect_value_garbage(GcLevel level) {
 
 Result<bool> LevelDbEngine::run_gc_step() {
   leveldb::WriteBatch batch;
+  const uint32_t file = impl_->mover->file();
   const Result<bool> more = copy_step(batch);
   if (!more.ok()) {
     // No row has changed, so the ledger must not change either.
     impl_->values.roll_back();
     impl_->mover.reset();
+    if (impl_->values.is_passed_over(file)) return true;
     if (more.status().code() != Code::kResourceExhausted) return more;
     if (!std::exchange(impl_->logged_disk_full, true)) {
       base::log::warn("no disk space to move values; their space will be reclaimed later",
@@ -797,6 +799,10 @@ Result<bool> LevelDbEngine::copy_step(leveldb::WriteBatch& batch) {
     return Status(Code::kResourceExhausted, "the disk is nearly full");
   }
   const Result<bool> more = mover.copy_step(impl_->options.value_gc_step_records, bytes_max, batch);
+  if (!more.ok() && mover.has_failed_to_read()) {
+    (void)impl_->reporter.check_read(more.status());
+    values.pass_over(mover.file());
+  }
   if (!more.ok()) return more;
   if (Status synced = values.sync(); !synced.ok()) return synced;
   return more;
@@ -813,11 +819,9 @@ Status LevelDbEngine::check_value_files_exist() const {
   return {};
 }
 
-void LevelDbEngine::report_damage(const Status& damage) const { (void)impl_->reporter.check_read(damage); }
+void LevelDbEngine::report_damage(const Status& damage) const { (void)impl_->reporter.check_read(damage, Evidence::kWrongRow); }
 
-void LevelDbEngine::set_damage_handler(std::function<void(const Status&)> handler) {
-  impl_->reporter.handler = std::move(handler);
-}
+void LevelDbEngine::set_damage_handler(DamageHandler handler) { impl_->reporter.handler = std::move(handler); }
 
 // Flushes the memtable, so that later writes go to a new log.
 Status LevelDbEngine::begin_log(bool is_unlogged) {

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "io/disk.h"
+#include "storage/damage.h"
 #include "storage/engine.h"
 
 namespace leveldb {
@@ -78,7 +79,8 @@ class LevelDbEngine final : public Engine {
   // `handler` sees each error that means damage (storage/damage.h), in the thread that met it and before the caller does.
   // It also sees those given to report_damage().
   // REQUIRES: no other thread uses the engine yet.
-  void set_damage_handler(std::function<void(const base::Status&)> handler);
+  using DamageHandler = std::function<void(const base::Status&, Evidence)>;
+  void set_damage_handler(DamageHandler handler);
 
  private:
   struct Impl;

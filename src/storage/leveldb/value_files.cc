@@ -502,6 +502,7 @@ std::optional<uint32_t> ValueFiles::choose_gc_victim(uint64_t dead_max, uint64_t
   uint64_t size = 0, live = 0;
   const std::pair<const uint32_t, State>* least = nullptr;
   for (const auto& file : files_) {
+    if (is_passed_over(file.first)) continue;
     size += file.second.size;
     live += file.second.live;
     if (file.second.live == file.second.size) continue;
@@ -511,8 +512,12 @@ std::optional<uint32_t> ValueFiles::choose_gc_victim(uint64_t dead_max, uint64_t
       least = &file;
     }
   }
-  if (damaged_.empty() && (least == nullptr || size - live <= std::max(dead_max, live / live_divisor))) return std::nullopt;
-  const uint32_t chosen = damaged_.empty() ? least->first : *damaged_.begin();
+  const auto damaged = std::ranges::find_if(damaged_, [this](uint32_t file) { return !is_passed_over(file); });
+  if (damaged == damaged_.end() && (least == nullptr || size - live <= std::max(dead_max, live / live_divisor))) {
+    passed_over_.clear();  // for the next collection
+    return std::nullopt;
+  }
+  const uint32_t chosen = damaged == damaged_.end() ? least->first : *damaged;
   for (Target& target : targets_) {
     if (target.number == chosen) target = Target();
   }

@@ -103,6 +103,9 @@ class ValueFiles {
   // Picks the file to collect and stops appending to it. Damaged files come first. Otherwise it is the file with the smallest
   // live fraction, once the dead bytes exceed both `dead_max` and the live bytes divided by `live_divisor`.
   std::optional<uint32_t> choose_gc_victim(uint64_t dead_max, uint64_t live_divisor);
+  // A live value of the file cannot be read. It is not chosen again until no other file is left to collect.
+  void pass_over(uint32_t file) { passed_over_.insert(file); }
+  bool is_passed_over(uint32_t file) const { return passed_over_.contains(file); }
   bool has(uint32_t file) const { return files_.contains(file); }
   bool takes_records(uint32_t file) const;
   uint64_t bytes_of(uint32_t file) const;
@@ -146,7 +149,7 @@ class ValueFiles {
   std::map<uint32_t, std::optional<State>> changed_;  // the states before the round; nullopt: a new file
   std::vector<uint32_t> dropped_;                     // in this round
   std::map<char, std::string> last_keys_;             // by first byte; under kLedgerByte, the next file number
-  std::set<uint32_t> damaged_;
+  std::set<uint32_t> damaged_, passed_over_;
   bool last_keys_changed_ = false;
   Target targets_[2];  // by Source
   uint32_t next_number_ = 1;

@@ -84,6 +84,7 @@ Status ValueMover::copy(std::string_view key, Reference reference, leveldb::Writ
   part_.resize(reference.location.bytes);
   if (Status read = values_.read(*values_.pin([] {}), reference.location, part_.data()); !read.ok()) return read;
   const Result<ValueLocation> location = values_.add(ValueFiles::Source::kMoved, key, part_);
+  has_failed_to_write_ = !location.ok();
   if (!location.ok()) return location.status();
   VERIFY(location->file != file_ && location->crc == reference.location.crc);
   values_.release(key, reference.location);

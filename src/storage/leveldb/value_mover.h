@@ -23,6 +23,8 @@ class ValueMover {
   // Looks at up to `records_max` records or rows, copies about `bytes_max` bytes at most, and adds the new rows to `batch`.
   // False: once the batch is written, no row refers to the file. After an error, roll the round back and discard the mover.
   base::Result<bool> copy_step(size_t records_max, uint64_t bytes_max, leveldb::WriteBatch& batch);
+  // Whether that error was of a read, so that nothing was lost on the disk.
+  bool has_failed_to_read() const { return !has_failed_to_write_; }
 
  private:
   base::Result<bool> copy_by_records(size_t records_max, uint64_t bytes_max, leveldb::WriteBatch& batch);
@@ -37,6 +39,7 @@ class ValueMover {
   std::string next_key_;                       // where that scan continues
   uint64_t copied_bytes_ = 0;                  // in the current step
   std::string part_;
+  bool has_failed_to_write_ = false;
 };
 
 // Scans all rows and reads each value that they keep in `file`. Returns the first error.
