@@ -95,7 +95,7 @@ Status check_log_is_whole(const cluster::Config& config, io::Disk& disk, const R
 std::optional<DamageMark> find_store_damage(const cluster::Config& config, io::Disk& disk, const Result<FoundStore>& store,
                                             const storage::WalContents& log, const Status& open_error) {
   if (!is_store_suspect(config, disk, open_error)) return std::nullopt;
-  const std::optional<DamageMark> mark = read_damage_mark(disk, config.member_dir());
+  const std::optional<DamageMark> mark = read_divergence_mark(disk, config.member_dir());
   if (!store.ok()) {
     if (!disk.stat(config.member_dir() + "/store").ok() || !storage::is_unreadable(store.status())) return std::nullopt;
   } else if (!mark && open_error.code() != Code::kDataLoss) {
@@ -138,6 +138,7 @@ Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk
     const auto last_write = std::find_if(log.entries.rbegin(), log.entries.rend(), is_client_write);
     state.last_write = last_write == log.entries.rend() ? log.start.index : last_write->index;
     state.revision = store.ok() ? store->head.revision : 0;
+    state.is_removed = store.ok() && store->head.removed.contains(state.self) && !store->head.members.contains(state.self);
     state.log_is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
     if (log.entries.empty() && log.start.term == base::Term(1)) state.restored_voters = log.start.conf_state.voters;
     state.lineage = Markers(disk, config.member_dir()).lineage(state.self);
@@ -201,7 +202,7 @@ Result<DirectoryState> classify_directory(const cluster::Config& config, io::Dis
 }
 
 bool is_store_suspect(const cluster::Config& config, io::Disk& disk, const Status& open_error) {
-  return open_error.ok() ? read_damage_mark(disk, config.member_dir()).has_value() : storage::is_unreadable(open_error);
+  return open_error.ok() ? read_divergence_mark(disk, config.member_dir()).has_value() : storage::is_unreadable(open_error);
 }
 
 Result<bool> has_member_files(const cluster::Config& config, io::Disk& disk) {

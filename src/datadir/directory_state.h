@@ -42,6 +42,7 @@ struct DirectoryState {
   base::Index last_write;  // no later entry is a client's write
   int64_t revision = 0;    // of the store, which may be behind the log; 0: unknown
   bool log_is_empty = false;
+  bool is_removed = false;  // according to the store
   // Set if the log is as a restore leaves it: a snapshot of the founders' entries, and nothing after it.
   std::vector<base::NodeId> restored_voters;
   // The other members, as far as the log, the .snap files and --initial-cluster name them. The id is kNoNode for those that

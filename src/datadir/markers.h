@@ -38,7 +38,7 @@ struct Exclusion {
   enum class Kind {
     kCopy,          // another member runs on the same data
     kRolledBack,    // the log lacks entries that it has acknowledged
-    kRemoved,       // the cluster has removed the member
+    kRemoved,       // the cluster has removed the member; never stored, because its store or its peers show it again
     kOtherHistory,  // the member has given way to another history
   };
   Kind kind = Kind::kCopy;
@@ -75,9 +75,10 @@ class Markers {
   Lineage lineage(base::NodeId self) const;
   base::Status set_lineage(base::NodeId self, const Lineage& lineage) const;
 
-  // A file that makes no sense counts as kCopy.
+  // A file that makes no sense counts as kCopy. One of kRemoved does not count: earlier releases wrote it after any HTTP 403.
   std::optional<Exclusion> exclusion() const;
   base::Status set_exclusion(const std::optional<Exclusion>& exclusion) const;
+  void discard_stored_removal() const;
   // kFailedPrecondition, with the reason, if there is one.
   base::Status check_not_excluded() const;
 

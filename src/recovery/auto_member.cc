@@ -12,6 +12,7 @@
 #include "cluster/config.h"
 #include "cluster/member_client.h"
 #include "member/observe/health.h"
+#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "peer/transport.h"
@@ -205,7 +206,8 @@ void AutoMember::measure_catch_up() {
   promotion_step_running_ = true;
   parts_.consensus.linearizable_barrier([this, began = now()](const Status& read) {
     promotion_step_running_ = false;
-    if (!read.ok() || now() - began > kCatchUpLagMax || !parts_.health.failure().ok()) return caught_up_since_.reset();
+    const bool is_sound = parts_.health.failure().ok() && parts_.repair.store_damage().empty();
+    if (!read.ok() || now() - began > kCatchUpLagMax || !is_sound) return caught_up_since_.reset();
     if (!caught_up_since_) caught_up_since_ = now();
     if (is_learner() && now() - *caught_up_since_ >= kCaughtUpBeforePromotion) propose_promotion();
   });

@@ -24,6 +24,7 @@ namespace member {
 class Health;
 class RaftDriver;
 class Reconfiguration;
+class SelfRepair;
 }  // namespace member
 
 namespace recovery {
@@ -43,6 +44,7 @@ class AutoMember {
     const mvcc::Store& store;
     member::LineageKeeper& lineage;
     const member::Health& health;
+    const member::SelfRepair& repair;
     const member::RaftDriver& driver;
     member::Reconfiguration& reconfiguration;
     member::Consensus& consensus;

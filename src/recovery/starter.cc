@@ -10,8 +10,10 @@
 #include "base/log.h"
 #include "base/text/trimmed.h"
 #include "base/verify.h"
+#include "cluster/version.h"
 #include "datadir/data_dir.h"
 #include "datadir/unfinished_restore.h"
+#include "peer/handshake.h"
 #include "recovery/restored_id.h"
 #include "recovery/volume.h"
 
@@ -30,6 +32,9 @@ constexpr base::Duration kLogIntervalMin = std::chrono::seconds(1), kLogInterval
 // Members retry their connections every 100 ms; an attempt to a dead host takes an election timeout and a second.
 constexpr int kElectionsToListen = 2;
 constexpr size_t kRefusalBytesMax = 1024;
+// A log that seemed damaged is read again after this pause, or ten times as long as the reading took.
+constexpr base::Duration kInspectionPauseMin = std::chrono::seconds(2);
+constexpr int kInspectionPauseFactor = 10;
 
 cluster::Member member_with_urls(const std::vector<std::string>& urls) {
   cluster::Member member;
@@ -90,6 +95,9 @@ Status Starter::open(const datadir::WaitForLock& wait_for_lock) {
 }
 
 Status Starter::inspect(const datadir::WaitForLock& wait_for_lock) {
+  const base::Clock& clock = parts_.loop.clock();
+  const base::Instant began = clock.now();
+  const std::string earlier_damage = local_.damage;
   unsaved_.reset();
   local_ = {.own = {.name = config_.name,
                     .peer_urls = net::texts(config_.advertise_peer_urls),
@@ -103,6 +111,7 @@ Status Starter::inspect(const datadir::WaitForLock& wait_for_lock) {
                            ? datadir::whole_path(config_.wal_dir)
                            : ""};
   if (Status status = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !status.ok()) return status;
+  next_inspection_ = clock.now() + std::max(kInspectionPauseMin, kInspectionPauseFactor * (clock.now() - began));
   // A restore computes the ids from the flags, so each one would get the same. A forced start finds longer logs by that id.
   const size_t voters = local_.restored_voters.size();
   const bool needs_id = voters == 1 ? local_.own.cluster_id == cluster::cluster_id({local_.own.id})
@@ -114,7 +123,7 @@ Status Starter::inspect(const datadir::WaitForLock& wait_for_lock) {
   }
   for (const std::vector<std::string>& urls : local_.exclusion ? local_.exclusion->addresses : datadir::Addresses())
     add_contact(urls);
-  if (local_.volume == VolumeState::kDamaged && !local_.is_forced) {
+  if (local_.volume == VolumeState::kDamaged && !local_.is_forced && local_.damage != earlier_damage) {
     base::log::warn("the log is lost or damaged; this member can only join again under a new id", {{"error", local_.damage}});
   }
   return local_.keeps_id() ? Status() : take_next_id();
@@ -169,12 +178,34 @@ void Starter::request_report(size_t contact, std::string_view path) {
   const base::Duration timeout = local_.keeps_id() ? election : std::max(election, kReportTimeout);
   const auto on_response = [this, contact, path](const Result<peer::Answer>& answer) {
     if (!answer.ok()) return on_report(contact, answer.status());
-    if (path == kMembersPath) return on_report(contact, plain_report(*answer));
+    if (path == kMembersPath) {
+      Result<Report> report = plain_report(*answer);
+      const bool may_be_removed = report.ok() && local_.keeps_id() && report->cluster_id == local_.own.cluster_id &&
+                                  report->find(local_.own.id) == nullptr;
+      return may_be_removed ? ask_if_removed(contact, std::move(*report)) : on_report(contact, std::move(report));
+    }
     if (answer->status == 404) return request_report(contact, kMembersPath);
     if (answer->status == 200) return on_report(contact, parse_report(answer->body));
     on_report(contact, Status(Code::kUnavailable, "HTTP status " + std::to_string(answer->status)));
   };
   parts_.members.ask(member_with_urls(contacts_[contact].urls), std::move(question), timeout, on_response);
+}
+
+// A member without `auto` does not list removed members, but it says so when one asks for a stream. This request names no
+// receiver, so it opens none.
+void Starter::ask_if_removed(size_t contact, Report report) {
+  const peer::Identity us{local_.own.id, local_.own.cluster_id, std::string(cluster::kVersion), {}};
+  peer::Question question;
+  question.target = std::string(peer::kStreamPrefix) + std::string(path_of(peer::Channel::kMessage)) + "/";
+  question.target += base::hex(us.self.value());
+  question.fields = peer::request_fields(us, std::nullopt, {});
+  const auto on_response = [this, contact, us, report = std::move(report)](const Result<peer::Answer>& answer) mutable {
+    if (answer.ok() && peer::tells_of_removal(us, answer->status, answer->find("x-etcd-cluster-id"), answer->body)) {
+      report.removed.insert(us.self);
+    }
+    on_report(contact, std::move(report));
+  };
+  parts_.members.ask(member_with_urls(contacts_[contact].urls), std::move(question), kReportTimeout, on_response);
 }
 
 void Starter::on_report(size_t contact, Result<Report> answer) {
@@ -185,12 +216,18 @@ void Starter::on_report(size_t contact, Result<Report> answer) {
   if (--reports_pending_ == 0) step();
 }
 
-// An operator may restore a backup into the directory of a waiting member, whether it was empty or its data was moved away.
-Status Starter::detect_restored_data() {
+// An operator may restore a backup into the directory of a waiting member, whether it was empty or its data was moved away. And
+// a log may have seemed damaged only because its storage failed for a moment.
+Status Starter::inspect_again_if_due() {
   const std::string fingerprint = log_fingerprint(config_, parts_.disk);
-  if (std::exchange(log_fingerprint_, fingerprint) == fingerprint || fingerprint.empty()) return {};
-  base::log::info("found a log in the data directory", {{"wal-dir", config_.effective_wal_dir()}});
-  return inspect(nullptr);
+  const bool is_new = std::exchange(log_fingerprint_, fingerprint) != fingerprint;
+  const bool is_due = local_.volume == VolumeState::kDamaged && parts_.loop.clock().now() >= next_inspection_;
+  if (fingerprint.empty() || (!is_new && !is_due)) return {};
+  if (is_new) base::log::info("found a log in the data directory", {{"wal-dir", config_.effective_wal_dir()}});
+  const bool has_listened = local_.has_listened && !is_new;
+  Status inspected = inspect(nullptr);
+  local_.has_listened = has_listened;
+  return inspected;
 }
 
 void Starter::step() {
@@ -202,7 +239,7 @@ void Starter::step() {
 }
 
 void Starter::decide_and_act() {
-  if (Status detected = detect_restored_data(); !detected.ok()) return finish(detected);
+  if (Status inspected = inspect_again_if_due(); !inspected.ok()) return finish(inspected);
   // What is known of the log would be written into a directory that the operator has cleared.
   if (local_.keeps_id() && log_fingerprint_.empty()) {
     return wait("the log in " + config_.effective_wal_dir() + " has disappeared",
@@ -213,7 +250,8 @@ void Starter::decide_and_act() {
                 "free some space, or fix the disk; a restart would forget what this member has learned");
   }
   // The operator has chosen this history.
-  if (local_.exclusion && !log_fingerprint_.empty() && !markers_.exclusion()) local_.exclusion.reset();
+  const bool is_stored = local_.exclusion && !local_.is_excluded_as(datadir::Exclusion::Kind::kRemoved);
+  if (is_stored && !log_fingerprint_.empty() && !markers_.exclusion()) local_.exclusion.reset();
   // A quorum may consist of members that the log does not know yet.
   if (local_.is_forced && contacts_asked_ < contacts_.size()) return begin_round();
   VERIFY(!unsaved_ && (local_.volume != VolumeState::kEmpty || contacts_saved_ == contacts_.size()));

@@ -60,8 +60,9 @@ class Starter {
   void add_contact(const std::vector<std::string>& urls);
   void begin_round();
   void request_report(size_t contact, std::string_view path);
+  void ask_if_removed(size_t contact, Report report);
   void on_report(size_t contact, base::Result<Report> answer);
-  base::Status detect_restored_data();
+  base::Status inspect_again_if_due();
   void step();
   void decide_and_act();
   void send_join_request(const Decision& decision);
@@ -85,7 +86,7 @@ class Starter {
   std::string log_fingerprint_;    // of the log that was last inspected
   size_t reports_pending_ = 0;
   std::vector<BackedUpCluster> last_listing_;
-  base::Instant started_at_{}, backup_read_at_{}, logged_at_{};
+  base::Instant started_at_{}, backup_read_at_{}, logged_at_{}, next_inspection_{};
   std::string reason_ = "asking the other members", logged_reason_;
 };
 

@@ -123,6 +123,7 @@ Status inspect_volume(const cluster::Config& config, io::Disk& disk, const datad
     if (markers.first_start().ok()) own.lineage.is_pending = false;
     if (own.lineage.is_pending) local->restored_voters = state->restored_voters;
     if (!local->is_forced) local->exclusion = markers.exclusion();
+    if (!local->is_forced && state->is_removed) local->exclusion = removal_of(own.id);
     local->replaced_clusters = markers.replaced_clusters(config.backup_url);
   }
   return {};

@@ -18,6 +18,7 @@
 #include "lifecycle/wiring.h"
 #include "member/lineage_keeper.h"
 #include "member/maintenance/database_export.h"
+#include "member/maintenance/peer_hash.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
@@ -127,6 +128,9 @@ void Host::answer(const peer::Question& question, const std::function<void(peer:
   }
   if (running == nullptr) return done({503, {}, "not started"});
   if (question.target == member::kLineagePage) return done({200, {}, node()->components().lineage.page()});
+  if (question.target == member::hash_question(0, 0).target) {  // Only a member that looks for a donor asks.
+    return done({200, {}, R"({"header":{"revision":)" + std::to_string(node()->components().store.current_revision()) + "}}"});
+  }
   if (question.target != recovery::kJoinPath) return done({404, {}, "not simulated"});
   running->admit(question.body,
                  [done](const Status& admitted) { done({admitted.ok() ? 200 : 503, {}, std::string(admitted.text())}); });
@@ -242,7 +246,8 @@ void Host::serve() {
   process.auto_member = lifecycle::make_auto_member(*process.node);
   process.auto_member->set_start_over([this] { close(event::Removed{true}); });
   site_.apply_partitions();
-  node()->components().repair.set_restart([this] { close(event::Damaged{node()->components().repair.verdict()}); });
+  node()->components().repair.set_restart(
+      [this](const datadir::DamageMark& cause) { close(event::Damaged{cause, /*can_serve=*/!cause.is_divergence}); });
   node()->set_on_removed([this] {
     recovery::check_forced_out(lifecycle::removal_parts(*node()),
                                [this](bool is_forced_out) { close(event::Removed{is_forced_out}); });
@@ -267,7 +272,7 @@ void Host::attempt_repair(size_t attempt) {
   wait_for_leveldb();
   if (result.ok()) return finish_step(event::Done());
   loop().after(500ms, [this, attempt, outcome = result.outcome] {
-    outcome == Outcome::kFailed ? attempt_repair(attempt + 1) : finish_step(event::Done());
+    outcome == Outcome::kFailed ? attempt_repair(attempt + 1) : finish_step(event::NoSnapshot());
   });
 }
 

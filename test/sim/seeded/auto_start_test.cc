@@ -5,7 +5,6 @@
 #include <array>
 #include <functional>
 
-#include "datadir/repair/damage_mark.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "sim/harness/auto_start_hosts.h"
@@ -353,7 +352,7 @@ void damage_stores(Site& site) {
     const uint64_t repairs = host.node()->components().repair.history().total;
     host.is_held = true;
     if (is_serving) {
-      host.node()->components().repair.on_damage({base::Code::kDataLoss, "a bad checksum"});
+      host.node()->components().repair.on_damage({base::Code::kDataLoss, "a row is missing"}, storage::Evidence::kWrongRow);
       const auto is_repaired = [&] { return host.is_voter() && host.node()->components().repair.history().total > repairs; };
       if (!expect(site, "a repair", is_repaired)) return;
     } else {
@@ -403,7 +402,7 @@ void restore_beside_a_repair(Site& site) {
   const Backup backup = site.save_backup(*hosts[0]);
   for (const auto& host : hosts) hold_down(*host);
   Host& damaged = *hosts[1];
-  VERIFY(datadir::write_damage_mark(*damaged.volume().disk, damaged.config().member_dir(), "damaged by the test").ok());
+  lose_current_file(*damaged.volume().disk, damaged.config().member_dir());
   damaged.start();
   if (!expect(site, "a wait for a repair", [&] { return damaged.is_repairing(); })) return;
   hosts[0]->restore(backup);

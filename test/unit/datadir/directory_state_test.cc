@@ -23,7 +23,7 @@ datadir::DirectoryState classified(io::Disk& disk, const base::Status& open_erro
 
 }  // namespace
 
-TEST_CASE("directory state: a store counts as damaged only with a mark or an error that a new copy would cure") {
+TEST_CASE("directory state: a store counts as damaged only with a mark of divergence or an error that a new copy would cure") {
   io::MemDisk disk;
   stopped::make_ours(disk, stopped::content(), "default=http://localhost:2380,b=http://localhost:2381");
   const datadir::DirectoryState sound = classified(disk);
@@ -32,8 +32,10 @@ TEST_CASE("directory state: a store counts as damaged only with a mark or an err
   CHECK_FALSE(sound.store_damage.has_value());
   CHECK_FALSE(classified(disk, {base::Code::kResourceExhausted, "no space left on device"}).store_damage.has_value());
   CHECK(classified(disk, {base::Code::kDataLoss, "a bad checksum"}).store_damage.value().cause == "a bad checksum");
-  REQUIRE(datadir::write_damage_mark(disk, "/data/member", "the first cause").ok());
-  CHECK(classified(disk).store_damage.value().cause == "the first cause");
+  REQUIRE(datadir::write_damage_mark(disk, "/data/member", "damage that an earlier release has marked").ok());
+  CHECK_FALSE(classified(disk).store_damage.has_value());
+  REQUIRE(datadir::write_damage_mark(disk, "/data/member", datadir::divergence_cause(base::Index(3))).ok());
+  CHECK(classified(disk).store_damage.value().is_divergence);
 }
 
 TEST_CASE("directory state: only a directory that never held a member has no log") {

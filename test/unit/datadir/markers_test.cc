@@ -36,6 +36,7 @@ TEST_CASE("markers: an exclusion is read back, and can be removed") {
 
 TEST_CASE("markers: the exclusions of release 4 hold, and any other text refuses a start") {
   Directory directory;
+  CHECK(directory.with("EXCLUDED", "removed\nan HTTP 403\n").check_not_excluded().ok());
   CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").exclusion() == Exclusion{Kind::kOtherHistory, "why"}));
   const std::string lost = "the log of member 1 lacks entries that it has acknowledged";
   CHECK((directory.with("EXCLUDED", "damaged\n" + lost + "\n").exclusion() == Exclusion{Kind::kRolledBack, lost}));

@@ -102,4 +102,14 @@ TEST_CASE("handshake: peer URLs") {
   }
 }
 
+TEST_CASE("handshake: only a member of this cluster can say that this one was removed") {
+  const Identity us{base::NodeId(1), 0xc1, "3.7.5", {}};
+  CHECK(tells_of_removal(us, 410, "c1", "removed member\n"));
+  CHECK(tells_of_removal(us, 403, "c1", R"({"message":"cannot process message from removed member"})"));
+  CHECK_FALSE(tells_of_removal(us, 403, "c1", R"({"message":"cannot process message to mismatch member"})"));
+  CHECK_FALSE(tells_of_removal(us, 403, "", "RBAC: access denied"));
+  CHECK_FALSE(tells_of_removal(us, 410, "c2", "removed member\n"));
+  CHECK_FALSE(tells_of_removal(us, 500, "c1", "removed member\n"));
+}
+
 }  // namespace peer
