@@ -92,6 +92,7 @@ MemberFitness judge_fitness(const browsepb::Condition& condition, bool has_caugh
   MemberFitness fitness;
   fitness.set_problem(defect_of(condition));
   fitness.set_unsound(!fitness.problem().empty());
+  fitness.set_damaged(!condition.store_damage().empty());
   if (!fitness.unsound() && !has_caught_up) fitness.set_problem("has not caught up with a leader");
   return fitness;
 }

@@ -215,11 +215,19 @@ void Reconfiguration::promote_as_leader(NodeId id, base::Instant deadline, Done 
                 : metrics.learner_promote_failures.with({std::string(result.text())}).add();
     report(result);
   };
-  if (const Status ready = check_caught_up(parts_.driver.raft(), id); !ready.ok()) return done(ready);
-  raft::ConfChange change{0, raft::ConfChangeType::kAddNode, id, cluster::promotion_json(id)};
-  if (const Status safe = check_remaining_quorum(parts_, change, base::hex(id.value())); !safe.ok()) return done(safe);
-  const base::Clock& clock = parts_.environment.loop.clock();
-  propose(std::move(change), std::move(done), [&clock, deadline] { return clock.now() >= deadline; });
+  const raft::ConfChange change{0, raft::ConfChangeType::kAddNode, id, cluster::promotion_json(id)};
+  const auto check = [this, id, change] {
+    const Status ready = check_caught_up(parts_.driver.raft(), id);
+    return ready.ok() ? check_remaining_quorum(parts_, change, base::hex(id.value())) : ready;
+  };
+  if (const Status allowed = check(); !allowed.ok()) return done(allowed);
+  const auto go_on = [this, change, check, deadline, done](bool is_damaged) {
+    if (!parts_.consensus.is_leader()) return done(errors::not_leader());
+    if (const Status allowed = is_damaged ? errors::learner_not_ready() : check(); !allowed.ok()) return done(allowed);
+    const base::Clock& clock = parts_.environment.loop.clock();
+    propose(change, done, [&clock, deadline] { return clock.now() >= deadline; });
+  };
+  parts_.membership.is_learner(id) ? parts_.ask_if_damaged(*parts_.membership.find(id), go_on) : go_on(false);
 }
 
 // A promotion that is forwarded to the leader.

@@ -41,6 +41,8 @@ class Reconfiguration {
     const cluster::Membership& membership;
     RaftDriver& driver;
     Consensus& consensus;
+    // A member that does not say so counts as sound.
+    std::function<void(const cluster::Member&, const std::function<void(bool is_damaged)>&)> ask_if_damaged;
   };
 
   explicit Reconfiguration(const Parts& parts) : parts_(parts) {}
