@@ -267,12 +267,15 @@ Status StoppedMember::rewrite_store(const Progress& progress) {
   }
   (void)engine_->check_value_files();  // Marks damaged files, so that collect_value_garbage() rewrites them even if they are
                                        // mostly live.
+  Status unreadable;  // The collection passes over such a file.
+  engine_->set_damage_handler([&unreadable](const Status& damage, storage::Evidence) { unreadable = damage; });
   for (bool more = true; done.ok() && more;) {
     const Result<bool> collected = engine_->collect_value_garbage(storage::Engine::GcLevel::kFull);
     done = collected.status();
     more = collected.ok() && *collected;
   }
-  return done;
+  engine_->set_damage_handler(nullptr);
+  return done.ok() ? unreadable : done;
 }
 
 Status StoppedMember::save_snapshot(const std::string& path, const Progress& progress) {
@@ -284,7 +287,7 @@ Status StoppedMember::leave_database(const Progress& progress) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
-    if (const std::optional<DamageMark> mark = read_damage_mark(disk_, data_dir_ + "/member")) {
+    if (const std::optional<DamageMark> mark = read_divergence_mark(disk_, data_dir_ + "/member")) {
       return Status(Code::kFailedPrecondition, "the store must not be served (" + mark->cause +
                                                    "): start this member and let it repair itself, or replace the member");
     }

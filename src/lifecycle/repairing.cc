@@ -5,7 +5,6 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "datadir/markers.h"
 #include "datadir/repair/damage_mark.h"
 #include "datadir/repair/repair_history.h"
 #include "lifecycle/leader_snapshot.h"
@@ -25,7 +24,9 @@ namespace {
 using recovery::RepairResult;
 
 constexpr base::Duration kRepairPauseMin = std::chrono::milliseconds(100), kRepairPauseMax = std::chrono::seconds(2);
-constexpr base::Duration kRepairLogInterval = std::chrono::seconds(30);
+// Then the store is opened again, because its fault may have passed. A snapshot from a Go leader may need a transfer first.
+constexpr base::Duration kRepairPatience = std::chrono::seconds(5), kLeaderSnapshotPatience = std::chrono::seconds(15);
+constexpr size_t kRepairAttemptsMin = 2;  // the first accepts no peer that lags
 constexpr const char* kRepairFailed = "cannot repair the store";
 constexpr const char* kDisplacedAdvice =
     "if the cluster was restored without this member, its data is of another history: move the data directory away, and add "
@@ -50,7 +51,8 @@ struct LeaderSnapshotSource {
 
 class Repair {
  public:
-  Repair(const StepContext& context, const recovery::RepairPlan& plan) : context_(context), plan_(plan), standby_(context) {}
+  Repair(const StepContext& context, const recovery::RepairPlan& plan, bool can_serve)
+      : context_(context), plan_(plan), can_serve_(can_serve), standby_(context) {}
   Event run();
 
  private:
@@ -58,20 +60,21 @@ class Repair {
   void start();
   void attempt();
   void finish_attempt(const RepairResult& result, base::Duration took);
-  Event on_removed(const base::Status& error);
+  bool has_lost_patience() const;
   void request_leader_snapshot();
 
   const StepContext& context_;
   const recovery::RepairPlan& plan_;
+  const bool can_serve_;
   Standby standby_;
   Runtime& runtime_ = standby_.runtime();
+  const base::Instant began_ = runtime_.clock().now();
   base::Worker& worker_ = runtime_.add_worker("etcd-helper");
   const datadir::RepairHistory history_ = datadir::load_repair_history(runtime_.disk(), context_.config.member_dir());
   std::unique_ptr<LeaderSnapshotSource> leader_;  // null: not needed so far
   size_t attempts_ = 0;
   base::Duration pause_{0};
   std::string last_error_;  // why the last attempt failed
-  base::Instant next_log_at_{};
 };
 
 Event Repair::run() {
@@ -103,6 +106,7 @@ void Repair::start() {
 
 void Repair::attempt() {
   if (standby_.is_finished()) return;
+  if (has_lost_patience()) return standby_.finish(event::NoSnapshot());
   recovery::RepairPlan plan = plan_;
   recovery::FetchSnapshot fetch = recovery::fetch_from_peers(context_.config, runtime_.disk(), context_.ports.dial_options());
   const bool has_snapshot = leader_ != nullptr && leader_->snapshot.received().has_value();
@@ -128,18 +132,14 @@ void Repair::attempt() {
 
 void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (result.ok()) return standby_.finish(event::Done());
-  if (result.outcome == RepairResult::Outcome::kRemoved) return standby_.finish(on_removed(result.error));
+  // With `auto`, the waiting step finds that out too, and the member starts over as any removed one does.
+  if (result.outcome == RepairResult::Outcome::kRemoved && !context_.config.is_auto()) {
+    return standby_.finish(Failure{result.error, kRepairFailed});
+  }
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) request_leader_snapshot();
   const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
-  // The waiting step finds out whether that cluster is a rival. If not, it leads back here, so it is not hurried.
-  if (is_displaced && context_.config.is_auto() && pause_ >= kRepairPauseMax) {
-    return standby_.finish(event::Done());
-  }
   context_.probes.set_outage(outage());
-  const base::Instant now = runtime_.clock().now();
-  if (result.error.text() != last_error_ || now >= next_log_at_) {
-    last_error_ = result.error.text();
-    next_log_at_ = now + kRepairLogInterval;
+  if (std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
     const std::string advice = is_displaced ? kDisplacedAdvice
                                             : "start a member whose data is sound; if there is none, stop this one and " +
                                                   std::string(storage::kRecoveryAdvice);
@@ -148,16 +148,12 @@ void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   }
   pause_ = std::clamp(2 * pause_, kRepairPauseMin, kRepairPauseMax);
   // An attempt that fails late, as on a full disk, has cost a peer a whole snapshot.
-  runtime_.loop().after(std::clamp(took, pause_, datadir::kRepairBackoffMax), [this] { attempt(); });
+  runtime_.loop().after(can_serve_ ? pause_ : std::clamp(took, pause_, datadir::kRepairBackoffMax), [this] { attempt(); });
 }
 
-// With `auto`, the member starts over as any removed one does. Without the stored verdict, it could come back here at once.
-Event Repair::on_removed(const base::Status& error) {
-  if (context_.config.is_auto()) {
-    const datadir::Exclusion exclusion{datadir::Exclusion::Kind::kRemoved, std::string(error.text())};
-    if (datadir::Markers(runtime_.disk(), context_.config.member_dir()).set_exclusion(exclusion).ok()) return event::Done();
-  }
-  return Failure{error, kRepairFailed};
+bool Repair::has_lost_patience() const {
+  if (attempts_ < kRepairAttemptsMin || (leader_ != nullptr && leader_->snapshot.is_on_its_way())) return false;
+  return runtime_.clock().now() - began_ >= (leader_ != nullptr ? kLeaderSnapshotPatience : kRepairPatience);
 }
 
 void Repair::request_leader_snapshot() {
@@ -176,7 +172,7 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   Runtime& runtime = standby.runtime();
   const std::string dir = context.config.member_dir();
   // A mark that is there already is durable once its directory is. Writing it again would need space.
-  if (datadir::read_damage_mark(runtime.disk(), dir) && runtime.disk().sync_dir(dir + "/store").ok()) return event::Done();
+  if (datadir::read_divergence_mark(runtime.disk(), dir) && runtime.disk().sync_dir(dir + "/store").ok()) return event::Done();
   const std::unique_ptr<datadir::Verdict> mark = datadir::hold_damage_mark(runtime.disk(), runtime.loop(), dir, verdict);
   if (mark->saved().ok()) return event::Done();
   base::log::error("cannot mark the store for a repair; check the disk", {{"cause", verdict}, {"error", mark->saved()}});
@@ -189,6 +185,8 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   return standby.run([] {});
 }
 
-Event repair(const StepContext& context, const recovery::RepairPlan& plan) { return Repair(context, plan).run(); }
+Event repair(const StepContext& context, const recovery::RepairPlan& plan, bool can_serve) {
+  return Repair(context, plan, can_serve).run();
+}
 
 }  // namespace lifecycle

@@ -30,7 +30,7 @@ class Runner {
   base::Status hold_directories(State state);
   Event carry_out(const StateMachine& machine);
   Failure hold_clients();
-  Event open();
+  Event open(base::Duration repair_pause);
   Event serve();
   bool close();
   bool needs_database();
@@ -107,13 +107,13 @@ Event Runner::carry_out(const StateMachine& machine) {
       return inspect(config_, disk_, context_.wait_for_store(), machine.open_error());
     case State::kOpening:
       if (Failure failure = hold_clients(); !failure.error.ok()) return failure;
-      return open();
+      return open(machine.repair_pause());
     case State::kServing:
       return serve();
     case State::kRecording:
       return record_verdict(context_, machine.verdict());
     case State::kRepairing:
-      return repair(context_, machine.plan());
+      return repair(context_, machine.plan(), machine.can_serve());
     case State::kSettling:
       return settle(context_, machine.verdict());
     case State::kHalted:
@@ -130,9 +130,9 @@ Failure Runner::hold_clients() {
   return {probes_.answer(Probes::Clients::kHold, outage), "listener failed"};
 }
 
-Event Runner::open() {
+Event Runner::open(base::Duration repair_pause) {
   service_ = std::make_unique<Service>(context_, history_);
-  Event result = service_->open();
+  Event result = service_->open(repair_pause);
   if (!std::holds_alternative<event::Done>(result)) service_.reset();
   return result;
 }

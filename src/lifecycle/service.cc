@@ -112,7 +112,7 @@ Service::~Service() {
 
 // --- opening ---
 
-Event Service::open() {
+Event Service::open(base::Duration repair_pause) {
   base::Result<std::unique_ptr<Audit>> audit =
       Audit::open(config_.audit, cluster::plan_memory(config_).audit_queue, runtime_.clock(), metrics_.registry);
   if (!audit.ok()) return Failure{audit.status()};
@@ -124,7 +124,7 @@ Event Service::open() {
   if (had_log_ && config_.force_new_cluster && !config_.is_auto()) {
     datadir::warn_of_running_members(node_->components().membership, datadir::make_peer_getter(context_.ports.dial_options()));
   }
-  node_->components().repair.set_restart([this] { on_repair_due(); });
+  node_->components().repair.set_restart(std::bind_front(&Service::on_repair_due, this), repair_pause);
   fatal_handler_.emplace([this] { return on_fatal_error(); });
   if (audit_ != nullptr) audit_->observe(node_->components().leases);
   if (Status opened = open_backup(); !opened.ok()) return Failure{opened, "cannot open the backup storage"};
@@ -268,8 +268,8 @@ Event Service::check_initially() {
   if (result_) return *result_;
   if (checked.ok()) return event::Done();
   base::log::error("checkInitialHashKV failed", {{"error", checked}});
-  if (node_->components().repair.is_due()) return event::Damaged{node_->components().repair.verdict()};
-  return Failure{checked};
+  // A store that cannot be hashed is served like any other damaged one.
+  return node_->components().repair.store_damage().empty() ? Event(Failure{checked}) : event::Done();
 }
 
 // --- serving ---
@@ -413,10 +413,10 @@ void Service::on_stop_request() {
   hand_over_and_close(event::Stopped());
 }
 
-void Service::on_repair_due() {
+void Service::on_repair_due(const datadir::DamageMark& cause) {
   if (result_) return;
   base::log::warn("restarting for a repair", {{"local-member-id", base::hex(node_->id().value())}});
-  hand_over_and_close(event::Damaged{node_->components().repair.verdict()});
+  hand_over_and_close(event::Damaged{cause, /*can_serve=*/!cause.is_divergence});
 }
 
 // Runs in the middle of the task that failed, so the member is closed in a later turn.
@@ -427,9 +427,9 @@ bool Service::on_fatal_error() {
     on_files_lost(loss);
     return true;
   }
-  if (!node_->components().repair.is_due()) return false;
-  halt_and_close(event::Damaged{node_->components().repair.verdict()});
-  return true;
+  const std::optional<datadir::DamageMark> cause = node_->components().repair.repair_cause();
+  if (cause) halt_and_close(event::Damaged{*cause});
+  return cause.has_value();
 }
 
 void Service::on_files_lost(const Status& loss) {
@@ -485,7 +485,7 @@ void Service::close() {
 asio::awaitable<void> Service::close_in_order() {
   traffic_.stop();
   const auto* const damaged = std::get_if<event::Damaged>(&*result_);
-  recorder_->stop(damaged != nullptr ? damaged->cause : std::string());
+  recorder_->stop(damaged != nullptr ? damaged->found.cause : std::string());
   context_.ports.refuse(web::Port::kClient);
   if (std::holds_alternative<event::Stopped>(*result_)) {
     context_.ports.refuse(web::Port::kMetrics);

@@ -36,7 +36,7 @@ class Service {
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;
 
-  Event open();
+  Event open(base::Duration repair_pause);
   // Returns when the member has stopped. REQUIRES: open() returned Done.
   Event serve(std::function<void()> on_ready, std::function<void()> on_catching_up);
   // After serve(): the data is sound, and the cluster has older members or is being downgraded.
@@ -75,7 +75,7 @@ class Service {
 
   // --- closing ---
   void on_stop_request();
-  void on_repair_due();
+  void on_repair_due(const datadir::DamageMark& cause);
   bool on_fatal_error();
   void on_files_lost(const base::Status& loss);
   void on_removed();

@@ -49,10 +49,7 @@ void Settling::check() {
   if (!has_lost_only_store()) return standby_.finish(Failure{{base::Code::kDataLoss, loss_}, kDirectoryGone});
   const FileSizes before = std::exchange(files_, list_member_files(context_.config));
   quiet_checks_ = files_ == before ? quiet_checks_ + 1 : 0;
-  if (quiet_checks_ == kQuietChecksToSettle) {
-    const base::Status created = io::make_dirs(standby_.runtime().disk(), store_dir_);  // for the verdict
-    return standby_.finish(created.ok() ? Event(event::Done()) : Failure{created, kDirectoryGone});
-  }
+  if (quiet_checks_ == kQuietChecksToSettle) return standby_.finish(event::Done());
   standby_.runtime().loop().after(kFileCheckInterval, [this] { check(); });
 }
 

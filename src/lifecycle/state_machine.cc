@@ -1,8 +1,16 @@
 #include "lifecycle/state_machine.h"
 
+#include <algorithm>
+
 #include "base/verify.h"
+#include "datadir/repair/repair_history.h"
 
 namespace lifecycle {
+namespace {
+
+constexpr base::Duration kServingPauseMin = std::chrono::seconds(10);
+
+}  // namespace
 
 StateMachine::StateMachine(const cluster::Config& config)
     : is_auto_(config.is_auto()), may_repair_(config.self_repair), forces_new_cluster_(config.force_new_cluster) {
@@ -16,7 +24,13 @@ void StateMachine::step(const Event& result) {
 
 void StateMachine::begin() {
   open_error_ = {};
+  can_serve_ = false;
   state_ = is_auto_ ? State::kWaiting : State::kInspecting;
+}
+
+void StateMachine::suspect_store(const std::string& cause) {
+  open_error_ = {base::Code::kDataLoss, cause};
+  state_ = State::kInspecting;
 }
 
 void StateMachine::on(const event::Done&) {
@@ -26,11 +40,18 @@ void StateMachine::on(const event::Done&) {
     forces_new_cluster_ = false;
     state_ = State::kServing;
   } else if (state_ == State::kSettling) {
-    state_ = State::kRecording;
+    suspect_store(verdict_);
   } else {
     VERIFY(state_ == State::kRecording || state_ == State::kRepairing);
+    repair_pause_ = {};
     begin();
   }
+}
+
+void StateMachine::on(const event::NoSnapshot&) {
+  VERIFY(state_ == State::kRepairing || state_ == State::kInspecting);
+  if (can_serve_) repair_pause_ = std::clamp(2 * repair_pause_, kServingPauseMin, datadir::kRepairBackoffMax);
+  begin();
 }
 
 void StateMachine::on(const event::Inspected& inspected) {
@@ -45,6 +66,8 @@ void StateMachine::on(const event::Inspected& inspected) {
     state_ = State::kRepairing;
   } else if (open_error_.ok()) {
     state_ = State::kOpening;
+  } else if (can_serve_) {
+    on(event::NoSnapshot());
   } else {
     on(Failure{open_error_});
   }
@@ -56,11 +79,12 @@ void StateMachine::on(const event::OpenFailed& failed) {
   state_ = State::kInspecting;
 }
 
-// The initial corruption check reads the store before the member serves.
 void StateMachine::on(const event::Damaged& damaged) {
   VERIFY(state_ == State::kOpening || state_ == State::kServing);
   forces_new_cluster_ = false;
-  verdict_ = damaged.cause;
+  can_serve_ = damaged.can_serve;
+  if (!damaged.found.is_divergence) return suspect_store(damaged.found.cause);
+  verdict_ = damaged.found.cause;
   state_ = State::kRecording;
 }
 

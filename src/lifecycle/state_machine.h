@@ -2,15 +2,16 @@
 // event that selects the next state. The shell is runner.cc, or test/sim/harness/repair.cc in the simulator.
 //
 //        +-> waiting --> inspecting <--> opening --> serving --> stopped
-//        |  (only auto)      |                         | |
-//        +-- repairing <-----+      damage, divergence | +--> halted (the only member has lost its files)
-//        +-- recording <-------------------------------+
-//                ^--------- settling <-----------------+  a member with peers has lost files
+//        |  (only auto)    |  ^  ^                    | | | |
+//        +-- repairing <---+  |  +------- damage -----+ | | +--> halted (the only member has lost its files)
+//        |                    +--- settling <-----------+ |      a member with peers has lost files
+//        +-- recording <--------- divergence -------------+
 //
 // Any step may also end in `stopped` or `failed`.
 //
 // Invariants:
-// - A verdict on the store is durable before anything acts on it: `recording` ends only when the mark is written.
+// - Divergence is durable before anything acts on it: `recording` ends only when the mark is written.
+// - Damage is not stored, and counts for one repair. If that finds no snapshot, the store is opened again.
 // - Every way back leads to the first state, so a member that is opened again passes the same checks as a new process.
 // - A store is repaired only if its log is sound, so the member has forgotten nothing that it acknowledged.
 // - A member whose files were deleted or replaced while it ran writes nothing more, because they are the operator's. The
@@ -34,7 +35,7 @@ enum class State {
   kInspecting,  // looks for a store that needs a repair
   kOpening,     // opens the data directory and reads it into memory
   kServing,     // runs the member, and closes it
-  kRecording,   // makes verdict() durable
+  kRecording,   // makes verdict(), a divergence, durable
   kSettling,    // waits for the end of the deletion that verdict() names
   kRepairing,   // carries out plan()
   kHalted,      // refuses clients until data is back in place, because of verdict()
@@ -52,7 +53,8 @@ inline constexpr const char* kDirectoryGone = "the data directory is gone";
 
 namespace event {
 
-struct Done {};  // the step has succeeded; repairing may also leave the member to the waiting step
+struct Done {};        // the step has succeeded
+struct NoSnapshot {};  // repairing has given up for now
 struct Inspected {
   std::optional<datadir::DirectoryState> directory;  // nullopt: nothing suggests damage, or it cannot be examined
 };
@@ -60,7 +62,8 @@ struct OpenFailed {  // the files may be at fault
   base::Status error;
 };
 struct Damaged {  // or diverged
-  std::string cause;
+  datadir::DamageMark found;
+  bool can_serve = false;  // the member was closed for the repair, and not because it could not go on
 };
 struct FilesLost {
   base::Status error;
@@ -73,8 +76,8 @@ struct Stopped {};
 
 }  // namespace event
 
-using Event = std::variant<event::Done, event::Inspected, event::OpenFailed, event::Damaged, event::FilesLost, event::Removed,
-                           event::Stopped, Failure>;
+using Event = std::variant<event::Done, event::NoSnapshot, event::Inspected, event::OpenFailed, event::Damaged,
+                           event::FilesLost, event::Removed, event::Stopped, Failure>;
 
 class StateMachine {
  public:
@@ -87,14 +90,19 @@ class StateMachine {
 
   // --- what the steps need ---
   bool forces_new_cluster() const { return forces_new_cluster_; }
-  const base::Status& open_error() const { return open_error_; }  // kInspecting; ok: no opening was tried yet
+  const base::Status& open_error() const { return open_error_; }  // kInspecting; ok: no damage was met yet
   const std::string& verdict() const { return verdict_; }         // kRecording, kSettling, kHalted
   const recovery::RepairPlan& plan() const { return plan_; }      // kRepairing
+  bool can_serve() const { return can_serve_; }                   // kRepairing: on the damaged store
   const Failure& failure() const { return failure_; }             // kFailed
+  // kOpening: how long the member serves before it closes for another repair. It grows with each that was in vain.
+  base::Duration repair_pause() const { return repair_pause_; }
 
  private:
   void begin();
+  void suspect_store(const std::string& cause);
   void on(const event::Done& done);
+  void on(const event::NoSnapshot& none);
   void on(const event::Inspected& inspected);
   void on(const event::OpenFailed& failed);
   void on(const event::Damaged& damaged);
@@ -107,6 +115,8 @@ class StateMachine {
   bool forces_new_cluster_;
   State state_ = State::kInspecting;
   base::Status open_error_;
+  bool can_serve_ = false;
+  base::Duration repair_pause_{0};
   std::string verdict_;
   recovery::RepairPlan plan_;
   Failure failure_;

@@ -38,12 +38,12 @@ Event wait_until_startable(const StepContext& context);
 // Reads the log only if the store is suspect: opening reads it anyway.
 Event inspect(const cluster::Config& config, io::Disk& disk, const datadir::WaitForLock& wait, const base::Status& open_error);
 
-// Retries until the damage mark is durable.
+// Retries until the mark of a diverged store is durable.
 Event record_verdict(const StepContext& context, const std::string& verdict);
 
-// Retries until a peer gives a snapshot. The member neither votes nor accepts entries. The peer port refuses, so that the
-// others treat it as down.
-Event repair(const StepContext& context, const recovery::RepairPlan& plan);
+// Tries for some seconds to get a snapshot from a peer. The member neither votes nor accepts entries. The peer port refuses, so
+// that the others treat it as down. `can_serve`: the member would serve without the repair, so it spends no long pause here.
+Event repair(const StepContext& context, const recovery::RepairPlan& plan, bool can_serve);
 
 // Succeeds once the directory has stopped changing, if only the store is gone. Fails as soon as more is gone or replaced.
 Event settle(const StepContext& context, const std::string& loss);

@@ -108,6 +108,7 @@ std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node) {
                                     .store = all.store,
                                     .lineage = all.lineage,
                                     .health = all.health,
+                                    .repair = all.repair,
                                     .driver = all.driver,
                                     .reconfiguration = all.reconfiguration,
                                     .consensus = node};
@@ -121,6 +122,7 @@ bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const std
                                    .survey = all.survey,
                                    .alarms = all.alarms,
                                    .health = all.health,
+                                   .repair = all.repair,
                                    .divergence = all.divergence,
                                    .lineage = all.lineage.lineage(),
                                    .maintainer = all.maintainer,

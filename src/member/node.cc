@@ -97,15 +97,6 @@ bool is_cluster_metadata(wire::Op op) {
   return op == wire::Op::kClusterMemberAttrSet || op == wire::Op::kClusterVersionSet || op == wire::Op::kDowngradeInfoSet;
 }
 
-// Startup reads no value files, and no rows if there is a saved index. This reads them all afterwards, to detect corruption.
-void verify_store_once(Maintainer& maintainer, SelfRepair& repair) {
-  maintainer.hash_kv(0, [&repair](const base::Result<HashAnswer>& read) {
-    if (read.status().code() != base::Code::kDataLoss) return;
-    repair.on_damage(read.status());
-    if (!repair.is_due()) base::fatal("store: " + read.status().to_string());
-  });
-}
-
 void log_recovered(const cluster::Membership& membership, NodeId self) {
   for (const auto& [id, member] : membership.members()) {
     base::log::info("recovered/added member from store", {{"cluster-id", base::hex(membership.cluster_id())},
@@ -289,7 +280,8 @@ void Node::start(std::function<void()> on_ready) {
   const base::Result<bool> is_sealed = engine_->get(storage::kSealKey, &seal);
   if (engine_->apart_bytes() > 0 || !is_sealed.ok() || *is_sealed) {
     environment_.loop.after(kVerifyStoreDelay, [this] {
-      if (!stopping_) verify_store_once(*maintainer_, *repair_);
+      // Startup reads no value files, and no rows if there is a saved index. The engine reports what this hash cannot read.
+      if (!stopping_) maintainer_->hash_kv(0, [](const base::Result<HashAnswer>&) {});
     });
   }
   defragmenter_->run_at_start();
@@ -302,6 +294,7 @@ void Node::start(std::function<void()> on_ready) {
   divergence_->start();
   releases_->start();
   go_comparison_->start();
+  datadir::Markers(environment_.files, config_.member_dir()).discard_stored_removal();
   if (!repair_->start()) divergence_->restore_verdict();
   driver_->start_peers();
   tick();
@@ -497,11 +490,6 @@ void Node::propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> 
 
 void Node::on_removed(base::Duration delay) {
   if (stopping_ || on_removed_ == nullptr) return;
-  if (config_.is_auto()) {
-    // If this fails, the other members tell the next start.
-    (void)datadir::Markers(environment_.files, config_.member_dir())
-        .set_exclusion(datadir::Exclusion{datadir::Exclusion::Kind::kRemoved, "this member was removed from the cluster"});
-  }
   environment_.loop.after(delay, [this, removed = std::exchange(on_removed_, nullptr)] {
     if (!stopping_) removed();
   });
@@ -728,12 +716,6 @@ void Node::report_if_ready() {
 
 // --- maintenance ---
 
-// The code is Unavailable, so that clients retry on another member.
-void Node::on_store_corrupt(const Status& error) {
-  repair_->on_damage(error);
-  health_.fail(Status(base::Code::kUnavailable, "etcdserver: this member's store is corrupt: " + std::string(error.text())));
-}
-
 void Node::on_diverged() {
   lineage_->when_replaceable([this] { repair_->on_diverged(divergence_->state().index); });
   health_.fail(errors::diverged());
@@ -748,6 +730,7 @@ void Node::on_compacted() {
   quota_->on_space_freed();
   defragmenter_->run_if_worthwhile(!quota_->disk().has_room_for(kDeadBytesMax));
   value_log_gc_.on_rows_erased();
+  repair_->on_compacted();
 }
 
 uint64_t Node::db_size_bytes() const { return engine_->size_bytes() + backend_.pending_row_bytes(); }

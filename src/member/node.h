@@ -141,7 +141,6 @@ class Node final : public Consensus {
 
   // --- events of the other parts ---
   void on_leader_change(base::NodeId from, base::NodeId to);
-  void on_store_corrupt(const base::Status& error);
   void on_diverged();
   void on_outvoted();
   void on_compacted();

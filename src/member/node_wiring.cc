@@ -270,9 +270,10 @@ void Node::create_repair(const datadir::DataDir& data) {
       .environment = environment_,
       .membership = membership_,
       .alarms = alarms_,
-      .health = health_,
+      .keys = *store_,
       .store = data.store,
       .saved_index = [this] { return driver_->saved(); },
+      .has_room_for_copy = [this] { return quota_->disk().has_room_for(db_size_in_use_bytes()); },
       .rebuild_index = std::bind_front(&IndexKeeper::rebuild, index_.get()),
       .take_snapshot = [this](base::Index index) { driver_->force_snapshot(index); },
   });
@@ -312,7 +313,6 @@ void Node::create_replication() {
       .on_leader_change = std::bind_front(&Node::on_leader_change, this),
       .on_read_state = [this](std::string_view context, base::Index index) { reads_.confirm(context, index); },
       .on_saved = [this] { commits_.on_saved(); },
-      .on_store_corrupt = std::bind_front(&Node::on_store_corrupt, this),
       .on_removed = [this] { on_removed(base::Duration(0)); },
       .after_turn = [this] { after_turn(); },
       .accepts_message = std::bind_front(&LineageKeeper::accepts, lineage_.get()),
@@ -320,7 +320,16 @@ void Node::create_replication() {
       .admits_lineage = std::bind_front(&LineageKeeper::admits, lineage_.get()),
   });
   reconfiguration_ = std::make_unique<Reconfiguration>(Reconfiguration::Parts{
-      .config = config_, .environment = environment_, .membership = membership_, .driver = *driver_, .consensus = *this});
+      .config = config_,
+      .environment = environment_,
+      .membership = membership_,
+      .driver = *driver_,
+      .consensus = *this,
+      .ask_if_damaged =
+          [this](const cluster::Member& member, const std::function<void(bool)>& done) {
+            fitness_->check(member, kFitnessPage, [done](const browsepb::MemberFitness& fitness) { done(fitness.damaged()); });
+          },
+  });
   fitness_ = std::make_unique<FitnessCheck>(FitnessCheck::Parts{
       .config = config_,
       .environment = environment_,
@@ -339,6 +348,7 @@ void Node::create_replication() {
       .environment = environment_,
       .membership = membership_,
       .health = health_,
+      .repair = *repair_,
       .disk = *disk_liveness_,
       .quota = *quota_,
       .driver = *driver_,

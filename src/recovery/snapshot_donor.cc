@@ -38,6 +38,7 @@ void refuse_donation(rpc::HttpCall& call, int status, std::string_view why) {
 // A copy of disputed data would create a majority for it.
 Status check_own_data(const DonorParts& parts) {
   if (!parts.health.failure().ok()) return parts.health.failure();
+  if (parts.repair.is_damage_confirmed()) return Status(base::Code::kUnavailable, "its store is damaged too");
   if (Status verdict = parts.divergence.check_verdict(); !verdict.ok()) return verdict;
   for (const member::Alarm& alarm : parts.alarms.all()) {
     if (alarm.type == member::AlarmType::kCorrupt && alarm.member == parts.membership.self()) {

@@ -14,6 +14,7 @@
 #include "member/maintenance/maintainer.h"
 #include "member/observe/health.h"
 #include "member/peer_survey.h"
+#include "member/repair/self_repair.h"
 #include "rpc/server.h"
 
 namespace recovery {
@@ -24,6 +25,7 @@ struct DonorParts {
   member::PeerSurvey& survey;
   const member::Alarms& alarms;
   const member::Health& health;
+  const member::SelfRepair& repair;
   member::DivergenceMonitor& divergence;
   const datadir::Lineage& lineage;
   member::Maintainer& maintainer;

@@ -71,7 +71,7 @@ class StoreReplacement {
     const Result<datadir::OpenedLog> log = datadir::open_log_for_replay(config_, disk_, Index(0), nullptr);
     if (!log.ok()) return log.status();
     stage_ = Stage::kHasReplacement;
-    Status done = mark_old_store();
+    Status done = lock_old_store();
     if (done.ok()) done = record("its own log", Index(0));
     if (done.ok()) done = set_old_store_aside();
     if (done.ok()) finish("its own log", Index(0));
@@ -79,7 +79,7 @@ class StoreReplacement {
   }
 
  private:
-  enum class Stage { kBegun, kHasReplacement, kMarked, kRecorded };
+  enum class Stage { kBegun, kHasReplacement, kLocked, kRecorded };
 
   // Moves on to `next` if its step has succeeded.
   Status reach(Stage next, Status step) {
@@ -99,7 +99,7 @@ class StoreReplacement {
     if (!log.ok()) return log.status();
     Status done = import();
     if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
-    if (done.ok()) done = mark_old_store();
+    if (done.ok()) done = lock_old_store();
     if (done.ok()) done = advance_log(*log->first, log->second, *fetched, peer_term);
     if (done.ok()) done = record(source, fetched->index);
     if (done.ok()) done = set_old_store_aside();
@@ -139,16 +139,15 @@ class StoreReplacement {
   }
 
   // Fails while a tool has the store open. Also creates the snap directory, whose absence would request a rebuild.
-  Status mark_old_store() {
+  Status lock_old_store() {
     VERIFY(stage_ == Stage::kHasReplacement);
     if (disk_.stat(store_).ok()) {
       Result<std::unique_ptr<io::File>> lock =
           datadir::open_locked(disk_, io::join(store_, "LOCK"), io::OpenMode::kCreate, nullptr);
       if (!lock.ok()) return lock.status();
       store_lock_ = std::move(*lock);
-      if (Status marked = datadir::write_damage_mark(disk_, config_.member_dir(), plan_.cause); !marked.ok()) return marked;
     }
-    return reach(Stage::kMarked, io::make_dirs(disk_, config_.snap_dir()));
+    return reach(Stage::kLocked, io::make_dirs(disk_, config_.snap_dir()));
   }
 
   // Does what Raft does with a snapshot message from a member in `peer_term`. The snapshot is committed, so if our log has
@@ -156,7 +155,7 @@ class StoreReplacement {
   // The term rises with the commit index, or a deposed leader would take our commit index for an acknowledgement.
   Status advance_log(storage::Wal& wal, const storage::WalContents& log, const storage::SnapFile& fetched, Term peer_term) {
     if (fetched.index <= std::max(log.state.commit, log.start.index)) return {};
-    VERIFY(stage_ == Stage::kMarked && check_same_history(log, fetched).ok());
+    VERIFY(stage_ == Stage::kLocked && check_same_history(log, fetched).ok());
     storage::HardState state = log.state;
     state.commit = fetched.index;
     if (const Term term = std::max(peer_term, fetched.term); term > state.term) {
@@ -179,7 +178,7 @@ class StoreReplacement {
 
   // Comes before the renames, because the next start needs `replays_log`. A kill in between counts a repair twice.
   Status record(const std::string& source, Index applied) {
-    VERIFY(stage_ == Stage::kMarked);
+    VERIFY(stage_ == Stage::kLocked);
     datadir::RepairHistory history = datadir::load_repair_history(disk_, config_.member_dir());
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - started_at_);
     history.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source, applied < plan_.log_start});

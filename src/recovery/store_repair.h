@@ -3,12 +3,12 @@
 //
 //   1. fetch a database to member/store.fetched, and check that it continues our log
 //   2. import it into member/store.importing
-//   3. mark the old store as damaged; from here on, every start comes back to the repair
-//   4. if the log does not hold the database's last entry, append a snapshot record, as for a snapshot from a leader
-//   5. rename store to store.set-aside-N, and store.importing to store
+//   3. if the log does not hold the database's last entry, append a snapshot record, as for a snapshot from a leader
+//   4. rename store to store.set-aside-N, and store.importing to store
 //
 // Invariants: the old store is untouched until its replacement is durable. A kill at any step leaves a directory in which the
-// next start repeats the repair or finds it done. A member whose log is damaged is never repaired here.
+// next start opens the old store, or finds it behind the log and repeats the repair, or finds it done. A member whose log is
+// damaged is never repaired here.
 #pragma once
 
 #include <functional>

@@ -35,6 +35,11 @@ std::optional<DamageMark> read_damage_mark(io::Disk& disk, const std::string& me
   return DamageMark{*cause, cause->starts_with(kDivergedCause)};
 }
 
+std::optional<DamageMark> read_divergence_mark(io::Disk& disk, const std::string& member_dir) {
+  const std::optional<DamageMark> mark = read_damage_mark(disk, member_dir);
+  return mark && mark->is_divergence ? mark : std::nullopt;
+}
+
 base::Status remove_damage_mark(io::Disk& disk, const std::string& member_dir) {
   return remove_verdict(disk, damage_mark_path(member_dir));
 }

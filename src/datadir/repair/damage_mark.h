@@ -1,5 +1,6 @@
-// The durable verdict that a store must not be served: the file member/store/DAMAGED, whose text is the cause. It lies inside
-// the store, so the rename that sets the store aside also withdraws the verdict. Blocking; any thread.
+// The durable verdict that a store has diverged and must be replaced: the file member/store/DAMAGED, whose text is the cause.
+// It lies inside the store, so the rename that sets the store aside also withdraws the verdict. Earlier releases also wrote it
+// for damage; such a file is only a reason to check the store. Blocking; any thread.
 #pragma once
 
 #include <memory>
@@ -29,6 +30,8 @@ std::unique_ptr<Verdict> hold_damage_mark(io::Disk& disk, base::Loop& loop, cons
                                           std::string_view cause);
 // nullopt: there is no mark. A mark that cannot be read still counts.
 std::optional<DamageMark> read_damage_mark(io::Disk& disk, const std::string& member_dir);
+// nullopt also if the mark is about damage.
+std::optional<DamageMark> read_divergence_mark(io::Disk& disk, const std::string& member_dir);
 base::Status remove_damage_mark(io::Disk& disk, const std::string& member_dir);
 // What a member of an earlier release left when its directory was deleted while it ran.
 bool holds_only_damage_mark(io::Disk& disk, const std::string& member_dir);

@@ -638,7 +638,7 @@ class Assessment {
     check_links(state);
     check_progress(state);
     check_space(state);
-    check_repairs(name, state.repair());
+    check_repairs(name, state.member().islearner(), state.repair());
     check_latency(name, state.wal_syncs(), 1, "WAL syncs");
     check_latency(name, state.commits(), kCommitSlowdown, "backend commits");
     check_process(state);
@@ -713,15 +713,19 @@ class Assessment {
     }
   }
 
-  void check_repairs(const std::string& name, const browsepb::RepairState& repair) {
+  void check_repairs(const std::string& name, bool is_learner, const browsepb::RepairState& repair) {
+    const bool is_alone = report_.voters() <= 1 && !is_learner;
     if (!repair.store_damage().empty()) {
       add("damaged", name, "its store is damaged: " + repair.store_damage(),
-          "with --self-repair and a healthy peer it repairs itself; otherwise replace it, restore a backup, or run `etcdutl "
-          "salvage`");
+          std::string(is_alone ? "" : "with --self-repair it repairs itself once a peer is sound; otherwise ") +
+              "overwrite or delete the key that its log names, and compact; if the log names none, " +
+              (is_alone ? "restore a backup, or run `etcdutl salvage`" : "replace the member") +
+              ": see recovery.md#a-value-is-damaged in the manual");
     }
     if (!repair.log_damage().empty()) {
       add("damaged", name, "its log is damaged: " + repair.log_damage(),
-          "it may be unable to restart: save a snapshot, check its disk, and replace the member");
+          std::string("it may be unable to restart: save a snapshot, check its disk, and ") +
+              (is_alone ? "restore that snapshot" : "replace the member"));
     }
     if (repair.total() == 0 || repair.last_age_ms() / 1000 > kRepairShownDays * kSecondsPerDay) return;
     const std::string last = base::pluralize(repair.last_age_ms() / 60'000, "minute") + " ago from " + repair.last_source() +

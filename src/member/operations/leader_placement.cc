@@ -10,6 +10,7 @@
 #include "cluster/member_client.h"
 #include "member/maintenance/quota.h"
 #include "member/repair/disk_liveness.h"
+#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 
 namespace member {
@@ -102,7 +103,7 @@ Handicap LeaderPlacement::find_handicap() const {
   if (parts_.disk.apply_wait() >= kElectionsUntilStuck * election_timeout_) return Handicap::kBlockedStore;
   // A diverged leader would send its data to the followers in snapshots, and one with a corrupt store can send none.
   if (!parts_.health.failure().ok()) return Handicap::kFailedHealth;
-  if (driver_.is_store_unreadable()) return Handicap::kUnreadableStore;
+  if (driver_.is_store_unreadable() || parts_.repair.is_damage_confirmed()) return Handicap::kUnreadableStore;
   return parts_.quota.should_leave_writes_to_others() ? Handicap::kFullDisk : Handicap::kNone;
 }
 

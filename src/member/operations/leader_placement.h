@@ -22,6 +22,7 @@ namespace member {
 
 class DiskLiveness;
 class Quota;
+class SelfRepair;
 
 // GET on the peer port: kFitnessPage, requested by a member that has a priority.
 inline constexpr std::string_view kPriorityPage = "/members/priority";
@@ -46,6 +47,7 @@ class LeaderPlacement {
     const Environment& environment;
     const cluster::Membership& membership;
     const Health& health;
+    const SelfRepair& repair;
     const DiskLiveness& disk;
     const Quota& quota;
     RaftDriver& driver;

@@ -47,21 +47,21 @@ Result<std::vector<datadir::IndexFile>> sealed_index_files(const storage::Engine
 
 }  // namespace
 
-ScrubPass::ScrubPass(const cluster::Config& config, io::Disk& disk, const storage::LevelDbEngine& store, Index saved_index)
+ScrubPass::ScrubPass(const cluster::Config& config, io::Disk& disk, const storage::LevelDbEngine& store,
+                     std::optional<Index> saved_index)
     : disk_(disk),
       store_(store),
       member_dir_(config.member_dir()),
       store_dir_(member_dir_ + "/store"),
       wal_dir_(config.effective_wal_dir()),
       snap_dir_(config.snap_dir()),
-      saved_index_(saved_index),
-      steps_{{Kind::kManifest, {}},
-             {Kind::kValueFiles, {}},
-             {Kind::kListIndex, {}},
-             {Kind::kListSegments, {}},
-             {Kind::kRows, std::string(1, '\0')}} {}
+      saved_index_(saved_index.value_or(Index(0))),
+      steps_{{Kind::kRows, std::string(1, '\0')}, {Kind::kManifest, {}}, {Kind::kValueFiles, {}}} {
+  if (saved_index) steps_.insert(steps_.end(), {{Kind::kListIndex, {}}, {Kind::kListSegments, {}}});
+}
 
 Result<uint64_t> ScrubPass::step() {
+  damaged_value_ = {};
   const Step current = steps_.front();
   Result<uint64_t> bytes = run(current);
   if (bytes.ok()) skip();
@@ -131,18 +131,24 @@ Result<uint64_t> ScrubPass::check_table(const std::string& path) const {
 
 // Each step has an iterator of its own, so that the pass keeps no old data on disk.
 Result<uint64_t> ScrubPass::read_rows(const std::string& first) {
-  const std::unique_ptr<storage::EngineIterator> row = store_.iterate();
+  const std::unique_ptr<storage::EngineIterator> row = store_.iterate_outlines();
   const std::string revisions = storage::row_key(storage::Bucket::kKey, "");
   uint64_t bytes = 0;
+  std::string value;
   for (row->seek(first); row->valid(); row->next()) {
     if (bytes >= kScrubRowStepBytes) {
       steps_.push_back({Kind::kRows, std::string(row->key())});
       return bytes;
     }
-    if (wire::KeyValue pair; row->key().starts_with(revisions) && !wire::parse(row->value(), pair)) {
+    wire::KeyValue pair;
+    if (row->key().starts_with(revisions) && !wire::parse(row->value(), pair)) {
       return Status(Code::kDataLoss, "the row " + base::hex_bytes(row->key()) + " of " + store_dir_ + " is malformed");
     }
-    bytes += row->value().size() + kScrubRowCostBytes;
+    if (Status read = row->read_value(&value); !read.ok()) {
+      damaged_value_ = {std::string(pair.key), pair.mod_revision};
+      return read;
+    }
+    bytes += value.size() + kScrubRowCostBytes;
   }
   return row->status().ok() ? Result<uint64_t>(bytes) : row->status();
 }

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -21,17 +22,27 @@ struct ScrubOutcome {
   base::Index snapshot_index;            // of the log's newest snapshot record
 };
 
+// Empty if the key is unknown.
+struct DamagedValue {
+  std::string key;
+  int64_t revision = 0;
+  friend bool operator==(const DamagedValue&, const DamagedValue&) = default;
+};
+
 class ScrubPass {
  public:
-  // `disk` and `store` outlive this. The log has been written up to `saved_index`.
-  ScrubPass(const cluster::Config& config, io::Disk& disk, const storage::LevelDbEngine& store, base::Index saved_index);
+  // `disk` and `store` outlive this. The log has been written up to `saved_index`. Without that, only the store is read.
+  ScrubPass(const cluster::Config& config, io::Disk& disk, const storage::LevelDbEngine& store,
+            std::optional<base::Index> saved_index);
 
   // Returns the bytes that it has read. A step that fails is repeated by the next call, until skip() or record_damage().
   base::Result<uint64_t> step();
   void skip() { steps_.pop_front(); }
   void record_damage(const base::Status& damage);
-  // A damaged store ends the pass.
-  bool done() const { return steps_.empty() || !outcome_.store.ok(); }
+  bool done() const { return steps_.empty(); }
+  // About the step that has just failed.
+  bool reads_rows() const { return steps_.front().kind == Kind::kRows; }
+  const DamagedValue& damaged_value() const { return damaged_value_; }
   const ScrubOutcome& outcome() const { return outcome_; }
 
  private:
@@ -62,6 +73,7 @@ class ScrubPass {
   size_t segments_read_ = 0;
   base::Index highest_index_;  // of the entries and snapshot records read so far
   ScrubOutcome outcome_;
+  DamagedValue damaged_value_;
 };
 
 }  // namespace member

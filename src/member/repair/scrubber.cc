@@ -15,10 +15,13 @@ using base::Status;
 
 // The first pass comes early, or a member that restarts daily would never make one.
 constexpr int kFirstPassDivisor = 24;
-constexpr base::Duration kScrubRetryPause = std::chrono::milliseconds(300);
 constexpr int kScrubTriesMax = 10;  // then a step that keeps failing in different ways is skipped
 
 }  // namespace
+
+base::Worker& scrub_worker(const Environment& environment) {
+  return environment.side_workers.empty() ? environment.helper : *environment.side_workers.back();
+}
 
 Scrubber::Scrubber(const cluster::Config& config, const Environment& environment, const storage::LevelDbEngine* store,
                    std::function<base::Index()> saved_index, std::function<void(const ScrubOutcome&)> done)
@@ -47,7 +50,7 @@ void Scrubber::begin_pass() {
 void Scrubber::step() {
   if (pass_->done()) return finish_pass();
   const auto bytes = std::make_shared<Result<uint64_t>>(uint64_t{0});
-  base::Worker& worker = environment_.side_workers.empty() ? environment_.helper : *environment_.side_workers.back();
+  base::Worker& worker = scrub_worker(environment_);
   worker.submit([pass = pass_, bytes] { *bytes = pass->step(); },
                 [this, bytes] {
                   if (!stopped_) finish_step(*bytes);

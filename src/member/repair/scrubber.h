@@ -18,6 +18,9 @@ namespace member {
 
 inline constexpr uint64_t kScrubBytesPerSecond = 4u << 20;
 inline constexpr int kScrubConfirmations = 3;
+inline constexpr base::Duration kScrubRetryPause = std::chrono::milliseconds(300);
+
+base::Worker& scrub_worker(const Environment& environment);
 
 class Scrubber {
  public:

@@ -1,10 +1,16 @@
 #include "member/repair/self_repair.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/read_time.h"
+#include "member/maintenance/peer_hash.h"
 #include "member/metrics.h"
+#include "mvcc/store.h"
+#include "peer/transport.h"
 
 namespace member {
 namespace {
@@ -13,6 +19,11 @@ namespace {
 constexpr base::Duration kDivergedRestartDelay = std::chrono::seconds(5);
 // Operators who enable etcd's periodic checks expect their CORRUPT alarm, so those get time to raise it.
 constexpr base::Duration kCorruptAlarmRestartDelay = std::chrono::seconds(10);
+// A peer that cannot answer spends at most a tenth of its time on our hashes, unless one takes over six seconds.
+constexpr int kDonorPauseFactor = 10;
+constexpr base::Duration kDonorPauseMin = std::chrono::seconds(1), kDonorPauseMax = std::chrono::seconds(60);
+constexpr base::Duration kDonorHashTimeout = std::chrono::seconds(5);  // plus the time to read the store
+constexpr std::string_view kStoreDamageState = "store damage";
 
 }  // namespace
 
@@ -20,89 +31,142 @@ SelfRepair::SelfRepair(Parts parts)
     : parts_(std::move(parts)),
       history_(datadir::load_repair_history(environment_.files, config_.member_dir())),
       earlier_mark_(datadir::read_damage_mark(environment_.files, config_.member_dir())),
-      was_declined_(earlier_mark_ && !config_.force_new_cluster && membership_.members().size() > 1),
+      was_declined_(earlier_mark_ && earlier_mark_->is_divergence && !config_.force_new_cluster &&
+                    membership_.members().size() > 1),
       scrubber_(config_, environment_, parts_.store, parts_.saved_index,
-                [this](const ScrubOutcome& outcome) { on_scrubbed(outcome); }) {
-  if (parts_.store != nullptr) parts_.store->set_damage_handler([this](const base::Status& damage) { on_damage(damage); });
+                [this](const ScrubOutcome& outcome) { on_scrubbed(outcome); }),
+      check_({.config = config_,
+              .environment = environment_,
+              .store = parts_.store,
+              .on_damaged = std::bind_front(&SelfRepair::on_still_damaged, this),
+              .on_sound = [this] { on_sound(); }}) {
+  if (parts_.store != nullptr) parts_.store->set_damage_handler(std::bind_front(&SelfRepair::on_damage, this));
   environment_.metrics.repairs.set_total(history_.total);
 }
 
-void SelfRepair::set_restart(std::function<void()> restart) {
+void SelfRepair::set_restart(Restart restart, base::Duration pause) {
   restart_ = std::move(restart);
-  tick(environment_.loop.clock().now());
+  restart_not_before_ = std::max(restart_not_before_, clock_.now() + pause);
 }
 
 bool SelfRepair::start() {
   scrubber_.start();
-  if (!earlier_mark_ || has_verdict_) return true;
-  // Damage is found again if it is still there, but divergence would be served for some seconds.
-  if (earlier_mark_->is_divergence && was_declined_) return false;
+  if (was_declined_) return false;
+  if (!earlier_mark_ || divergence_ != nullptr) return true;
+  // Earlier releases also marked damage. It is found again if it is still there.
   const base::Status removed = datadir::remove_damage_mark(environment_.files, config_.member_dir());
   base::log::warn("starting with a store that was marked as damaged", {{"cause", earlier_mark_->cause}, {"error", removed}});
+  check_.start();
   return true;
 }
 
 void SelfRepair::stop() {
   is_ending_ = true;
   scrubber_.stop();
-  if (retried_mark_ != nullptr && !retried_mark_->saved().ok()) retried_mark_->rewrite(*retried_mark_->text());
+  check_.stop();
+  if (divergence_ != nullptr && !divergence_->saved().ok()) divergence_->rewrite(*divergence_->text());
 }
 
-void SelfRepair::tick(base::Instant now) {
-  can_repair_ = config_.self_repair && restart_ != nullptr && !was_declined_ && membership_.members().size() > 1;
-  restart_if_due(now);
+// --- the finding ---
+
+std::string SelfRepair::store_damage() const {
+  const std::lock_guard hold(mutex_);
+  return store_damage_;
 }
 
-void SelfRepair::restart_if_due(base::Instant now) {
-  if (!is_due() || is_ending_ || now < restart_not_before_) return;
-  // The alarm asks for an operator, who may want to examine the member first.
-  if (has_diverged_ && alarms_.any(AlarmType::kCorrupt)) return;
-  is_ending_ = true;
-  environment_.loop.post(restart_);
-}
-
-// A second thread waits here until the first has tried to write the mark, so that it cannot end the process before.
-void SelfRepair::mark(const std::string& cause) {
-  std::call_once(marking_, [&] {
-    verdict_ = cause;
-    const base::Status marked = datadir::write_damage_mark(environment_.files, config_.member_dir(), verdict_);
-    has_verdict_ = true;
-    if (marked.ok()) return;
-    base::log::error("cannot mark the store for a repair; check the disk", {{"error", marked}});
-    environment_.loop.post([this] {
-      retried_mark_ = datadir::hold_damage_mark(environment_.files, environment_.loop, config_.member_dir(), verdict_);
-    });
-  });
-}
-
-void SelfRepair::on_damage(const base::Status& damage) {
-  if (can_repair_) mark(datadir::cause_of(damage));
-  if (is_reported_.exchange(true)) return;
-  const std::string id = base::hex(membership_.self().value());
-  if (is_due()) {
-    base::log::error("the store is damaged; repairing it from a peer",
-                     {{"local-member-id", id}, {"cause", datadir::cause_of(damage)}});
-  } else {
-    base::log::error("the store is damaged", {{"local-member-id", id}, {"error", damage}});
+void SelfRepair::on_damage(const base::Status& damage, storage::Evidence evidence) {
+  if (const std::lock_guard hold(mutex_); store_damage_.empty()) {
+    store_damage_ = datadir::cause_of(damage);
+    base::log::error("the store is damaged; requests that need the damaged part fail",
+                     {{"local-member-id", base::hex(membership_.self().value())},
+                      {"error", store_damage_},
+                      base::log::begins(std::string(kStoreDamageState))});
   }
-  environment_.loop.post([this, damage] { handle_damage(damage); });
+  environment_.loop.post(
+      [this, damage, evidence] { evidence == storage::Evidence::kWrongRow ? on_still_damaged(damage, {}) : check_.start(); });
 }
 
-void SelfRepair::handle_damage(const base::Status& damage) {
-  store_damage_ = datadir::cause_of(damage);
-  if (!is_due()) return;
-  // The code is Unavailable, so that clients retry on another member.
-  health_.fail(base::Status(base::Code::kUnavailable, "etcdserver: this member's store is corrupt: " + store_damage_));
-  restart_if_due(environment_.loop.clock().now());
+void SelfRepair::on_compacted() {
+  if (is_confirmed_) check_.start();
+}
+
+void SelfRepair::on_still_damaged(const base::Status& damage, const DamagedValue& value) {
+  {
+    const std::lock_guard hold(mutex_);
+    store_damage_ = datadir::cause_of(damage);
+  }
+  const base::Instant now = clock_.now();
+  if (!failing_since_) failing_since_ = now;
+  is_confirmed_ = is_confirmed_ || storage::is_damage(damage) || now - *failing_since_ >= kIoErrorPatience;
+  // Only the log names the key, because every user may read the finding.
+  if (is_confirmed_ && !value.key.empty() && std::exchange(logged_value_, value) != value) {
+    base::log::error("a value is damaged; unless the member repairs itself, overwrite or delete the key, and compact",
+                     {{"key", value.key}, {"revision", value.revision}});
+  }
+  tick(now);
+}
+
+void SelfRepair::on_sound() {
+  is_confirmed_ = false;
+  failing_since_.reset();
+  logged_value_ = {};
+  const std::lock_guard hold(mutex_);
+  if (std::exchange(store_damage_, {}).empty()) return;
+  base::log::info("the whole store can be read again", {base::log::ends(std::string(kStoreDamageState)), base::log::shown()});
 }
 
 void SelfRepair::on_diverged(base::Index index) {
-  has_diverged_ = true;
   const bool has_etcd_checks =
       config_.corrupt_check_time > base::Duration(0) || config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck);
-  restart_not_before_ = environment_.loop.clock().now() + (has_etcd_checks ? kCorruptAlarmRestartDelay : kDivergedRestartDelay);
-  mark(datadir::divergence_cause(index));
+  restart_not_before_ = clock_.now() + (has_etcd_checks ? kCorruptAlarmRestartDelay : kDivergedRestartDelay);
+  divergence_ =
+      datadir::hold_damage_mark(environment_.files, environment_.loop, config_.member_dir(), datadir::divergence_cause(index));
 }
+
+// --- the way to a repair ---
+
+std::optional<datadir::DamageMark> SelfRepair::repair_cause() const {
+  if (!config_.self_repair || restart_ == nullptr || was_declined_ || membership_.members().size() <= 1) return std::nullopt;
+  if (divergence_ != nullptr) return datadir::DamageMark{*divergence_->text(), true};
+  std::string damage = store_damage();
+  return damage.empty() ? std::nullopt : std::optional(datadir::DamageMark{std::move(damage)});
+}
+
+void SelfRepair::tick(base::Instant now) {
+  if (is_ending_ || now < restart_not_before_) return;
+  // The alarm asks for an operator, who may want to examine the member first.
+  if (divergence_ != nullptr && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart();
+  if (!wants_donor()) return;
+  for (const cluster::Member& peer : cluster::other_members(membership_)) {
+    if (now >= next_hash_at_[peer.id] && environment_.peers->active_since(peer.id)) ask_for_hash(peer);
+  }
+}
+
+// A member with a damaged log would not come back. A back-off is spent in service.
+bool SelfRepair::wants_donor() const {
+  return is_confirmed_ && divergence_ == nullptr && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
+         parts_.has_room_for_copy() && history_.backoff(clock_.unix_ns() / 1'000'000) == base::Duration(0);
+}
+
+// Go etcd and earlier releases have this page too. A peer that does not know of its own damage finds it here.
+void SelfRepair::ask_for_hash(const cluster::Member& peer) {
+  next_hash_at_[peer.id] = base::Instant::max();
+  const auto on_answer = [this, id = peer.id, sent = clock_.now(),
+                          revision = parts_.keys.current_revision()](const base::Result<HashAnswer>& hash) {
+    if (is_ending_) return;
+    next_hash_at_[id] = clock_.now() + std::clamp(kDonorPauseFactor * (clock_.now() - sent), kDonorPauseMin, kDonorPauseMax);
+    if (hash.ok() && hash->current_revision >= revision && wants_donor()) restart();
+  };
+  const base::Duration timeout = kDonorHashTimeout + base::read_time_max(parts_.keys.row_bytes());
+  fetch_hash(*environment_.members, membership_.cluster_id(), peer, 0, timeout, on_answer);
+}
+
+void SelfRepair::restart() {
+  is_ending_ = true;
+  environment_.loop.post([this, cause = *repair_cause()] { restart_(cause); });
+}
+
+// --- other files ---
 
 void SelfRepair::on_file_replaced(std::string_view message, const base::Status& damage) {
   const std::string cause = datadir::cause_of(damage);
@@ -133,7 +197,7 @@ void SelfRepair::replace_snap_file(const ScrubOutcome& outcome) {
 }
 
 void SelfRepair::on_scrubbed(const ScrubOutcome& outcome) {
-  if (!outcome.store.ok()) on_damage(outcome.store);
+  if (!outcome.store.ok()) on_damage(outcome.store, storage::Evidence::kFailedRead);
   if (!outcome.index.ok()) parts_.rebuild_index(outcome.index_file, outcome.index);
   if (!outcome.snap.ok()) replace_snap_file(outcome);
   log_damage_ = datadir::cause_of(outcome.log);

@@ -1,16 +1,17 @@
 // Leads a running member from damage or divergence to its repair. Owner: core loop, except where noted.
 //
-//   a read, a write or the scrubber meets damage     1. the verdict is recorded (datadir/repair/damage_mark.h)
-//   a majority contradicts this member           ->  2. the member refuses clients
-//                                                    3. the lifecycle hands over the leadership and closes the member
-//                                                    4. it repairs the store (recovery/store_repair.h) and opens it again
+//   damage       1. A read, a write or the scrubber meets it. That is a finding in memory; only that request fails.
+//                2. The store is read again (store_check.h). The finding ends when all of it can be read.
+//                3. While the damage lasts, the peers are asked for a hash, which makes them read all of their values.
+//                4. When one has answered, the lifecycle closes the member and repairs the store (recovery/store_repair.h).
+//   divergence   The verdict is recorded (datadir/repair/damage_mark.h), the member refuses clients, and step 4 follows.
 //
-// Step 1 happens in the thread that met the damage, before its caller sees the error. A verdict that cannot be written holds
-// in memory, and the write is retried. If the caller cannot continue and calls base::fatal(), step 3 omits the handover.
+// Invariant: damage is never stored, and the member serves on unless a peer can replace its store. The exception is a task that
+// cannot go on and calls base::fatal(): then the lifecycle closes the member at once, without a handover.
 #pragma once
 
-#include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -23,10 +24,17 @@
 #include "datadir/repair/repair_history.h"
 #include "member/alarms.h"
 #include "member/environment.h"
-#include "member/observe/health.h"
 #include "member/repair/scrubber.h"
+#include "member/repair/store_check.h"
+
+namespace mvcc {
+class Store;
+}
 
 namespace member {
+
+// A checksum that fails twice is damage. An I/O error counts as damage only after this time, because storage often comes back.
+inline constexpr base::Duration kIoErrorPatience = std::chrono::seconds(15);
 
 class SelfRepair {
  public:
@@ -35,68 +43,76 @@ class SelfRepair {
     const Environment& environment;
     const cluster::Membership& membership;
     const Alarms& alarms;
-    Health& health;
+    const mvcc::Store& keys;
     storage::LevelDbEngine* store;             // null if the engine has no files
     std::function<base::Index()> saved_index;  // the log is written up to here
+    std::function<bool()> has_room_for_copy;   // of the store
     std::function<void(uint32_t file, const base::Status& damage)> rebuild_index;
     std::function<void(base::Index)> take_snapshot;  // once that entry is durable
   };
 
   explicit SelfRepair(Parts parts);
 
-  // `restart` is called once, for step 3. Without it, damage is only reported.
-  void set_restart(std::function<void()> restart);
+  // `restart` is called once, for step 4, and not before `pause` is over. Without it, damage is only reported.
+  using Restart = std::function<void(const datadir::DamageMark& cause)>;
+  void set_restart(Restart restart, base::Duration pause = {});
   // False if the store carries the verdict of an earlier run that it has diverged.
   bool start();
   void stop();
   void tick(base::Instant now);
 
-  // Any thread. Only the first report counts.
-  void on_damage(const base::Status& damage);
+  // Any thread.
+  void on_damage(const base::Status& damage, storage::Evidence evidence);
   void on_diverged(base::Index index);
+  // A compaction may have removed the damaged rows.
+  void on_compacted();
   // Logs and records a repair that needed no peer: a file that is derived from the store was replaced.
   void on_file_replaced(std::string_view message, const base::Status& damage);
-  // There is a verdict, and closing the member will lead to a repair. Any thread.
-  bool is_due() const { return has_verdict_ && can_repair_; }
-  // REQUIRES: is_due().
-  const std::string& verdict() const { return verdict_; }
+  // What a repair would be for. nullopt: there is neither damage nor divergence, or this member may not repair itself.
+  std::optional<datadir::DamageMark> repair_cause() const;
 
   const datadir::RepairHistory& history() const { return history_; }
-  // The cause of the damage that was found, whether or not a repair is due; empty: none is known.
-  const std::string& store_damage() const { return store_damage_; }
+  // The cause of the damage that was found; empty: none is known. Any thread.
+  std::string store_damage() const;
+  // That damage was found again by the check, so it is no passing error.
+  bool is_damage_confirmed() const { return is_confirmed_; }
   const std::string& log_damage() const { return log_damage_; }
 
  private:
-  void mark(const std::string& cause);
-  void handle_damage(const base::Status& damage);
+  void on_still_damaged(const base::Status& damage, const DamagedValue& value);
+  void on_sound();
   void on_scrubbed(const ScrubOutcome& outcome);
   void replace_snap_file(const ScrubOutcome& outcome);
-  void restart_if_due(base::Instant now);
+  bool wants_donor() const;
+  void ask_for_hash(const cluster::Member& peer);
+  void restart();
 
   const Parts parts_;
   const cluster::Config& config_ = parts_.config;
   const Environment& environment_ = parts_.environment;
+  const base::Clock& clock_ = environment_.loop.clock();
   const cluster::Membership& membership_ = parts_.membership;
-  const Alarms& alarms_ = parts_.alarms;
-  Health& health_ = parts_.health;
   datadir::RepairHistory history_;
   const std::optional<datadir::DamageMark> earlier_mark_;  // from before this member was opened
-  // The start could not repair this store, so another one would not either, unless the member was alone and gets peers.
+  // The start could not repair this diverged store, so another one would not either, unless the member was alone.
   const bool was_declined_;
   Scrubber scrubber_;
+  StoreCheck check_;
 
-  std::function<void()> restart_;
-  std::once_flag marking_;
-  std::atomic<bool> can_repair_{false};
-  std::string verdict_;  // the cause; written once, before has_verdict_
-  std::atomic<bool> has_verdict_{false};
-  std::unique_ptr<datadir::Verdict> retried_mark_;  // null: no write of the verdict has failed
-  std::atomic<bool> is_reported_{false};
-  bool has_diverged_ = false;
-  bool is_ending_ = false;  // restarting or stopping
+  Restart restart_;
   base::Instant restart_not_before_{};
-  std::optional<base::Index> snap_damaged_at_;  // the log's newest snapshot when a .snap file was last found damaged
-  std::string store_damage_, log_damage_;
+  bool is_ending_ = false;  // restarting or stopping
+
+  mutable std::mutex mutex_;
+  std::string store_damage_;                    // guarded by mutex_
+  std::optional<base::Instant> failing_since_;  // of the check
+  bool is_confirmed_ = false;
+  DamagedValue logged_value_;
+  std::map<base::NodeId, base::Instant> next_hash_at_;
+
+  std::unique_ptr<datadir::Verdict> divergence_;  // null: the member has not diverged
+  std::optional<base::Index> snap_damaged_at_;    // the log's newest snapshot when a .snap file was last found damaged
+  std::string log_damage_;
 };
 
 }  // namespace member

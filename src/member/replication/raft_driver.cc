@@ -565,7 +565,6 @@ void RaftDriver::report_snapshot(NodeId to, Term leader_term, Index delivered) {
 void RaftDriver::on_store_unreadable(const Status& error) {
   base::log::error("cannot read the local store for a snapshot",
                    {{"local-member-id", base::hex(membership_.self().value())}, {"error", error}});
-  if (error.code() == base::Code::kDataLoss) parts_.on_store_corrupt(error);
 }
 
 // --- installing a snapshot ---

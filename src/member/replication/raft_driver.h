@@ -82,8 +82,6 @@ class RaftDriver final : public peer::Events {
     std::function<void(std::string_view context, base::Index index)> on_read_state;
     // saved() has changed.
     std::function<void()> on_saved;
-    // Reading a snapshot found corrupt data in the store.
-    std::function<void(const base::Status& error)> on_store_corrupt;
     std::function<void()> on_removed;
     std::function<void()> after_turn;
     // False: the message is dropped.

@@ -33,6 +33,7 @@ class SnapshotReceiver {
 
   // `headers` are added to the response.
   void receive(std::shared_ptr<rpc::HttpCall> call, rpc::Metadata headers);
+  bool is_receiving() const { return gate_.inside() > 0; }
   // Refuses new transfers and waits for the running ones.
   asio::awaitable<void> stop();
 

@@ -82,7 +82,7 @@ class HeldVersion(unittest.TestCase):
             cluster.put("key", "value")
             for other in cluster.others:
                 wait_until("the key", lambda: other.ctl("get", "key", check=False).stdout)
-            (store_damage.store_of(member) / "DAMAGED").write_text("a bad checksum")
+            store_damage.DAMAGES["no CURRENT"](member)
             self.assertFalse(guards(member))
             store_damage.wait_until_repaired(member.launch())
             self.assertTrue(guards(member))

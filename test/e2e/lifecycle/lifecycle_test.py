@@ -6,6 +6,7 @@ import os
 import shlex
 import shutil
 import socket
+import subprocess
 import tempfile
 import unittest
 from pathlib import Path
@@ -140,10 +141,22 @@ class Lifecycle(unittest.TestCase):
             wait_until_idle(member)
             disk.set_full(True)
             damage_value(member, data[b"key5"])
-            wait_for_line(member, "cannot mark the store for a repair")
-            self.assertIsNone(contents(member))
-            self.assertFalse((store_of(member) / "DAMAGED").exists())
+            wait_for_line(member, WAITING)
             disk.set_full(False)
+            wait_until_repaired(member)
+            self.check_data(member, data)
+
+    def test_a_member_that_has_diverged_is_repaired_once_the_verdict_is_written(self):
+        with Cluster() as cluster:
+            data = fill(cluster, 2)
+            member = cluster.members[0]
+            stop(member)
+            subprocess.run([harness.PROGRAMS / "alter_store_client", store_of(member), "key1", "another value"], check=True,
+                           capture_output=True)
+            (store_of(member) / "DAMAGED.tmp").mkdir()  # Only the write of the mark fails.
+            wait_for_line(member.launch(), "cannot mark the store for a repair")
+            self.assertIsNone(contents(member))
+            (store_of(member) / "DAMAGED.tmp").rmdir()
             wait_until_repaired(member)
             self.check_data(member, data)
 

@@ -93,10 +93,8 @@ class CatchUp(unittest.TestCase):
             self.assertEqual(lagging.ctl("get", "long", "--print-value-only").stdout.strip(), value.decode())
             self.assertEqual(leader.log.text().count('"sending merged snapshot"'), 1)
             self.assertIn("cannot read the local store for a snapshot", leader.log.text())
-            for page in ("/health", "/readyz"):
-                status, _, body = leader.get(page)
-                self.assertEqual(status, 503)
-                self.assertIn(b"store is corrupt", body)
+            self.assertEqual([leader.get(page)[0] for page in ("/health", "/readyz")], [200, 200])
+            self.assertEqual(leader.ctl("get", "first", "--print-value-only").stdout, "1\n")
             cluster.put("still", "writable", at=lagging)
 
     @harness.only_ours("GET /members")

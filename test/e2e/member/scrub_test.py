@@ -91,17 +91,18 @@ class WithSavedIndex(unittest.TestCase):
         self.assertEqual((count(member), repairs(member)), (KEYS, 1))
         self.assertIn(("repaired", member.name), doctor(member))
 
-    def test_a_lone_member_with_a_wrong_row_stops_and_suggests_salvage(self):
+    def test_a_lone_member_with_a_wrong_row_fails_only_the_requests_that_need_it(self):
         for flag, command, stdin in (("--erase", ["get", "k00005"], ""),
                                      ("--garble", ["txn"], 'value("k00005") = "x"\n\n\n\n'),
+                                     ("--garble", ["txn"], 'value("k00005") = "x"\n\n\nput a b\n\n'),
                                      ("--garble", ["put", "k00005", "--ignore-value"], "")):
             member = self.copy()
             alter(member, "k00005", flag)
-            self.assertNotEqual(member.start().ctl(*command, stdin=stdin, check=False).returncode, 0)
-            self.assertRegex(wait_for_line(member, "the store is damaged"), "missing or malformed.*etcdutl salvage")
-            if member.runs():  # A read that had to wait for the disk only fails.
-                member.ctl("put", "k00005", "--ignore-value", check=False)
-            self.assertNotEqual(member.wait(), 0)
+            done = member.start().ctl(*command, stdin=stdin, check=False)
+            self.assertEqual((done.returncode != 0, done.stdout), (True, ""))
+            self.assertRegex(done.stderr, "cannot read key .*k00005.*missing or malformed")
+            self.assertIn("etcdutl salvage", doctor(member)["damaged", member.name]["advice"])
+            self.assertEqual(member.ctl("get", "k00006").stdout, "k00006\nv\n")
 
     def test_the_scrub_finds_a_malformed_row(self):
         member = self.copy(FREQUENT_SCRUB)

@@ -47,13 +47,12 @@ class LongValues(unittest.TestCase):
         path = damage_value(self.member, value.encode())
         if not is_cached:
             drop_from_page_cache(path)
-        done = self.member.ctl("get", "key", check=False)
-        self.assertEqual((done.returncode != 0, len(done.stdout)), (True, 0), "the read must fail and return nothing")
-        self.assertTrue(self.member.log.wait_for(f"damaged value in {path} at offset ", 20))
-        # A read that had to wait for the disk only fails, and the kernel may drop any page. This write cannot just fail.
-        if self.member.runs():
-            self.assertNotEqual(self.member.ctl("put", "key", "--ignore-value", check=False).returncode, 0)
-        self.assertNotEqual(self.member.wait(), 0)
+        for command in (["get", "key"], ["put", "key", "--ignore-value"]):
+            done = self.member.ctl(*command, check=False)
+            self.assertEqual((done.returncode != 0, len(done.stdout)), (True, 0), "it must fail and return nothing")
+            self.assertIn(f"damaged value in {path} at offset ", done.stderr)
+        self.member.ctl("put", "key", "new")
+        self.assertEqual(self.member.ctl("get", "key").stdout, "key\nnew\n")
 
     def test_a_corrupt_value_is_never_served(self):
         self.check_a_corrupt_value_is_never_served(is_cached=True)
@@ -72,10 +71,8 @@ class LongValues(unittest.TestCase):
         done = self.utl("check", self.member.data_dir)
         self.assertEqual(done.returncode, 1)
         self.assertIn(f"damaged value in {newest} at offset ", done.stdout)
-        # It reads all values half a second after its start. With a slow disk it exits before it is ready.
-        self.member.launch().log.wait_for(harness.READY, harness.START_SECONDS_MAX)
-        self.assertNotEqual(self.member.wait(), 0)
-        self.assertIn(f"damaged value in {newest} at offset ", self.member.log.text())
+        self.assertTrue(self.member.start().log.wait_for(f"damaged value in {newest} at offset ", 60))
+        self.member.ctl("put", "other", "value")
 
 
 if __name__ == "__main__":

@@ -114,6 +114,12 @@ base::Status start_member(cluster::Config config, io::Disk& disk, const StartSte
   return run_until_serving(machine, config, disk, steps);
 }
 
+void lose_current_file(io::Disk& disk, const std::string& member_dir) {
+  const std::string store = member_dir + "/store";
+  (void)disk.unlink(store + "/CURRENT");
+  VERIFY(disk.sync_dir(store).ok());
+}
+
 std::string damage_store(io::MemDisk& disk, const std::string& member_dir, base::Rng& rng) {
   const std::string store = member_dir + "/store";
   std::vector<std::string> files = list_files(disk, store);

@@ -27,6 +27,7 @@ base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::
 // The same for a new process.
 base::Status start_member(cluster::Config config, io::Disk& disk, const StartSteps& steps);
 
+void lose_current_file(io::Disk& disk, const std::string& member_dir);
 // Deletes, truncates or alters a file that every start reads, or removes the whole store. Returns what was done.
 std::string damage_store(io::MemDisk& disk, const std::string& member_dir, base::Rng& rng);
 

@@ -30,9 +30,7 @@ struct RepairGroup : Three {
   }
   static void lose_current_file(Machine& machine) {
     if (machine.up()) machine.kill();
-    const std::string store = machine.config().member_dir() + "/store";
-    REQUIRE(machine.disk().unlink(store + "/CURRENT").ok());
-    REQUIRE(machine.disk().sync_dir(store).ok());
+    sim::lose_current_file(machine.disk(), machine.config().member_dir());
   }
   void repair_and_start(Machine& machine) {
     REQUIRE(repair_if_damaged(cluster, machine).to_string() == base::Status().to_string());
@@ -146,7 +144,7 @@ TEST_CASE("repair: the verdict on a diverged member outlasts a restart, until th
   CHECK_FALSE(altered.node().components().health.serving());
   // This start has not repaired the store, as when the log names no peer. Opening the member again would not either.
   bool restarts = false;
-  group.at(altered, [&](member::Node& node) { node.components().repair.set_restart([&restarts] { restarts = true; }); });
+  group.at(altered, [&](member::Node& node) { node.components().repair.set_restart([&](const auto&) { restarts = true; }); });
   group.cluster.world().run_for(12s);
   CHECK_FALSE(restarts);
   altered.kill();
@@ -172,14 +170,83 @@ TEST_CASE("scrub: it finds a damaged value that no client reads, and a damaged l
   CHECK(group.cluster.world().run_while_not(10s, [&] { return !repair.log_damage().empty(); }));
   CHECK(machine.node().components().health.serving());
 
-  bool restarts = false;
-  group.at(machine, [&](member::Node&) { repair.set_restart([&restarts] { restarts = true; }); });
   const std::string values = file_ending_in(machine, ".values");
   machine.disk().damage_for_test(values, 1000, 1);
-  CHECK(group.cluster.world().run_while_not(10s, [&] { return restarts; }));
-  CHECK_FALSE(machine.node().components().health.serving());
-  CHECK(datadir::read_damage_mark(machine.disk(), machine.config().member_dir()).value().cause.find(values) !=
-        std::string::npos);
+  CHECK(group.cluster.world().run_while_not(10s, [&] { return repair.is_damage_confirmed(); }));
+  CHECK(repair.store_damage().find(values) != std::string::npos);
+}
+
+// Each member scrubs its store, and notes when it would close for a repair.
+struct ScrubbingGroup : RepairGroup {
+  ScrubbingGroup() {
+    for (const auto& machine : cluster.machines()) {
+      machine->kill();
+      machine->next_config().scrub_interval = 2s;
+    }
+    bring_back();
+    put_keys(20);
+    cluster.world().run_for(6s);
+    for (const auto& machine : cluster.machines()) {
+      at(*machine, [this, one = machine.get()](member::Node& node) {
+        node.components().repair.set_restart([this, one](const auto&) { closed.insert(one); });
+      });
+    }
+  }
+  // A second call undoes the first.
+  static void flip_a_bit(Machine& machine) { machine.disk().damage_for_test(file_ending_in(machine, ".values"), 1000, 1); }
+  static bool is_damaged(Machine& machine) { return !machine.node().components().repair.store_damage().empty(); }
+  std::set<Machine*> closed;
+};
+
+TEST_CASE("repair: damaged members serve on and store nothing, until one of them can give a snapshot") {
+  ScrubbingGroup group;
+  for (const auto& machine : group.cluster.machines()) ScrubbingGroup::flip_a_bit(*machine);
+  group.cluster.world().run_for(30s);
+  CHECK(group.closed.empty());
+  for (const auto& machine : group.cluster.machines()) {
+    CHECK(ScrubbingGroup::is_damaged(*machine));
+    CHECK(machine->node().components().health.serving());
+    CHECK_FALSE(datadir::read_damage_mark(machine->disk(), machine->config().member_dir()).has_value());
+  }
+  group.put_keys(1);
+
+  Machine& cured = group.follower();
+  ScrubbingGroup::flip_a_bit(cured);
+  group.cluster.world().run_for(15s);
+  CHECK_FALSE(ScrubbingGroup::is_damaged(cured));
+  CHECK(group.cluster.leader() == &cured);
+  CHECK((group.closed.size() == 2 && !group.closed.contains(&cured)));
+}
+
+TEST_CASE("repair: a finding ends when the bytes are right again, on all members at once") {
+  ScrubbingGroup group;
+  for (const bool is_damaged : {true, false}) {
+    for (const auto& machine : group.cluster.machines()) {
+      group.at(*machine, [](member::Node& node) { node.components().repair.set_restart(nullptr); });
+      ScrubbingGroup::flip_a_bit(*machine);
+    }
+    group.cluster.world().run_for(5s);
+    for (const auto& machine : group.cluster.machines()) CHECK(ScrubbingGroup::is_damaged(*machine) == is_damaged);
+  }
+  group.check_all_have_the_keys();
+}
+
+TEST_CASE("repair: a member does not close for a repair on a full disk, or for an error that a second read does not meet") {
+  ScrubbingGroup group;
+  Machine& machine = group.follower();
+  group.at(machine, [](member::Node& node) {
+    node.components().repair.on_damage({base::Code::kDataLoss, "a bad checksum"}, storage::Evidence::kFailedRead);
+  });
+  group.cluster.world().run_for(3s);
+  CHECK_FALSE(ScrubbingGroup::is_damaged(machine));
+  machine.disk().set_capacity(0);
+  group.cluster.world().run_for(3s);
+  ScrubbingGroup::flip_a_bit(machine);
+  group.cluster.world().run_for(10s);
+  CHECK(ScrubbingGroup::is_damaged(machine));
+  CHECK(group.closed.empty());
+  machine.disk().set_capacity(io::MemDisk::kDefaultCapacityBytes);
+  CHECK(group.cluster.world().run_while_not(5s, [&] { return group.closed.contains(&machine); }));
 }
 
 TEST_CASE("repair: a verdict that cannot be written holds in memory, and is written once the disk has room") {
@@ -190,19 +257,18 @@ TEST_CASE("repair: a verdict that cannot be written holds in memory, and is writ
   const auto is_marked = [&] { return datadir::read_damage_mark(machine.disk(), machine.config().member_dir()).has_value(); };
   bool restarts = false;
   group.at(machine, [&](member::Node& node) {
-    node.components().repair.set_restart([&restarts] { restarts = true; });
+    node.components().repair.set_restart([&restarts](const datadir::DamageMark& cause) { restarts = cause.is_divergence; });
     machine.disk().set_capacity(0);
-    node.components().repair.on_damage({base::Code::kDataLoss, "a bad checksum"});
+    node.components().repair.on_diverged(base::Index(7));
   });
-  group.cluster.world().run_for(3s);
+  group.cluster.world().run_for(6s);
   CHECK_FALSE(is_marked());
-  CHECK_FALSE(machine.node().components().health.serving());
   CHECK(restarts);
   machine.disk().set_capacity(io::MemDisk::kDefaultCapacityBytes);
   REQUIRE(group.cluster.world().run_while_not(3s, is_marked));
   machine.cut_power();
   group.repair_and_start(machine);
-  CHECK(machine.node().components().repair.history().recent.back().cause == "a bad checksum");
+  CHECK(machine.node().components().repair.history().recent.back().cause == datadir::divergence_cause(base::Index(7)));
   group.check_all_have_the_keys();
 }
 

@@ -7,7 +7,6 @@
 
 #include "base/bytes.h"
 #include "datadir/data_dir.h"
-#include "datadir/repair/damage_mark.h"
 #include "datadir/verdict.h"
 #include "member/replication/raft_driver.h"
 #include "mvcc/request.h"
@@ -66,7 +65,7 @@ class Dispute : public Three {
 
   void damage(Machine& machine) {
     if (machine.up()) machine.kill();
-    REQUIRE(datadir::write_damage_mark(machine.disk(), machine.config().member_dir(), "damaged by the test").ok());
+    lose_current_file(machine.disk(), machine.config().member_dir());
     right_copies_.erase(&machine);
   }
 

@@ -39,17 +39,44 @@ StateMachine serving(const cluster::Config& config) {
   return machine;
 }
 
-TEST_CASE("lifecycle: a verdict is recorded before the repair, and the repaired member starts from the first state") {
+TEST_CASE("lifecycle: divergence is recorded before the repair, and the repaired member starts from the first state") {
   for (const auto& [cluster_state, first] : {std::pair("new", State::kInspecting), std::pair("auto", State::kWaiting)}) {
     CAPTURE(cluster_state);
     StateMachine machine = serving(config_with(cluster_state));
-    CHECK(after(machine, event::Damaged{"a bad checksum"}) == State::kRecording);
-    CHECK(machine.verdict() == "a bad checksum");
+    CHECK(after(machine, event::Damaged{{"other data", true}}) == State::kRecording);
+    CHECK(machine.verdict() == "other data");
     REQUIRE(after(machine, event::Done()) == first);
     if (first == State::kWaiting) machine.step(event::Done());
     CHECK(after(machine, event::Inspected{damaged_store()}) == State::kRepairing);
     CHECK(machine.plan().self == base::NodeId(7));
     CHECK(after(machine, event::Done()) == first);
+  }
+}
+
+TEST_CASE("lifecycle: damage counts for one repair, and a member that closed in vain serves for longer each time") {
+  using namespace std::chrono_literals;
+  StateMachine machine = serving(config_with("new"));
+  const auto close_and_reopen = [&machine](const Event& result) {
+    REQUIRE(after(machine, event::Damaged{{"a bad checksum"}, /*can_serve=*/true}) == State::kInspecting);
+    CHECK(machine.open_error() == kCorrupt);
+    REQUIRE(after(machine, event::Inspected{damaged_store()}) == State::kRepairing);
+    REQUIRE(after(machine, result) == State::kInspecting);
+    CHECK(machine.open_error().ok());
+    REQUIRE(after(machine, event::Inspected()) == State::kOpening);
+    machine.step(event::Done());
+    return machine.repair_pause();
+  };
+  for (const base::Duration pause : {10s, 20s, 40s, 80s, 160s, 320s, 600s, 600s}) {
+    CHECK((close_and_reopen(event::NoSnapshot()) == pause));
+  }
+  CHECK((close_and_reopen(event::Done()) == 0s));
+}
+
+TEST_CASE("lifecycle: a damaged member that turns out to be beyond repair is opened again if it can serve") {
+  for (const bool can_serve : {true, false}) {
+    StateMachine machine = serving(config_with("new"));
+    machine.step(event::Damaged{{"a bad checksum"}, can_serve});
+    CHECK(after(machine, event::Inspected()) == (can_serve ? State::kInspecting : State::kFailed));
   }
 }
 
@@ -94,8 +121,7 @@ TEST_CASE("lifecycle: --force-new-cluster holds for one opening") {
   CHECK(StateMachine(config_with("new", true)).forces_new_cluster());
   StateMachine machine = serving(config_with("new", true));
   CHECK_FALSE(machine.forces_new_cluster());
-  machine.step(event::Damaged{"a bad checksum"});
-  machine.step(event::Done());
+  machine.step(event::Damaged{{"a bad checksum"}});
   CHECK(after(machine, event::Inspected{damaged_store()}) == State::kRepairing);
 }
 

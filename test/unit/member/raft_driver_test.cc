@@ -97,11 +97,10 @@ struct Replica {
                              .on_leader_change = [](NodeId, NodeId) {},
                              .on_read_state = [](std::string_view, base::Index) {},
                              .on_saved = [] {},
-                             .on_store_corrupt = [this](const Status&) { reported_corrupt = true; },
                              .on_removed = [] {},
                              .after_turn = [this] { after_turn(); }}};
   uint64_t checksum = 0, received_checksum = 0;
-  bool cut_off = false, installing = false, reported_corrupt = false, rejects_snapshots = false;
+  bool cut_off = false, installing = false, rejects_snapshots = false;
   bool store_is_full = false;
   std::function<void()> after_turn = [] {};
   Status read_error;
@@ -353,12 +352,8 @@ TEST_CASE("raft driver: the WAL is not kept for a follower that stays silent aft
 TEST_CASE("raft driver: a leader that cannot read its store reports that, and does not try again at once") {
   Group group;
   Replica& first = *group.leader();
-  bool corrupt = true;
   SUBCASE("corrupt data") { first.read_error = Status(base::Code::kDataLoss, "checksum mismatch"); }
-  SUBCASE("an I/O error, which may be temporary") {
-    first.read_error = Status(base::Code::kInternal, "input/output error");
-    corrupt = false;
-  }
+  SUBCASE("an I/O error, which may be temporary") { first.read_error = Status(base::Code::kInternal, "input/output error"); }
   const Replica& follower = group.leave_behind();
   REQUIRE(group.time.run_until([&first] { return first.driver.is_store_unreadable(); }));
   group.time.run_for(5s);
@@ -366,7 +361,6 @@ TEST_CASE("raft driver: a leader that cannot read its store reports that, and do
   CHECK(group.converges());
   CHECK(group.leader() != &first);
   CHECK(first.snapshots_sent == 1);
-  CHECK(first.reported_corrupt == corrupt);
   CHECK(follower.snapshots_installed == 1);
 }
 
