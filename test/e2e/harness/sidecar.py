@@ -56,7 +56,8 @@ class Sidecar:
             request, status = client.recv(1 << 16), self.status
             if status and request.partition(b" ")[2].startswith(self.path):
                 body = b"" if status == 204 else b"from the proxy\n"
-                client.sendall(b"HTTP/1.1 %d Status\r\nContent-Length: %d\r\nConnection: close\r\n\r\n" % (status, len(body)) + body)
+                head = b"HTTP/1.1 %d Status\r\nContent-Length: %d\r\nConnection: close\r\n\r\n" % (status, len(body))
+                client.sendall(head + body)
                 client.recv(1 << 16)  # Closing with unread bytes would reset the connection.
                 return
             with socket.create_connection(("127.0.0.1", int(self.target_url.rsplit(":", 1)[1]))) as server:
