@@ -16,6 +16,7 @@ from pathlib import Path
 import harness
 from harness import wait_until
 from harness.health_reports import findings
+from harness.store_damage import overwrite
 
 EXAMPLE_TIME = "2026-12-18T03:00:00Z"
 PROGRAMS = {"etcd": harness.SERVER, "etcdctl": harness.CTL, "etcdutl": str(harness.BIN / "etcdutl")}
@@ -245,6 +246,18 @@ class Manual(unittest.TestCase):
         self.once_accepted(add)
         self.start([4], *block("join"), settings)
         self.check_recovered((1, 2, 4))
+
+    def test_cure_a_damaged_value(self):
+        self.start_alone()
+        self.put("/config/a", "old" * 2000)
+        self.hosts[1].stop()
+        self.start_alone()
+        overwrite(self.hosts[1].folder / "data/member/store", b"old" * 600, "*.values")
+        self.assertIn("this member cannot read key", self.attempt("etcdctl --command-timeout 1s get /config/a").stderr)
+        self.wait_for_advice("#a-value-is-damaged")
+        self.run_all(block("cure"))
+        wait_until("no finding", lambda: "damaged" not in self.attempt("etcdctl doctor").stdout)
+        self.assertEqual(self.get("/config/a"), "its value")
 
     def test_free_space_ends_the_alarm(self):
         self.start_cluster(settings=["ETCD_QUOTA_BACKEND_BYTES=2000000"])
