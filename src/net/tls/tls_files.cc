@@ -1,5 +1,6 @@
 #include "net/tls/tls_files.h"
 
+#include <absl/strings/ascii.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
@@ -11,6 +12,7 @@
 #include "base/key_file.h"
 #include "base/text/quote.h"
 #include "base/text/take.h"
+#include "base/text/trimmed.h"
 #include "base/verify.h"
 #include "net/tls/certificate.h"
 #include "net/tls/openssl_types.h"
@@ -222,17 +224,34 @@ bool begins_block(std::string_view line, std::string_view boundary) {
   return line.find(boundary) != line.npos || (line.starts_with("-----B") && boundary.starts_with(line));
 }
 
-// Whether PEM text begins or ends more lists than the `whole` ones, or ends inside a certificate, behind which lists may have
-// been.
+bool is_base64_line(std::string_view line) {
+  line = base::trimmed(line);
+  return !line.empty() &&
+         std::ranges::all_of(line, [](unsigned char c) { return absl::ascii_isalnum(c) || c == '+' || c == '/' || c == '='; });
+}
+
+// Whether a line is the start of a list in DER: the tag of a long sequence. In Shift JIS those bytes are a zero and a letter,
+// but a line of text has an end and no control characters.
+bool begins_der(std::string_view line, bool has_end) {
+  const auto is_binary = [](unsigned char c) { return c < ' ' && c != '\t'; };
+  const bool has_tag = line.starts_with("\x30\x81") || line.starts_with("\x30\x82") || line.starts_with("\x30\x83");
+  return has_tag && (!has_end || std::ranges::any_of(line, is_binary));
+}
+
+// Whether the text begins or ends more lists than the `whole` ones, or ends inside a certificate, behind which lists may have
+// been. An END line without data before it ends nothing.
 bool has_lost_lists(std::string_view text, size_t whole) {
+  if (text.find(char{V_ASN1_OBJECT}) != text.npos) return true;  // Every list in DER has this tag in its first 20 bytes.
   size_t begun = 0, ended = 0;
-  bool is_in_certificate = false;
+  bool is_in_certificate = false, has_data = false;
   for (; !text.empty(); base::take_prefix(text, "\n")) {
     std::string_view line = base::take_until(text, "\n");
     line = line.substr(0, line.find_last_not_of(" \t\r") + 1);
     if (line.starts_with('#')) continue;
+    if (begins_der(line, /*has_end=*/!text.empty())) return true;
     if (begins_block(line, "-----BEGIN X509 CRL")) ++begun;
-    if (line.find("-----END X509 CRL") != line.npos) ++ended;
+    if (has_data && line.find("-----END X509 CRL") != line.npos) ++ended;
+    has_data = (has_data || is_base64_line(line)) && line.find("-----END ") == line.npos;
     if (line.find("-----END CERTIFICATE") != line.npos) is_in_certificate = false;
     if (begins_block(line, "-----BEGIN CERTIFICATE")) is_in_certificate = true;
   }
@@ -269,11 +288,8 @@ Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl
     std::string_view der = block.bytes;
     if (block.label == "X509 CRL") take_list(der);
   }
-  // A list that is skipped would undo its revocations. Each has a boundary in PEM, and in DER the tag of an OID after
-  // that of a long sequence.
-  constexpr std::string_view kDerMarks[] = {"\x06", "\x30\x81", "\x30\x82", "\x30\x83"};
-  const bool has_der = std::ranges::any_of(kDerMarks, [&text](std::string_view mark) { return text.find(mark) != text.npos; });
-  const bool is_whole = !has_lost_lists(text, lists.size() - in_der) && !has_der;
+  // A list that is skipped would undo its revocations.
+  const bool is_whole = !has_lost_lists(text, lists.size() - in_der);
   ERR_clear_error();
   if (lists.empty() || !is_whole) return unusable("x509: malformed crl (" + crl_file + ")");
   return lists;

@@ -144,6 +144,9 @@ class Trust(unittest.TestCase):
                 "an indented certificate": pem + b"  " + certificate.replace(b"\n", b"\n  "),
                 "no line end between certificates": pem + certificate.rstrip() + certificate,
                 "a certificate in DER": pem + ssl.PEM_cert_to_DER_cert(certificate.decode()),
+                "comments in Shift JIS": "# 10か月\n30まで\n0、0から10\n".encode("shift_jis") + pem,
+                "a doubled END line": pem + b"-----END X509 CRL-----\n",
+                "a doubled END line behind a note": pem + b"the old end:\n-----END X509 CRL-----\n" + certificate,
                 "a C string": pem.rstrip() + b"\0"}
         for name, content in rows.items():
             with self.subTest(name):
