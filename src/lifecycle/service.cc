@@ -57,9 +57,9 @@ void set_niceness(int niceness) {
 void lower_priority() { set_niceness(kSideNiceness); }
 
 // One line, which `etcdctl doctor` prints.
-web::Outage describe_wait_for_quorum(const cluster::Membership& membership, const peer::HttpTransport& transport) {
+web::Outage describe_wait_for_quorum(const member::Components& parts, const peer::HttpTransport& transport) {
   std::string reason = "etcdserver: this member is starting; it waits for a quorum, or is catching up";
-  for (const auto& [id, listed] : membership.members()) {
+  for (const auto& [id, listed] : parts.membership.members()) {
     const peer::StreamFailure failure = transport.stream_failure(id);
     if (failure.error.ok()) continue;
     reason +=
@@ -67,6 +67,11 @@ web::Outage describe_wait_for_quorum(const cluster::Membership& membership, cons
     reason += failure.is_other_cluster
                   ? " has a cluster ID mismatch: it first started with another --initial-cluster or --initial-cluster-token"
                   : " is unreachable: " + std::string(failure.error.text());
+  }
+  if (net::TlsPolicy* const tls = parts.environment.peer_tls) {
+    for (const std::string& refusal : tls->refusals().list(parts.environment.loop.clock().now())) {
+      reason += "; this member refuses peer connections " + refusal;
+    }
   }
   return {reason, std::nullopt};
 }
@@ -298,7 +303,7 @@ void Service::start() {
                                                       {"listen-client-urls", texts(config_.listen_client_urls)},
                                                       {"listen-metrics-urls", texts(config_.listen_metrics_urls)}});
   context_.probes.release(web::Port::kMetrics);
-  context_.probes.set_outage(describe_wait_for_quorum(node_->components().membership, link_->transport()));
+  context_.probes.set_outage(describe_wait_for_quorum(node_->components(), link_->transport()));
   if (auto_member_ != nullptr) auto_member_->set_start_over([this] { hand_over_and_close(event::Removed{true}); });
   for (Frontend& frontend : frontends_) {
     if (frontend.group.kind != web::Port::kClient) serve_ports(frontend);
@@ -319,7 +324,7 @@ void Service::start() {
 void Service::report_catching_up() {
   runtime_.loop().after(kCatchUpReportInterval, [this] {
     if (result_ || on_catching_up_ == nullptr) return;
-    context_.probes.set_outage(describe_wait_for_quorum(node_->components().membership, link_->transport()));
+    context_.probes.set_outage(describe_wait_for_quorum(node_->components(), link_->transport()));
     if (node_->leader() != base::kNoNode || node_->installing()) on_catching_up_();
     report_catching_up();
   });

@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "http2/session.h"
+#include "net/tls/tls_policy.h"
 #include "rpc/grpc_connection.h"
 #include "rpc/http_connection.h"
 
@@ -70,6 +71,9 @@ void log_rejected(const ServerOptions& options, const net::Stream& stream, const
   }
 }
 
+// Whether a handshake ended without a refusal, as after a check of the port or a timeout.
+bool has_left(const Status& why) { return why.cause() == base::Cause::kEndOfStream || why.code() == base::Code::kCancelled; }
+
 enum class Protocol { kNone, kHttp1, kHttp2 };
 
 // Reads until the bytes tell: HTTP/2 starts with its preface, HTTP/1.1 with anything else.
@@ -97,6 +101,9 @@ asio::awaitable<void> serve_connection(std::shared_ptr<NetLoop> loop, std::share
     const Status shaken = co_await stream->handshake();
     if (!shaken.ok()) {
       log_rejected(*options, *stream, shaken);
+      if (options->tls != nullptr && !has_left(shaken)) {
+        options->tls->refusals().record(stream->peer(), shaken.text(), loop->clock().now());
+      }
       stream->close();
       co_return;
     }

@@ -202,6 +202,7 @@ class Assessment {
     check_prefix_quotas();
     for (const Observation& one : check_configuration(members_, facts_.unix_s)) add(one.check, one.where, one.what, one.advice);
     for (const AddressProblem& problem : facts_.addresses) check_address(problem);
+    explain_broken_links();
     for (browsepb::Finding& warning : warnings_) *report_.add_findings() = std::move(warning);
     return std::move(report_);
   }
@@ -682,6 +683,22 @@ class Assessment {
           peer.member().id() == leader_ || (state.member().id() == leader_ && is_disconnected_from(peer, state));
       add("peer_link_down", name_of(state), "has no connection to " + name_of(peer),
           advice + (is_to_leader ? advise_better_leader() : ""));
+    }
+  }
+
+  // Only the refusing member knows why. Strangers are refused too, so a refusal counts only while members lack a connection.
+  void explain_broken_links() {
+    const bool is_broken = std::ranges::any_of(members_, [this](const MemberState& state) {
+      const auto is_missed = [&state](const MemberState& peer) { return &peer != &state && is_disconnected_from(state, peer); };
+      return !state.has_status() || std::ranges::any_of(members_, is_missed);
+    });
+    if (!is_broken && std::ranges::count(facts_.addresses, AddressProblem::Kind::kPeer, &AddressProblem::kind) == 0) return;
+    for (const MemberState& state : members_) {
+      for (const std::string& refusal : state.peer_refusals()) {
+        add("peer_link_down", name_of(state), "refuses peer connections " + refusal,
+            "if that is a member, correct its peer certificate, which must also name the address that it connects from; behind "
+            "NAT or a proxy, set --peer-skip-client-san-verification");
+      }
     }
   }
 

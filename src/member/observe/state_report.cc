@@ -212,6 +212,10 @@ MemberState state_in_memory(const Components& parts) {
   state.mutable_condition()->set_store_damage(state.repair().store_damage());
   fill_tls("clients", parts.environment.client_tls, state);
   fill_tls("members", parts.environment.peer_tls, state);
+  if (net::TlsPolicy* const tls = parts.environment.peer_tls) {
+    for (const std::string& refusal : tls->refusals().list(parts.environment.loop.clock().now()))
+      state.add_peer_refusals(refusal);
+  }
   state.set_disk_error(std::string(parts.disk_liveness.check().text()));
   state.set_db_file_error(std::string(parts.health.db_file_status().text()));
   fill_reload_failure("jwt", parts.access.tokens().reload_error(), state);

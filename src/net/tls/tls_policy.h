@@ -13,8 +13,10 @@
 #include <string>
 #include <vector>
 
+#include "base/clock.h"
 #include "base/status.h"
 #include "net/tls/certificate.h"
+#include "net/tls/recent_refusals.h"
 #include "net/tls/revocations.h"
 
 namespace net {
@@ -78,6 +80,8 @@ class TlsPolicy {
   // Why the last current() returned material that is older than the files; ok if it did not.
   const base::Status& reload_error() const { return reload_error_; }
   const TlsOptions& options() const { return options_; }
+  // Of the servers that use this policy. Any thread.
+  RecentRefusals& refusals() { return refusals_; }
 
  private:
   struct FileMark {
@@ -97,7 +101,10 @@ class TlsPolicy {
   std::shared_ptr<const TlsMaterial> material_;
   std::shared_ptr<Revocations> revocations_;
   Marks marks_{};  // of the files that material_, or the last failure, came from
+  uint64_t system_mark_ = 0;  // at the last look
+  base::Instant next_system_look_{};
   base::Status reload_error_;
+  RecentRefusals refusals_;
 };
 
 }  // namespace net

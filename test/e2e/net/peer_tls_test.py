@@ -10,11 +10,13 @@ from pathlib import Path
 
 import harness
 from harness import Cluster, certificates, wait_until
+from harness.health_reports import doctor, findings
 from harness.retrying_client import RetryingClient
 
 LOCAL = "DNS:localhost,IP:127.0.0.1"
 WAIT_SECONDS_MAX = 30
 REJECTED = "rejected connection on peer endpoint"
+MISNAMED = "refuses peer connections from 127.0.0.1: x509: certificate is valid for 192.0.2.7, not 127.0.0.1"
 
 
 class PeerTls(unittest.TestCase):
@@ -112,6 +114,34 @@ class PeerTls(unittest.TestCase):
             cluster.put("from", "two")
             third.launch()
             self.assertIsNotNone(cluster.members[0].log.wait_for("certificate signed by unknown authority", WAIT_SECONDS_MAX))
+
+    def doctor_says(self, member, text):
+        def says_it():
+            done = member.ctl("doctor", "--command-timeout=3s", check=False)
+            return text in done.stdout + done.stderr
+        wait_until(f"doctor to say {text}", says_it)
+
+    @harness.only_ours("Additional commands")
+    def test_doctor_says_why_a_cluster_does_not_form(self):
+        client = self.ca.sign("unformed", "member", "IP:192.0.2.7")
+        cluster = Cluster(*self.flags(), f"--peer-client-cert-file={client[0]}", f"--peer-client-key-file={client[1]}", size=2,
+                          peer_scheme="https")
+        self.addCleanup(cluster.__exit__)
+        for member in cluster.members:
+            member.launch()
+        self.doctor_says(cluster.members[0], MISNAMED)
+
+    @harness.only_ours("Additional commands")
+    def test_doctor_says_why_a_member_is_refused_until_it_is_not(self):
+        client = self.ca.sign("moved", "member", "IP:192.0.2.7")
+        with Cluster(*self.flags(), peer_scheme="https") as cluster:
+            first, _, moved = cluster.members
+            moved.stop()
+            moved.flags += [f"--peer-client-cert-file={client[0]}", f"--peer-client-key-file={client[1]}"]
+            moved.launch()
+            self.doctor_says(first, MISNAMED)
+            self.ca.sign("moved", "member", LOCAL)
+            wait_until("no finding", lambda: not findings(doctor(first)))
 
     def test_who_is_refused(self):
         """Two members form the cluster; the third has a certificate that does not do, and their logs say why."""
