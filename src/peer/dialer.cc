@@ -10,24 +10,17 @@ using base::Code;
 using base::Result;
 using base::Status;
 
-// For all who are told nothing of certificates: the system's authorities take tens of milliseconds to read.
-const Result<std::shared_ptr<net::TlsPolicy>>& system_policy() {
-  static const Result<std::shared_ptr<net::TlsPolicy>> policy = [] {
-    net::TlsOptions options;
-    options.only_dials = true;
-    return net::TlsPolicy::open(options);
-  }();
-  return policy;
-}
-
 class SocketDialer final : public Dialer {
  public:
   SocketDialer(asio::io_context& loop, DialOptions options) : loop_(loop), options_(std::move(options)) {}
 
   asio::awaitable<Result<std::unique_ptr<net::Stream>>> dial(PeerUrl url, base::Instant deadline) override {
     if (url.is_tls() && options_.tls == nullptr) {
-      if (!system_policy().ok()) co_return system_policy().status();
-      options_.tls = *system_policy();
+      net::TlsOptions system_cas;
+      system_cas.only_dials = true;
+      Result<std::shared_ptr<net::TlsPolicy>> policy = net::TlsPolicy::open(system_cas);
+      if (!policy.ok()) co_return policy.status();
+      options_.tls = std::move(*policy);
     }
     Result<std::unique_ptr<net::Stream>> stream = Status(Code::kUnavailable, "not dialled");
     if (url.is_unix())

@@ -1,11 +1,13 @@
 #include "net/tls/system_trust.h"
 
+#include <fmt/format.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <sys/stat.h>
 
 #include <cstdlib>
 #include <filesystem>
-#include <map>
+#include <functional>
 #include <mutex>
 #include <set>
 #include <sstream>
@@ -35,16 +37,38 @@ void collect_plain_certificates(const std::string& path, std::set<std::string>& 
   }
 }
 
-std::vector<Certificate> read_authorities(const std::string& file, const std::string& folder_list) {
-  std::set<std::string> encoded;  // Most are found several times, and parsing costs much more than reading.
-  collect_plain_certificates(file, encoded);
-  std::istringstream folders(folder_list);
+struct SystemFiles {
+  std::vector<std::string> paths;
+  uint64_t mark = 0;
+};
+
+// Looks at each file, because a folder does not change when a file in it, or the target of a link, is overwritten.
+SystemFiles find_system_files() {
+  SystemFiles files;
+  std::string facts;
+  const auto add = [&](const std::string& path, bool may_be_pipe) {
+    struct stat info{};
+    if (::stat(path.c_str(), &info) != 0 || !(may_be_pipe || S_ISREG(info.st_mode))) return;
+    files.paths.push_back(path);
+    facts += fmt::format("{} {} {} {}.{} {}.{}\n", path, info.st_ino, info.st_size, info.st_mtim.tv_sec, info.st_mtim.tv_nsec,
+                         info.st_ctim.tv_sec, info.st_ctim.tv_nsec);
+  };
+  add(location_from("SSL_CERT_FILE", X509_get_default_cert_file()), /*may_be_pipe=*/true);
+  std::istringstream folders(location_from("SSL_CERT_DIR", kFolders));
   for (std::string folder; std::getline(folders, folder, ':');) {
-    std::error_code failed, unreadable;
+    std::error_code failed;
     for (std::filesystem::directory_iterator entry(folder, failed), end; !failed && entry != end; entry.increment(failed)) {
-      if (entry->is_regular_file(unreadable)) collect_plain_certificates(entry->path().string(), encoded);
+      add(entry->path().string(), /*may_be_pipe=*/false);
     }
+    facts += std::to_string(failed.value());  // What was read without free descriptors is read again.
   }
+  files.mark = std::hash<std::string>()(facts) | 1;
+  return files;
+}
+
+std::vector<Certificate> read_authorities(const std::vector<std::string>& paths) {
+  std::set<std::string> encoded;  // Most are found several times, and parsing costs much more than reading.
+  for (const std::string& path : paths) collect_plain_certificates(path, encoded);
   std::vector<Certificate> authorities;
   for (const std::string& der : encoded) {
     const auto* at = reinterpret_cast<const unsigned char*>(der.data());
@@ -57,22 +81,24 @@ std::vector<Certificate> read_authorities(const std::string& file, const std::st
 
 struct Authorities {
   std::mutex mutex;
-  std::map<std::pair<std::string, std::string>, std::vector<Certificate>> by_location;
+  uint64_t mark = 0;
+  std::vector<Certificate> certificates;
 };
 
 }  // namespace
 
-void trust_system(asio::ssl::context& context) {
+uint64_t system_trust_mark() { return find_system_files().mark; }
+
+uint64_t trust_system(asio::ssl::context& context) {
   static auto* const kRead = new Authorities;  // Never destroyed: threads may dial while the process exits.
-  const std::string file = location_from("SSL_CERT_FILE", X509_get_default_cert_file());
-  const std::string folders = location_from("SSL_CERT_DIR", kFolders);
   const std::lock_guard lock(kRead->mutex);
-  const auto [known, is_new] = kRead->by_location.try_emplace({file, folders});
-  if (is_new) known->second = read_authorities(file, folders);
-  for (const Certificate& certificate : known->second) {
+  const SystemFiles files = find_system_files();
+  if (std::exchange(kRead->mark, files.mark) != files.mark) kRead->certificates = read_authorities(files.paths);
+  for (const Certificate& certificate : kRead->certificates) {
     (void)X509_STORE_add_cert(SSL_CTX_get_cert_store(context.native_handle()), certificate.get());
   }
   ERR_clear_error();
+  return files.mark;
 }
 
 }  // namespace net

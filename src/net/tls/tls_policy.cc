@@ -3,6 +3,8 @@
 #include <openssl/ssl.h>
 #include <sys/stat.h>
 
+#include <utility>
+
 #include "base/brief_log.h"
 #include "base/log.h"
 #include "net/tls/certificate.h"
@@ -21,6 +23,7 @@ namespace {
 // With its chain. The certificate must fit a session ticket, which has at most 64 KiB.
 constexpr long kClientCertificateBytesMax = 60 << 10;
 constexpr int kTls13 = 3;  // in TlsOptions
+constexpr base::Duration kSystemLookInterval = std::chrono::seconds(1);
 
 // Only a warning: other ports may not use TLS, and curl works with suites that gRPC clients reject.
 void warn_of_suites(const TlsOptions& options, SSL_CTX* server) {
@@ -100,7 +103,7 @@ Status TlsMaterial::load_server() {
   SSL_CTX* const native = server_->native_handle();
   warn_of_suites(options_, native);
   SSL_CTX_set_verify(native, require ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, nullptr);
-  if (require && options_.trusted_ca_file.empty()) trust_system(*server_);
+  if (require && options_.trusted_ca_file.empty()) system_mark_ = trust_system(*server_);
   constexpr unsigned char kSessionContext[] = "etcd";
   SSL_CTX_set_session_id_context(native, kSessionContext, sizeof kSessionContext - 1);
   SSL_CTX_set_max_cert_list(native, kClientCertificateBytesMax);
@@ -118,7 +121,9 @@ Status TlsMaterial::load_server() {
 // The system's CAs are loaded lazily: that takes more than half of a start, and many members never dial with TLS.
 asio::ssl::context& TlsMaterial::client() const {
   std::call_once(authorities_read_, [this] {
-    if (options_.trusted_ca_file.empty()) trust_system(client_);
+    if (!options_.trusted_ca_file.empty()) return;
+    const uint64_t mark = trust_system(client_);
+    if (system_mark_ == 0) system_mark_ = mark;  // The server's may be older.
   });
   return client_;
 }
@@ -177,9 +182,19 @@ TlsPolicy::Marks TlsPolicy::look() const {
   return marks;
 }
 
+// True once for each change, so that a reload which fails is not repeated.
+bool TlsPolicy::have_system_cas_changed() {
+  if (material_->system_mark() == 0) return false;
+  const base::Instant now = base::RealClock().now();
+  if (now < next_system_look_) return false;
+  next_system_look_ = now + kSystemLookInterval;
+  const uint64_t before = std::exchange(system_mark_, system_trust_mark());
+  return system_mark_ != before && system_mark_ != material_->system_mark();
+}
+
 std::shared_ptr<const TlsMaterial> TlsPolicy::current() {
   const Marks now = look();
-  if (now == marks_) return material_;
+  if (now == marks_ && !have_system_cas_changed()) return material_;
   marks_ = now;
   reload_error_ = load();
   if (!reload_error_.ok()) {

@@ -6,6 +6,7 @@
 
 #include <array>
 #include <asio/ssl/context.hpp>
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -49,6 +50,8 @@ class TlsMaterial {
   // REQUIRES: not only_dials.
   asio::ssl::context& server() const { return server_.value(); }
   asio::ssl::context& client() const;
+  // The system_trust_mark() of the system's CAs that it uses; 0 if it uses none so far.
+  uint64_t system_mark() const { return system_mark_; }
   // The latest version, which may be newer than the other files. Null without a revocation list.
   std::shared_ptr<const Revocations> revocations() const;
 
@@ -67,6 +70,7 @@ class TlsMaterial {
   mutable std::optional<asio::ssl::context> server_;
   mutable asio::ssl::context client_;
   mutable std::once_flag authorities_read_;
+  mutable std::atomic<uint64_t> system_mark_ = 0;
   const std::shared_ptr<const Revocations> revocations_;
   Certificates certificates_;
 };
@@ -75,7 +79,7 @@ class TlsPolicy {
  public:
   // Errors: a file that is missing, unreadable or no PEM, a key that does not fit.
   static base::Result<std::shared_ptr<TlsPolicy>> open(const TlsOptions& options);
-  // Six stat() calls when nothing has changed.
+  // Six stat() calls when nothing has changed. The system's CAs, if they are in use, are checked at most once a second.
   std::shared_ptr<const TlsMaterial> current();
   // Why the last current() returned material that is older than the files; ok if it did not.
   const base::Status& reload_error() const { return reload_error_; }
@@ -94,6 +98,7 @@ class TlsPolicy {
 
   explicit TlsPolicy(const TlsOptions& options) : options_(options) {}
   Marks look() const;
+  bool have_system_cas_changed();
   base::Status load();
   base::Status load_revocations();
 

@@ -16,6 +16,8 @@ from pathlib import Path
 import harness
 from harness import certificates
 from harness.certificates import openssl
+from harness.s3_mock import Bucket
+from harness.store_damage import wait_for_line
 from harness.tls_client import LOCAL, REQUEST_SECONDS_MAX, TlsMember, context_for
 
 VERSIONS = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
@@ -200,6 +202,50 @@ class Trust(unittest.TestCase):
                         "--total=6"], check=True, capture_output=True, timeout=harness.COMMAND_SECONDS_MAX,
                        env=harness.clean_environment({"SSL_CERT_FILE": str(system), "SSL_CERT_DIR": "/nonexistent"}))
         self.assertEqual([mask for _, mask, _, _ in struct.iter_unpack("iIII", events.read(4096))], [in_open, in_close_nowrite])
+
+    @harness.only_ours("JWT key and trusted CA files")
+    def test_peers_notice_a_new_system_ca(self):
+        other = certificates.Authority(self.folder, "other")
+        system, renewed = self.join("system", self.root.file), other.sign("renewed", "renewed", LOCAL)
+        cluster = harness.Cluster(f"--peer-cert-file={self.server[0]}", f"--peer-key-file={self.server[1]}",
+                                  "--peer-client-cert-auth", size=2, peer_scheme="https")
+        for member in cluster.members:
+            member.environment = {"SSL_CERT_FILE": str(system), "SSL_CERT_DIR": "/nonexistent"}
+        with cluster:
+            cluster.put("before", "1")
+            self.join("system", self.root.file, other.file)
+            for source, target in zip(renewed, self.server):
+                shutil.copy(source, target)
+            cluster.members[0].restart()
+            cluster.put("after", "2")
+
+    @harness.only_ours("JWT key and trusted CA files")
+    def test_a_port_follows_a_file_among_the_system_cas(self):
+        other = certificates.Authority(self.folder, "other")
+        stranger, system = other.sign("stranger", "stranger"), self.folder / "system"
+        system.mkdir()
+        (system / "ca.pem").symlink_to(self.join("installed", self.root.file))
+        member = TlsMember(f"--cert-file={self.server[0]}", f"--key-file={self.server[1]}", "--client-cert-auth")
+        member.environment = {"SSL_CERT_FILE": "/nonexistent", "SSL_CERT_DIR": str(system)}
+        with member:
+            self.assertEqual(admits(member, self.server, stranger), [True, False])
+            context = context_for(None, self.server)
+            session = visit(member, context)[1]
+            time.sleep(1.5)  # The member looks at the files again, and must keep its ticket keys.
+            self.assertEqual(visit(member, context, session)[0], "resumed")
+            self.join("installed", other.file)
+            harness.wait_until("the new CA", lambda: admits(member, self.server, stranger) == [False, True])
+
+    @harness.only_ours("Continuous backup")
+    def test_a_first_start_notices_the_new_ca_of_its_bucket(self):
+        system = self.join("system", certificates.Authority(self.folder, "other").file)
+        bucket = self.enterContext(Bucket(certificate=self.server))
+        member = harness.Member("--initial-cluster-state=auto", f"--backup-url={bucket.url}")
+        member.environment = {**bucket.environment, "SSL_CERT_FILE": str(system), "SSL_CERT_DIR": "/nonexistent"}
+        self.addCleanup(member.remove)
+        wait_for_line(member.launch(), "unknown authority")
+        self.join("system", self.root.file)
+        wait_for_line(member, harness.READY)
 
     def test_system_cas_count_only_as_plain_blocks(self):
         member = self.member()
