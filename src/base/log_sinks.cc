@@ -134,7 +134,8 @@ class PrivateFileSink final : public Sink {
 // Creates the successor of a log file with the same mode and owner. -1 if it exists.
 int create_log_like(const struct stat& old, const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, old.st_mode & ALLPERMS);
-  if (fd >= 0 && may_change_owners()) {
+  struct stat made{};
+  if (fd >= 0 && ::fstat(fd, &made) == 0 && (made.st_uid != old.st_uid || made.st_gid != old.st_gid) && may_change_owners()) {
     [[maybe_unused]] const int needs_root = ::fchown(fd, old.st_uid, old.st_gid);
   }
   return fd;

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -53,13 +54,17 @@ class OwnedParent {
 
 }  // namespace
 
-bool may_change_owners() { return !may_have_seccomp_filter() || ::getpid() == 1; }
+// The filter of a container's first process allows the call, because the container's runtime needs it.
+bool may_change_owners() {
+  static const bool kMay = !may_have_seccomp_filter() || ::getpid() == 1 || survives_system_call(SYS_fchown);
+  return kMay;
+}
 
 void adopt_owner_of(const std::string& member_dir) {
   struct stat info{};
   if (::geteuid() != 0 || ::stat(member_dir.c_str(), &info) != 0 || !S_ISDIR(info.st_mode) || info.st_uid == 0) return;
   std::error_code unreadable;
-  if (!std::filesystem::is_empty(member_dir, unreadable)) g_adopted_owner = info.st_uid;
+  if (!std::filesystem::is_empty(member_dir, unreadable) && may_change_owners()) g_adopted_owner = info.st_uid;
 }
 
 bool is_foreign_file(int directory, const std::string& path) {

@@ -9,8 +9,8 @@
 
 namespace base {
 
-// Whether a server can call fchown without the risk that a seccomp filter kills it. The filter of a container's first process
-// allows the call, because the container's runtime needs it.
+// Whether the process can call fchown without the risk that a seccomp filter kills it. Under a filter, the first use may start
+// child processes, so ask only if a file needs another owner.
 bool may_change_owners();
 
 // Declares that this process runs or changes the member whose files are in `member_dir`, and writes no data but that member's.

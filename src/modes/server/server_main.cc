@@ -185,9 +185,7 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   if (line.outcome == Outcome::kRun) {
     if (line.proxy.on && config.advertise_client_urls.empty()) config.advertise_client_urls = config.listen_client_urls;
     // Before validate(), which creates the log files.
-    if (base::may_change_owners()) {
-      base::adopt_owner_of((config.data_dir.empty() ? config.name + ".etcd" : config.data_dir) + "/member");
-    }
+    base::adopt_owner_of((config.data_dir.empty() ? config.name + ".etcd" : config.data_dir) + "/member");
     const Status valid = cluster::validate(config);
     error = valid.text();
     // A file that does not fit together is complained about on stderr, wherever it wants its logs to go.

@@ -90,6 +90,23 @@ class AnotherUsersFolder(unittest.TestCase):
         self.member.limits = seccomp.killing("fchown")
         self.assertTrue(put(self.member.start(), b"key", b"value"))
 
+    @harness.only_ours("Files that root creates")
+    def test_a_forced_start_under_a_filter_that_allows_chown(self):
+        self.assertTrue(put(self.member.start(), b"key", b"value"))
+        self.member.stop()
+        give_away(self.folder)
+        self.member.flags.append("--force-new-cluster")
+        for forbidden in "wait4", "setpriority":
+            with self.subTest(forbidden):
+                self.member.limits = seccomp.killing(forbidden)
+                self.assertEqual(contents(self.member.start()), {b"key": b"value"})
+                self.member.stop()
+                self.assertEqual(owners(self.folder), {(NOBODY, NOBODY)})
+
+    def test_a_rotated_log_keeps_its_owner_under_a_filter(self):
+        self.member.limits = seccomp.killing("setpriority")
+        self.test_a_rotated_log_keeps_its_owner()
+
 
 class Scripts(unittest.TestCase):
     def test_a_clean_up_job_takes_nothing_that_is_needed(self):

@@ -17,7 +17,7 @@ NUMBERS = {
     "setpriority": (141, 140), "splice": (275, 76), "statfs": (137, 43), "statx": (332, 291), "sync_file_range": (277, 84),
     "timerfd_create": (283, 85), "fchown": (93, 55), "ioprio_set": (251, 30), "mbind": (237, 235),
     "sched_setaffinity": (203, 122), "sched_setparam": (142, 118), "sched_setscheduler": (144, 119),
-    "set_mempolicy": (238, 237), "setrlimit": (160, 164),
+    "set_mempolicy": (238, 237), "setrlimit": (160, 164), "wait4": (61, 260),
 }
 COLUMN = ["x86_64", "aarch64"].index(platform.machine())
 LOAD, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
