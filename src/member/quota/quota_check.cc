@@ -121,4 +121,10 @@ base::Status admit_to_quotas(QuotaTable& table, wire::Op op, std::string_view bo
   return verdict;
 }
 
+bool fits_quotas(const QuotaTable& table, wire::Op op, std::string_view body) {
+  return table.all().empty() || std::ranges::none_of(claims_of(table, op, body), [&table](const Claim& claim) {
+           return !claim.quota->definition().observe && claim.quota->exceeded_limit(claim.demand, table.now());
+         });
+}
+
 }  // namespace member

@@ -21,4 +21,7 @@ namespace member {
 base::Status admit_to_quotas(QuotaTable& table, wire::Op op, std::string_view body, const std::function<bool()>& permitted,
                              bool is_final, std::unique_ptr<Waiter>& waiter);
 
+// Whether admit_to_quotas() would find room for the request now. It records and reserves nothing.
+bool fits_quotas(const QuotaTable& table, wire::Op op, std::string_view body);
+
 }  // namespace member

@@ -9,8 +9,10 @@
 #include "auth/mac.h"
 #include "base/bytes.h"
 #include "cluster/config.h"
+#include "member/access/access.h"
 #include "member/consensus.h"
 #include "member/environment.h"
+#include "member/quota/quota_check.h"
 #include "mvcc/request.h"
 #include "rpc.pb.h"
 #include "web/rest/rest_request.h"
@@ -41,16 +43,57 @@ int64_t fresh_lease_id(const member::Components& parts, std::string_view key, in
   return lease_id(std::max<uint64_t>(1, base::load_be64(random.data()) >> (kDigestBits + 1)), key, ttl_s);
 }
 
-// The lease that an earlier PUT with this TTL gave the key. 0: there is none, or the client may not read the key.
-asio::awaitable<int64_t> reusable_lease(SitePtr site, RestRequestPtr request, int64_t ttl_s) {
+// The key as this member has it; a mod revision of 0 if it is absent.
+asio::awaitable<Result<mvccpb::KeyValue>> read_pair(SitePtr site, RestRequestPtr request) {
   wire::RangeRequest range;
   range.key = request->key;
   range.serializable = true;
   const LocalAnswer answer = co_await call_service(site, request, "/etcdserverpb.KV/Range", wire::encode(range));
+  if (!answer.status.ok()) co_return answer.status;
   etcdserverpb::RangeResponse response;
-  if (!answer.status.ok() || !response.ParseFromString(answer.message) || response.kvs().empty()) co_return 0;
-  const int64_t lease = response.kvs(0).lease();
-  co_return lease == lease_id(static_cast<uint64_t>(lease) >> kDigestBits, request->key, ttl_s) ? lease : 0;
+  if (!response.ParseFromString(answer.message)) co_return mvcc::errors::malformed();
+  if (response.kvs().empty()) co_return mvccpb::KeyValue();
+  co_return response.kvs(0);
+}
+
+// The lease that an earlier PUT with this TTL gave the key. 0: there is none, or the client may not read the key.
+int64_t reusable_lease(const Result<mvccpb::KeyValue>& pair, int64_t ttl_s) {
+  const int64_t lease = pair.ok() ? pair->lease() : 0;
+  return lease != 0 && lease == lease_id(static_cast<uint64_t>(lease) >> kDigestBits, pair->key(), ttl_s) ? lease : 0;
+}
+
+struct LeasedWrite {
+  wire::Op op;
+  std::string message;
+};
+
+LeasedWrite leased_write(const RestRequest& request, const Precondition& precondition, int64_t lease) {
+  if (precondition.kind != Precondition::Kind::kNone) return {wire::Op::kTxn, conditional_write(request, precondition, lease)};
+  wire::PutRequest put;
+  put.key = request.key;
+  put.value = request.http().body;
+  put.lease = lease;
+  return {wire::Op::kPut, wire::encode(put)};
+}
+
+// A guess from this member's state. A wrong one costs only entries in the log.
+bool expects_refusal(const RestRequest& request, const Precondition& precondition, const Result<mvccpb::KeyValue>& pair,
+                     const LeasedWrite& write) {
+  if (pair.ok() ? !precondition.holds_for(pair->mod_revision()) : pair.status().code() != Code::kPermissionDenied) return true;
+  const member::Components& parts = request.site->parts;
+  const rpc::LocalCaller local = rest_caller(request);
+  rpc::CallContext context;
+  context.metadata = &local.metadata;
+  context.tls_common_name = local.tls_common_name;
+  member::Caller caller{&context, {}};
+  if (!parts.access.identify(context, &caller.who).value_or(Status()).ok()) return true;
+  wire::RequestHeader header;
+  header.id = UINT64_MAX;
+  header.username = caller.who.user;
+  header.auth_revision = caller.who.revision;
+  return wire::internal_request_size(header, write.op, write.message.size()) > parts.config.max_request_bytes ||
+         !parts.access.check_request(caller, write.op, write.message).ok() ||
+         !member::fits_quotas(parts.prefix_quotas, write.op, write.message);
 }
 
 // Returns the TTL in seconds after the renewal; 0: the lease has expired.
@@ -95,33 +138,31 @@ asio::awaitable<void> revoke(SitePtr site, RestRequestPtr request, int64_t lease
 }  // namespace
 
 asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precondition precondition, int64_t ttl_s) {
-  int64_t lease = co_await reusable_lease(site, request, ttl_s);
+  const Result<mvccpb::KeyValue> pair = co_await read_pair(site, request);
+  int64_t lease = reusable_lease(pair, ttl_s);
+  const bool is_reused = lease != 0;
+  if (!is_reused) lease = fresh_lease_id(site->parts, request->key, ttl_s);
+  // A write that will be refused goes first, so that it costs no lease. Any other follows the grant, because every member logs
+  // a warning for a write whose lease is missing.
+  const bool writes_first =
+      is_reused || expects_refusal(*request, precondition, pair, leased_write(*request, precondition, lease));
   // Leases are granted for at least 1.5 election timeouts.
   const int64_t granted_s_max = std::max(ttl_s, static_cast<int64_t>(site->parts.config.election_ms) * 3 / 2000 + 1);
   int64_t written_revision = 0;  // the revision of an earlier round's write, whose lease turned out to be unusable
-  for (int round = 0; round < kRoundsMax; ++round, lease = 0) {
-    const bool is_reused = lease != 0;
-    if (!is_reused) {
-      lease = fresh_lease_id(site->parts, request->key, ttl_s);
+  for (int round = 0; round < kRoundsMax; ++round) {
+    const bool is_new = round > 0 || !writes_first;
+    if (round > 0) lease = fresh_lease_id(site->parts, request->key, ttl_s);
+    if (is_new) {
       const Status granted = co_await grant(site, request, lease, ttl_s);
       if (wire::etcd_errors::kLeaseExists.matches(granted)) continue;
       if (!granted.ok()) co_return request->fail(granted);
     }
-    std::string message;
-    const bool conditional = precondition.kind != Precondition::Kind::kNone;
-    if (conditional) {
-      message = conditional_write(*request, precondition, lease);
-    } else {
-      wire::PutRequest put;
-      put.key = request->key;
-      put.value = request->http().body;
-      put.lease = lease;
-      message = wire::encode(put);
-    }
+    LeasedWrite write = leased_write(*request, precondition, lease);
+    const bool conditional = write.op == wire::Op::kTxn;
     const char* method = conditional ? "/etcdserverpb.KV/Txn" : "/etcdserverpb.KV/Put";
-    const LocalAnswer answer = co_await call_service(site, request, method, std::move(message));
+    const LocalAnswer answer = co_await call_service(site, request, method, std::move(write.message));
     if (answer.status == mvcc::errors::lease_not_found()) continue;
-    if (!is_reused && is_refused_write(answer, conditional)) co_await revoke(site, request, lease);
+    if (is_new && is_refused_write(answer, conditional)) co_await revoke(site, request, lease);
     if (!answer.status.ok()) co_return request->fail(answer.status);
     int64_t revision = 0;
     if (conditional) {
@@ -139,7 +180,7 @@ asio::awaitable<void> put_with_ttl(SitePtr site, RestRequestPtr request, Precond
     const Result<int64_t> renewed_ttl_s = co_await renew(site, request, lease);
     if (!renewed_ttl_s.ok()) co_return request->fail(renewed_ttl_s.status());
     // A reused lease may have expired after we read its id, and another user may have granted that id for longer.
-    const bool is_foreign = is_reused && *renewed_ttl_s > granted_s_max;
+    const bool is_foreign = !is_new && *renewed_ttl_s > granted_s_max;
     if (*renewed_ttl_s > 0 && !is_foreign) co_return send_put_response(*request, revision);
     written_revision = revision;
     precondition.kind = is_foreign ? Precondition::Kind::kRevisionEquals : Precondition::Kind::kAbsent;

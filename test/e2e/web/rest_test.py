@@ -295,5 +295,35 @@ class Switches(unittest.TestCase):
             self.assertEqual(client.json("/kv/secret/", Authorization=token)["entries"], [])
 
 
+class EntriesOfPutsWithATtl(unittest.TestCase):
+    def test_a_refused_put_costs_no_lease(self):
+        with harness.Member("--bcrypt-cost=4", "--max-request-bytes=2000") as member:
+            client = Client(member)
+
+            def put(path, value="v", **headers):
+                """The HTTP status, and the number of new entries in the log."""
+                def applied():
+                    page = member.get("/metrics")[2]
+                    return int(re.search(rb"\netcd_server_proposals_applied_total (\d+)", page)[1])
+                before = applied()
+                return client.put(f"/kv/{path}?ttl=1h", value, **headers)[0], applied() - before
+            member.ctl("quota", "set", "full/", "--keys=1")
+            self.assertEqual(put("full/1"), (200, 2))
+            self.assertEqual(put("full/1"), (200, 1))
+            self.assertEqual(put("full/2"), (429, 0))
+            self.assertEqual(put("full/2", If_None_Match="*"), (429, 0))
+            self.assertEqual(put("large", "v" * 1990), (413, 0))
+            self.assertEqual(put("absent", If_Match="*"), (412, 1))
+            root = enable(member)
+            root.call("auth/role/add", name="app")
+            root.grant("app", "READ", "read/", "read0")
+            root.grant("app", "WRITE", "write/", "write0")
+            root.add_user("anna", "app", password="a")
+            token = "Bearer " + User(member, "anna", "a").token
+            self.assertEqual(put("read/1", Authorization=token), (403, 1))
+            self.assertEqual(put("write/1", Authorization=token), (200, 2))
+            self.assertEqual(len(root.call("lease/leases")["leases"]), 2)
+
+
 if __name__ == "__main__":
     harness.main(only_ours="REST API and console")
