@@ -52,6 +52,12 @@ class StoredText(unittest.TestCase):
         with Terminal(harness.SERVER, "ctl", f"--endpoints={url}", "watch", "k", "--prefix", "--rev=1") as terminal:
             self.assertNotIn("\x1b", terminal.read_until(f"\t\n{self.ESCAPED}\n"))
 
+    def test_windows_line_ends(self):
+        for value, expected in (("a\r\nb\r\n", "a\nb\n"), ("a\r\nb\r", "a\nb"), ("a\r", r"a\x0d"),
+                                ("a\rb\r\r\nc", "a\\x0db\\x0d\nc")):
+            self.member.ctl("put", "windows", value)
+            self.assertEqual(shown(self.member.client_url, "get", "windows", PATIENT).stdout, f"windows\n{expected}\n")
+
     def test_scripts_get_the_bytes(self):
         line = f"--endpoints={self.member.client_url}", "--dial-timeout=30s", PATIENT, "get", "k", "--prefix"
         for text in (harness.run_server("ctl", *line).stdout, run_on_terminal(harness.CTL, *line).stdout,

@@ -1,6 +1,7 @@
 #include "modes/ctl/extra/readable.h"
 
 #include <absl/strings/str_join.h>
+#include <absl/strings/str_replace.h>
 #include <absl/strings/str_split.h>
 #include <fmt/format.h>
 #include <unistd.h>
@@ -59,7 +60,10 @@ std::string escape_name(std::string_view bytes) { return escape_for_terminal(byt
 std::string escape_line(std::string_view text) { return escape_for_terminal(text, false); }
 
 std::string escape_lines(std::string_view text) {
-  return absl::StrJoin(absl::StrSplit(std::string(text), '\n'), "\n",
+  std::string lines = absl::StrReplaceAll(std::string(text), {{"\r\n", "\n"}});
+  // A shell's $(...) leaves half of a file's last line end.
+  if (lines.size() < text.size() && lines.ends_with('\r')) lines.pop_back();
+  return absl::StrJoin(absl::StrSplit(lines, '\n'), "\n",
                        [](std::string* out, const auto& line) { *out += escape_line({line.data(), line.size()}); });
 }
 

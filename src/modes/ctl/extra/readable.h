@@ -11,7 +11,7 @@ namespace ctl {
 std::string escape_name(std::string_view bytes);
 // The same for one line of a value, but backslashes and tabs are kept. A newline in it is escaped.
 std::string escape_line(std::string_view text);
-// The same for each line of a text.
+// The same for each line of a text. Windows line ends become plain ones.
 std::string escape_lines(std::string_view text);
 
 // The output of etcd's commands is escaped only if a person reads it (cli::prints_for_reading()), and not after
