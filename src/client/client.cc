@@ -352,6 +352,7 @@ Result<std::unique_ptr<Client>> Client::open(asio::io_context& loop, const base:
     });
     net::run_until(loop, [&] { return answered; });
     // Codes other than kInvalidArgument tell the caller that the files were right.
+    if (login.code() == Code::kDeadlineExceeded) return login;
     if (!login.ok()) return Status(Code::kUnavailable, std::string(login.text()));
   }
   return std::unique_ptr<Client>(new Client(std::move(impl)));

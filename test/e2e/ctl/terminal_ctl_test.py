@@ -142,6 +142,16 @@ class Members(unittest.TestCase):
             with Terminal(harness.CTL, f"--endpoints={member.client_url}", "lock", "a") as lock:
                 lock.read_until(f"{member.client_url}; still trying")
 
+    def test_a_login_without_a_quorum(self):
+        with harness.Cluster("--bcrypt-cost=4", size=2) as cluster:
+            member = cluster.members[0]
+            member.ctl("user", "add", "root:secret")
+            member.ctl("auth", "enable", PATIENT)
+            cluster.members[1].kill()
+            for line in "get a", "put a 1", "member list":
+                done = shown(member.client_url, "--user=root:secret", "--dial-timeout=2s", *line.split())
+                self.assertIn(f"; the cluster may lack a quorum (connected to {member.client_url})", done.stdout)
+
     def test_a_learner_with_a_login(self):
         with harness.Cluster("--bcrypt-cost=4", size=1) as cluster:
             voter, learner = cluster.members[0], cluster.add(learner=True)

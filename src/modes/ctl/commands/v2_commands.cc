@@ -314,7 +314,7 @@ Exit run_cluster_health(const Invocation& invocation) {
                                                 connection.deadline(setup), response);
   std::ostream& out = invocation.terminal.out;
   if (!listed.ok()) out << "cluster may be unhealthy: failed to list members\n";
-  if (!listed.ok()) return fail(kExitClusterNotHealthy, std::string(listed.text()));
+  if (!listed.ok()) return fail(kExitClusterNotHealthy, listed);
   bool healthy = false;
   for (const etcdserverpb::Member& member : response.members()) healthy |= check_member(setup, member, out);
   out << "cluster is " << (healthy ? "healthy" : "unhealthy") << '\n';
