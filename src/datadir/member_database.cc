@@ -45,8 +45,7 @@ bool MemberDatabase::set_aside() const {
     base::log::warn("failed to rename the database of Go etcd, which is outdated from now on",
                     {{"path", path_}, {"error", moved}});
   } else if (!is_empty) {
-    base::log::info("renamed the database of Go etcd, which is outdated from now on",
-                    {{"path", outdated_path()}, base::log::shown()});
+    base::log::info("renamed the database of Go etcd, which is outdated from now on", {{"path", outdated_path()}});
   }
   return moved.ok();
 }

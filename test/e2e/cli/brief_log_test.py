@@ -12,6 +12,7 @@ import unittest
 import harness
 from harness import certificates, dns_server
 from harness.backup_load import backup_lag
+from harness.lineages import restore
 from harness.s3_mock import Bucket
 from harness.store_damage import wait_for_line
 from harness.terminal import Terminal, run_on_terminal
@@ -129,6 +130,14 @@ class Server(unittest.TestCase):
             with Terminal(*START, *first.command()[1:]) as terminal:
                 text = terminal.read_until(LAST_LINE)
         self.assertIn("continues alone, and removes " + " ".join(f"{id:x}" for id in sorted(map(int, dropped))) + "\n", text)
+
+    def test_a_restored_member_does_not_speak_of_go_etcd(self):
+        old, member = self.member().start(), self.member(BRIEF)
+        old.ctl("put", "a", "1")
+        old.ctl("snapshot", "save", old.root / "saved.db")
+        restore(member, old.root / "saved.db")
+        self.assertEqual(member.start().ctl("get", "a").stdout, "a\n1\n")
+        self.assertNotIn("Go etcd", member.log.text())
 
     def test_a_backup_fails_and_recovers_twice(self):
         bucket = self.enterContext(Bucket())
