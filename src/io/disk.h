@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -75,6 +76,8 @@ class Disk {
   virtual base::Status sync_dir(const std::string& dir) = 0;
   // Bytes an unprivileged writer may still use on the file system of `path`.
   virtual base::Result<uint64_t> free_bytes(const std::string& path) = 0;
+  // How many more files it can hold. nullopt: it has no such limit, or that is unknown.
+  virtual std::optional<uint64_t> free_inodes(const std::string& /*path*/) { return std::nullopt; }
 };
 
 // "a/b" of "a" and "b"; "b" when `dir` is empty.

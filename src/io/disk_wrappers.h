@@ -43,6 +43,7 @@ class ForwardingDisk : public Disk {
   base::Status unlink(const std::string& path) override { return inner_.unlink(path); }
   base::Status sync_dir(const std::string& dir) override { return inner_.sync_dir(dir); }
   base::Result<uint64_t> free_bytes(const std::string& path) override { return inner_.free_bytes(path); }
+  std::optional<uint64_t> free_inodes(const std::string& path) override { return inner_.free_inodes(path); }
 
  protected:
   virtual std::unique_ptr<File> wrap(std::unique_ptr<File> file) = 0;

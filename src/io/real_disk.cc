@@ -388,6 +388,21 @@ Result<uint64_t> RealDisk::free_bytes(const std::string& path) {
   return ::geteuid() == 0 && unused > available + kKeptBytes ? unused - kKeptBytes : available;
 }
 
+std::optional<uint64_t> RealDisk::free_inodes(const std::string& path) {
+  const int fd = open_at(locate(held_, path), O_PATH);
+  if (fd < 0) return std::nullopt;
+  struct statvfs info{};
+  bool is_known = ::fstatvfs(fd, &info) == 0 && info.f_files != 0;
+  // A network or FUSE file system may count its files and always report none free. So 0 needs a creation that fails.
+  if (is_known && info.f_favail == 0) {
+    const int unnamed = ::openat(fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    is_known = unnamed < 0 && (errno == ENOSPC || errno == EDQUOT);
+    if (unnamed >= 0) ::close(unnamed);
+  }
+  ::close(fd);
+  return is_known ? std::optional<uint64_t>(info.f_favail) : std::nullopt;
+}
+
 size_t count_names(const File& file) {
   const auto* real = dynamic_cast<const RealFile*>(&file);
   return real == nullptr ? 1 : real->names();

@@ -22,6 +22,7 @@ class RealDisk final : public Disk {
   base::Status unlink(const std::string& path) override;
   base::Status sync_dir(const std::string& dir) override;
   base::Result<uint64_t> free_bytes(const std::string& path) override;
+  std::optional<uint64_t> free_inodes(const std::string& path) override;
   // As rename, but never in the place of another: kAlreadyExists when there is anything of the name `to`.
   // kUnimplemented if the file system has neither such a rename nor hard links. REQUIRES: no held directories.
   base::Status rename_new(const std::string& from, const std::string& to);

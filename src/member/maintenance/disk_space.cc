@@ -13,12 +13,14 @@ namespace {
 constexpr base::Duration kDiskCheckInterval = std::chrono::seconds(1);
 constexpr uint64_t kMeasureEachTickBelowBytes = 1u << 30;
 constexpr uint64_t kSameDiskToleranceBytes = 4u << 20;  // the free space changes between two calls
+constexpr uint64_t kReserveInodes = 16;  // for the tables, logs and snapshot files that deletes and compactions create
 
 uint64_t minus(uint64_t from, uint64_t bytes) { return from - std::min(from, bytes); }
 
-// Helper thread. A disk that reports nothing counts as unlimited.
+// Helper thread. A disk that reports nothing counts as unlimited, and one that is short of inodes as full.
 void measure_disk(io::Disk& disk, const cluster::Config& config, DiskFacts& facts) {
-  const auto free_bytes = [&disk](const std::string& dir) {
+  const auto free_bytes = [&disk](const std::string& dir) -> uint64_t {
+    if (disk.free_inodes(dir).value_or(UINT64_MAX) < kReserveInodes) return 0;
     const base::Result<uint64_t> bytes = disk.free_bytes(dir);
     return bytes.ok() ? *bytes : UINT64_MAX;
   };

@@ -94,6 +94,7 @@ constexpr int64_t kBackupBehindMsMax = 10'000;
 constexpr int64_t kQuotaPercentMax = 80, kFdPercentMax = 80;
 constexpr int64_t kUnusedBytesMin = 100 << 20;       // less is not worth a defragmentation
 constexpr uint64_t kDiskFreeBytesMin = 200'000'000;  // three WAL segments
+constexpr uint64_t kDiskFreeInodesMin = 100;
 
 // A disk is slow if at least `percent` of its syncs, and at least `count` of them, took longer than `bound_us`. The count keeps
 // a few slow syncs at startup from flagging a new member.
@@ -156,9 +157,15 @@ bool is_disconnected_from(const MemberState& state, const MemberState& peer) {
   return state.peers_known() && std::ranges::count(state.connected_peers(), peer.member().id()) == 0;
 }
 
-bool has_full_disk(const MemberState& state) {
+bool lacks_bytes(const MemberState& state) {
   return state.disk_free_bytes() != 0 && state.disk_free_bytes() < kDiskFreeBytesMin;
 }
+
+bool lacks_inodes(const MemberState& state) {
+  return state.disk_free_inodes() != 0 && state.disk_free_inodes() < kDiskFreeInodesMin;
+}
+
+bool has_full_disk(const MemberState& state) { return lacks_bytes(state) || lacks_inodes(state); }
 
 // Go etcd counts its whole file against the quota; this server counts only the bytes in use.
 int64_t bytes_against_quota(const MemberState& state) {
@@ -724,7 +731,11 @@ class Assessment {
       add("fragmented", name_of(state), size_text(unused) + " of its " + size_text(size) + " on disk are unused",
           "`etcdctl defrag`, one member at a time");
     }
-    if (has_full_disk(state)) {
+    if (lacks_inodes(state)) {
+      add("disk_nearly_full", name_of(state),
+          "its disk has fewer than " + std::to_string(kDiskFreeInodesMin) + " free inodes, and each new file needs one",
+          "delete other files on that disk (`df -i`): see recovery.md#a-nearly-full-disk in the manual");
+    } else if (lacks_bytes(state)) {
       add("disk_nearly_full", name_of(state),
           "its disk has only " + size_text(static_cast<int64_t>(state.disk_free_bytes())) + " free", kFreeDiskAdvice);
     }

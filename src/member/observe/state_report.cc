@@ -254,6 +254,10 @@ MemberState state_on_disk(const cluster::Config& config, const Environment& envi
     if (bytes.ok() && (state.disk_free_bytes() == 0 || *bytes < state.disk_free_bytes())) {
       state.set_disk_free_bytes(std::max<uint64_t>(*bytes, 1));
     }
+    const std::optional<uint64_t> inodes = environment.files.free_inodes(dir);
+    if (inodes && (state.disk_free_inodes() == 0 || *inodes < state.disk_free_inodes())) {
+      state.set_disk_free_inodes(std::max<uint64_t>(*inodes, 1));
+    }
   }
   return state;
 }

@@ -2,6 +2,7 @@
 """Disks that are full, files that are damaged: a start that stops and says why, no write acknowledged that was not kept."""
 
 import base64
+import contextlib
 import json
 import os
 import resource
@@ -12,13 +13,26 @@ import unittest
 from pathlib import Path
 
 import harness
+from harness import preload
 from harness.disk_figures import folder_bytes, store_bytes
+from harness.health_reports import doctor
 from harness.large_store import fill
 from harness.small_disk import small_disk
 
 SEGMENT_BYTES = 64_000_000  # a log segment is made at once at its full size
 FRAME_BYTES = 8
 SECTOR_BYTES = 512  # what a disk writes whole
+NO_FREE_INODES = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <sys/statvfs.h>
+int fstatvfs(int fd, struct statvfs* info) {
+  const int result = ((int (*)(int, struct statvfs*))dlsym(RTLD_NEXT, "fstatvfs"))(fd, info);
+  info->f_files = %d;
+  info->f_ffree = info->f_favail = 0;
+  return result;
+}
+"""
 
 
 def frames(data):
@@ -164,6 +178,42 @@ class Full(unittest.TestCase):
         found = member.ctl("get", "key", "--prefix", "--keys-only").stdout.split()
         self.assertEqual(sorted(set(kept) - set(found)), [])
         self.assertEqual(member.ctl("get", kept[0], "--print-value-only").stdout, value + "\n")
+
+    def nearly_full_findings(self, member):
+        return [one["what"] for one in doctor(member)["findings"] if one["check"] == "disk_nearly_full"]
+
+    @harness.only_ours("A nearly full disk")
+    def test_a_disk_without_free_inodes(self):
+        member = harness.Member()
+        self.addCleanup(member.remove)
+        small_disk(self, member.data_dir, "1g,nr_inodes=300")
+        member.start().ctl("put", "kept", "1")
+        self.assertEqual(self.nearly_full_findings(member), [])
+        others = [member.data_dir / f"other{number}" for number in range(os.statvfs(member.data_dir).f_favail)]
+        for path in others[50:]:
+            path.touch()
+        self.assertRegex("".join(self.nearly_full_findings(member)), "fewer than 100 free inodes")
+        member.ctl("put", "kept", "2")
+        with contextlib.suppress(OSError):  # The member may have taken one.
+            for path in others[:50]:
+                path.touch()
+        harness.wait_until("a refusal", lambda: "space exceeded" in member.ctl("put", "small", "1", check=False).stderr)
+        self.assertIn("space exceeded", member.ctl("put", "large", stdin="v" * 100_000, check=False).stderr)
+        self.assertRegex("".join(self.nearly_full_findings(member)), "free inodes")
+        for path in others:
+            path.unlink(missing_ok=True)
+        harness.wait_until("a write", lambda: member.ctl("put", "large", stdin="v" * 100_000, check=False).returncode == 0)
+        self.assertEqual(self.nearly_full_findings(member), [])
+        self.assertEqual(member.restart().ctl("get", "kept").stdout, "kept\n2\n")
+
+    @harness.only_ours("A nearly full disk")
+    def test_a_disk_that_does_not_count_free_inodes(self):
+        for total in 0, 1000:
+            member = harness.Member()
+            self.addCleanup(member.remove)
+            member.environment = preload.build(member.root / "inodes.so", NO_FREE_INODES % total)
+            self.assertNotIn("inodes", "".join(self.nearly_full_findings(member.start())))
+            member.ctl("put", "key", "value")
 
     def fill(self, member):
         """Writes new keys until one is refused, and returns how many were accepted."""
