@@ -159,11 +159,14 @@ class CompactWaiter final : public CallWaiter {
   CompactWaiter(const KvParts& parts, bool physical, rpc::UnaryCall call)
       : CallWaiter(std::move(call)), parts_(parts), physical_(physical) {}
   void done(member::Outcome outcome) override {
-    if (!outcome.status.ok()) return call_.finish(std::move(outcome.status));
-    if (!physical_) return answer(parts_, call_, outcome.revision, outcome.fields);
+    // As in etcd, a repeated request waits too: its client takes `compacted` to mean that the work is done.
+    const bool waits = physical_ && (outcome.status.ok() || outcome.status == mvcc::errors::compacted());
+    if (!waits && !outcome.status.ok()) return call_.finish(std::move(outcome.status));
+    if (!waits) return answer(parts_, call_, outcome.revision, outcome.fields);
     auto call = std::make_shared<rpc::UnaryCall>(std::move(call_));
     parts_.maintainer.when_compacted([&parts = parts_, call, outcome](const Status& status) {
       if (!status.ok()) return call->finish(status);
+      if (!outcome.status.ok()) return call->finish(outcome.status);
       answer(parts, *call, outcome.revision, outcome.fields);
     });
   }

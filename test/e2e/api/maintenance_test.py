@@ -118,6 +118,21 @@ class Defragmentation(Maintenance):
         self.assertEqual(self.call(MAINTENANCE + "HashKV")[2], hash_before[2])
 
 
+class SlowCompaction(Maintenance):
+    flags = ("--compaction-batch-limit=10", "--compaction-sleep-interval=200ms")
+
+    def test_a_repeated_physical_compaction_waits_for_the_first(self):
+        for _ in range(20):
+            self.put_many("key", 10, 1)
+        revision = self.member.status()["header"]["revision"]
+        self.member.ctl("compaction", revision)
+        repeated = self.member.ctl("compaction", revision, "--physical", "--command-timeout=60s", check=False)
+        self.assertIn("required revision has been compacted", repeated.stderr)
+        self.assertIn(b"\netcd_debugging_mvcc_db_compaction_keys_total 190\n", self.member.get("/metrics")[2])
+        again = self.member.ctl("compaction", "2", "--physical", "--command-timeout=60s", check=False)
+        self.assertIn("required revision has been compacted", again.stderr)
+
+
 class Hashes(Maintenance):
     @harness.only_ours("HashKV of the current revision")
     def test_the_hash_of_the_present_after_a_compaction_at_0(self):
