@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "base/text/percent.h"
 #include "base/text/scheme.h"
 #include "net/url.h"
 
@@ -35,6 +36,10 @@ Result<Endpoint> parse_endpoint(std::string_view text) {
   const std::optional<uint16_t> port = net::parse_port(parts->port);
   if (!port) return Status(Code::kInvalidArgument, "address " + parts->port + ": invalid port");
   out.host = parts->host.empty() ? "localhost" : parts->host;
+  // A URL has the zone of an IPv6 address behind "%25". A bare "%" is accepted too.
+  const size_t zone = out.host.find("%25");
+  if (!split.scheme.empty() && zone != std::string::npos && zone + 3 < out.host.size())
+    out.host = base::percent_decoded(out.host);
   out.port = *port;
   return out;
 }
