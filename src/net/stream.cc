@@ -25,6 +25,8 @@ using base::Status;
 
 asio::awaitable<Status> Stream::handshake() { co_return Status(); }
 
+asio::awaitable<void> Stream::wait_while_half_closed() { co_return; }
+
 IoResult Stream::try_write_all(std::span<const std::string_view> parts) {
   size_t taken = 0;
   for (const std::string_view part : parts) {

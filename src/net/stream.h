@@ -53,6 +53,9 @@ class Stream {
   virtual bool closed() const = 0;
   // The peer has closed or reset the connection, even if some of its bytes are still unread.
   virtual bool has_peer_closed() const = 0;
+  // After kEnd. A TLS peer that sent its close_notify together with its last bytes may still expect a response: this waits
+  // until it closes the connection, or close() is called. Any other end returns at once. It counts as the waiter for input.
+  virtual asio::awaitable<void> wait_while_half_closed();
   // What was written and is still in our kernel's buffer; 0 if that is unknown. A system call.
   virtual size_t undelivered_bytes() const { return 0; }
   // The connection fails once written bytes stay unacknowledged for this long, or unsent because the peer's window is closed

@@ -90,7 +90,7 @@ asio::awaitable<void> HttpConnection::run(std::string first) {
     if (!co_await exchange(std::move(request))) break;
   }
   const bool sent = co_await send_output();
-  if (sent && !peer_ended_) co_await linger();
+  if (sent && !reader_done_) co_await linger();
   abort();
   while (!reader_done_) co_await wake_.wait();
   input_memory_.resize(0);
@@ -125,6 +125,8 @@ asio::awaitable<void> HttpConnection::read_ahead() {
     wake_.notify();
   }
   peer_ended_ = true;
+  wake_.notify();
+  co_await stream_->wait_while_half_closed();
   reader_done_ = true;
   if (current_) loop_->on_home([exchange = current_] { exchange->peer_gone(); });
   wake_.notify();
@@ -231,7 +233,7 @@ asio::awaitable<bool> HttpConnection::exchange(HttpRequest request) {
   handler_busy_ = false;
   if (!core_->http_handler) co_return false;
   // The reader may notice the end of the connection only after a write has been proposed.
-  const bool gone = peer_ended_ || (!request.streamed && request.method != "GET" && stream_->has_peer_closed());
+  const bool gone = reader_done_ || (!request.streamed && request.method != "GET" && stream_->has_peer_closed());
   std::shared_ptr<HttpCarrier> self = std::static_pointer_cast<HttpConnection>(shared_from_this());
   current_ = std::make_shared<HttpExchange>(loop_, std::move(self), std::move(request));
   hand_over(*loop_, core_, current_, gone);

@@ -27,6 +27,7 @@ using base::Status;
 namespace {
 
 constexpr size_t kHelloBytesMax = UINT16_MAX;  // about as Go; OpenSSL would hold 128 KiB for who only announces them
+constexpr size_t kUnsentBytesMax = 32 << 10;   // a record, and the responses to key updates
 
 // What OpenSSL reads from and writes to: a stream, and what was read of it before it was known to be TLS.
 struct Below {
@@ -40,12 +41,36 @@ struct Below {
   }
   size_t hello_bytes() const { return size_t{head[6]} << 16 | size_t{head[7]} << 8 | head[8]; }
 
+  // kDone once nothing is unsent.
+  IoState flush() {
+    while (!unsent.empty()) {
+      const IoResult result = stream->try_write(unsent);
+      if (result.state != IoState::kDone) return result.state;
+      unsent = unsent.substr(result.bytes);
+      unsent.shrink_to_fit();
+    }
+    return IoState::kDone;
+  }
+
+  // Takes all the bytes, unless too many are unsent.
+  IoResult write_or_keep(std::string_view bytes) {
+    IoResult sent{flush(), 0};
+    if (sent.state == IoState::kDone) sent = stream->try_write(bytes);
+    if (sent.state == IoState::kFailed || unsent.size() >= kUnsentBytesMax) return sent;
+    unsent += bytes.substr(sent.bytes);
+    return {IoState::kDone, bytes.size()};
+  }
+
   Stream* stream;
   std::string first;
   bool sees = false;
   std::array<unsigned char, SSL3_RT_HEADER_LENGTH + SSL3_HM_HEADER_LENGTH> head{};
   size_t head_size = 0;
   bool was_read_short = false;  // the last read returned all that had arrived
+  // OpenSSL fails if it must answer a key update while it holds a record that the socket has refused. So once data is written,
+  // such a record waits here.
+  bool keeps_unsent = false;
+  std::string unsent{};
 };
 
 // SSL_get_error() needs an empty error queue. Clearing it costs several times as much as a look at it.
@@ -54,9 +79,10 @@ void clear_errors() {
 }
 
 int bio_write(BIO* bio, const char* from, int size) {
-  Stream* below = static_cast<Below*>(BIO_get_data(bio))->stream;
+  auto* const below = static_cast<Below*>(BIO_get_data(bio));
   BIO_clear_retry_flags(bio);
-  const IoResult result = below->try_write(std::string_view(from, static_cast<size_t>(size)));
+  const std::string_view bytes(from, static_cast<size_t>(size));
+  const IoResult result = below->keeps_unsent ? below->write_or_keep(bytes) : below->stream->try_write(bytes);
   if (result.state == IoState::kDone) return static_cast<int>(result.bytes);
   if (result.state == IoState::kBlocked) BIO_set_retry_write(bio);
   return -1;
@@ -293,6 +319,7 @@ class TlsStream final : public Stream {
       if (rc > 0) {
         total += static_cast<size_t>(rc);
         read_state_ = IoState::kDone;
+        has_waited_since_data_ = false;
         if (beneath_.was_read_short && !SSL_has_pending(ssl_)) break;
         continue;
       }
@@ -307,16 +334,25 @@ class TlsStream final : public Stream {
   IoResult try_write(std::string_view bytes) override {
     if (clear_text_) return below_->try_write(bytes);
     if (has_been_revoked()) return {IoState::kFailed, 0};
-    // A call seals one record of up to 16 KB.
+    beneath_.keeps_unsent = true;
     size_t total = 0;
-    while (total < bytes.size()) {
-      clear_errors();
-      const int rc = SSL_write(ssl_, bytes.data() + total, static_cast<int>(std::min<size_t>(bytes.size() - total, INT_MAX)));
-      if (rc > 0) {
-        total += static_cast<size_t>(rc);
-        continue;
+    for (;;) {
+      IoResult last{beneath_.flush(), 0};
+      write_wants_write_ = true;
+      if (last.state == IoState::kDone) {
+        const size_t sent = std::min(sealed_bytes_, bytes.size() - total);
+        sealed_bytes_ -= sent;
+        total += sent;
+        if (total == bytes.size()) break;
+        clear_errors();
+        // A call seals one record of up to 16 KB.
+        const int rc = SSL_write(ssl_, bytes.data() + total, static_cast<int>(std::min<size_t>(bytes.size() - total, INT_MAX)));
+        if (rc > 0) {
+          sealed_bytes_ = static_cast<size_t>(rc);
+          continue;
+        }
+        last = classify(rc, write_wants_write_);
       }
-      const IoResult last = classify(rc, write_wants_write_);
       if (total > 0) break;  // What ended the loop is found again by the next call.
       return last.state == IoState::kEnd ? IoResult{IoState::kFailed, 0} : last;
     }
@@ -328,6 +364,7 @@ class TlsStream final : public Stream {
     // The socket does not report what OpenSSL has read ahead: records, a close_notify or an error. A part of a record is no
     // reason to try again before more bytes arrive.
     if (read_state_ == IoState::kDone ? SSL_has_pending(ssl_) : read_state_ != IoState::kBlocked) return ready();
+    has_waited_since_data_ = true;
     return read_wants_write_ ? below_->writable() : below_->readable();
   }
   asio::awaitable<Status> writable() override {
@@ -345,6 +382,11 @@ class TlsStream final : public Stream {
   void close() override { below_->close(); }
   bool closed() const override { return below_->closed(); }
   bool has_peer_closed() const override { return below_->has_peer_closed(); }
+  asio::awaitable<void> wait_while_half_closed() override {
+    if (read_state_ != IoState::kEnd || has_waited_since_data_) co_return;
+    char byte = 0;
+    (void)co_await below_->read_some(&byte, 1);
+  }
   size_t undelivered_bytes() const override { return below_->undelivered_bytes(); }
   void set_delivery_timeout(base::Duration timeout) override { below_->set_delivery_timeout(timeout); }
   Status error() const override { return error_.ok() ? below_->error() : error_; }
@@ -510,6 +552,8 @@ class TlsStream final : public Stream {
   bool read_wants_write_ = false;
   bool write_wants_write_ = true;
   IoState read_state_ = IoState::kDone;  // the result of the last SSL_read
+  bool has_waited_since_data_ = false;
+  size_t sealed_bytes_ = 0;  // of the caller's, whose record is still unsent; they are reported as taken once it has left
 };
 
 constexpr unsigned char kOffered[] = "\x02h2";

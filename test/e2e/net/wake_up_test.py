@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """A member notices input and room on a connection however the bytes are cut, although nothing else arrives afterwards."""
 
+import ctypes
+import ctypes.util
 import socket
 import ssl
+import struct
 import tempfile
 import unittest
 
@@ -50,7 +53,10 @@ class ManualTls:
         for begin, end in zip((0, *cuts), (*cuts, None)):
             self.connection.sendall(data[begin:end])
             if end is not None:
-                harness.wait_until("a read by the member", lambda: not any(row.unread_bytes for row in self.member_queues()))
+                self.wait_until_read()
+
+    def wait_until_read(self):
+        harness.wait_until("a read by the member", lambda: not any(row.unread_bytes for row in self.member_queues()))
 
     def member_queues(self):
         return [row for row in socket_queues() if row.local_port == self.connection.getpeername()[1]]
@@ -77,6 +83,35 @@ class ManualTls:
         self.connection.close()
 
 
+class RekeyingTls(ManualTls):
+    """A client of TLS 1.3 that sends at once. It calls OpenSSL itself, because Python's module cannot request key updates."""
+
+    def __init__(self, connection):
+        self.connection, self.library = connection, ctypes.CDLL(ctypes.util.find_library("ssl"))
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
+        connection.setblocking(True)
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("ll", REQUEST_SECONDS_MAX, 0))
+        for name in "TLS_client_method", "SSL_CTX_new", "SSL_new":
+            getattr(self.library, name).restype = ctypes.c_void_p
+        context = self.library.SSL_CTX_new(ctypes.c_void_p(self.library.TLS_client_method()))
+        self.tls = ctypes.c_void_p(self.library.SSL_new(ctypes.c_void_p(context)))
+        self.library.SSL_set_alpn_protos(self.tls, b"\x02h2", 3)
+        self.library.SSL_set_fd(self.tls, connection.fileno())
+        assert self.library.SSL_connect(self.tls) == 1
+
+    def request_key_update(self):
+        requested = 1
+        assert self.library.SSL_key_update(self.tls, requested) == 1 and self.library.SSL_do_handshake(self.tls) == 1
+
+    def sendall(self, data):
+        assert self.library.SSL_write(self.tls, data, len(data)) == len(data)
+
+    def recv(self, size):
+        buffer = ctypes.create_string_buffer(size)
+        count = self.library.SSL_read(self.tls, buffer, size)
+        return buffer.raw[:max(count, 0)]
+
+
 @unittest.skipUnless(SOCKETS.exists(), "the kernel does not list its sockets")
 class WithoutThreads(unittest.TestCase):
     NET_THREADS = 0
@@ -86,7 +121,9 @@ class WithoutThreads(unittest.TestCase):
         folder = tempfile.TemporaryDirectory(prefix="etcd-e2e-")
         cls.addClassCleanup(folder.cleanup)
         certificate, key = certificates.Authority(folder.name).sign("member", "", LOCAL)
-        cls.member = TlsMember(f"--cert-file={certificate}", f"--key-file={key}", f"--net-threads={cls.NET_THREADS}")
+        cls.metrics_url = f"http://127.0.0.1:{harness.free_port()}"
+        cls.member = TlsMember(f"--cert-file={certificate}", f"--key-file={key}", f"--net-threads={cls.NET_THREADS}",
+                               f"--listen-metrics-urls={cls.metrics_url}")
         cls.addClassCleanup(cls.member.remove)
         cls.member.start()
 
@@ -183,6 +220,63 @@ class WithoutThreads(unittest.TestCase):
                 end(client)
                 self.assert_closed(client)
 
+    def half_close_with(self, target, method, body=b"", client=None):
+        client = client or self.http()
+        client.sendall(f"{method} {target} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
+        client.add_close_notify()
+        client.send()
+        return client
+
+    @harness.only_ours("A TLS half-close")
+    def test_a_write_that_arrives_with_a_close_notify_is_answered(self):
+        for target, method, body in (("/v3/kv/put", "POST", b'{"key": "aGFsZg=="}'), ("/kv/half", "PUT", b"v" * 2000),
+                                     ("/kv/half?ttl=1m", "PUT", b"v"), ("/v3/kv/range", "POST", b'{"key": "aGFsZg=="}')):
+            for is_first in True, False:
+                with self.subTest(target=target, is_first=is_first):
+                    client = self.http()
+                    if not is_first:
+                        client.sendall(REQUEST)
+                        client.send()
+                        self.assert_responses(client, 1)
+                    self.half_close_with(target, method, body, client)
+                    self.assertRegex(client.recv(1 << 16), b"^HTTP/1.1 200 ")
+                    self.assert_closed(client)
+
+    def wait_for_watchers(self, count):
+        def has_them():
+            page = harness.http_request(self.metrics_url, "/metrics")[2]
+            return b"\netcd_debugging_mvcc_watcher_total %d\n" % count in page
+        harness.wait_until(f"{count} watchers", has_them)
+
+    def test_a_watch_ends_with_its_client(self):
+        request = b'{"create_request": {"key": "YQ=="}}'
+        if harness.differs("A TLS half-close"):
+            client = self.half_close_with("/v3/watch", "POST", request)
+            self.wait_for_watchers(1)
+            client.close()
+            self.wait_for_watchers(0)
+        client = self.http()
+        client.sendall(b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(request) + request)
+        client.send()
+        self.wait_for_watchers(1)
+        client.add_close_notify()
+        client.send()
+        self.wait_for_watchers(0)
+
+    def test_key_updates_while_the_socket_is_full(self):
+        value = bytes(range(256)) * 60
+        connection = Connection(self.member.client_url, window=1 << 30, seconds=REQUEST_SECONDS_MAX, wrap=RekeyingTls)
+        self.addCleanup(connection.close)
+        for number in range(10):
+            connection.call(PUT, field(1, b"keys/%d" % number) + field(2, value))
+        streams = {connection.start(RANGE, field(1, b"keys/") + field(2, b"keys0")): b"" for _ in range(80)}  # 12 MB
+        connection.socket.wait_until_full()
+        for _ in range(3):
+            connection.socket.request_key_update()
+            connection.socket.wait_until_read()
+        streams[connection.start(RANGE, field(1, b"keys/") + field(2, b"keys0"))] = b""
+        self.assert_ranges(connection, streams, value)
+
     def test_a_full_socket(self):
         connection, value = self.grpc(), bytes(range(256)) * 60
         connection.socket.connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
@@ -193,6 +287,9 @@ class WithoutThreads(unittest.TestCase):
         connection.socket.wait_until_full()
         streams[connection.start(RANGE, field(1, b"full/") + field(2, b"full0"))] = b""  # while the member cannot send
         connection.socket.send()
+        self.assert_ranges(connection, streams, value)
+
+    def assert_ranges(self, connection, streams, value):
         while streams:
             kind, flags, stream, payload = connection.read_frame()
             if kind == DATA:
