@@ -62,7 +62,7 @@ TEST_CASE("dialler: connections leave from the address that was set") {
   }
 }
 
-TEST_CASE("dialler: all who are told nothing of certificates share one reading of the system's authorities") {
+TEST_CASE("dialler: without certificates it trusts the system's CAs as they are now") {
   std::string folder = std::filesystem::temp_directory_path().string() + "/dialer-test-XXXXXX";
   REQUIRE(::mkdtemp(folder.data()) != nullptr);
   REQUIRE(net::make_self_signed(folder, {"127.0.0.1"}, 1).ok());
@@ -82,8 +82,9 @@ TEST_CASE("dialler: all who are told nothing of certificates share one reading o
     net::spawn(io.get_executor(), "accept", accept_tls(**listener, io, **policy));
     net::spawn(io.get_executor(), "dial", dial_tls(*dialer, "https://" + (*listener)->address(), &said));
     io.run();
-    CHECK(said.text() == "");
-    std::filesystem::remove_all(folder);  // who reads again believes nobody
+    CHECK(said.ok() == (i == 0));
+    CHECK(said.cause() == (i == 0 ? base::Cause::kOther : base::Cause::kUnknownAuthority));
+    std::filesystem::remove_all(folder);
   }
   (void)::unsetenv("SSL_CERT_FILE");
 }
