@@ -317,7 +317,7 @@ void Node::tick() {
   access_->tick(now);
   if (driver_->paused_by_failpoint()) leases_->on_stall(now);
   leases_->tick(now);
-  leader_guard_->tick(now, !is_leaderless(), driver_->heard_at());
+  leader_guard_->tick(now, !is_leaderless());
   quota_->tick(now);
   repair_->tick(now);
   if (alarms_.any(AlarmType::kNoSpace)) auto_compactor_->compact_urgently();

@@ -621,7 +621,6 @@ bool RaftDriver::accepts_sender(const raft::Message& message) const {
 }
 
 void RaftDriver::on_messages(std::vector<raft::Message> messages) {
-  heard_at_ = environment_.loop.clock().now();
   put_appends_in_order(messages);
   for (raft::Message& message : messages) {
     if (message.to != membership_.self() || FAILPOINT_RETURNS(raftDropHeartbeat)) continue;

@@ -147,8 +147,6 @@ class RaftDriver final : public peer::Events {
   bool is_transferring() const;
   base::NodeId leader() const { return leader_; }
   bool is_leaderless() const { return elections_->is_leaderless(); }
-  // When the last message from any member arrived.
-  base::Instant heard_at() const { return heard_at_; }
   // There is a leader, and a connection to it.
   bool reaches_leader() const;
 
@@ -262,7 +260,7 @@ class RaftDriver final : public peer::Events {
   std::unique_ptr<PeerRoster> roster_;
 
   base::NodeId leader_ = base::kNoNode;
-  base::Instant leader_since_{}, heard_at_{};
+  base::Instant leader_since_{};
   base::Index last_change_at_start_;   // the last membership change that the WAL had as committed
   base::Index commit_at_conf_change_;  // members that were removed by it may have acknowledged writes up to here
   std::map<base::NodeId, Candidacy> candidacies_;

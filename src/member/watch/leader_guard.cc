@@ -1,7 +1,5 @@
 #include "member/watch/leader_guard.h"
 
-#include <algorithm>
-
 #include "member/errors.h"
 
 namespace member {
@@ -21,10 +19,10 @@ void LeaderGuard::add(const std::shared_ptr<rpc::ServerStream>& stream) {
   streams_.push_back(stream);
 }
 
-void LeaderGuard::tick(base::Instant now, bool has_leader, base::Instant heard_at) {
+void LeaderGuard::tick(base::Instant now, bool has_leader) {
   if (has_leader) return leaderless_since_.reset();
   if (!leaderless_since_) leaderless_since_ = now;
-  if (now - std::min(*leaderless_since_, heard_at) < patience_) return;
+  if (now - *leaderless_since_ < patience_) return;
   for (const auto& weak : std::exchange(streams_, {})) {
     if (const auto stream = weak.lock()) stream->end(errors::no_leader());
   }

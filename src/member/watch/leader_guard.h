@@ -19,8 +19,7 @@ class LeaderGuard {
   explicit LeaderGuard(base::Duration election_timeout) : patience_(5 * election_timeout / 2) {}
   void add(const std::shared_ptr<rpc::ServerStream>& stream);
   // Called every tick of raft's clock. `has_leader`: also while an election is expected to bring one.
-  // `heard_at`: the last message from any member. A member that hears nobody has been without a leader since then.
-  void tick(base::Instant now, bool has_leader, base::Instant heard_at);
+  void tick(base::Instant now, bool has_leader);
   size_t size() const { return streams_.size(); }
 
  private:

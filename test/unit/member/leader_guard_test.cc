@@ -34,28 +34,15 @@ TEST_CASE("leader guard: streams that want a leader end after two and a half ele
   base::Instant now{100s};
   const auto stream = std::make_shared<Stream>();
   guard.add(stream);
-  const auto tick = [&](base::Instant at, bool has_leader) { guard.tick(at, has_leader, at); };
-  tick(now, true);
-  tick(now += 2s, false);
-  tick(now += 2400ms, false);
+  guard.tick(now, true);
+  guard.tick(now += 2s, false);
+  guard.tick(now += 2400ms, false);
   CHECK_FALSE(stream->closed());
-  tick(now += 1ms, true);  // A leader is known again, which resets the timeout.
-  tick(now += 1s, false);
-  tick(now += 2499ms, false);
+  guard.tick(now += 1ms, true);  // A leader is known again, which resets the timeout.
+  guard.tick(now += 1s, false);
+  guard.tick(now += 2499ms, false);
   CHECK_FALSE(stream->closed());
-  tick(now += 1ms, false);
-  CHECK(stream->why == member::errors::no_leader());
-}
-
-TEST_CASE("leader guard: a member that hears nobody counts from the last message") {
-  member::LeaderGuard guard(1s);
-  const base::Instant heard_at{100s};
-  const auto stream = std::make_shared<Stream>();
-  guard.add(stream);
-  guard.tick(heard_at + 2400ms, false, heard_at);
-  guard.tick(heard_at + 2500ms, true, heard_at);
-  CHECK_FALSE(stream->closed());
-  guard.tick(heard_at + 2600ms, false, heard_at);
+  guard.tick(now += 1ms, false);
   CHECK(stream->why == member::errors::no_leader());
 }
 
