@@ -352,7 +352,10 @@ leveldb::Status LevelDbEnv::NewAppendableFile(const std::string& asked, leveldb:
   return new_writable(path, io::OpenMode::kCreate, result);
 }
 
-bool LevelDbEnv::FileExists(const std::string& path) { return disk_.stat(path_on_disk(disk_, path)).ok(); }
+// True in doubt: LevelDB replaces a database that has no CURRENT file by an empty one.
+bool LevelDbEnv::FileExists(const std::string& path) {
+  return disk_.stat(path_on_disk(disk_, path)).status().code() != Code::kNotFound;
+}
 
 leveldb::Status LevelDbEnv::GetChildren(const std::string& dir, std::vector<std::string>* result) {
   Result<std::vector<std::string>> names = disk_.list(dir);
