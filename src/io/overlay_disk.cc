@@ -87,7 +87,7 @@ Result<std::vector<std::string>> OverlayDisk::list(const std::string& dir) {
   const std::lock_guard<std::mutex> guard(mutex_);
   Result<std::vector<std::string>> above = above_.list(rooted(dir));
   Result<std::vector<std::string>> below = below_.list(dir);
-  if (!above.ok() && !below.ok()) return below;
+  if (!below.ok() && (!above.ok() || below.status().code() != Code::kNotFound)) return below;
   std::vector<std::string> names;
   if (above.ok()) names = *above;
   if (below.ok() && !gone_.contains(dir)) {
