@@ -31,9 +31,6 @@ base::Status apply_rest_of_log(datadir::StoppedMember& member, const std::string
 base::Result<std::unique_ptr<datadir::StoppedMember>> read_member(io::Disk& disk, const MemberFiles& files,
                                                                   const datadir::WaitForLock& wait) {
   auto member = datadir::StoppedMember::open_read_only(disk, files.data_dir, wait, files.wal_dir);
-  if (member.ok() && files.without_log && (*member)->is_behind_database()) {
-    base::log::warn("Go etcd ran here last; without the log its writes are missing, although member/snap/db has them");
-  }
   if (!member.ok() || files.without_log) return member;
   const base::Status applied = apply_rest_of_log(**member, files.wal_dir);
   if (applied.ok()) return member;
