@@ -301,9 +301,13 @@ class Check {
       if (logged.value() != *term) {
         problem("the store of " + member_dir_ + " names term " + number(*term) + " for entry " + number(*index) +
                 ", the log term " + number(logged.value()));
-      } else if (const Result<StoreHead> head = read_store_head(*engine_); head.ok() && head->last_request &&
-                 log_contradicts(disk_, wal_dir_, *log_, *head->last_request, head->index)) {
-        problem("the store of " + member_dir_ + " has applied other requests than the log has up to entry " + number(*index));
+      } else if (const Result<StoreHead> head = read_store_head(*engine_); head.ok() && head->last_request) {
+        const Result<RequestInLog> request = find_request(disk_, wal_dir_, *log_, *head->last_request, head->index);
+        if (!request.ok()) {
+          problem(std::string(request.status().text()));
+        } else if (*request == RequestInLog::kOther) {
+          problem("the store of " + member_dir_ + " has applied other requests than the log has up to entry " + number(*index));
+        }
       }
     }
   }

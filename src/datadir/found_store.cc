@@ -9,8 +9,10 @@
 #include "datadir/force_new_cluster.h"
 #include "datadir/member_database.h"
 #include "datadir/proof/same_history.h"
+#include "datadir/proof/store_choice.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/damage_mark.h"
+#include "datadir/snapshot_file.h"
 #include "io/overlay_disk.h"
 #include "mvcc/revision.h"
 #include "storage/bolt/database_engine.h"
@@ -95,21 +97,36 @@ Status check_members(const cluster::Config& config, const FoundStore& store, con
                   ": none of its members is in it");
 }
 
-// `is_optional`: one that cannot be read counts as none. It is not needed once we have a store, and it may be incomplete.
-Result<FoundStore> find_database(io::Disk& disk, const std::string& member_dir, const WaitForLock& wait, bool is_optional) {
-  const MemberDatabase owner(disk, member_dir);
+// Not kDataLoss, and without a cause: either would start a repair of the store.
+Status refusal(std::string text) { return Status(Code::kFailedPrecondition, std::move(text)); }
+
+// A read has failed for a reason that may pass, so it shows nothing about the file.
+Status cannot_choose(const cluster::Config& config, const Status& error) {
+  if (error.cause() != base::Cause::kIoError) return error;
+  return refusal("cannot choose between " + config.member_dir() + "/store and " + config.snap_dir() +
+                 "/db: " + std::string(error.text()) + "; try again, and if one of the two stays unreadable, move it away");
+}
+
+void warn_of_damaged_database(const cluster::Config& config, const Status& damage) {
+  base::log::warn("cannot read the database of Go etcd; using the store, which is older if Go etcd ran here last",
+                  {{"store", config.member_dir() + "/store"}, {"error", damage}});
+}
+
+// Beside a store, a damaged one counts as none: it is not needed, and it may be an incomplete copy.
+Result<FoundStore> find_database(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait, bool has_store) {
+  const MemberDatabase owner(disk, config.member_dir());
   FoundStore database;
   database.path = owner.path();
-  const Result<bool> present = io::exists(disk, database.path);
-  if (!present.ok()) return present.status();
-  if (!*present) return database;
+  const Result<io::FileInfo> info = disk.stat(database.path);
+  if (info.status().code() == Code::kNotFound) return database;
+  if (!info.ok()) return info.status();
+  database.is_snapshot_file = has_digest(info->size_bytes);
   Result<std::unique_ptr<io::File>> file = open_locked(disk, database.path, io::OpenMode::kRead, wait);
   if (!file.ok()) return file.status();
   Result<StoreHead> head = owner.head();
   if (!head.ok()) {
-    if (!is_optional) return head.status();
-    base::log::warn("cannot read the database of Go etcd; using the store, which is older if Go etcd ran here last",
-                    {{"store", member_dir + "/store"}, {"error", head.status()}});
+    if (!has_store || database.is_snapshot_file || !storage::is_damage(head.status())) return head.status();
+    warn_of_damaged_database(config, head.status());
     return database;
   }
   database.kind = FoundStore::Kind::kDatabase;
@@ -118,99 +135,146 @@ Result<FoundStore> find_database(io::Disk& disk, const std::string& member_dir, 
   return database;
 }
 
-Index last_index_of(const storage::WalContents& log) { return log.start.index + log.entries.size(); }
-
-// The choice of found_store.h, if there is a store directory, a database and a readable log.
-struct Choice {
+// Gathers the facts for choose_store(), if there is a store directory, a database and a readable log.
+struct Candidates {
   io::Disk& disk;
   const cluster::Config& config;
   const storage::WalContents& log;
   const OpenStore& open_store;
-  Result<FoundStore>& ours;  // not ok: unreadable
+  Result<FoundStore>& ours;  // not ok: it cannot be opened
   const FoundStore& database;
-  bool is_snapshot_file;
 
   Result<bool> prefers_database() const {
-    const Status fits = check_log_of_store(disk, config, database, log.start, log);
-    if (is_snapshot_file) return fits.ok() ? Result<bool>(true) : unusable_snapshot_file(fits);
-    if (!fits.ok()) return false;
-    if (database.is_store_damaged || ours->head.index > last_index_of(log)) {
-      if (is_whole_replacement()) return check_database_rows();
-      if (ours.ok()) return false;
-      return Status(ours.status().code(),
-                    std::string(ours.status().text()) + "; to start on " + database.path + " and the log instead, move " +
-                        config.member_dir() + "/store away",
-                    ours.status().cause());
+    const Status database_fit = check_log_of_store(disk, config, database, log.start, log);
+    Result<StoreFacts> facts = read_facts(database_fit);
+    if (!facts.ok()) return cannot_choose(config, facts.status());
+    if (choose_store(*facts) == StoreChoice::kReadRows) {
+      const Result<RowFacts> rows = read_rows(*facts);
+      if (!rows.ok()) return cannot_choose(config, rows.status());
+      facts->rows = *rows;
     }
-    ours->is_behind_database = database.head.index > ours->head.index;
-    if (!check_log_of_store(disk, config, *ours, log.start, log).ok()) return check_database_rows();
-    // A received snapshot completes whichever is used.
-    if (database.head.index < log.start.index) return false;
-    if (!ours->head.holds_data() || ours->head.is_installing) return check_database_rows();
-    if (ours->is_behind_database && is_whole_replacement() && !can_catch_up()) return check_database_rows();
-    return ours->head.last_request ? false : compare_rows();
+    switch (choose_store(*facts)) {
+      case StoreChoice::kDatabase:
+        return true;
+      case StoreChoice::kRefuseSnapshotFile:
+        return refusal(database.path + " is a snapshot that this member's log cannot continue (" +
+                       std::string(storage::without_recovery_advice(database_fit.text())) +
+                       "); restore it with `etcdutl snapshot restore`, or move it away to start with the member's own data");
+      case StoreChoice::kRefuseBoth:
+        return refusal(database.path + " holds data that the log in " + config.effective_wal_dir() + " did not write, and " +
+                       config.member_dir() +
+                       "/store cannot be used; move both away, and the member rebuilds its data from the log");
+      case StoreChoice::kRefuseInDoubt:
+        return refusal(ours->path + " and " + database.path + " hold different data, and the log in " +
+                       config.effective_wal_dir() + " fits both; move " + database.path +
+                       " away, or else the store if Go etcd was the last program to run with this log");
+      case StoreChoice::kRefuseUnreadable:
+        return cannot_choose(config, ours.status());
+      default:
+        if (ours.ok() || !database_fit.ok()) return false;
+        return Status(ours.status().code(),
+                      std::string(ours.status().text()) + "; to start on " + database.path + " and the log instead, move " +
+                          config.member_dir() + "/store away",
+                      ours.status().cause());
+    }
   }
 
-  // The database is renamed at the start, so it must not give way to a store that would stop the member later.
-  bool can_catch_up() const {
-    uint64_t bytes = 0;
-    for (const storage::WalEntry& entry : entries_between(ours->head.index, database.head.index)) {
-      bytes += entry.data != nullptr ? entry.data->size() : 0;
-    }
-    const Result<uint64_t> room = disk.free_bytes(config.member_dir());
-    return (!room.ok() || *room >= 2 * bytes) && open_store.rows().check_value_files().empty();
-  }
-
-  // Otherwise the database may be an old copy of a damaged or diverged store, which a repair replaces better.
-  bool is_whole_replacement() const {
+  Result<StoreFacts> read_facts(const Status& database_fit) const {
+    using Database = StoreFacts::Database;
+    if (!database_fit.ok() && !is_misfit(database_fit)) return database_fit;
+    StoreFacts facts;
+    if (database_fit.ok()) facts.database = database.head.index < log.start.index ? Database::kBeforeSnapshot : Database::kFits;
+    facts.is_snapshot_file = database.is_snapshot_file;
+    facts.database_is_complete = database.head.index >= log.state.commit && !log.is_shortened;
     const std::optional<DamageMark> mark = read_damage_mark(disk, config.member_dir());
-    return database.head.index >= log.state.commit && !log.is_shortened && !(mark && mark->is_divergence);
+    facts.store_has_diverged = mark && mark->is_divergence;
+    if (!ours.ok() && !storage::is_damage(ours.status())) facts.store = StoreFacts::Store::kUnreadable;
+    if (database.is_store_damaged) return facts;
+    facts.database_is_ahead = database.head.index > ours->head.index;
+    ours->is_behind_database = facts.database_is_ahead && database_fit.ok();
+    const Result<StoreFacts::Store> store = read_state_of_store();
+    if (!store.ok()) return store.status();
+    facts.store = *store;
+    return facts;
   }
 
-  // False only if the log begins at the first entry, and so would explain all rows of a candidate that belongs to it.
-  Result<bool> may_have_written(const storage::Engine& rows, Index applied) const {
-    return log.start.index > Index(0) ? true : can_follow(storage::MemoryEngine(), entries_between(Index(0), applied), rows);
+  // As opposed to a check that could not be made.
+  static bool is_misfit(const Status& fit) { return storage::is_damage(fit) || fit.code() == Code::kFailedPrecondition; }
+
+  Result<StoreFacts::Store> read_state_of_store() const {
+    using Store = StoreFacts::Store;
+    const StoreHead& head = ours->head;
+    if (head.index > log.start.index + log.entries.size()) return Store::kAheadOfLog;
+    if (const Status fit = check_log_of_store(disk, config, *ours, log.start, log); !fit.ok()) {
+      return is_misfit(fit) ? Result<Store>(Store::kMisfit) : fit;
+    }
+    if (!head.holds_data() || head.is_installing || head.index < log.start.index) return Store::kUnfinished;
+    if (!head.last_request) return Store::kUnproven;
+    const Result<RequestInLog> request = find_request(disk, config.effective_wal_dir(), log, *head.last_request, head.index);
+    if (!request.ok()) return request.status();
+    return *request == RequestInLog::kFound ? Store::kProven : Store::kUnproven;
   }
 
-  // True or an error.
-  Result<bool> check_database_rows() const {
-    const auto rows = storage::bolt::DatabaseEngine::open_unchecked(disk, database.path);
-    const Result<bool> belongs = rows.ok() ? may_have_written(**rows, database.head.index) : rows.status();
-    if (!belongs.ok() || *belongs) return belongs;
-    return in_doubt(database.path + " holds data that the log in " + config.effective_wal_dir() + " did not write, and " +
-                    config.member_dir() +
-                    "/store cannot be used; move both away, and the member rebuilds its data from the log");
+  Result<RowFacts> read_rows(const StoreFacts& facts) const {
+    using Comparison = RowFacts::Comparison;
+    using storage::bolt::DatabaseEngine;
+    const Result<bool> agree = facts.is_store_usable() ? compare_rows() : false;
+    if (!agree.ok() && !storage::is_damage(agree.status())) return agree.status();
+    if (agree.ok() && *agree && !facts.database_is_ahead) return RowFacts{.comparison = Comparison::kAgree};
+    // This reads the whole file, so it also shows in which of the two the comparison has met damage.
+    const auto rows = DatabaseEngine::open(disk, database.path);
+    if (!rows.ok()) {
+      if (!storage::is_damage(rows.status())) return rows.status();
+      warn_of_damaged_database(config, rows.status());
+      return RowFacts{.comparison = Comparison::kDatabaseDamaged};
+    }
+    if (agree.ok() && *agree) return RowFacts{.comparison = Comparison::kAgree};
+
+    RowFacts found;
+    const Result<RowFacts::Origin> origin = origin_of(**rows, database.head.index);
+    const Result<bool> has_data = origin.ok() ? has_client_data(**rows) : origin.status();
+    if (!has_data.ok()) return has_data.status();
+    found.database_origin = *origin;
+    found.database_has_client_data = *has_data;
+    if (!facts.is_store_usable()) return found;
+    const Status read = agree.ok() ? read_rows_of_store(&found) : agree.status();
+    if (!read.ok() && !storage::is_damage(read)) return read;
+    found.comparison = read.ok() ? Comparison::kDiffer : Comparison::kStoreDamaged;
+    return found;
   }
 
   Result<bool> compare_rows() const {
-    const auto rows = storage::bolt::DatabaseEngine::open_unchecked(disk, database.path);
-    if (!rows.ok()) return false;
+    const auto opened = storage::bolt::DatabaseEngine::open_unchecked(disk, database.path);
+    if (!opened.ok()) return opened.status();
+    const storage::Engine &store = open_store.rows(), &file = **opened;
     const auto [older, newer] = std::minmax(ours->head.index, database.head.index);
     const auto entries = entries_between(older, newer);
-    const Result<bool> agree = ours->is_behind_database ? can_follow(open_store.rows(), entries, **rows)
-                                                        : can_follow(**rows, entries, open_store.rows());
-    // An unreadable database does not count, and the member finds the damage of a store itself.
-    if (!agree.ok() || *agree) return false;
-    const Result<bool> store_belongs = may_have_written(open_store.rows(), ours->head.index);
-    const Result<bool> database_belongs = may_have_written(**rows, database.head.index);
-    if (store_belongs.ok() && database_belongs.ok() && *store_belongs != *database_belongs) return *database_belongs;
-    return in_doubt(ours->path + " and " + database.path + " hold different data, and the log in " +
-                    config.effective_wal_dir() + " fits both; move " + database.path +
-                    " away, or else the store if Go etcd was the last program to run with this log");
+    if (older != newer) return ours->is_behind_database ? can_follow(store, entries, file) : can_follow(file, entries, store);
+    // Two candidates without keys may still differ in their users.
+    const Result<bool> store_has_data = has_client_data(store), file_has_data = has_client_data(file);
+    if (!store_has_data.ok() || !file_has_data.ok()) return file_has_data.ok() ? store_has_data : file_has_data;
+    return *store_has_data == *file_has_data ? can_follow(file, entries, store) : false;
+  }
+
+  Status read_rows_of_store(RowFacts* found) const {
+    const Result<RowFacts::Origin> origin = origin_of(open_store.rows(), ours->head.index);
+    const Result<bool> has_data = origin.ok() ? has_client_data(open_store.rows()) : origin.status();
+    if (!has_data.ok()) return has_data.status();
+    found->store_origin = *origin;
+    found->store_is_unused = !*has_data && ours->head.term == base::Term(1);  // the term of the founders' entries
+    return {};
+  }
+
+  Result<RowFacts::Origin> origin_of(const storage::Engine& rows, Index applied) const {
+    if (log.start.index > Index(0)) return RowFacts::Origin::kUnknown;
+    const Result<bool> follows = can_follow(storage::MemoryEngine(), entries_between(Index(0), applied), rows);
+    if (!follows.ok()) return follows.status();
+    return *follows ? RowFacts::Origin::kLog : RowFacts::Origin::kElsewhere;
   }
 
   std::span<const storage::WalEntry> entries_between(Index after, Index last) const {
     return std::span(log.entries).subspan(after - log.start.index, last - after);
   }
-
-  Status unusable_snapshot_file(const Status& misfit) const {
-    return in_doubt(database.path + " is a snapshot that this member's log cannot continue (" +
-                    std::string(storage::without_recovery_advice(misfit.text())) +
-                    "); restore it with `etcdutl snapshot restore`, or move it away to start with the member's own data");
-  }
-
-  // Not kDataLoss, which would start a repair.
-  static Status in_doubt(std::string text) { return Status(Code::kFailedPrecondition, std::move(text)); }
 };
 
 // A remedy for a store that is ahead of a log which is not damaged; empty if there is none.
@@ -228,25 +292,30 @@ Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, con
   OpenStore open_store(disk);
   Result<FoundStore> ours = open_store.find(config.member_dir(), wait);
   if (!ours.ok() && !storage::is_unreadable(ours.status())) return ours;
-  const Result<std::vector<std::string>> files = disk.list(config.member_dir() + "/store");
-  const bool has_store = !ours.ok() || (files.ok() && !files->empty());
-  const bool is_snapshot_file = MemberDatabase(disk, config.member_dir()).is_snapshot_file();
-  Result<FoundStore> database = find_database(disk, config.member_dir(), wait, has_store && !is_snapshot_file);
-  if (!database.ok()) return database;
+  bool has_store = !ours.ok() || ours->kind == FoundStore::Kind::kOurs;
+  if (!has_store) {
+    const Result<std::vector<std::string>> files = disk.list(ours->path);
+    if (!files.ok() && files.status().code() != Code::kNotFound) return files.status();
+    has_store = files.ok() && !files->empty();
+  }
+  Result<FoundStore> database = find_database(disk, config, wait, has_store);
+  if (!database.ok()) return has_store ? cannot_choose(config, database.status()) : database.status();
   if (database->kind == FoundStore::Kind::kNone) return ours;
   if (!has_store) return database;
   if (!database->head.holds_data()) return ours;
 
   database->is_store_damaged = !ours.ok() || ours->kind == FoundStore::Kind::kNone;
-  Result<bool> uses_database = is_snapshot_file || (ours.ok() && database->head.index > ours->head.index);
-  // Opening the log reports what keeps it from being read.
-  (void)visit_log(config, disk, [&](const storage::WalContents& log) {
-    uses_database = Choice{disk, config, log, open_store, ours, *database, is_snapshot_file}.prefers_database();
+  const bool is_ahead = ours.ok() && database->head.index > ours->head.index;
+  Result<bool> uses_database = database->is_snapshot_file || is_ahead;
+  const Status read = visit_log(config, disk, [&](const storage::WalContents& log) {
+    uses_database = Candidates{disk, config, log, open_store, ours, *database}.prefers_database();
     return Status();
   });
+  // Opening the log reports its damage.
+  if (!read.ok() && read.code() != Code::kNotFound && !storage::is_damage(read)) return cannot_choose(config, read);
   if (!uses_database.ok()) return uses_database.status();
   if (*uses_database) return database;
-  if (ours.ok() && database->head.index > ours->head.index && !ours->is_behind_database && !database->is_store_damaged) {
+  if (is_ahead && !database->is_store_damaged) {
     base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
                     {{"ignored", database->path}, {"used", ours->path}});
   }
@@ -313,8 +382,11 @@ Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const F
                     " has it of term " + std::to_string(logged.value()) +
                     ": they belong to different members, or one of them was replaced");
   }
-  const std::optional<LastRequest>& request = store.head.last_request;
-  if (request && log_contradicts(disk, config.effective_wal_dir(), log, *request, applied_index)) {
+  const std::optional<LastRequest>& last_request = store.head.last_request;
+  const Result<RequestInLog> request =
+      last_request ? find_request(disk, config.effective_wal_dir(), log, *last_request, applied_index) : RequestInLog::kNoProof;
+  if (!request.ok()) return request.status();
+  if (*request == RequestInLog::kOther) {
     return mismatch("the store " + store.path + " has applied other requests than the log in " + config.effective_wal_dir() +
                     " has up to entry " + text(applied_index) + ": one of them was replaced");
   }

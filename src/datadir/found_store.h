@@ -1,13 +1,6 @@
 // Finds the data that a start would use, without changing the directory: our store (member/store), or the database of a Go etcd
-// (member/snap/db). Every start and every tool decides here. Indexes, terms and ids only show that a candidate does not belong
-// to the log, so the choice rests on content (proof/same_history.h):
-// 1. the store, if the log has the last request that it applied, whatever the database holds; unless it cannot catch up with
-//    a database that Go etcd has continued, because it is damaged or the disk is short
-// 2. a store that fits the log but has no record of that request, if its rows agree with those of the database
-// 3. otherwise the database, if the log continues it. Beside a store that is unreadable or ahead of the log, which is also what
-//    damage looks like, it must hold every committed entry.
-// If the rows leave a doubt, the operator chooses. A snapshot file at member/snap/db, which only an operator puts there, is
-// such a choice: as in Go etcd it replaces the data, and the start is refused if the log cannot continue it.
+// (member/snap/db). Every start and every tool comes here. If there are both, this gathers the facts, and proof/store_choice.h
+// chooses.
 #pragma once
 
 #include <memory>
@@ -28,15 +21,17 @@ struct FoundStore {
   StoreHead head;
   // Held during the import, so that Go etcd waits. Null unless kDatabase.
   std::unique_ptr<io::File> database_lock;
-  bool is_behind_database = false;  // kOurs: the database has later entries of the log, and our own copies never do
+  bool is_behind_database = false;  // kOurs: the database fits later entries of the log, but its rows cannot be trusted
   bool is_store_damaged = false;    // kDatabase: member/store has files, but cannot be opened
+  bool is_snapshot_file = false;    // kDatabase: it ends with a digest
 
-  // Go etcd has written the end of the log, so the checks of a takeover apply.
+  // Go etcd may have written the end of the log, so the checks of a takeover apply.
   bool follows_go() const { return kind == Kind::kDatabase || is_behind_database; }
 };
 
 // `wait` is called while another process has the store open. Errors as for open_locked(); kDataLoss: corrupt;
-// kFailedPrecondition: the choice is in doubt. Without a readable log, the candidate with the higher index is chosen.
+// kFailedPrecondition: the choice is in doubt, or a file that it needs cannot be read. If the log is missing or damaged, the
+// candidate with the higher index is chosen.
 // The result need not fit the log: see check_log_of_store(). On an io::OverlayDisk it needs no write access, and takes no lock
 // but a shared one of the database.
 base::Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait);

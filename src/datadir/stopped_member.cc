@@ -83,20 +83,6 @@ Status unfinished_installation() {
                 "started again");
 }
 
-Status log_defragmentation(const std::string& path, const std::function<uint64_t()>& size_bytes,
-                           const std::function<Status()>& rewrite) {
-  const uint64_t before = size_bytes();
-  base::log::info("defragmenting", {{"path", path}, {"current-db-size-bytes", before}});
-  if (Status done = rewrite(); !done.ok()) return done;
-  const uint64_t after = size_bytes();
-  base::log::info("finished defragmenting directory",
-                  {{"path", path},
-                   {"current-db-size-bytes-diff", static_cast<int64_t>(after) - static_cast<int64_t>(before)},
-                   {"current-db-size-bytes", after}});
-  base::log::notice("defragmented " + path + " from " + base::size_text(before) + " to " + base::size_text(after));
-  return {};
-}
-
 Result<mvcc::KeyHash> hash_of_rows(storage::Engine& rows, int64_t revision) {
   storage::Backend backend(rows);
   mvcc::Store store(backend);
@@ -147,10 +133,8 @@ Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>&
 }
 
 Status StoppedMember::try_open(const FoundStore& found, io::OpenMode mode) {
-  database_lock_.reset();
-  log_lock_.reset();
   if (found.kind != FoundStore::Kind::kOurs) return lock_database(mode);
-  if (Status locked = found.follows_go() ? lock_database(mode) : Status(); !locked.ok()) return locked;
+  is_behind_database_ = found.is_behind_database;
   auto engine = storage::LevelDbEngine::open(overlay_disk_ != nullptr ? *overlay_disk_ : disk_, found.path);
   if (engine.ok()) engine_ = std::move(*engine);
   return engine.status();
@@ -238,19 +222,22 @@ Status StoppedMember::set_storage_version(const std::string& version, const Prog
 }
 
 Status StoppedMember::defragment(const Progress& progress) {
-  Status done;
-  if (engine_ != nullptr) {
-    done = log_defragmentation(
-        data_dir_ + "/member/store", [this] { return store_bytes(); }, [&] { return rewrite_store(progress); });
-  }
-  if (!done.ok() || database_lock_ == nullptr) return done;
-  return log_defragmentation(
-      database_path(), [this] { return database_bytes(); }, [&] { return rewrite_database(unchanged, progress); });
+  const std::string path = engine_ != nullptr ? data_dir_ + "/member/store" : database_path();
+  const uint64_t before = store_bytes();
+  base::log::info("defragmenting", {{"path", path}, {"current-db-size-bytes", before}});
+  Status done = engine_ != nullptr ? rewrite_store(progress) : rewrite_database(unchanged, progress);
+  if (!done.ok()) return done;
+  const uint64_t after = store_bytes();
+  base::log::info("finished defragmenting directory",
+                  {{"path", path},
+                   {"current-db-size-bytes-diff", static_cast<int64_t>(after) - static_cast<int64_t>(before)},
+                   {"current-db-size-bytes", after}});
+  base::log::notice("defragmented " + path + " from " + base::size_text(before) + " to " + base::size_text(after));
+  return done;
 }
 
-uint64_t StoppedMember::store_bytes() const { return engine_ != nullptr ? engine_->size_bytes() : database_bytes(); }
-
-uint64_t StoppedMember::database_bytes() const {
+uint64_t StoppedMember::store_bytes() const {
+  if (engine_ != nullptr) return engine_->size_bytes();
   const Result<io::FileInfo> info = disk_.stat(database_path());
   return info.ok() ? info->size_bytes : 0;
 }
@@ -291,8 +278,10 @@ Status StoppedMember::leave_database(const Progress& progress) {
       return Status(Code::kFailedPrecondition, "the store must not be served (" + mark->cause +
                                                    "): start this member and let it repair itself, or replace the member");
     }
+    if (is_behind_database_ && !member_database().set_aside()) {
+      return Status(Code::kUnavailable, "cannot rename " + database_path());
+    }
     if (Status saved = save(member_database().replacement(), progress); !saved.ok()) return saved;
-    log_lock_.reset();  // The next step opens the log.
     if (Status taken = snapshot_after_downgrade(disk_, *engine_, wal_dir_, snap_dir); !taken.ok()) return taken;
     base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
   }
@@ -323,7 +312,7 @@ Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied() cons
   store.kind = is_database() ? FoundStore::Kind::kDatabase : FoundStore::Kind::kOurs;
   store.path = is_database() ? database_path() : data_dir_ + "/member/store";
   store.head = std::move(*head);
-  store.is_behind_database = is_behind_database();
+  store.is_behind_database = is_behind_database_;
   std::vector<storage::WalEntry> entries;
   io::OverlayDisk overlay(disk_);
   const Status read = visit_log(config, overlay, [&](const storage::WalContents& log) {
@@ -353,7 +342,7 @@ Status StoppedMember::copy_database(const Change& change, const DatabaseFile& fi
     if (!rows.ok()) return std::make_unique<storage::bolt::NoRows>(rows.status());
     return change(std::move(*rows));
   });
-  return write_database(disk_, writer, file, database_bytes(), progress);
+  return write_database(disk_, writer, file, store_bytes(), progress);
 }
 
 Result<mvcc::KeyHash> hash_of_file(io::Disk& disk, const std::string& path, int64_t revision,

@@ -36,8 +36,6 @@ class StoppedMember {
 
   // Whether it is the database of an etcd written in Go.
   bool is_database() const { return engine_ == nullptr; }
-  // It is our store, and Go etcd has applied later entries to the database.
-  bool is_behind_database() const { return engine_ != nullptr && database_lock_ != nullptr; }
   // Our store. REQUIRES: not is_database().
   storage::Engine& engine() { return *engine_; }
   // A row of bucket `meta`.
@@ -48,13 +46,13 @@ class StoppedMember {
   base::Result<mvcc::KeyHash> hash(int64_t revision) const;
   // Empty: removes the row.
   base::Status set_storage_version(const std::string& version, const Progress& progress = nullptr);
-  // Rewrites everything, so that what was erased takes no space: our store, and the database if Go etcd ran last.
+  // Rewrites everything, so that what was erased takes no space.
   base::Status defragment(const Progress& progress = nullptr);
   // Atomically writes a snapshot file like that of a running member: all rows as a database, followed by a digest. It holds
   // only the applied entries. kFailedPrecondition: a snapshot installation is unfinished.
   base::Status save_snapshot(const std::string& path, const Progress& progress = nullptr);
   // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
-  // Writes nothing if the store already is such a database. Errors as above.
+  // Writes nothing if the store already is such a database. A file that is ahead of the store is set aside. Errors as above.
   base::Status leave_database(const Progress& progress = nullptr);
   // The entries that the store has not applied, committed or not. kNotFound: there is no log.
   // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
@@ -72,7 +70,6 @@ class StoppedMember {
   // The rows to read: those of the overlay, our store or the database.
   base::Result<std::shared_ptr<storage::Engine>> rows() const;
   uint64_t store_bytes() const;
-  uint64_t database_bytes() const;
   MemberDatabase member_database() const { return {disk_, data_dir_ + "/member"}; }
   std::string database_path() const { return member_database().path(); }
 
@@ -90,7 +87,8 @@ class StoppedMember {
   std::unique_ptr<io::Disk> overlay_disk_;
   std::shared_ptr<storage::LevelDbEngine> engine_;
   std::shared_ptr<storage::Engine> below_overlay_, overlay_;
-  // Null unless Go etcd ran last. What it locks: its database, and the newest segment of a WAL in the default place.
+  bool is_behind_database_ = false;  // as in FoundStore
+  // Null unless is_database(). What Go etcd locks: its database, and the newest segment of a WAL in the default place.
   std::unique_ptr<io::File> database_lock_, log_lock_;
 };
 

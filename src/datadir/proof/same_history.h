@@ -12,15 +12,27 @@
 
 namespace datadir {
 
-// Whether the log has another last request than `request` at the entry `applied`. If the request precedes the log's snapshot,
-// it is looked up in the files of `wal_dir`; one that they no longer reach is not contradicted.
-// REQUIRES: `applied` is in `log`, or is its snapshot.
-bool log_contradicts(io::Disk& disk, const std::string& wal_dir, const storage::WalContents& log, const LastRequest& request,
-                     base::Index applied);
+enum class RequestInLog {
+  kFound,
+  kOther,  // the log has another last request there
+  // The files no longer reach it, or are damaged there. Or it has no request id, like the founders' entries, which all clusters
+  // with the same flags and their restores have in common.
+  kNoProof,
+};
+
+// Compares `request` with the log's last request up to the entry `applied`. If that precedes the log's snapshot, it is looked
+// up in the files of `wal_dir`. Errors: those of reading that do not show damage. REQUIRES: `applied` is in `log`, or is its
+// snapshot.
+base::Result<RequestInLog> find_request(io::Disk& disk, const std::string& wal_dir, const storage::WalContents& log,
+                                        const LastRequest& request, base::Index applied);
 
 // Whether applying `entries` to `older` can have given the revisions of `newer`: the two agree in all that they share, `newer`
-// lacks none, and each further put is in the entries. Each may lack revisions that it has compacted. Reads both completely.
+// lacks none, each further put is in the entries, and no put is missing that cannot have failed. Each may lack revisions that
+// it has compacted. Reads both completely.
 base::Result<bool> can_follow(const storage::Engine& older, std::span<const storage::WalEntry> entries,
                               const storage::Engine& newer);
+
+// Whether there are keys, leases, users or roles.
+base::Result<bool> has_client_data(const storage::Engine& engine);
 
 }  // namespace datadir

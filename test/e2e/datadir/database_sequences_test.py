@@ -4,28 +4,56 @@ from earlier releases.
 
 A start must serve exactly what was acknowledged in the history of the log in place, or refuse and change nothing."""
 
+import contextlib
 import itertools
+import json
 import os
+import random
 import shutil
 import subprocess
 import unittest
 
 import harness
 from harness import Cluster, Member, wait_until
-from harness.etcdutl import utl
+from harness.etcdutl import UTL, utl
+from harness.lineages import restore, wipe
 from harness.small_disk import small_disk
-from harness.store_damage import DAMAGES, contents, copy_over, put, store_of, truncate, wait_for_line, wait_until_repaired
+from harness.store_damage import (DAMAGES, contents, copy_over, put, store_of, text, truncate, wait_for_line,
+                                  wait_until_repaired)
 
 KEEP = "--db-file-interval=1h"
 QUICK = ["--heartbeat-interval=10", "--election-timeout=50"]
 RUNS = ["stop", "kill", "stop with the flag", "kill with the flag"]
 FILE_STEPS = ["damage the file", "alter the file", "foreign file"]
-STEPS = RUNS + FILE_STEPS + ["copy in", "archive", "put back", "put back the log", "damage the store"]
+GO_STEPS = ["Go has other results", "Go runs beside a damaged table", "Go runs between two migrations"]
+STEPS = RUNS + FILE_STEPS + GO_STEPS + ["copy in", "archive", "put back", "put back the log", "damage the store", "restore"]
 VALUE = b"acknowledged value"
+# Incompressible, and enough for several blocks of a table.
+OLD_DATA = {b"old": b"of Go"} | {b"old-%d" % number: random.Random(number).randbytes(500) for number in range(30)}
+LEASE, RENAMED_LEASE = 0x4142434445464748, 0x4142434445464749
 
 
 def database_of(member):
     return member.data_dir / "member/snap/db"
+
+
+def post(member, path, **request):
+    """Whether it was acknowledged."""
+    return member.get(path, "POST", json.dumps(request))[0] == 200
+
+
+def rename_lease(database):
+    """Go etcd then applies a put with the lease differently from our store, as some of its releases do with other entries."""
+    def as_varint(number):
+        return bytes(number >> shift & 0x7f | 0x80 * (shift < 56) for shift in range(0, 63, 7))
+    rows = database.read_bytes().replace(LEASE.to_bytes(8, "big"), RENAMED_LEASE.to_bytes(8, "big"))
+    database.write_bytes(rows.replace(as_varint(LEASE), as_varint(RENAMED_LEASE)))
+
+
+def replace_log_and_snap(member, source, names=("wal", "snap")):
+    for name in names:
+        shutil.rmtree(member.data_dir / "member" / name)
+        copy_over(source / name, member.data_dir / "member" / name)
 
 
 def data_files(member):
@@ -51,15 +79,18 @@ class Story:
         member, database = self.member, database_of(self.member)
         if step == "copy in":
             copy_over(self.original, member.data_dir)
-            self.data, self.has_whole_file, self.is_store_sound = {b"old": b"of Go"}, True, False
+            self.data, self.has_whole_file, self.is_store_sound = dict(OLD_DATA), True, False
+        elif step == "restore":
+            replace_log_and_snap(member, member.root / "restored/member")
+            self.data, self.has_whole_file, self.is_store_sound = dict(OLD_DATA), True, False
+        elif step in GO_STEPS and self.has_whole_file:
+            self.run_go(step)
         elif step == "archive":
             shutil.rmtree(member.root / "archive", ignore_errors=True)
             copy_over(member.data_dir / "member", member.root / "archive")
             self.archive = dict(self.data), self.has_whole_file
         elif step.startswith("put back") and self.archive:
-            for name in ["wal"] if "log" in step else ["wal", "snap"]:
-                shutil.rmtree(member.data_dir / "member" / name)
-                copy_over(member.root / "archive" / name, member.data_dir / "member" / name)
+            replace_log_and_snap(member, member.root / "archive", ["wal"] if "log" in step else ["wal", "snap"])
             self.data, self.has_whole_file = dict(self.archive[0]), self.archive[1] and "log" not in step
             self.is_store_sound = False
         elif step in FILE_STEPS:
@@ -75,6 +106,28 @@ class Story:
         elif step in RUNS:
             member.program = program or harness.SERVER
             self.run(keeps_file="flag" in step, is_killed="kill" in step)
+
+    def run_go(self, step):
+        test, member, database = self.test, self.member, database_of(self.member)
+        member.flags = list(QUICK)
+        if "migrations" in step:
+            test.tool(member, "migrate", "--target-version=3.7")
+        if "other results" in step:
+            rename_lease(database)
+        self.runs += 1
+        key = b"written-%d" % self.runs
+        with test.running_as_go(member):
+            if "other results" in step:
+                test.assertFalse(post(member, "/v3/kv/put", key=text(b"refused"), value=text(VALUE), lease=LEASE))
+            lease = RENAMED_LEASE if "other results" in step else 0
+            test.assertTrue(post(member, "/v3/kv/put", key=text(key), value=text(VALUE), lease=lease))
+        self.data[key], self.is_store_sound = VALUE, False
+        if "table" in step:
+            for table in store_of(member).glob("*.ldb"):
+                table.write_bytes(table.read_bytes().replace(OLD_DATA[b"old-9"][200:220], bytes(20)))
+        if "migrations" in step:
+            test.tool(member, "migrate", "--target-version=3.7")
+        test.assertIn(key, database.read_bytes())
 
     def run(self, keeps_file, is_killed):
         test, member = self.test, self.member
@@ -111,7 +164,8 @@ class Sequences(unittest.TestCase):
         first_steps = [step for step in STEPS if "archive" not in step and "put back" not in step]
         return [*itertools.product(RUNS[2:], first_steps), ("stop", "damage the store", "kill", "copy in"),
                 *(("stop", "archive", "stop", step) for step in ("put back", "put back the log")),
-                *(("stop", step, "damage the store") for step in FILE_STEPS[1:])]
+                *(("stop", step, "damage the store") for step in FILE_STEPS[1:]), ("kill", "restore"),
+                ("stop", "Go has other results", "Go runs between two migrations")]
 
     def alter_file(self, database):
         database.write_bytes(database.read_bytes().replace(b"of Go", b"of ??"))
@@ -126,9 +180,33 @@ class Sequences(unittest.TestCase):
         self.tool(member, "migrate", "--target-version=3.7")
         shutil.rmtree(store_of(member))
 
+    @contextlib.contextmanager
+    def running_as_go(self, member):
+        """Continues the database and the log, and leaves the store as it is."""
+        unused = store_of(member).rename(member.root / "unused") if store_of(member).exists() else None
+        member.program = self.first_program or harness.SERVER
+        try:
+            yield member.start()
+            self.stop_as_go(member)
+        finally:
+            member.program = harness.SERVER
+            if unused:
+                shutil.rmtree(store_of(member), ignore_errors=True)
+                unused.rename(store_of(member))
+
+    def write_old_data(self, member):
+        puts = [{"requestPut": {"key": text(key), "value": text(value)}} for key, value in OLD_DATA.items()]
+        wait_until("a transaction", lambda: post(member, "/v3/kv/txn", success=puts))
+
     def make_original(self, member):
-        self.assertTrue(put(member, b"old", b"of Go"))
-        return self.take_directory(member)
+        """Also leaves the directory `restored`, with the same data."""
+        self.write_old_data(member)
+        self.assertTrue(post(member, "/v3/lease/grant", ID=LEASE, TTL=100000))
+        member.ctl("snapshot", "save", member.root / "original.db")
+        original = self.take_directory(member)
+        restore(member, member.root / "original.db")
+        member.data_dir.rename(member.root / "restored")
+        return original
 
     def take_directory(self, member, name="original"):
         self.stop_as_go(member)
@@ -182,26 +260,54 @@ class Sequences(unittest.TestCase):
             self.assertEqual(contents(member.start()), {b"archived": b"value"})
             self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
 
-    def test_the_store_applies_what_go_etcd_has_added_to_the_log(self):
+    def test_the_tools_and_a_start_use_the_database_that_go_etcd_has_continued(self):
         member = Member()
         member.flags.append(f"--wal-dir={member.root / 'wal'}")
         with member:
             self.assertTrue(put(member, b"first", b"value"))
             member.stop()
             self.tool(member, "migrate", "--target-version=3.7")
-            store = store_of(member).rename(member.root / "store")
-            member.program = self.first_program or harness.SERVER
-            self.assertTrue(put(member.start(), b"second", b"value"))
-            self.stop_as_go(member)
-            store.rename(store_of(member))
-            member.program = harness.SERVER
-            done = utl("hashkv", "--without-log", member.data_dir, member.flags[0])
-            self.assertIn("without the log its writes are missing", done.stderr)
+            with self.running_as_go(member):
+                self.assertTrue(put(member, b"second", b"value"))
+            self.tool(member, "snapshot", "save", "--without-log", member.root / "saved.db")
+            self.assertIn(b"second", (member.root / "saved.db").read_bytes())
             rewritten = database_of(member).stat().st_ino
             self.tool(member, "defrag")
             self.assertNotEqual(database_of(member).stat().st_ino, rewritten)
             self.assertEqual(contents(member.start()), {b"first": b"value", b"second": b"value"})
-            self.assertNotIn("taking over", member.log.text())
+            self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
+
+    def test_the_store_applies_the_entries_of_go_etcd_if_its_database_has_changed_since(self):
+        for migrates in False, True:
+            with self.subTest(migrates=migrates), Member() as member:
+                self.assertTrue(put(member, b"first", b"value"))
+                member.stop()
+                self.tool(member, "migrate", "--target-version=3.7")
+                with self.running_as_go(member):
+                    self.assertTrue(put(member, b"second", b"of Go"))
+                self.alter_file(database_of(member))
+                if migrates:
+                    self.tool(member, "migrate", "--target-version=3.7")
+                    self.assertIn(b"second", database_of(member).with_name("db.outdated").read_bytes())
+                self.assertEqual(contents(member.start()), {b"first": b"value", b"second": b"of Go"})
+                self.assertNotIn("taking over", member.log.text())
+
+    def test_a_restore_replaces_the_log_and_the_snap_directory_of_members_that_never_had_a_quorum(self):
+        with Cluster() as cluster:
+            self.write_old_data(cluster.members[0])
+            snapshot = cluster.members[0].root / "saved.db"
+            cluster.members[0].ctl("snapshot", "save", snapshot)
+            wipe(*cluster.members)
+            program = self.first_program.with_name("etcdutl") if self.first_program else UTL
+            for member in cluster.members:
+                restore(member, snapshot, cluster.members, program)
+                restored = member.data_dir.rename(member.root / "restored")
+                wait_for_line(member.launch(), "is starting a new election")
+                member.stop()
+                replace_log_and_snap(member, restored / "member")
+            cluster.start()
+            for member in cluster.members:
+                self.assertEqual(contents(member), OLD_DATA)
 
     def test_the_directory_is_copied_in_again_after_the_store_has_moved_on(self):
         with Member(program=self.first_program) as member:
@@ -266,7 +372,7 @@ class Sequences(unittest.TestCase):
                 self.tool(member, "snapshot", "save", saved)
                 if migrates:
                     self.tool(member, "migrate", "--target-version=3.7")
-                self.assertEqual(contents(member.start()), {b"old": b"of Go", b"acknowledged": b"value"})
+                self.assertEqual(contents(member.start()), OLD_DATA | {b"acknowledged": b"value"})
                 self.assertEqual([key in saved.read_bytes() for key in (b"acknowledged", b"discarded")], [True, False])
                 self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
 

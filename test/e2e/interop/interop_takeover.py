@@ -15,7 +15,7 @@ import harness
 from harness import wait_until
 from harness.etcdutl import utl
 from harness.lineages import restore, wipe
-from harness.store_damage import contents, put, wait_for_line
+from harness.store_damage import contents, put, text, wait_for_line
 
 REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference"))
 OLD_SERVERS = os.environ.get("OLD_ETCD", "").split()
@@ -128,7 +128,43 @@ class AfterGo(unittest.TestCase):
             member.flags = ["--enable-v2"]
             self.assertEqual(v2_tree(member.start())["/old"]["value"], "v2")
             self.assertEqual(contents(member), {b"key": b"value"})
-            self.assertNotIn("taking over", member.log.text())
+
+    def there_and_back(self, go, on_go, ctl_flags=()):
+        """Returns what Go etcd served last, and what this program serves after it."""
+        def state():
+            served = json.loads(member.ctl(*ctl_flags, "get", "", "--prefix", "-w", "json").stdout)
+            return served["header"]["revision"], served["kvs"]
+        with harness.Member(program=go) as member:
+            wait_until("a cluster version", lambda: b"not_decided" not in member.get("/version")[2])
+            member.stop()
+            member.program, member.flags = harness.SERVER, ["--hold-cluster-version"]
+            self.assertTrue(put(member.start(), b"key", b"first") and put(member, b"key", b"second"))
+            member.stop()
+            member.program, member.flags = go, []
+            on_go(member.start())
+            before = state()
+            member.stop()
+            member.program, member.flags = harness.SERVER, ["--hold-cluster-version"]
+            member.start()
+            return before, state()
+
+    def test_a_transaction_that_go_etcd_has_refused_stays_without_effect(self):
+        def on_go(member):
+            member.ctl("compact", "3")
+            operations = [{"requestPut": {"key": text(b"refused")}}, {"requestRange": {"key": text(b"key"), "revision": -1}}]
+            self.assertFalse(sequences.post(member, "/v3/kv/txn", success=operations))
+        self.assertEqual(*self.there_and_back(REFERENCE / "etcd-last-release", on_go))
+
+    def test_a_put_that_go_etcd_has_acknowledged_stays(self):
+        def on_go(member):
+            for command in ("user add root:secret", "user grant-role root root", "user add writer:secret", "role add writer",
+                            "role grant-permission writer write key", "user grant-role writer writer", "auth enable"):
+                member.ctl(*command.split())
+            login = member.get("/v3/auth/authenticate", "POST", json.dumps({"name": "writer", "password": "secret"}))
+            operations = [{"requestPut": {"key": text(b"key"), "value": text(b"third"), "prevKv": True}}]
+            headers = {"Authorization": json.loads(login[2])["token"]}
+            self.assertEqual(member.get("/v3/kv/txn", "POST", json.dumps({"success": operations}), headers)[0], 200)
+        self.assertEqual(*self.there_and_back(REFERENCE / "etcd-3.6.8", on_go, ["--user=root:secret"]))
 
 
 class HeldVersion(unittest.TestCase):
