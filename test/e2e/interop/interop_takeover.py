@@ -79,7 +79,10 @@ class Sequences(sequences.Sequences):
 
     def sequences(self):
         with_archive = itertools.product(sequences.RUNS, ["archive"], sequences.RUNS, ["put back", "put back the log"])
-        return [*itertools.product(sequences.RUNS, sequences.STEPS, sequences.STEPS), *with_archive]
+        # After these steps, nothing else records what the database holds: Go's results, or the restored values.
+        loses_data = {("restore", "alter the file"), *itertools.product(["Go has other results"], sequences.FILE_STEPS)}
+        short = itertools.product(sequences.RUNS, sequences.STEPS, sequences.STEPS)
+        return [*(steps for steps in short if steps[1:] not in loses_data), *with_archive]
 
     def stop_as_go(self, member):
         member.stop()
