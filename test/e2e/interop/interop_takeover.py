@@ -79,8 +79,9 @@ class Sequences(sequences.Sequences):
 
     def sequences(self):
         with_archive = itertools.product(sequences.RUNS, ["archive"], sequences.RUNS, ["put back", "put back the log"])
-        # After these steps, nothing else records what the database holds: Go's results, or the restored values.
-        loses_data = {("restore", "alter the file"), *itertools.product(["Go has other results"], sequences.FILE_STEPS)}
+        # These change the only sound copy: of Go's results, of what a damaged table held, or of the restored values.
+        only_in_file = ["Go has other results", "Go runs beside a damaged table"]
+        loses_data = {("restore", "alter the file"), *itertools.product(only_in_file, sequences.FILE_STEPS)}
         short = itertools.product(sequences.RUNS, sequences.STEPS, sequences.STEPS)
         return [*(steps for steps in short if steps[1:] not in loses_data), *with_archive]
 
