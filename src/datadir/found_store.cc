@@ -1,9 +1,12 @@
 #include "datadir/found_store.h"
 
+#include <absl/strings/str_split.h>
+
 #include <algorithm>
 #include <optional>
 #include <span>
 
+#include "base/bytes.h"
 #include "base/log.h"
 #include "datadir/directory_state.h"
 #include "datadir/force_new_cluster.h"
@@ -135,6 +138,18 @@ Result<FoundStore> find_database(io::Disk& disk, const cluster::Config& config, 
   return database;
 }
 
+// Whether the database has later entries than the store, and another program has applied them. Releases 5 and 6 also copied
+// entries that the store had not committed yet. Their stores have no record, and they list each copy as INDEX or INDEX-HASH.
+Result<bool> is_ahead_of_store(io::Disk& disk, const cluster::Config& config, const StoreHead& database,
+                               const StoreHead& store) {
+  constexpr size_t kListBytesMax = 4096;
+  if (database.index <= store.index || store.last_request) return database.index > store.index;
+  const Result<std::string> copies = io::read_file(disk, config.member_dir() + "/DB-COPY", kListBytesMax);
+  if (!copies.ok()) return copies.status().code() == Code::kNotFound ? Result<bool>(true) : copies.status();
+  const std::vector<std::string> words = absl::StrSplit(*copies, absl::ByAnyChar(" -\n"));
+  return std::ranges::count(words, base::hex(database.index.value())) == 0;
+}
+
 // Gathers the facts for choose_store(), if there is a store directory, a database and a readable log.
 struct Candidates {
   io::Disk& disk;
@@ -143,6 +158,7 @@ struct Candidates {
   const OpenStore& open_store;
   Result<FoundStore>& ours;  // not ok: it cannot be opened
   const FoundStore& database;
+  bool is_ahead;
 
   Result<bool> prefers_database() const {
     const Status database_fit = check_log_of_store(disk, config, database, log.start, log);
@@ -190,7 +206,7 @@ struct Candidates {
     facts.store_has_diverged = mark && mark->is_divergence;
     if (!ours.ok() && !storage::is_damage(ours.status())) facts.store = StoreFacts::Store::kUnreadable;
     if (database.is_store_damaged) return facts;
-    facts.database_is_ahead = database.head.index > ours->head.index;
+    facts.database_is_ahead = is_ahead;
     ours->is_behind_database = facts.database_is_ahead && database_fit.ok();
     const Result<StoreFacts::Store> store = read_state_of_store();
     if (!store.ok()) return store.status();
@@ -249,7 +265,7 @@ struct Candidates {
     const storage::Engine &store = open_store.rows(), &file = **opened;
     const auto [older, newer] = std::minmax(ours->head.index, database.head.index);
     const auto entries = entries_between(older, newer);
-    if (older != newer) return ours->is_behind_database ? can_follow(store, entries, file) : can_follow(file, entries, store);
+    if (older != newer) return older == ours->head.index ? can_follow(store, entries, file) : can_follow(file, entries, store);
     // Two candidates without keys may still differ in their users.
     const Result<bool> store_has_data = has_client_data(store), file_has_data = has_client_data(file);
     if (!store_has_data.ok() || !file_has_data.ok()) return file_has_data.ok() ? store_has_data : file_has_data;
@@ -305,17 +321,18 @@ Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, con
   if (!database->head.holds_data()) return ours;
 
   database->is_store_damaged = !ours.ok() || ours->kind == FoundStore::Kind::kNone;
-  const bool is_ahead = ours.ok() && database->head.index > ours->head.index;
-  Result<bool> uses_database = database->is_snapshot_file || is_ahead;
+  const Result<bool> is_ahead = ours.ok() ? is_ahead_of_store(disk, config, database->head, ours->head) : false;
+  if (!is_ahead.ok()) return cannot_choose(config, is_ahead.status());
+  Result<bool> uses_database = database->is_snapshot_file || *is_ahead;
   const Status read = visit_log(config, disk, [&](const storage::WalContents& log) {
-    uses_database = Candidates{disk, config, log, open_store, ours, *database}.prefers_database();
+    uses_database = Candidates{disk, config, log, open_store, ours, *database, *is_ahead}.prefers_database();
     return Status();
   });
   // Opening the log reports its damage.
   if (!read.ok() && read.code() != Code::kNotFound && !storage::is_damage(read)) return cannot_choose(config, read);
   if (!uses_database.ok()) return uses_database.status();
   if (*uses_database) return database;
-  if (is_ahead && !database->is_store_damaged) {
+  if (*is_ahead && !database->is_store_damaged) {
     base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
                     {{"ignored", database->path}, {"used", ours->path}});
   }

@@ -51,7 +51,7 @@ struct StoreFacts {
   Store store = Store::kDamaged;
   Database database = Database::kMisfit;
   bool is_snapshot_file = false;
-  bool database_is_ahead = false;     // of a store that can be opened; our own copies never are
+  bool database_is_ahead = false;     // of a store that can be opened; a copy of that store does not count
   bool database_is_complete = false;  // it holds every committed entry of a log that has not lost its end
   bool store_has_diverged = false;    // the database may then be a copy of diverged data
   std::optional<RowFacts> rows;       // nullopt: not read yet

@@ -182,6 +182,23 @@ TEST_CASE("found store: a record does not count once an earlier release has move
   CHECK(choose(disk) == "doubt, with a remedy");
 }
 
+TEST_CASE("found store: a copy that release 5 or 6 made ahead of its store is not imported") {
+  struct Case {
+    const char *rule, *list, *recorded, *expected;
+  };
+  for (const Case& row : {Case{"release 6", "copy 4-1f2e\nkept 2-3d4c\n", "", "store"}, Case{"release 5", "4 2\n", "", "store"},
+                          Case{"Go etcd has continued the copy", "copy 3-1f2e\n", "", "database"},
+                          Case{"a later release has run since", "copy 4-1f2e\n", "ab", "database"}}) {
+    CAPTURE(row.rule);
+    io::MemDisk disk;
+    write_log(disk, "abcd", 1);
+    write_store(disk, rows_after("ab"), row.recorded);
+    data::make_database(disk, rows_after("abcd"));
+    data::write_file(disk, "/data/member/DB-COPY", row.list);
+    CHECK(choose(disk) == row.expected);
+  }
+}
+
 TEST_CASE("found store: revisions that only one candidate has compacted are no difference") {
   io::MemDisk disk;
   write_log(disk, "aab", 1);
