@@ -404,7 +404,7 @@ class Repair(unittest.TestCase):
             member.stop()
             altered = database_of(member).read_bytes().replace(b"right", b"wrong")
             database_of(member).write_bytes(altered)
-            (store_of(member) / "DAMAGED").write_text("a checksum does not match")
+            (store_of(member) / "DAMAGED").write_text("data diverged from the majority at log index 9")
             wait_until_repaired(member.launch())
             self.assertEqual(contents(member), {b"key": b"right"})
             self.assertTrue(database_of(member).with_name("db.outdated").read_bytes() == altered)

@@ -195,7 +195,7 @@ void Host::finish_step(lifecycle::Event result) {
     if (step != machine_->state()) return;  // The first result counts.
     volume_.disk->lose_power_after(io::MemDisk::kNever);
     machine_->step(result);
-    if (machine_->state() != lifecycle::State::kInspecting) return begin();
+    if (step != lifecycle::State::kWaiting || machine_->state() != lifecycle::State::kInspecting) return begin();
     process_->starter.reset();
     carry_out();
   });

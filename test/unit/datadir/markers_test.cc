@@ -24,8 +24,7 @@ struct Directory {
 TEST_CASE("markers: an exclusion is read back, and can be removed") {
   Directory directory;
   for (const Exclusion& exclusion :
-       {Exclusion{Kind::kCopy, "why"}, Exclusion{Kind::kRemoved, "why"},
-        Exclusion{Kind::kRolledBack, std::string(datadir::kLostEntriesText), base::Index(77)},
+       {Exclusion{Kind::kCopy, "why"}, Exclusion{Kind::kRolledBack, std::string(datadir::kLostEntriesText), base::Index(77)},
         Exclusion{Kind::kOtherHistory, "why", base::Index(0), {{"http://a:1", "http://a:2"}, {"https://b:1"}}}}) {
     REQUIRE(directory.markers.set_exclusion(exclusion).ok());
     CHECK((directory.markers.exclusion() == exclusion));

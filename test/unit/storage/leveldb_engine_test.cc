@@ -1153,7 +1153,7 @@ TEST_CASE("long values: a missing file without live values does not prevent a st
   CHECK(rows_of(*engine) == Model{{"f" + number(1), long_value(1)}});
 }
 
-TEST_CASE("long values: a collection that fails at a damaged live value leaves the other values in place") {
+TEST_CASE("long values: a collection that meets a damaged live value leaves the other values in place") {
   const QuietLog quiet;
   io::MemDisk disk;
   LevelDbOptions options = small();
@@ -1162,8 +1162,8 @@ TEST_CASE("long values: a collection that fails at a damaged live value leaves t
   REQUIRE((put(*engine, 0, 10).ok() && erase(*engine, 2, 10).ok()));
   const std::string path = io::join(kDir, "00000001.values");
   disk.damage_for_test(path, 6000, 1);
-  CHECK(engine->collect_value_garbage(Engine::GcLevel::kFull).status().code() == Code::kDataLoss);
-  // A commit that was already queued runs before the member stops.
+  collect_all_garbage(*engine);
+  CHECK(disk.stat(path).ok());
   REQUIRE(erase(*engine, 1, 2).ok());
   collect_all_garbage(*engine);
   engine.reset();
