@@ -235,6 +235,17 @@ base::Result<int64_t> Lessor::renew(LeaseId id, Instant now) {
   return lease.ttl_s;
 }
 
+void Lessor::keep(LeaseId id, Instant now) {
+  const auto found = leases_.find(id);
+  if (!primary_ || found == leases_.end()) return;
+  Lease& lease = *found->second;
+  now = to_lease_time(now);
+  const Instant end = end_of(lease, now, Duration(0));
+  if (lease.expiry <= now || lease.expiry - now >= (end - now) / 2) return;
+  lease.expiry = end;
+  push(deadlines_, {end, id});
+}
+
 // Also without the feature: whoever led before may have had it.
 bool Lessor::renewal_needs_checkpoint(LeaseId id) const {
   const auto found = leases_.find(id);

@@ -95,6 +95,8 @@ class Lessor {
   // The TTL, after starting it anew. kNotFound: unknown. kAborted: over, its revoke is on the way: ask again when it is gone.
   // kFailedPrecondition `not a primary lessor`.
   base::Result<int64_t> renew(LeaseId id, Instant now);
+  // For a lease whose renewal cannot finish yet: extends it if less than half of its time is left. Its checkpoints stay.
+  void keep(LeaseId id, Instant now);
   // True if the followers know of a remaining TTL, or will soon: a renewal must clear that through the log first.
   bool renewal_needs_checkpoint(LeaseId id) const;
   // The same, for the renewal that is about to do so: until it has, no checkpoint of this lease is due.

@@ -90,12 +90,12 @@ bool Leases::may_work() const { return lessor_.is_primary() && !parts_.consensus
 
 // Renewals that arrive during a stall wait in the sockets, and the expiry timer may fire before they are read. One heartbeat
 // interval of each stall does count, so that leases still expire on a leader that stalls all the time.
-// No time counts while the store blocks applying or the leader is silent: a renewal that needs a read barrier cannot finish.
+// No time counts while the leader is silent: its followers hold their renewals back then.
 Instant Leases::lessor_now() {
   const Instant now = loop_.clock().now(), before = std::exchange(last_running_, now);
   const base::Duration interval = std::chrono::milliseconds(parts_.config.heartbeat_ms);
   if (before == Instant()) return now;
-  if (parts_.is_blocked()) {
+  if (parts_.is_silent()) {
     lessor_.discount(now - before);
   } else if (now - before > kTicksMissedMax * interval) {
     lessor_.discount(now - before - interval);
@@ -211,7 +211,8 @@ void Leases::tick(Instant now) {
   const auto late = kTicksMissedMax * std::chrono::milliseconds(parts_.config.heartbeat_ms);
   if ((last_tick_ != Instant() && now - last_tick_ > late) || parts_.is_transferring()) on_stall(now);
   last_tick_ = now;
-  (void)lessor_now();
+  const Instant lease_time = lessor_now();
+  for (const LeaseId id : renewing_) lessor_.keep(id, lease_time);
   const auto expire = [now](std::vector<Wait>& waits, const Status& status) {
     if (waits.empty()) return;
     std::vector<Wait> all;
@@ -370,8 +371,14 @@ void Leases::ask_leader(std::string_view path, peer::Question question, std::fun
   });
 }
 
-void Leases::renew_here(LeaseId id, Renewed done) {
-  when_primary(id, [this, id, done = std::move(done)](const Status& leads) {
+// A renewal may wait for as long as the store blocks applying. Its lease must not expire meanwhile, but all others must.
+void Leases::renew_here(LeaseId id, Renewed on_renewed) {
+  lessor_.keep(id, lessor_now());
+  const Renewed done = [this, waiting = renewing_.insert(id), on_renewed = std::move(on_renewed)](Result<int64_t> ttl) {
+    renewing_.erase(waiting);
+    on_renewed(std::move(ttl));
+  };
+  when_primary(id, [this, id, done](const Status& leads) {
     if (!leads.ok()) return done(leads);
     base::failpoint::Gate gate;  // this renewal's own
     const auto resume = [this, id, done] { checkpoint_and_finish(id, done); };

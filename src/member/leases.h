@@ -69,7 +69,7 @@ class Leases final : public mvcc::LeaseRegistry {
     Consensus& consensus;
     std::function<bool()> leads;            // RaftDriver::leads()
     std::function<bool()> is_transferring;  // a leadership transfer is in progress
-    std::function<bool()> is_blocked;       // for a long time, no read barrier can finish
+    std::function<bool()> is_silent;        // RaftDriver::is_silent()
     // Like Consensus::propose_message, but the request is never forwarded or queued: it is refused unless leads().
     std::function<void(wire::Op, const google::protobuf::Message&, Consensus::Done)> propose_in_term;
   };
@@ -122,7 +122,7 @@ class Leases final : public mvcc::LeaseRegistry {
   void find(base::LeaseId id, bool with_keys, FoundDone done);
 
   // --- requests forwarded by another member: kFailedPrecondition unless we lead ---
-  void renew_here(base::LeaseId id, Renewed done);
+  void renew_here(base::LeaseId id, Renewed on_renewed);
   void find_here(base::LeaseId id, bool with_keys, FoundDone done);
 
   // Called while the revoke that this member proposed for an expired lease is applied: once for each batch of deleted keys, or
@@ -195,6 +195,7 @@ class Leases final : public mvcc::LeaseRegistry {
   bool stalled_ = false;          // and no quorum has confirmed us since
   base::Term leading_term_;       // of the last promotion
 
+  std::multiset<base::LeaseId> renewing_;  // their renewals wait in this member
   std::vector<Wait> applied_waits_, leader_waits_;
   absl::btree_map<base::LeaseId, std::vector<Continuation>> revoke_waits_;  // renewals of expired leases
   size_t revoke_waits_count_ = 0;
