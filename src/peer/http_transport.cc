@@ -116,11 +116,6 @@ std::optional<base::Instant> HttpTransport::active_since(NodeId id) const {
   return peer == peers_.end() ? std::nullopt : peer->second->active_since();
 }
 
-bool HttpTransport::reaches(NodeId id) const {
-  const auto peer = peers_.find(id);
-  return peer != peers_.end() && (peer->second->active_since() || peer->second->has_writer());
-}
-
 bool HttpTransport::is_linked(NodeId id) const {
   const auto peer = peers_.find(id);
   return peer != peers_.end() && peer->second->is_linked();
@@ -139,6 +134,11 @@ bool HttpTransport::is_dialed_by(NodeId id) const {
 bool HttpTransport::understands_promises(NodeId id) const {
   const auto peer = peers_.find(id);
   return peer != peers_.end() && peer->second->understands_promises();
+}
+
+base::Duration HttpTransport::distance(NodeId id) const {
+  const auto peer = peers_.find(id);
+  return peer != peers_.end() ? peer->second->distance() : base::Duration(0);
 }
 
 base::Duration HttpTransport::round_trip(NodeId id) const {

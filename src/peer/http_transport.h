@@ -39,11 +39,11 @@ class HttpTransport final : public Transport {
   void send_snapshot(raft::Message message, std::unique_ptr<SnapshotBody> body) override;
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
-  bool reaches(base::NodeId id) const override;
   bool is_linked(base::NodeId id) const override;
   bool is_dialed_by(base::NodeId id) const override;
   bool understands_promises(base::NodeId id) const override;
   base::Duration round_trip(base::NodeId id) const override;
+  base::Duration distance(base::NodeId id) const override;
   void stop(std::function<void()> done) override;
   StreamFailure stream_failure(base::NodeId id) const;
 

@@ -139,6 +139,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   const StreamFailure& stream_failure() const { return stream_failure_; }
   // Of the last probe or request for a stream.
   base::Duration round_trip() const { return round_trip_; }
+  base::Duration distance() const { return distance_; }
   // As announced for its current message stream. Without that stream, another release may be running at its address.
   void set_understands_promises(bool understands) { understands_promises_ = understands; }
   bool understands_promises() const {
@@ -177,6 +178,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   asio::awaitable<base::Status> send_database(HttpClient& client, std::string url, const raft::Message& message,
                                               SnapshotBody& body);
   asio::awaitable<void> probe(std::shared_ptr<Peer> self);
+  void record_round_trip(base::Duration measured);
   asio::awaitable<base::Status> probe_once(HttpClient& client, base::Duration* round_trip, base::Duration* drift);
   asio::awaitable<void> pause_for(base::Duration delay);
 
@@ -205,7 +207,7 @@ class Peer : public std::enable_shared_from_this<Peer> {
   std::optional<base::Instant> heard_at_;  // the last bytes on its message stream; nullopt: that stream is not open
   base::Instant responded_at_{};           // the last response to a probe or to a request for that stream
   base::Instant asked_{};                  // when it last passed on what a client of its own wants
-  base::Duration round_trip_{0};
+  base::Duration round_trip_{0}, distance_{0};
   StreamFailure stream_failure_;
   bool unreachable_posted_ = false;
   bool gone_told_ = true;               // since it was active last

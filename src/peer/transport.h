@@ -70,21 +70,22 @@ class Transport {
   // `message` is a MsgSnap; on_snapshot_sent() tells how it went.
   virtual void send_snapshot(raft::Message message, std::unique_ptr<SnapshotBody> body) = 0;
 
-  // --- what is known
-  // Since when connections to it work; nullopt: they do not.
+  // --- what is known. The streams that we open and those that it opens fail separately, and both outlive a silent cut by seconds.
+  // Since when ours work; nullopt: they do not. This is etcd's "active", and what a request of ours needs.
   virtual std::optional<base::Instant> active_since(base::NodeId id) const = 0;
   virtual size_t active_peers() const = 0;
-  // Whether what is sent to it now has a way: streams that it opened to us count even while ours to it do not come about.
-  virtual bool reaches(base::NodeId id) const { return active_since(id).has_value(); }
-  // Whether our connections to it have recently carried traffic in both directions. Unlike the above, this turns false within
-  // seconds when packets are silently dropped, so every decision that relies on another member must use it.
-  virtual bool is_linked(base::NodeId id) const { return reaches(id); }
   // Whether it has a stream open to this member, so it can dial our peer URL.
-  virtual bool is_dialed_by(base::NodeId id) const { return reaches(id); }
+  virtual bool is_dialed_by(base::NodeId id) const { return active_since(id).has_value(); }
+  // Either will do for Raft's messages. Use this to decide whether sending is worth it, where a wrong yes costs a timeout.
+  bool reaches(base::NodeId id) const { return active_since(id) || is_dialed_by(id); }
+  // Whether traffic has recently passed both ways. Use this to count on a member for a quorum, where a wrong yes costs service.
+  virtual bool is_linked(base::NodeId id) const { return active_since(id).has_value(); }
   // Whether it has announced that it understands commit promises (wire-and-disk 4.12).
   virtual bool understands_promises(base::NodeId /*id*/) const { return false; }
   // As last measured; 0: unknown.
   virtual base::Duration round_trip(base::NodeId /*id*/) const { return base::Duration(0); }
+  // The round trip without a lost packet, as far as it is known.
+  virtual base::Duration distance(base::NodeId id) const { return round_trip(id); }
 
   // Cuts everything; no event comes after this. `done` when nothing of it is under way any more.
   virtual void stop(std::function<void()> done) = 0;
