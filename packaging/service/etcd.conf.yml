@@ -99,6 +99,9 @@
 # The caught-up member with the highest priority becomes the leader (0: lead only if no other member can).
 #leader-priority: 1
 
+# Treat all peers as Go etcd: no commit promises, and no leader change for a link.
+#plain-raft: false
+
 # Memory from which caches, buffers and the log in memory are sized (0: the limit of the cgroup or machine).
 #memory-limit-bytes: 0
 

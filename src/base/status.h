@@ -49,6 +49,7 @@ enum class Cause : uint8_t {
   kConnectionRefused,
   kConnectionReset,  // also a write to a connection that the other side has closed
   kEndOfStream,
+  kTimedOut,  // a dial
   // The server that was dialed
   kNoSuchHost,  // DNS responded that the name has no such records
   kNoResponse,

@@ -121,6 +121,7 @@ struct Config {
   bool pre_vote = true;
   bool strict_reconfig_check = true;
   uint32_t leader_priority = kDefaultLeaderPriority;  // ours: the fit voter with the highest one leads
+  bool plain_raft = false;                            // ours: treat all peers as Go members
   uint64_t snapshot_count = 10000;                  // applied entries between snapshots
   uint64_t snapshot_catchup_entries = 5000;         // entries kept in the log behind a snapshot
   uint64_t max_snapshots = 5;                       // files kept; 0: all

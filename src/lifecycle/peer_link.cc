@@ -19,6 +19,7 @@ PeerLink::PeerLink(const cluster::Config& config, Runtime& runtime, base::metric
   identity.cluster_id = cluster_id;
   identity.version = cluster::kVersion;
   identity.peer_urls = texts(config.advertise_peer_urls);
+  identity.takes_promises = !config.plain_raft;
   peer::Timeouts timeouts;
   timeouts.dial = kPeerDialTimeout + std::chrono::milliseconds(config.election_ms);
   timeouts.read = config.raft_read_timeout;

@@ -307,10 +307,7 @@ void Node::tick() {
   next_tick_ = std::max(next_tick_ + interval, now);
   tick_timer_ = environment_.loop.at(next_tick_, [this] { tick(); });
   driver_->tick();
-  // The WAL pauses while a snapshot is installed.
-  const bool log_waits = driver_->saved() < driver_->log().last_index() && !installing();
-  disk_liveness_->tick(now, {log_waits, driver_->saved().value()}, {backend_.commit_running(), engine_writes_},
-                       driver_->waits_for_store());
+  disk_liveness_->measure();
   leader_placement_->tick();
   expire_waits(now);
   admission_->tick();

@@ -136,10 +136,7 @@ void Node::create_store() {
       .consensus = *this,
       .leads = [this] { return driver_->leads(); },
       .is_transferring = [this] { return driver_->is_transferring(); },
-      .is_blocked =
-          [this] {
-            return driver_->is_silent() || disk_liveness_->apply_wait() >= std::chrono::milliseconds(config_.election_ms);
-          },
+      .is_silent = [this] { return driver_->is_silent(); },
       .propose_in_term = std::bind_front(&Node::propose_in_term, this),
   });
   store_->set_leases(leases_.get());
@@ -277,7 +274,12 @@ void Node::create_repair(const datadir::DataDir& data) {
       .rebuild_index = std::bind_front(&IndexKeeper::rebuild, index_.get()),
       .take_snapshot = [this](base::Index index) { driver_->force_snapshot(index); },
   });
-  disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_);
+  disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_, [this] {
+    // The WAL pauses while a snapshot is installed.
+    return DiskLiveness::Sample{.log = {driver_->waits_for_wal() && !installing(), driver_->saved().value()},
+                                .store = {backend_.commit_running(), engine_writes_},
+                                .is_store_full = driver_->waits_for_store()};
+  });
 }
 
 void Node::create_replication() {
@@ -305,6 +307,7 @@ void Node::create_replication() {
       .save_conf_state = std::bind_front(&Applier::save_conf_state, applier_.get()),
       .allows_change =
           [this](const raft::ConfChange& change) { return !config_.strict_reconfig_check || may_make(membership_, change); },
+      .successor = [this] { return leader_placement_->successor(); },
       .store_is_full = [this] { return backend_.must_wait(); },
       .must_pause_entry = must_pause_entry,
       .store_bytes = [this] { return store_->row_bytes(); },
@@ -325,6 +328,7 @@ void Node::create_replication() {
       .membership = membership_,
       .driver = *driver_,
       .consensus = *this,
+      .successor = [this] { return leader_placement_->successor(); },
       .ask_if_damaged =
           [this](const cluster::Member& member, const std::function<void(bool)>& done) {
             fitness_->check(member, kFitnessPage, [done](const browsepb::MemberFitness& fitness) { done(fitness.damaged()); });

@@ -68,7 +68,7 @@ asio::awaitable<Result<Socket>> dial(asio::io_context& loop, Target target, base
     if (pending != nullptr) *pending = nullptr;
   }
   (void)waiting.release();
-  if (wait_error) co_return Status(Code::kUnavailable, target.text + ": i/o timeout");
+  if (wait_error) co_return Status(Code::kUnavailable, target.text + ": i/o timeout", base::Cause::kTimedOut);
   int error = 0;
   socklen_t size = sizeof error;
   (void)getsockopt(socket.fd(), SOL_SOCKET, SO_ERROR, &error, &size);

@@ -25,6 +25,7 @@ struct Identity {
   uint64_t cluster_id = 0;
   std::string version;                 // "3.7.1"
   std::vector<std::string> peer_urls;  // as advertised
+  bool takes_promises = true;
 };
 
 // Header fields of a request of ours; `to`: streams only.

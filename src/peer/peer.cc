@@ -645,7 +645,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   Status status = co_await client.open(url, shared_->timeouts.dial);
   if (!status.ok()) co_return status;
   http1::Fields fields = shared_->fields_for(id_, {});
-  fields.emplace_back(kPromisesField, "1");
+  if (shared_->us.takes_promises) fields.emplace_back(kPromisesField, "1");
   std::string path = std::string(kStreamPrefix) + std::string(path_of(channel)) + "/" + base::hex(shared_->us.self.value());
   const base::Instant asked = shared_->now();
   status = co_await client.request("GET", std::move(path), std::move(fields), 0, shared_->timeouts.write);
@@ -670,7 +670,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   if (!shared_->admits_lineage(id_, client.head().find(kLineageField))) co_return Status(Code::kUnavailable, kLineageMismatch);
   attempt->was_open = true;
   if (channel == Channel::kMessage) stream_failure_ = {};
-  round_trip_ = shared_->now() - asked;
+  record_round_trip(shared_->now() - asked);
   set_active();
   base::log::info("established TCP streaming connection with remote peer",
                   {{"stream-reader-type", stream_name(channel)},
@@ -768,6 +768,13 @@ asio::awaitable<void> Peer::probe(std::shared_ptr<Peer>) {
   }
 }
 
+// Lost packets lengthen most measurements on a bad link, so the distance follows longer ones only slowly.
+void Peer::record_round_trip(base::Duration measured) {
+  const base::Duration limit = distance_ + distance_ / 4 + std::chrono::milliseconds(1);
+  distance_ = round_trip_ == base::Duration(0) ? measured : std::min(measured, limit);
+  round_trip_ = measured;
+}
+
 asio::awaitable<Status> Peer::probe_once(HttpClient& client, base::Duration* round_trip, base::Duration* drift) {
   const base::Instant began = shared_->now();
   http1::Fields fields;
@@ -776,7 +783,8 @@ asio::awaitable<Status> Peer::probe_once(HttpClient& client, base::Duration* rou
   Result<Answer> answer = co_await client.answer(kProbeTimeout);
   if (!answer.ok()) co_return answer.status();
   responded_at_ = shared_->now();
-  *round_trip = round_trip_ = responded_at_ - began;
+  *round_trip = responded_at_ - began;
+  record_round_trip(*round_trip);
   if (answer->status != 200) co_return Status(Code::kUnavailable, "unexpected http status " + std::to_string(answer->status));
   const size_t at = answer->body.find("\"Now\":\"");
   const std::optional<int64_t> theirs = at == std::string::npos ? std::nullopt : parse_time(answer->body.substr(at + 7));

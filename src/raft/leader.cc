@@ -156,7 +156,7 @@ void Raft::commit_by_quorum(Leader& leader) {
 
 // --- leadership transfer ---
 
-void Raft::transfer_leader(NodeId to) {
+void Raft::transfer_leader(NodeId to, uint64_t extra_ticks) {
   if (to == kNoNode) return;
   auto* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) {
@@ -164,7 +164,7 @@ void Raft::transfer_leader(NodeId to) {
   } else if (to == id()) {
     leader->transfer.reset();
   } else if (is_voter(members_, to) && to != transferee()) {
-    leader->transfer = roles::Transfer{.successor = to, .ticks_left = options_.election_ticks};
+    leader->transfer = roles::Transfer{.successor = to, .ticks_left = options_.election_ticks + extra_ticks};
   }
 }
 

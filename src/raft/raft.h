@@ -48,8 +48,9 @@ class Raft {
   void forget_leader();
   // Makes a leader a follower, whose timer starts no campaign for six election timeouts or until it hears a leader.
   void step_down();
-  // Starts a leadership transfer (wire-and-disk 4.11). A follower asks its leader.
-  void transfer_leader(NodeId to);
+  // Starts a leadership transfer (wire-and-disk 4.11). A follower asks its leader. A leader gives up after an election
+  // timeout and `extra_ticks`.
+  void transfer_leader(NodeId to, uint64_t extra_ticks = 0);
   // Messages to that member were probably lost. The owner may call this for each of them.
   void on_unreachable(NodeId member);
   // A kSnap in Output has no snapshot: the owner attaches its state as of its applied index, and reports the end here, exactly

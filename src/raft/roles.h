@@ -55,7 +55,7 @@ struct Peer {
 
 struct Transfer {
   NodeId successor;
-  uint32_t ticks_left = 0;
+  uint64_t ticks_left = 0;
   bool is_timeout_sent = false;
 };
 

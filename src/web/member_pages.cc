@@ -204,6 +204,7 @@ void serve_checksums(const member::Components& parts, const Call& call, member::
 void serve_fitness(const member::Components& parts, const Call& call, std::string_view path) {
   if (!require_method(*call, "GET")) return;
   if (path == member::kPriorityPage) parts.leader_placement.on_priorities_in_use();
+  if (path == member::kLinkMovePage) parts.leader_placement.on_link_move();
   const auto respond = [&parts, call](const browsepb::MemberFitness& fitness) {
     send_response(parts, *call, 200, "application/protobuf", fitness.SerializeAsString());
   };
@@ -246,7 +247,8 @@ bool serve_member_page(const member::Components& parts, const Call& call, const 
     if (require_method(*call, "GET")) send_response(parts, *call, 200, "text/plain", digest);
   } else if (path.starts_with(kPromotePrefix)) {
     serve_promotion(parts, call, std::string_view(path).substr(kPromotePrefix.size()));
-  } else if (path == member::kFitnessPage || path == member::kPriorityPage || path == member::kOfferPage) {
+  } else if (path == member::kFitnessPage || path == member::kPriorityPage || path == member::kLinkMovePage ||
+             (path == member::kOfferPage && !parts.config.plain_raft)) {
     serve_fitness(parts, call, path);
   } else if (path == member::kStatePage) {
     if (require_method(*call, "GET")) {

@@ -53,7 +53,7 @@ namespace {
 
 using browsepb::MemberState;
 
-constexpr auto kDiskWaitTimeout = std::chrono::seconds(1);
+constexpr auto kDiskWaitTimeout = kWalStallReported;
 constexpr auto kDiskPollInterval = std::chrono::milliseconds(10);
 constexpr auto kStateRequestTimeout = std::chrono::milliseconds(2500);  // kDiskWaitTimeout and a round trip
 constexpr auto kHashRequestTimeout = std::chrono::seconds(60);
@@ -294,15 +294,14 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
   void poll() {
     base::Loop& loop = parts_.environment.loop;
     if (parts_.consensus.stopping()) return done_(state_);
-    const RaftDriver& driver = parts_.driver;
-    const bool waits_for_vote = driver.raft().role() == raft::Role::kCandidate && driver.raft().has_unsaved();
-    const bool has_nothing_to_save = driver.saved() >= driver.log().last_index() && !waits_for_vote;
-    wal_progressed_ = wal_progressed_ || driver.saved() != saved_ || has_nothing_to_save;
-    if ((!wal_progressed_ || state_.files_unchecked() || state_.read_stalled()) && loop.clock().now() < deadline_) {
+    DiskLiveness& disk = parts_.disk_liveness;
+    disk.measure();
+    state_.set_wal_stalled(disk.log_wait() >= kWalStallReported);
+    const bool awaits_wal = disk.is_log_pending() && !state_.wal_stalled() && parts_.driver.saved() == saved_;
+    if (awaits_wal || ((state_.files_unchecked() || state_.read_stalled()) && loop.clock().now() < deadline_)) {
       loop.after(kDiskPollInterval, [self = shared_from_this()] { self->poll(); });
       return;
     }
-    state_.set_wal_stalled(!wal_progressed_);
     done_(state_);
   }
 
@@ -311,7 +310,6 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
   MemberState state_;
   const base::Index saved_;  // at the start
   const base::Instant deadline_;
-  bool wal_progressed_ = false;
 };
 
 // --- all members ---

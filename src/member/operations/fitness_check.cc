@@ -98,8 +98,8 @@ void FitnessCheck::wait_for_wal(base::Index index, base::Instant deadline, Done 
   if (stopped_ || parts_.driver.saved() >= index) return done(own_fitness(condition(), true));
   if (loop.clock().now() >= deadline) {
     browsepb::Condition own = condition();
-    own.set_disk_stalled(true);
-    return done(own_fitness(own, true));
+    if (parts_.disk.log_wait() >= kWalStallReported) own.set_disk_stalled(true);
+    return done(own_fitness(own, false));
   }
   loop.after(kWalPollInterval, [this, index, deadline, done = std::move(done)] { wait_for_wal(index, deadline, done); });
 }

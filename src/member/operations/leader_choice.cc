@@ -9,75 +9,80 @@ namespace {
 using base::NodeId;
 using Reason = LeaderChoice::Reason;
 
-bool is_available(const VoterFacts& voter) {
-  return voter.responds && !voter.is_paused && voter.offer && voter.offer->is_willing;
+bool tells_links(const VoterFacts& voter) { return voter.offer && voter.offer->unreached; }
+bool misses(const VoterFacts& voter, NodeId id) { return tells_links(voter) && voter.offer->unreached->contains(id); }
+bool is_willing(const VoterFacts& voter) { return voter.offer && voter.offer->is_willing; }
+
+// The number of voters for which `holds(id, facts)` is true.
+size_t count_voters(const LeadershipFacts& facts, const auto& holds) {
+  return static_cast<size_t>(
+      std::ranges::count_if(facts.voters, [&](const auto& one) { return holds(one.first, one.second); }));
 }
 
-bool misses(const Offer& offer, NodeId id) { return offer.unreached && offer.unreached->contains(id); }
+// Whether the voter could follow the candidate, and dial it to forward lease renewals.
+bool would_serve(const LeadershipFacts& facts, NodeId candidate, NodeId id) {
+  const VoterFacts &successor = facts.voters.at(candidate), &voter = facts.voters.at(id);
+  if (id == candidate || id == facts.leader) return true;
+  if (tells_links(voter)) return !misses(voter, candidate);
+  return tells_links(successor) ? !misses(successor, id) : voter.responds;
+}
 
-// A transfer that finds no quorum leaves the cluster without a leader.
-bool can_be_elected(const LeadershipFacts& facts, NodeId candidate, Reason reason) {
-  const Offer& offer = *facts.voters.at(candidate).offer;
-  const bool is_stuck = facts.handicap == Handicap::kStalledLog || facts.handicap == Handicap::kBlockedStore;
-  const auto will_vote = [&](const auto& pair) {
-    const auto& [id, voter] = pair;
-    if (id == candidate) return true;
-    const bool dials_candidate = voter.offer && voter.offer->unreached && !misses(*voter.offer, candidate);
-    if (misses(offer, id) && !dials_candidate) return false;
-    if (id == facts.leader) return !is_stuck;
-    if (reason == Reason::kHandicapWithUnknownLinks && is_stuck && offer.possibly_reached.contains(id)) return true;
-    // Only the candidate can vouch for a voter that the leader does not hear.
-    if (!voter.responds) return offer.unreached.has_value();
-    return voter.has_synced || !is_stuck;
+// The one ranking of successors. Ties go to the lowest id.
+NodeId best_of(const LeadershipFacts& facts, const auto& qualifies) {
+  const auto rank = [&facts](NodeId candidate) {
+    const VoterFacts& voter = facts.voters.at(candidate);
+    const bool declines = voter.is_excluded || (tells_links(voter) && !is_willing(voter));
+    const size_t served = count_voters(facts, [&](NodeId id, const VoterFacts&) { return would_serve(facts, candidate, id); });
+    const size_t missed = tells_links(voter) ? voter.offer->unreached->size() : facts.voters.size() - served;
+    return std::tuple(voter.responds, !declines, !voter.is_paused, voter.has_caught_up, served, SIZE_MAX - missed,
+                      !voter.has_slow_store, !(voter.offer && voter.offer->has_handed_over),
+                      voter.lacks_links ? 0 : voter.priority, is_willing(voter), voter.match);
   };
-  return static_cast<size_t>(std::ranges::count_if(facts.voters, will_vote)) > facts.voters.size() / 2;
-}
-
-bool reaches_more_than_leader(const LeadershipFacts& facts, const Offer& offer) {
-  bool gains = false;
+  NodeId best = base::kNoNode;
   for (const auto& [id, voter] : facts.voters) {
-    if (!voter.is_silent && misses(offer, id)) return false;
-    gains = gains || (voter.is_silent && offer.gained.contains(id));
-  }
-  return gains;
-}
-
-bool accepts_more_dials_than_leader(const LeadershipFacts& facts, NodeId candidate) {
-  bool gains = false;
-  for (const auto& [id, voter] : facts.voters) {
-    if (id == facts.leader || voter.is_silent) continue;
-    if (!voter.offer || misses(*voter.offer, candidate)) return false;
-    gains = gains || (voter.does_not_dial && misses(*voter.offer, facts.leader));
-  }
-  return gains;
-}
-
-bool reaches_unheard_voter(const LeadershipFacts& facts, const Offer& offer) {
-  return offer.unreached && std::ranges::any_of(facts.voters, [&](const auto& pair) {
-           return pair.first != facts.leader && !pair.second.responds && !misses(offer, pair.first);
-         });
-}
-
-bool is_better_than_leader(const LeadershipFacts& facts, NodeId candidate, Reason reason) {
-  const VoterFacts& voter = facts.voters.at(candidate);
-  if (reason == Reason::kCutLink) return reaches_more_than_leader(facts, *voter.offer);
-  if (reason == Reason::kBlockedDials) return accepts_more_dials_than_leader(facts, candidate);
-  if (voter.offer->has_handed_over && !reaches_unheard_voter(facts, *voter.offer)) return false;
-  return voter.has_synced && can_be_elected(facts, candidate, reason);
-}
-
-// The fewest missing links come first, then the highest priority, then the longest log.
-std::optional<LeaderChoice> choose_successor(const LeadershipFacts& facts, Reason reason) {
-  const auto rank = [](const VoterFacts& voter) {
-    const size_t missing = voter.offer->unreached ? voter.offer->unreached->size() : 0;
-    return std::tuple(SIZE_MAX - missing, voter.priority, voter.match);
-  };
-  std::optional<LeaderChoice> best;
-  for (const auto& [id, voter] : facts.voters) {
-    if (id == facts.leader || !is_available(voter) || !is_better_than_leader(facts, id, reason)) continue;
-    if (!best || rank(voter) > rank(facts.voters.at(best->successor))) best = {id, reason};
+    if (id != facts.leader && qualifies(id, voter) && (best == base::kNoNode || rank(id) > rank(best))) best = id;
   }
   return best;
+}
+
+// A transfer that finds no quorum leaves the cluster without a leader, while even a stuck one serves reads and renewals.
+// `guesses`: count the voters that the leader does not hear, and of which the candidate says nothing, if they may be running.
+bool can_be_elected(const LeadershipFacts& facts, NodeId candidate, bool guesses) {
+  const VoterFacts& successor = facts.voters.at(candidate);
+  const auto will_vote = [&](NodeId id, const VoterFacts& voter) {
+    if (id == facts.leader) return !is_stuck(facts.handicap);
+    if (successor.offer && successor.offer->disconnected.contains(id)) return false;
+    if (voter.responds) return voter.has_synced || !is_stuck(facts.handicap);
+    return tells_links(successor) ? !misses(successor, id) : guesses && voter.may_be_running;
+  };
+  return successor.responds && successor.has_synced && count_voters(facts, will_vote) > facts.voters.size() / 2;
+}
+
+bool relieves_handicap(const LeadershipFacts& facts, NodeId candidate, bool guesses) {
+  const VoterFacts& voter = facts.voters.at(candidate);
+  if (!can_be_elected(facts, candidate, guesses)) return false;
+  // A store as slow as the leader's has not synced in the sense that matters.
+  if (facts.handicap == Handicap::kBlockedStore && voter.has_slow_store) return false;
+  if (is_stuck(facts.handicap)) return !guesses || (facts.may_fall_silent && !voter.is_paused);
+  return !guesses && is_willing(voter) && !voter.offer->has_handed_over && !voter.is_paused;
+}
+
+// The candidate serves a voter that the leader has lost, and all those that the leader serves.
+bool restores_link(const LeadershipFacts& facts, NodeId candidate) {
+  const VoterFacts& successor = facts.voters.at(candidate);
+  if (!tells_links(successor) || !is_willing(successor) || successor.has_slow_store) return false;
+  bool mends_cut = false, mends_dials = false, all_have_answered = true;
+  for (const auto& [id, voter] : facts.voters) {
+    if (voter.offer && (!voter.offer->is_repeated || voter.offer->knows_link_move)) return false;
+    if (voter.responds && !tells_links(voter) && !is_willing(voter)) all_have_answered = false;
+    if (would_serve(facts, candidate, id)) {
+      mends_cut = mends_cut || voter.is_cut;
+      mends_dials = mends_dials || (voter.does_not_dial && misses(voter, facts.leader));
+    } else if (!voter.is_cut && !misses(voter, facts.leader)) {
+      return false;
+    }
+  }
+  return mends_cut || (mends_dials && all_have_answered);
 }
 
 // Ties go to the lowest id, so that the followers of a Go leader agree on which of them asks.
@@ -101,13 +106,20 @@ std::optional<LeaderChoice> choose_leader(const LeadershipFacts& facts) {
     const std::optional<LeaderChoice> best = choose_by_priority(facts, cluster::kDefaultLeaderPriority);
     return best && best->successor == facts.self ? best : std::nullopt;
   }
-  const auto first_successor = [&facts](Reason one, Reason other) {
-    const std::optional<LeaderChoice> choice = choose_successor(facts, one);
-    return choice ? choice : choose_successor(facts, other);
-  };
-  if (facts.handicap != Handicap::kNone) return first_successor(Reason::kHandicap, Reason::kHandicapWithUnknownLinks);
-  const std::optional<LeaderChoice> better_linked = first_successor(Reason::kCutLink, Reason::kBlockedDials);
-  return better_linked ? better_linked : choose_by_priority(facts, facts.priority);
+  if (facts.handicap != Handicap::kNone) {
+    for (const bool guesses : {false, true}) {
+      const NodeId best = best_of(facts, [&](NodeId id, const VoterFacts&) { return relieves_handicap(facts, id, guesses); });
+      if (best != base::kNoNode) return LeaderChoice{best, guesses ? Reason::kHandicapWithUnknownLinks : Reason::kHandicap};
+    }
+    return std::nullopt;
+  }
+  const NodeId best =
+      best_of(facts, [&](NodeId id, const VoterFacts&) { return facts.may_move_for_links && restores_link(facts, id); });
+  return best != base::kNoNode ? LeaderChoice{best, Reason::kLink} : choose_by_priority(facts, facts.priority);
+}
+
+NodeId choose_successor(const LeadershipFacts& facts) {
+  return best_of(facts, [](NodeId, const VoterFacts& voter) { return !voter.is_excluded; });
 }
 
 }  // namespace member

@@ -1,14 +1,5 @@
-// Decides whether the leader stays, or the leadership is transferred to one voter. Pure; leader_placement.h gathers the facts
-// and acts. In the order of precedence, the leadership moves
-//   1. from a leader with a handicap, to a voter that has synced an entry since then and can be elected. If that voter
-//      cannot report its links, a stuck leader falls silent instead, and the voter's pre-vote tests them;
-//   2. from a leader that cannot reach a running voter, to one that reaches that voter and all that the leader does;
-//   3. from a leader that a voter cannot dial, to one that all can dial, because lease renewals are forwarded that way;
-//   4. to a fit voter with a strictly higher priority that lacks none of the leader's links.
-//
-// Invariants: slowness alone moves nothing, and neither does a member that is down. Without a successor the leader stays, since
-// it may still serve reads and renewals. A stuck leader is not counted on to vote. A voter that has recently handed over takes
-// over only if it has a link that the leader lacks.
+// Decides whether the leader stays, or which voter takes over. Pure; leader_placement.h gathers the facts and acts.
+// leadership.md has the rules and their reasons.
 #pragma once
 
 #include <cstdint>
@@ -21,30 +12,33 @@
 
 namespace member {
 
-// Why a member should not lead. With the first two it is stuck.
+// Why a member should not lead.
 enum class Handicap { kNone, kStalledLog, kBlockedStore, kFailedHealth, kUnreadableStore, kFullDisk };
 
-// A voter's response to the question whether it can take over. The question was sent after the leader's trouble began.
+constexpr bool is_stuck(Handicap handicap) { return handicap == Handicap::kStalledLog || handicap == Handicap::kBlockedStore; }
+
+// A voter's latest response to the question whether it can take over.
 struct Offer {
   bool is_willing = false;
-  bool has_handed_over = false;  // recently
-  // The members that did not answer a request which it sent after the question. Absent: it is Go etcd or an older release.
+  bool has_handed_over = false;  // within the last minute
+  bool knows_link_move = false;  // within the last minute
+  // The voters that failed its series of requests. Absent: it cannot tell, like Go etcd.
   std::optional<std::set<base::NodeId>> unreached;
-  // Members that answered it, and then did not answer the leader.
-  std::set<base::NodeId> gained;
-  // Without `unreached`: members that the leader does not hear, but that did not refuse its connection afterwards.
-  std::set<base::NodeId> possibly_reached;
+  std::set<base::NodeId> disconnected;  // those of them with which it has no stream either
+  bool is_repeated = false;             // the offer before had the same `unreached`
 };
 
 struct VoterFacts {
-  // From the leader's Raft state.
-  bool responds = false;    // within half an election timeout
-  bool is_silent = false;   // for two election timeouts
-  bool has_synced = false;  // an entry that the leader appended after its handicap began
+  bool responds = false;        // in Raft, within half an election timeout
+  bool is_cut = false;          // it has not for two election timeouts, and fails the leader's requests too
+  bool may_be_running = false;  // it did not refuse the last of those
+  bool does_not_dial = false;   // it has responded for an election timeout without a stream to the leader's peer port
+  bool has_synced = false;      // since the leader's handicap began; if that is stuck, two election timeouts ago
+  bool has_slow_store = false;  // its writes take an election timeout, and half as long as the leader has waited for its own
+  bool has_caught_up = false;
   base::Index match;
-  bool does_not_dial = false;  // it has responded for an election timeout without a stream to the leader's peer port
-
-  bool is_paused = false;  // a transfer to it has failed recently
+  bool is_paused = false;    // a transfer to it has failed recently
+  bool is_excluded = false;  // it is unsound, or no message can be sent to it
   std::optional<Offer> offer;
 
   // From the periodic checks, which run while priorities are in use.
@@ -60,16 +54,20 @@ struct LeadershipFacts {
   // This member's.
   Handicap handicap = Handicap::kNone;
   uint32_t priority = cluster::kDefaultLeaderPriority;
+  bool may_move_for_links = true;
+  bool may_fall_silent = true;
   std::map<base::NodeId, VoterFacts> voters;  // including this member and the leader
 };
 
 struct LeaderChoice {
-  enum class Reason { kHandicap, kHandicapWithUnknownLinks, kCutLink, kBlockedDials, kPriority };
+  enum class Reason { kHandicap, kHandicapWithUnknownLinks, kLink, kPriority };
   base::NodeId successor;
   Reason reason;
 };
 
 // Nothing: the leader stays. A follower chooses only itself, for its priority.
 std::optional<LeaderChoice> choose_leader(const LeadershipFacts& facts);
+// For a leader that stops or is removed. kNoNode: all other voters are excluded.
+base::NodeId choose_successor(const LeadershipFacts& facts);
 
 }  // namespace member

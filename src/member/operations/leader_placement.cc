@@ -20,83 +20,66 @@ using base::Code;
 using base::NodeId;
 
 constexpr std::string_view kProbePage = "/raft/probing";  // Every release of etcd answers it at once.
-// Questions are repeated once per check interval, so an older offer has a successor that is late.
-constexpr base::Duration kOfferAgeMax = 2 * LeaderPlacement::kCheckInterval;
+// The test of a link for an offer. TCP takes at least 200 ms to repeat a packet, so a lossy link rarely passes the whole
+// series.
+constexpr int kRequestsInSeries = 6;
+constexpr base::Duration kLaterRequestTimeout = std::chrono::milliseconds(150);
+constexpr uint64_t kElectionsUntilCut = 2;
+constexpr uint64_t kSuccessorLagMax = 1000;  // committed entries
 
 // What distance adds to a request: one round trip, and another if it needs a new connection.
 base::Duration distance_to(const Environment& environment, NodeId id) {
-  return environment.peers != nullptr ? 2 * environment.peers->round_trip(id) : base::Duration(0);
+  return environment.peers != nullptr ? 2 * environment.peers->distance(id) : base::Duration(0);
 }
 
-const char* transfer_message(LeaderChoice::Reason reason, Handicap handicap) {
+const char* transfer_message(LeaderChoice::Reason reason, Handicap handicap, bool has_cut_link) {
   if (reason == LeaderChoice::Reason::kHandicapWithUnknownLinks)
     return "writes have stalled; pausing heartbeats to allow an election";
-  if (reason == LeaderChoice::Reason::kBlockedDials)
-    return "a voter cannot connect to this member; transferring the leadership";
-  switch (handicap) {
-    case Handicap::kStalledLog:
-      return "WAL writes have stalled; transferring the leadership";
-    case Handicap::kBlockedStore:
-      return "writes to the store have stalled; transferring the leadership";
-    case Handicap::kFailedHealth:
-      return "this member refuses clients; transferring the leadership";
-    case Handicap::kUnreadableStore:
-      return "the local store is unreadable; transferring the leadership";
-    case Handicap::kFullDisk:
-      return "the disk is nearly full; transferring the leadership";
-    case Handicap::kNone:
-      break;
-  }
-  return "another member reaches a voter that this one does not; transferring the leadership";
+  if (handicap == Handicap::kStalledLog) return "WAL writes have stalled; transferring the leadership";
+  if (handicap == Handicap::kBlockedStore) return "writes to the store have stalled; transferring the leadership";
+  if (handicap == Handicap::kFailedHealth) return "this member refuses clients; transferring the leadership";
+  if (handicap == Handicap::kUnreadableStore) return "the local store is unreadable; transferring the leadership";
+  if (handicap == Handicap::kFullDisk) return "the disk is nearly full; transferring the leadership";
+  return has_cut_link ? "another member reaches a voter that this one does not; transferring the leadership"
+                      : "a voter cannot connect to this member; transferring the leadership";
 }
 
-std::set<NodeId> unreached_by(const browsepb::MemberFitness& fitness) {
+std::set<NodeId> id_set(const google::protobuf::RepeatedField<uint64_t>& values) {
   std::set<NodeId> ids;
-  for (const uint64_t id : fitness.unreached_peers()) ids.emplace(id);
+  for (const uint64_t id : values) ids.emplace(id);
   return ids;
 }
 
 }  // namespace
 
 void LeaderPlacement::tick() {
+  const bool has_leader = driver_.leader() == membership_.self() ? driver_.leads() : driver_.leader() != base::kNoNode;
+  if (has_leader && (leader_ != driver_.leader() || term_ != driver_.term())) on_new_leader();
   observe_self();
   const bool uses_priorities = priority() != cluster::kDefaultLeaderPriority || clock_.now() < in_use_until_;
-  std::erase_if(voters_, [this](const auto& voter) {
-    return membership_.find(voter.first) == nullptr || membership_.is_learner(voter.first);
-  });
-  for (const auto& [id, member] : membership_.members()) {
-    if (member.is_learner) continue;
-    Voter& voter = voters_[id];
-    if (!uses_priorities) voter.checks = {};
-    const peer::Transport* peers = parts_.environment.peers;
-    if (peers == nullptr || peers->is_dialed_by(id) || !responds(id)) voter.dialed_at = clock_.now();
-  }
-  publish_candidacies();
+  observe_voters(uses_priorities);
   lacks_successor_ = false;
-  const bool is_leaving = driver_.leader() == membership_.self() && !driver_.leads();
-  if (driver_.leader() == base::kNoNode || is_leaving) return;
-  if (leader_ != driver_.leader() || term_ != driver_.term()) on_new_leader();
+  if (!has_leader) return;
 
-  const bool hands_over = driver_.leads() && handicap_ != Handicap::kNone;
-  if (hands_over && voters_.size() > 1) append_marker();
   // Before the next checks start: a member that takes a whole interval to respond would otherwise always be in one.
   const LeadershipFacts facts = gather_facts();
-  if (const std::optional<LeaderChoice> choice = choose_leader(facts)) return transfer(*choice);
-  lacks_successor_ = hands_over && std::ranges::none_of(facts.voters, [](const auto& pair) {
-                       const VoterFacts& voter = pair.second;
-                       const bool declines = voter.offer && (!voter.offer->is_willing || voter.offer->has_handed_over);
-                       return voter.responds && !voter.is_paused && !declines;
-                     });
-
-  const bool lacks_link =
-      std::ranges::any_of(facts.voters, [](const auto& pair) { return pair.second.is_silent || pair.second.does_not_dial; });
+  if (const std::optional<LeaderChoice> choice = choose_leader(facts)) return transfer(*choice, facts);
+  lacks_successor_ = driver_.leads() && handicap_ != Handicap::kNone;
+  // A leader that is about to be stuck asks early, so it need not wait for the offers afterwards.
+  bool is_in_trouble = handicap_ != Handicap::kNone || parts_.disk.longest_wait() >= election_timeout_;
   for (const auto& [id, voter] : facts.voters) {
+    const bool declines = voter.offer && (!voter.offer->is_willing || voter.offer->has_handed_over);
+    if (voter.responds && !voter.is_paused && !declines) lacks_successor_ = false;
+    if (id != leader_ && facts.may_move_for_links && (!voter.responds || voter.does_not_dial)) is_in_trouble = true;
+  }
+  for (auto& [id, voter] : voters_) {
     if (uses_priorities) check(*membership_.find(id));
-    if ((hands_over || lacks_link) && voter.responds) ask_for_offer(*membership_.find(id));
+    if (!is_in_trouble || !responds(id)) voter.offer.reset();
+    if (is_in_trouble && driver_.leads() && id != leader_) ask(id);
   }
 }
 
-// --- this member ---
+// --- observations ---
 
 Handicap LeaderPlacement::find_handicap() const {
   if (parts_.disk.log_wait() >= kElectionsUntilStuck * election_timeout_) return Handicap::kStalledLog;
@@ -107,193 +90,217 @@ Handicap LeaderPlacement::find_handicap() const {
   return parts_.quota.should_leave_writes_to_others() ? Handicap::kFullDisk : Handicap::kNone;
 }
 
+// The marker is the last entry at the start of the wait that made the leader stuck. Any other case needs a new entry.
 void LeaderPlacement::observe_self() {
-  const base::Instant now = clock_.now();
-  if (const Handicap found = find_handicap(); std::exchange(handicap_, found) != found) {
-    handicap_since_ = now;
-    is_marker_current_ = false;
+  const Handicap before = std::exchange(handicap_, find_handicap());
+  if (handicap_ == Handicap::kNone) {
+    if (!marker_ || clock_.now() - parts_.disk.longest_wait() > marked_at_) set_marker();
+    return;
   }
-  if (handicap_ != Handicap::kNone && now < declines_until_) declines_until_ = std::max(declines_until_, now + kPauseMax);
+  if (is_resting()) rests_until_ = clock_.now() + kPauseMax;
+  if (before != handicap_ && (before != Handicap::kNone || !is_stuck(handicap_))) marker_.reset();
+  if (!marker_ && voters_.size() > 1 && driver_.append_empty_entry()) set_marker();
+}
+
+void LeaderPlacement::set_marker() {
+  marker_ = driver_.log().last_index();
+  marked_at_ = clock_.now();
+  for (auto& [id, voter] : voters_) voter.ticks_until_sync = voter.ticks_since_sync = 0;
+}
+
+void LeaderPlacement::observe_voters(bool uses_priorities) {
+  std::erase_if(voters_, [this](const auto& voter) {
+    return membership_.find(voter.first) == nullptr || membership_.is_learner(voter.first);
+  });
+  for (const auto& [id, member] : membership_.members()) {
+    if (member.is_learner) continue;
+    Voter& voter = voters_[id];
+    if (!uses_priorities) voter.checks = {};
+    const peer::Transport* peers = parts_.environment.peers;
+    if (peers == nullptr || peers->is_dialed_by(id) || !responds(id)) voter.dialed_at = clock_.now();
+    const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id);
+    ++(marker_ && peer && peer->match >= *marker_ ? voter.ticks_since_sync : voter.ticks_until_sync);
+  }
 }
 
 void LeaderPlacement::on_new_leader() {
   leader_ = driver_.leader();
   term_ = driver_.term();
-  leader_since_ = handicap_since_ = clock_.now();
-  is_marker_current_ = false;
+  leader_since_ = clock_.now();
+  marker_.reset();
   for (auto& [id, voter] : voters_) {
+    voter.offer.reset();
     voter.checks.next_check = clock_.now();
     if (voter.checks.eligible_at) voter.checks.eligible_at = clock_.now() + initial_pause_of(voter);
   }
 }
-
-// A voter that acknowledges the marker has finished a sync which began after the handicap. On equally slow disks, the leader's
-// own write ends before that.
-void LeaderPlacement::append_marker() {
-  // If only the last marker waits for the WAL, no client does. Another would keep a slow disk busy for ever.
-  if (is_marker_current_ || (handicap_ == Handicap::kStalledLog && driver_.log().last_index() == marker_)) return;
-  is_marker_current_ = driver_.append_empty_entry();
-  if (is_marker_current_) marker_ = driver_.log().last_index();
-}
-
-// --- the decision ---
-
-LeadershipFacts LeaderPlacement::gather_facts() const {
-  const base::Instant now = clock_.now();
-  LeadershipFacts all{
-      .self = membership_.self(), .leader = leader_, .handicap = handicap_, .priority = parts_.config.leader_priority};
-  for (const auto& [id, voter] : voters_) {
-    VoterFacts& facts = all.voters[id];
-    if (const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id)) {
-      facts.responds = responds(id);
-      facts.is_silent = is_silent(id);
-      facts.has_synced = is_marker_current_ && peer->match >= marker_;
-      facts.match = peer->match;
-      facts.does_not_dial = now - voter.dialed_at >= election_timeout_;
-    }
-    facts.is_paused = voter.attempted_at >= leader_since_ && now < voter.attempted_at + voter.pause;
-    // An offer takes our request, and those of the voter.
-    const base::Duration age_max = kOfferAgeMax + 2 * distance_to(parts_.environment, id);
-    if (voter.offer_asked_at >= std::max(handicap_since_, now - age_max)) facts.offer = voter.offer;
-
-    const Checks& checks = voter.checks;
-    const bool is_late = checks.checking && now - checks.checked_at > kResponseTimeout;
-    facts.priority = checks.priority;
-    facts.ignores_priorities = checks.eligible_at && !checks.self_reported;
-    facts.is_proven = checks.eligible_at && checks.checked_at >= *checks.eligible_at && !is_late && !awaits_first_checks();
-    facts.is_being_checked = checks.checking;
-    facts.lacks_links = lacks_links_of_leader(id);
-  }
-  return all;
-}
-
-void LeaderPlacement::transfer(const LeaderChoice& choice) {
-  Voter& target = voters_.at(choice.successor);
-  // A failed transfer blocks writes for an election timeout, so the next attempt waits in any case.
-  target.pause = std::min(2 * pause_of(target), kPauseMax);
-  target.attempted_at = clock_.now();
-  const std::string self = base::hex(membership_.self().value()), successor = base::hex(choice.successor.value());
-  if (choice.reason == LeaderChoice::Reason::kPriority) {
-    const uint32_t leader_priority = driver_.leads() ? parts_.config.leader_priority : cluster::kDefaultLeaderPriority;
-    base::log::info("transferring the leadership to a member with a higher priority",
-                    {{"local-member-id", self},
-                     {"current-leader-member-id", base::hex(leader_.value())},
-                     {"current-leader-priority", leader_priority},
-                     {"transferee-member-id", successor},
-                     {"transferee-priority", target.checks.priority},
-                     base::log::shown()});
-  } else {
-    // A member that was still resting rests twice as long, and makes no offer in the first half.
-    const bool was_resting = clock_.now() < declines_until_;
-    declines_until_ = clock_.now() + kPauseMax;
-    if (was_resting) declines_until_ += kPauseMax;
-    base::log::warn(transfer_message(choice.reason, handicap_),
-                    {{"local-member-id", self}, {"transferee-member-id", successor}, base::log::shown()});
-  }
-  // Under the new leader, both ends of a cut link will look fit, although they are no quorum without it.
-  if (choice.reason == LeaderChoice::Reason::kCutLink) {
-    for (const NodeId id : target.offer->gained) parts_.fitness.on_link_cut(id);
-  }
-  if (choice.reason == LeaderChoice::Reason::kHandicapWithUnknownLinks) return driver_.fall_silent();
-  driver_.transfer_leader(choice.successor);
-}
-
-base::Duration LeaderPlacement::pause_of(const Voter& voter) const {
-  return clock_.now() - voter.attempted_at < kPauseResetAfter ? voter.pause : kPauseMin;
-}
-
-// --- offers ---
 
 bool LeaderPlacement::responds(NodeId id) const {
   const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id);
   return peer && peer->silent_ticks <= parts_.config.election_ticks() / 2;
 }
 
-bool LeaderPlacement::is_silent(NodeId id) const {
-  const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id);
-  return peer && peer->silent_ticks >= uint64_t{kElectionsUntilStuck} * parts_.config.election_ticks() &&
-         clock_.now() - leader_since_ >= kElectionsUntilStuck * election_timeout_;
+// --- the decision ---
+
+LeadershipFacts LeaderPlacement::gather_facts() const {
+  const base::Instant now = clock_.now();
+  const uint64_t election_ticks = parts_.config.election_ticks();
+  LeadershipFacts all{.self = membership_.self(),
+                      .leader = driver_.leader(),
+                      .handicap = handicap_,
+                      .priority = parts_.config.leader_priority,
+                      .may_move_for_links = !parts_.config.plain_raft && now >= links_wait_until_,
+                      .may_fall_silent = parts_.config.pre_vote};
+  // The previous leader may be the only member that knows of a cut link.
+  const bool awaits_first_checks = std::ranges::any_of(voters_, [&](const auto& pair) {
+    return pair.second.checks.answered_at < leader_since_ &&
+           now - leader_since_ < kResponseTimeout + distance_to(parts_.environment, pair.first);
+  });
+  const Voter unobserved;  // promoted since the last tick
+  for (const NodeId id : driver_.conf_state().voters) {
+    const Voter& voter = voters_.contains(id) ? voters_.at(id) : unobserved;
+    const Checks& checks = voter.checks;
+    VoterFacts& facts = all.voters[id];
+    if (const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id)) {
+      facts.responds = responds(id);
+      // An offer may be older than the last probe that was answered by more than two intervals.
+      facts.is_cut = peer->silent_ticks >= kElectionsUntilCut * election_ticks &&
+                     now - leader_since_ >= kElectionsUntilCut * election_timeout_ &&
+                     now - voter.probe_answered_at >= 3 * kCheckInterval;
+      facts.may_be_running = voter.may_be_running;
+      facts.does_not_dial = now - voter.dialed_at >= election_timeout_;
+      facts.has_synced = marker_ && voter.ticks_since_sync > (is_stuck(handicap_) ? kElectionsUntilStuck * election_ticks : 0);
+      facts.has_slow_store = voter.offer && voter.store_write_time > std::max(election_timeout_, parts_.disk.apply_wait() / 2);
+      facts.has_caught_up = peer->match + kSuccessorLagMax >= driver_.committed();
+      facts.match = peer->match;
+    }
+    facts.is_paused = voter.attempted_at >= leader_since_ && now < voter.attempted_at + voter.pause;
+    facts.is_excluded = checks.unsound || parts_.environment.peers == nullptr || !parts_.environment.peers->reaches(id);
+    facts.offer = voter.offer;
+
+    const bool is_late = checks.checking && now - checks.checked_at > kResponseTimeout;
+    facts.priority = checks.priority;
+    facts.ignores_priorities = checks.eligible_at && !checks.self_reported;
+    facts.is_proven = checks.eligible_at && checks.checked_at >= *checks.eligible_at && !is_late && !awaits_first_checks;
+    facts.is_being_checked = checks.checking;
+    facts.lacks_links = lacks_links_of_leader(id);
+  }
+  return all;
 }
 
-void LeaderPlacement::test_link(NodeId id, std::function<void(Code)> done) {
+void LeaderPlacement::transfer(const LeaderChoice& choice, const LeadershipFacts& facts) {
+  Voter& target = voters_[choice.successor];
+  target.pause = std::min(2 * pause_of(target), kPauseMax);
+  target.attempted_at = clock_.now();
+  const std::string self = base::hex(membership_.self().value()), successor = base::hex(choice.successor.value());
+  if (choice.reason == LeaderChoice::Reason::kPriority) {
+    base::log::info("transferring the leadership to a member with a higher priority",
+                    {{"local-member-id", self},
+                     {"current-leader-member-id", base::hex(leader_.value())},
+                     {"current-leader-priority", driver_.leads() ? facts.priority : cluster::kDefaultLeaderPriority},
+                     {"transferee-member-id", successor},
+                     {"transferee-priority", target.checks.priority},
+                     base::log::shown()});
+    return driver_.transfer_leader(choice.successor);
+  }
+  bool has_cut_link = false;
+  if (choice.reason == LeaderChoice::Reason::kLink) {
+    on_link_move();
+    for (const auto& [id, voter] : facts.voters) {
+      if (voter.responds) parts_.fitness.check(*membership_.find(id), kLinkMovePage, [](const browsepb::MemberFitness&) {});
+      // Under the new leader, both ends of a cut link will look fit, although they are no quorum without it.
+      if (voter.is_cut) parts_.fitness.on_link_cut(id);
+      has_cut_link = has_cut_link || (voter.is_cut && !target.offer->unreached->contains(id));
+    }
+  }
+  base::log::warn(transfer_message(choice.reason, handicap_, has_cut_link),
+                  {{"local-member-id", self}, {"transferee-member-id", successor}, base::log::shown()});
+  rests_until_ = clock_.now() + kPauseMax;
+  marker_.reset();  // Writes wait during an attempt, so the next one needs new evidence.
+  if (choice.reason == LeaderChoice::Reason::kHandicapWithUnknownLinks) return driver_.fall_silent();
+  // The successor must save the whole log first, which takes a slow disk up to two syncs.
+  driver_.transfer_leader(choice.successor,
+                          std::min<uint64_t>(2 * target.ticks_until_sync, 4 * parts_.config.election_ticks()));
+}
+
+// --- offers ---
+
+// Sends up to `requests` in turn, and ends early at a failure or kResponseTimeout after `began`. `limit`: for the first one.
+void LeaderPlacement::test_link(NodeId id, int requests, base::Instant began, base::Duration limit,
+                                std::function<void(Link)> done) {
   const cluster::Member* member = membership_.find(id);
-  if (member == nullptr || parts_.environment.members == nullptr) return done(Code::kUnavailable);
+  if (member == nullptr || parts_.environment.members == nullptr) return done(Link::kRefused);
   peer::Question question;
   question.target = kProbePage;
-  const base::Duration timeout = kResponseTimeout + distance_to(parts_.environment, id);
-  const auto on_answer = [&clock = clock_, deadline = clock_.now() + timeout,
-                          done = std::move(done)](const base::Result<peer::Answer>& answer) {
+  const auto on_answer = [this, id, requests, began, done = std::move(done)](const base::Result<peer::Answer>& answer) {
+    const bool is_late = answer.status().code() == Code::kDeadlineExceeded || answer.status().cause() == base::Cause::kTimedOut;
     // A proxy in front of a member that is down answers with a 5xx status.
-    if (answer.ok()) return done(answer->status < 500 ? Code::kOk : Code::kUnavailable);
-    // The error of a dial that times out has the same code as a refusal.
-    done(clock.now() >= deadline ? Code::kDeadlineExceeded : Code::kUnavailable);
+    if (!answer.ok() || answer->status >= 500) return done(is_late ? Link::kTimedOut : Link::kRefused);
+    if (requests == 1 || clock_.now() - began >= kResponseTimeout) return done(Link::kWorks);
+    test_link(id, requests - 1, began, kLaterRequestTimeout, done);
   };
-  parts_.environment.members->ask(*member, std::move(question), timeout, on_answer);
+  parts_.environment.members->ask(*member, std::move(question), limit + distance_to(parts_.environment, id), on_answer);
 }
 
 void LeaderPlacement::make_offer(FitnessCheck::Done done) {
   std::vector<NodeId> others = driver_.conf_state().voters;
   std::erase(others, membership_.self());
-  const auto on_tested = [this, others, done = std::move(done)](const std::vector<Code>& results) {
+  const auto test = [this](NodeId id, std::function<void(Link)> on_tested) {
+    test_link(id, kRequestsInSeries, clock_.now(), kResponseTimeout, std::move(on_tested));
+  };
+  base::gather<Link>(others, test, [this, others, done = std::move(done)](const std::vector<Link>& links) {
     browsepb::MemberFitness offer = parts_.fitness.own_fitness(parts_.fitness.condition(), true);
-    const bool is_unable = handicap_ != Handicap::kNone || clock_.now() < declines_until_ - kPauseMax;
-    if (offer.problem().empty() && is_unable) offer.set_problem("declines to lead");
-    offer.set_has_handed_over(clock_.now() < declines_until_);
+    if (offer.problem().empty() && handicap_ != Handicap::kNone) offer.set_problem("declines to lead");
+    offer.set_has_handed_over(is_resting());
+    offer.set_knows_link_move(clock_.now() < links_wait_until_);
     offer.set_store_write_ms(static_cast<uint64_t>(parts_.disk.store_write_time() / std::chrono::milliseconds(1)));
     offer.clear_unreached_peers();
     for (size_t i = 0; i < others.size(); ++i) {
-      if (results[i] != Code::kOk) offer.add_unreached_peers(others[i].value());
+      if (links[i] == Link::kWorks) continue;
+      offer.add_unreached_peers(others[i].value());
+      const peer::Transport* peers = parts_.environment.peers;
+      if (peers != nullptr && !peers->reaches(others[i])) offer.add_disconnected_peers(others[i].value());
     }
     done(std::move(offer));
-  };
-  base::gather<Code>(others, std::bind_front(&LeaderPlacement::test_link, this), on_tested);
+  });
 }
 
-void LeaderPlacement::ask_for_offer(const cluster::Member& member) {
-  Voter& voter = voters_.at(member.id);
-  const base::Instant now = clock_.now();
-  if (voter.asking || (voter.asked_at >= handicap_since_ && now - voter.asked_at < kCheckInterval)) return;
+void LeaderPlacement::ask(NodeId id) {
+  Voter& voter = voters_.at(id);
+  if (voter.asking || clock_.now() - voter.asked_at < kCheckInterval) return;
   voter.asking = true;
-  voter.asked_at = now;
-  parts_.fitness.check(member, kOfferPage, std::bind_front(&LeaderPlacement::on_offer, this, member.id, now));
-}
-
-// The marker proves nothing about a voter's store.
-bool LeaderPlacement::accepts_store(uint64_t write_ms, base::Instant asked_at) const {
-  const base::Duration age = handicap_ == Handicap::kNone ? base::Duration(0) : asked_at - handicap_since_;
-  // Any working store is better than the other handicaps, once a voter with a fast one has had its chance.
-  if (handicap_ != Handicap::kBlockedStore && age >= election_timeout_) return true;
-  // Among equally slow stores, the leader does not wait for as long as two writes take.
-  const base::Duration waited = kElectionsUntilStuck * election_timeout_ + age;
-  return std::cmp_less_equal(write_ms, waited / 2 / std::chrono::milliseconds(1));
-}
-
-void LeaderPlacement::on_offer(NodeId id, base::Instant asked_at, const browsepb::MemberFitness& fitness) {
-  const auto found = voters_.find(id);
-  if (found == voters_.end()) return;
-  Voter& voter = found->second;
-  voter.asking = false;
-  voter.offer_asked_at = asked_at;
-  voter.offer = Offer{.is_willing = fitness.problem().empty() && accepts_store(fitness.store_write_ms(), asked_at),
-                      .has_handed_over = fitness.has_handed_over()};
-  if (fitness.self_reported()) voter.offer->unreached = unreached_by(fitness);
-  // Our request comes second, so a member that has just started answers it too.
-  for (const NodeId other : driver_.conf_state().voters) {
-    const bool is_in_question = voter.offer->unreached ? is_silent(other) && !voter.offer->unreached->contains(other)
-                                                       : handicap_ != Handicap::kNone && other != leader_ && !responds(other);
-    if (is_in_question) test_link(other, std::bind_front(&LeaderPlacement::on_link_tested, this, id, other));
+  voter.asked_at = clock_.now();
+  if (responds(id)) {
+    return parts_.fitness.check(*membership_.find(id), kOfferPage, [this, id](const browsepb::MemberFitness& fitness) {
+      if (voters_.contains(id)) on_offer(voters_.at(id), fitness);
+    });
   }
+  test_link(id, 1, clock_.now(), kResponseTimeout, [this, id](Link link) {
+    if (!voters_.contains(id)) return;
+    Voter& probed = voters_.at(id);
+    probed.asking = false;
+    probed.may_be_running = link != Link::kRefused;
+    if (link == Link::kWorks) probed.probe_answered_at = clock_.now();
+  });
 }
 
-void LeaderPlacement::on_link_tested(NodeId offerer, NodeId other, Code result) {
-  const auto found = voters_.find(offerer);
-  if (found == voters_.end() || !found->second.offer) return;
-  Offer& offer = *found->second.offer;
-  if (offer.unreached && !offer.unreached->contains(other) && result != Code::kOk) offer.gained.insert(other);
-  // Without pre-votes, a follower that fails to be elected would depose us, and nobody would serve reads.
-  if (!parts_.config.pre_vote) return;
-  // A member that refuses the connection is down.
-  if (!offer.unreached && result != Code::kUnavailable) offer.possibly_reached.insert(other);
+void LeaderPlacement::on_offer(Voter& voter, const browsepb::MemberFitness& fitness) {
+  voter.asking = false;
+  Offer offer{.is_willing = fitness.problem().empty(),
+              .has_handed_over = fitness.has_handed_over(),
+              .knows_link_move = fitness.knows_link_move()};
+  if (fitness.self_reported() && !parts_.config.plain_raft) {
+    offer.unreached = id_set(fitness.unreached_peers());
+    offer.disconnected = id_set(fitness.disconnected_peers());
+  }
+  offer.is_repeated = voter.offer && voter.offer->unreached == offer.unreached;
+  voter.offer = std::move(offer);
+  // After a shared stall, the leader gets two election timeouts for its own store to recover.
+  const base::Duration write_time = std::chrono::milliseconds(std::min<uint64_t>(fitness.store_write_ms(), UINT32_MAX));
+  const bool is_recent = clock_.now() - voter.store_reported_at <= kElectionsUntilStuck * election_timeout_;
+  if (write_time < voter.store_write_time && is_recent) return;
+  voter.store_write_time = write_time;
+  voter.store_reported_at = clock_.now();
 }
 
 // --- priorities ---
@@ -317,7 +324,7 @@ void LeaderPlacement::on_checked(NodeId id, const browsepb::MemberFitness& fitne
   checks.answered_at = clock_.now();
   checks.self_reported = fitness.self_reported();
   checks.unsound = fitness.unsound();
-  checks.unreached = unreached_by(fitness);
+  checks.unreached = id_set(fitness.unreached_peers());
   if (fitness.self_reported()) {
     checks.priority = fitness.leader_priority();
   } else if (is_fit) {
@@ -328,16 +335,10 @@ void LeaderPlacement::on_checked(NodeId id, const browsepb::MemberFitness& fitne
   } else if (!checks.eligible_at) {
     checks.eligible_at = std::max(checks.checked_at, leader_since_) + initial_pause_of(found->second);
   }
-  publish_candidacies();
 }
 
-// A leader that stops or is removed chooses its successor by the same facts.
-void LeaderPlacement::publish_candidacies() {
-  std::map<NodeId, RaftDriver::Candidacy> candidacies;
-  for (const auto& [id, voter] : voters_) {
-    candidacies[id] = {lacks_links_of_leader(id) ? 0 : voter.checks.priority, voter.checks.unsound};
-  }
-  driver_.set_candidacies(std::move(candidacies));
+base::Duration LeaderPlacement::pause_of(const Voter& voter) const {
+  return clock_.now() - voter.attempted_at < kPauseResetAfter ? voter.pause : kPauseMin;
 }
 
 // How long a voter must be fit under this leader before the first attempt.
@@ -355,14 +356,6 @@ bool LeaderPlacement::lacks_links_of_leader(NodeId id) const {
     const NodeId other = member.first;
     return (reports(id, other) && !reports(leader_, other)) ||
            (other != leader_ && reports(other, id) && !reports(other, leader_));
-  });
-}
-
-// The previous leader may be the only member that knows of a cut link.
-bool LeaderPlacement::awaits_first_checks() const {
-  return std::ranges::any_of(voters_, [this](const auto& pair) {
-    return pair.second.checks.answered_at < leader_since_ &&
-           clock_.now() - leader_since_ < kResponseTimeout + distance_to(parts_.environment, pair.first);
   });
 }
 

@@ -27,15 +27,16 @@ void DiskLiveness::observe(base::Instant now, Writes writes, Progress& progress)
   if (writes.pending && !progress.pending_since) progress.pending_since = now;
 }
 
-void DiskLiveness::tick(base::Instant now, Writes log, Writes store, bool is_store_full) {
-  ticked_at_ = now;
+void DiskLiveness::measure() {
+  const auto [log, store, is_store_full] = sample_();
+  const base::Instant now = measured_at_ = environment_.loop.clock().now();
   observe(now, log, log_);
   observe(now, store, store_);
   observe(now, {store.pending && is_store_full, store.completed}, apply_);
 }
 
 base::Duration DiskLiveness::store_write_time() const {
-  const bool is_last_recent = ticked_at_ - store_.last_write_end < 2 * store_.last_write_time;
+  const bool is_last_recent = measured_at_ - store_.last_write_end < 2 * store_.last_write_time;
   return std::max(wait_of(store_), is_last_recent ? store_.last_write_time : base::Duration(0));
 }
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <atomic>
-#include <tuple>
 
 #include "base/bytes.h"
 #include "base/failpoint/failpoint.h"
@@ -30,8 +29,6 @@ using base::Term;
 constexpr uint64_t kLagBytesWithoutSnapshot = 64u << 20;
 // Followers wait this many heartbeat intervals before they forward membership changes to a new leader.
 constexpr int kConfChangeDelayHeartbeats = 3;
-// A successor's priority counts only if it lacks at most this many committed entries.
-constexpr uint64_t kSuccessorLagMax = 1000;
 
 // The first membership change among the entries. Raft accepts one at a time.
 std::optional<raft::ConfChange> first_conf_change(const std::vector<raft::Entry>& entries) {
@@ -102,7 +99,7 @@ raft::Options RaftDriver::raft_options() {
   options.in_flight_bytes_max = memory_.in_flight;  // This must stay below the transport's queue limit.
   options.pre_vote = config_.pre_vote;
   options.archive = &catch_up_;
-  if (environment_.peers != nullptr) {
+  if (environment_.peers != nullptr && !config_.plain_raft) {
     // A promise saves a write one round trip, but reads may then wait for a follower's sync. So slow disks get none.
     options.takes_promises = [this](NodeId id) {
       return environment_.peers->understands_promises(id) && wal_->batch_time() <= 2 * environment_.peers->round_trip(id);
@@ -219,33 +216,15 @@ bool RaftDriver::append_empty_entry() {
   return leads() && raft_->propose({raft::Entry{}});
 }
 
-void RaftDriver::transfer_leader(NodeId to) {
+void RaftDriver::transfer_leader(NodeId to, uint64_t extra_ticks) {
   propose_batch();
-  raft_->transfer_leader(to);
+  raft_->transfer_leader(to, extra_ticks);
   wake();
 }
 
 // An election timer runs for less than two election timeouts. The rest is for the pre-vote.
 void RaftDriver::fall_silent() {
   if (leads()) silent_ticks_left_ = uint64_t{5} * config_.election_ticks() / 2;
-}
-
-NodeId RaftDriver::successor() const {
-  using Rank = std::tuple<bool, bool, uint32_t, Index, uint64_t>;  // responds, caught up, priority, log, last response
-  std::optional<Rank> best;
-  NodeId next = base::kNoNode;
-  for (const raft::PeerStatus& peer : raft_->peers()) {
-    if (peer.is_learner || environment_.peers == nullptr || !environment_.peers->reaches(peer.id)) continue;
-    const Candidacy candidacy = candidacies_.contains(peer.id) ? candidacies_.at(peer.id) : Candidacy();
-    if (candidacy.unsound) continue;
-    const bool responds = peer.silent_ticks <= config_.election_ticks() / 2;
-    const bool caught_up = peer.match + kSuccessorLagMax >= committed();
-    const Rank rank{responds, caught_up, caught_up ? candidacy.priority : 0, peer.match, raft::kNoLimit - peer.silent_ticks};
-    if (best && rank <= *best) continue;
-    best = rank;
-    next = peer.id;
-  }
-  return next;
 }
 
 void RaftDriver::campaign_if_alone() {
@@ -297,6 +276,10 @@ bool RaftDriver::reaches_leader() const {
 
 bool RaftDriver::full() const { return raft_->unapplied_bytes() >= memory_.uncommitted; }
 bool RaftDriver::has_room() const { return raft_->unapplied_bytes() < memory_.uncommitted / 2 && !is_backlogged(); }
+
+bool RaftDriver::waits_for_wal() const {
+  return saved() < log().last_index() || (raft_->role() == raft::Role::kCandidate && raft_->has_unsaved());
+}
 
 bool RaftDriver::waits_for_store() const {
   return is_backlogged() || (apply_.mid_entry() ? parts_.must_pause_entry() : parts_.store_is_full());
@@ -356,7 +339,7 @@ void RaftDriver::propose_or_hold_change(HeldProposals::Held held, const raft::Co
     // Earlier changes may have left too few started members. The change is dropped and its client times out, as with etcd.
     if (waited && leads() && !parts_.allows_change(change)) return true;
     // A leader transfers the leadership before it removes itself. That avoids an election and the loss of forwarded proposals.
-    const NodeId next = std::exchange(removes_us, false) && leads() ? successor() : base::kNoNode;
+    const NodeId next = std::exchange(removes_us, false) && leads() ? parts_.successor() : base::kNoNode;
     if (next == base::kNoNode) return propose();
     transfer_leader(next);
     return false;

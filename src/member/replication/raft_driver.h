@@ -66,6 +66,8 @@ class RaftDriver final : public peer::Events {
     std::function<void(const raft::ConfState& state)> save_conf_state;
     // Whether a change that was queued while others were applied is still allowed.
     std::function<bool(const raft::ConfChange& change)> allows_change = [](const raft::ConfChange&) { return true; };
+    // Who should lead once this member is removed; kNoNode: there is nobody.
+    std::function<base::NodeId()> successor = [] { return base::kNoNode; };
     // Backpressure: the store must commit before the next entry starts, or before a partly applied one continues.
     std::function<bool()> store_is_full;
     std::function<bool()> must_pause_entry;
@@ -122,25 +124,16 @@ class RaftDriver final : public peer::Events {
   void request_read_index(std::string context);
 
   // --- leadership ---
-  // On a follower, this asks the leader for the transfer.
-  void transfer_leader(base::NodeId to);
+  // On a follower, this asks the leader for the transfer. A leader gives up after an election timeout and `extra_ticks`.
+  void transfer_leader(base::NodeId to, uint64_t extra_ticks = 0);
   // The leader sends nothing until every follower's election timer has fired. If the others are a connected quorum, they elect
   // one of them; otherwise their pre-votes fail and this member leads on. To Raft it is a pause, and it counts as a transfer.
   void fall_silent();
   bool is_silent() const { return silent_ticks_left_ > 0; }
-  // On a leader: the best reachable voter, or kNoNode. Voters that respond and have caught up come first, then the highest
-  // priority, then the longest log.
-  base::NodeId successor() const;
   // Appends an entry without data, even to a full log. False: this member does not lead.
   bool append_empty_entry();
   // A follower that needs a snapshot cannot catch up as long as this member leads.
   bool is_store_unreadable() const { return outgoing_.is_store_unreadable(); }
-  // What a member has reported about itself (operations/leader_placement.h).
-  struct Candidacy {
-    uint32_t priority = cluster::kDefaultLeaderPriority;
-    bool unsound = false;  // it is never a successor
-  };
-  void set_candidacies(std::map<base::NodeId, Candidacy> candidacies) { candidacies_ = std::move(candidacies); }
   // A proposal would go into this member's log as the leader's. leader() may lag behind this by a turn.
   bool leads() const;
   // A leadership transfer is in progress, so another member may already be the leader.
@@ -167,6 +160,8 @@ class RaftDriver final : public peer::Events {
   bool full() const;
   // False: writes should wait. That begins well before full().
   bool has_room() const;
+  // An entry, or the vote of a campaign, is not saved yet.
+  bool waits_for_wal() const;
   // Applying, or the log in memory, cannot go on until the store has committed.
   bool waits_for_store() const;
   base::Term term() const { return raft_->term(); }
@@ -263,7 +258,6 @@ class RaftDriver final : public peer::Events {
   base::Instant leader_since_{};
   base::Index last_change_at_start_;   // the last membership change that the WAL had as committed
   base::Index commit_at_conf_change_;  // members that were removed by it may have acknowledged writes up to here
-  std::map<base::NodeId, Candidacy> candidacies_;
   uint64_t silent_ticks_left_ = 0;
   bool turn_posted_ = false;
   bool founding_ = false;  // the cluster has never had a leader

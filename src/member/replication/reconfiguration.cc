@@ -316,7 +316,7 @@ void Reconfiguration::wait_for_leader(std::shared_ptr<Transfer> transfer) {
   if (loop.clock().now() >= transfer->deadline) return transfer->done(errors::timeout_leader_transfer());
   // Raft has aborted the transfer, because the successor hangs or could not campaign.
   if (transfer->leaving && parts_.driver.leads()) {
-    const NodeId next = parts_.driver.successor();
+    const NodeId next = parts_.successor();
     if (next != base::kNoNode) parts_.driver.transfer_leader(transfer->to = next);
   }
   if (transfer->leaving && !parts_.environment.peers->reaches(transfer->to)) return transfer->done(errors::unhealthy());
@@ -334,7 +334,7 @@ void Reconfiguration::hand_over(Done done) {
   };
   if (!parts_.consensus.is_leader()) return skip("skipped leadership transfer; local server is not leader");
   if (parts_.membership.voter_count() <= 1) return skip("skipped leadership transfer for single voting member cluster");
-  const NodeId next = parts_.driver.successor();
+  const NodeId next = parts_.successor();
   if (next == base::kNoNode) return done(errors::unhealthy());
   transfer(next, parts_.consensus.request_timeout(), true, std::move(done));
 }

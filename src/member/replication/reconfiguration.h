@@ -41,6 +41,7 @@ class Reconfiguration {
     const cluster::Membership& membership;
     RaftDriver& driver;
     Consensus& consensus;
+    std::function<base::NodeId()> successor;  // kNoNode: there is nobody
     // A member that does not say so counts as sound.
     std::function<void(const cluster::Member&, const std::function<void(bool is_damaged)>&)> ask_if_damaged;
   };
@@ -57,7 +58,7 @@ class Reconfiguration {
   void promote_as_leader(base::NodeId id, base::Instant deadline, Done done);
   // Hands leadership to a voter; done when it leads. Errors: not leader, bad leader transferee, and a timeout.
   void move_leader(base::NodeId to, base::Duration timeout, Done done);
-  // Before a graceful stop: transfers the leadership to RaftDriver::successor(). Ok if this member is not the leader, or once
+  // Before a graceful stop: transfers the leadership to Parts::successor(). Ok if this member is not the leader, or once
   // any other member is. Fails as soon as the successor disconnects, so that a cluster which stops as a whole does not wait.
   void hand_over(Done done);
   // hand_over() was called, so this member is about to stop.

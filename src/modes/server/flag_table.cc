@@ -459,6 +459,8 @@ constexpr ServerFlag kMember[] = {
     {"leader-priority", "leader-priority", " '1'",
      "The caught-up member with the highest priority becomes the leader (0: lead only if no other member can).",
      unsigned32_field<&C::leader_priority>(), kOwn},
+    {"plain-raft", "plain-raft", " 'false'", "Treat all peers as Go etcd: no commit promises, and no leader change for a link.",
+     switch_field<&C::plain_raft>(), kOwn},
     {"net-threads",
      "net-threads",
      " 'auto'",

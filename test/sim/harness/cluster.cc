@@ -172,7 +172,7 @@ class Machine::Members final : public cluster::MemberClient {
     const bool connects = other != nullptr && cluster.network().open(machine_.id(), other->id()) &&
                           cluster.network().may_dial(machine_.id(), other->id());
     const Status late = connects ? Status(base::Code::kDeadlineExceeded, "context deadline exceeded")
-                                 : Status(base::Code::kUnavailable, "dial tcp: i/o timeout");
+                                 : Status(base::Code::kUnavailable, "dial tcp: i/o timeout", base::Cause::kTimedOut);
     machine_.loop().after(timeout, [answer, late] { answer(late); });
     if (other == nullptr || !other->up()) {
       return machine_.loop().post([answer] { answer(Status(base::Code::kUnavailable, "connection refused")); });
@@ -180,12 +180,15 @@ class Machine::Members final : public cluster::MemberClient {
     if (!connects) return;
     rpc::HttpRequest request = to_request(question.method, question.target, question.body);
     for (const auto& [name, value] : question.fields) request.headers.add(name, value);
-    (void)world.after(cluster.network().delay(), &other->loop(), [&cluster, other, request, answer, asker = &machine_] {
+    const Duration dial_time = cluster.network().has_dead_first_urls() ? timeout / 2 : Duration(0);
+    const Duration delay = dial_time + cluster.network().delay(machine_.id(), other->id());
+    (void)world.after(delay, &other->loop(), [&cluster, other, request, answer, asker = &machine_] {
       other->ask(request, [&cluster, other, answer, asker](const rpc::HttpResponse& response) {
         if (!cluster.network().open(other->id(), asker->id()) || !asker->up()) return;
         peer::Answer got = to_answer(response);
         cluster.alter(got);
-        (void)cluster.world().after(cluster.network().delay(), &asker->loop(), [answer, got] { answer(got); });
+        const Duration return_time = cluster.network().delay(other->id(), asker->id());
+        (void)cluster.world().after(return_time, &asker->loop(), [answer, got] { answer(got); });
       });
     });
   }

@@ -31,6 +31,15 @@ Duration Network::delay() {
   return delay;
 }
 
+Duration Network::delay(NodeId from, NodeId to) {
+  Duration total = delay();
+  for (const auto& [id, percent] : packet_loss_) {
+    if (id != from && id != to) continue;
+    for (Duration wait = 200ms; wait < kNetworkStall / 2 && world_.rng().below(100) < percent; wait *= 2) total += wait;
+  }
+  return total;
+}
+
 // --- a member's end of it ---------------------------------------------------------------------------------------------------
 
 SimTransport::SimTransport(Network& network, MachineLoop& loop, NodeId self, TakeSnapshot take)
@@ -159,7 +168,7 @@ void SimTransport::send_one(Peer& peer, raft::Message message) {
   }
   auto bytes = std::make_shared<std::string>();
   stream->writer.append(message, *bytes);
-  stream->last_arrival = std::max(stream->last_arrival, world_.now() + network_.delay());
+  stream->last_arrival = std::max(stream->last_arrival, world_.now() + network_.delay(self_, to));
   SimTransport* other = network_.find(to);
   (void)world_.at(stream->last_arrival, &other->loop_, [other, stream, bytes, from = self_, alive = other->alive_] {
     if (!*alive || stream->broken) return;
@@ -191,7 +200,7 @@ void SimTransport::post(const raft::Message& message) {
   const int copies = doubled ? 2 : 1;
   for (int i = 0; i < copies; ++i) {
     const Duration late = world_.rng().one_in(10) ? world_.random(300ms) : world_.random(5ms);
-    (void)world_.after(network_.delay() + late, &other->loop_, [other, bytes, from = self_, alive = other->alive_] {
+    (void)world_.after(network_.delay(self_, to) + late, &other->loop_, [other, bytes, from = self_, alive = other->alive_] {
       if (!*alive) return;
       std::optional<raft::Message> arrived = peer::decode_raft_message(bytes);
       VERIFY(arrived.has_value());

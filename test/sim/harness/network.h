@@ -49,6 +49,12 @@ class Network {
   void set_loss(std::function<bool(const raft::Message&)> is_lost) { is_lost_ = std::move(is_lost); }
   bool loses(const raft::Message& message) const { return is_lost_ && is_lost_(message); }
 
+  // That share of the packets to and from `id` is lost. As with TCP, each loss delays what follows on its connection.
+  void set_packet_loss(base::NodeId id, uint64_t percent) { packet_loss_[id] = percent; }
+  // The first of two peer URLs drops all packets, which costs each request half of its time.
+  void set_dead_first_urls() { has_dead_first_urls_ = true; }
+  bool has_dead_first_urls() const { return has_dead_first_urls_; }
+
   // May reorder and change the messages of one turn.
   using BeforeSending = std::function<void(std::vector<raft::Message>&)>;
   void set_before_sending(BeforeSending callback) { before_sending_ = std::move(callback); }
@@ -79,6 +85,8 @@ class Network {
   // From now on every message takes exactly this long, and keeps to its stream.
   void set_fixed_delay(base::Duration delay) { fixed_delay_ = delay; }
   base::Duration delay();
+  // The same, and the time for repeating lost packets.
+  base::Duration delay(base::NodeId from, base::NodeId to);
   // What the transports report. It is long enough for commit promises on all but slow disks, so that seeds exercise them.
   base::Duration nominal_round_trip() const { return fixed_delay_ ? 2 * *fixed_delay_ : std::chrono::milliseconds(20); }
   // One message in so many takes a way of its own, past the streams.
@@ -90,6 +98,8 @@ class Network {
   std::set<base::NodeId> refusing_;
   std::set<std::pair<base::NodeId, base::NodeId>> cuts_, blocked_dials_;
   std::function<bool(const raft::Message&)> is_lost_;
+  std::map<base::NodeId, uint64_t> packet_loss_;
+  bool has_dead_first_urls_ = false;
   BeforeSending before_sending_;
   OnSent on_sent_;
   SnapshotHooks snapshot_hooks_;
@@ -116,8 +126,8 @@ class SimTransport final : public peer::Transport {
   void send_snapshot(raft::Message message, std::unique_ptr<peer::SnapshotBody> body) override;
   std::optional<base::Instant> active_since(base::NodeId id) const override;
   size_t active_peers() const override;
-  bool is_linked(base::NodeId id) const override { return reaches(id) && network_.may_dial(self_, id); }
-  bool is_dialed_by(base::NodeId id) const override { return reaches(id) && network_.may_dial(id, self_); }
+  bool is_linked(base::NodeId id) const override { return active_since(id) && network_.may_dial(self_, id); }
+  bool is_dialed_by(base::NodeId id) const override { return active_since(id) && network_.may_dial(id, self_); }
   bool understands_promises(base::NodeId) const override { return true; }
   base::Duration round_trip(base::NodeId) const override { return network_.nominal_round_trip(); }
   void stop(std::function<void()> done) override;

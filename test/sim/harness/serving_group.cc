@@ -10,16 +10,20 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr int64_t kServingLeaseSeconds = 8;
+constexpr base::LeaseId kOrphanLease(100);
 
 base::LeaseId lease_of_member(size_t number) { return base::LeaseId(static_cast<int64_t>(number) + 1); }
 
 }  // namespace
 
-ServingGroup::ServingGroup(uint64_t seed, size_t members, const std::map<size_t, uint32_t>& priorities) : Three(seed, members) {
+ServingGroup::ServingGroup(uint64_t seed, size_t members, const std::map<size_t, uint32_t>& priorities,
+                           const std::function<void(cluster::Config&)>& configure)
+    : Three(seed, members) {
   for (const auto& machine : cluster.machines()) {
     machine->kill();
     machine->next_config().memory_limit_bytes = 64 << 20;
     machine->next_config().snapshot_count = machine->next_config().snapshot_catchup_entries = 5000;
+    if (configure) configure(machine->next_config());
   }
   for (const auto& [number, priority] : priorities) (*this)[number].next_config().leader_priority = priority;
   bring_back();
@@ -62,6 +66,13 @@ void ServingGroup::start_clients() {
     renew(number);
     send_requests(number);
   }
+}
+
+void ServingGroup::grant_orphan(base::Duration ttl) {
+  etcdserverpb::LeaseGrantRequest grant;
+  grant.set_id(kOrphanLease.value());
+  grant.set_ttl(ttl / 1s);
+  REQUIRE(propose(wire::Op::kLeaseGrant, grant).empty());
 }
 
 void ServingGroup::send_requests(size_t number) {
@@ -107,6 +118,12 @@ base::Duration ServingGroup::longest_gap(size_t number, wire::Op op) {
   const Progress& progress = progress_.at({number, op});
   return std::max(progress.longest_gap, cluster.world().now() - progress.last);
 }
+
+void ServingGroup::reset_gaps() {
+  for (auto& [kind, progress] : progress_) progress = {cluster.world().now()};
+}
+
+bool ServingGroup::has_orphan(size_t number) { return (*this)[number].node().components().leases.exists(kOrphanLease); }
 
 bool ServingGroup::has_lease(size_t number) {
   return (*this)[number].node().components().leases.exists(lease_of_member(number));

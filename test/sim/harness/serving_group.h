@@ -3,6 +3,7 @@
 // its lease.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -18,7 +19,8 @@ inline constexpr base::Duration kForEver = std::chrono::hours(1);
 class ServingGroup : public Three {
  public:
   // The members have so little memory that a few megabytes fill their pending batches and logs.
-  explicit ServingGroup(uint64_t seed, size_t members = 3, const std::map<size_t, uint32_t>& priorities = {});
+  explicit ServingGroup(uint64_t seed, size_t members = 3, const std::map<size_t, uint32_t>& priorities = {},
+                        const std::function<void(cluster::Config&)>& configure = nullptr);
 
   // Member 0 leads at first.
   Machine& operator[](size_t number) { return cluster.machine(number); }
@@ -27,6 +29,8 @@ class ServingGroup : public Three {
   // Writes 12 MB through that member, within three seconds from now.
   void write_bulk(size_t number);
   void transfer_to(size_t number);
+  // Grants the lease of a client that dies at once.
+  void grant_orphan(base::Duration ttl);
 
   // --- faults
   void cut(size_t one, size_t other);
@@ -38,7 +42,10 @@ class ServingGroup : public Three {
   // --- what the clients have seen
   // The longest time in which the member has completed no such request.
   base::Duration longest_gap(size_t number, wire::Op op);
+  // Gaps count from now.
+  void reset_gaps();
   bool has_lease(size_t number);
+  bool has_orphan(size_t number);
   // Empty if those members meet the goal; otherwise what is wrong.
   std::string check_goal(const std::set<size_t>& numbers, base::Duration gap_max = kServiceGapMax);
   // Since the group was set up.

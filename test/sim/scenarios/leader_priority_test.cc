@@ -216,8 +216,8 @@ TEST_CASE("successor: a follower that lags is never preferred to one with the wh
   put.set_key("key");
   REQUIRE(group.propose(wire::Op::kPut, put).empty());
   // The condition is evaluated after every event, so also between the two heartbeat responses after a quorum check.
-  CHECK_FALSE(
-      group.cluster.world().run_while_not(20s, [&] { return leader.node().components().driver.successor() != complete.id(); }));
+  CHECK_FALSE(group.cluster.world().run_while_not(
+      20s, [&] { return leader.node().components().leader_placement.successor() != complete.id(); }));
 }
 
 // What /health/can-stop at `queried` says about `subject`.

@@ -129,6 +129,39 @@ TEST_CASE("partial failure: a leader whose WAL stalls does not wait for the long
   CHECK(group.check_goal({1, 2}) == "");
 }
 
+TEST_CASE("partial failure: a stuck leader hands over although its followers' syncs take longer than an election timeout") {
+  ServingGroup group(1);
+  group.start_clients();
+  for (const size_t number : {1, 2}) group.slow_log(number, 1500ms);
+  group.stall_log(0);
+  CHECK(group.cluster.world().run_while_not(20s, [&] { return group.terms() > 0; }));
+  CHECK(group.cluster.leader() != &group[0]);
+}
+
+TEST_CASE("partial failure: a stuck leader yields whatever the offers say") {
+  ServingGroup group(1);
+  group.start_clients();
+  SUBCASE("both followers have just handed over") {
+    for (int i = 0; i < 2; ++i) {
+      group.stall_log(group.cluster.leader()->number(), 3s);
+      group.run_for(5s);
+    }
+    REQUIRE(group.terms() == 2);
+  }
+  SUBCASE("nobody can dial one follower") {
+    for (const size_t number : {0, 2}) group.block_dials(number, 1);
+  }
+  SUBCASE("the leader can dial nobody") {
+    for (const size_t number : {1, 2}) group.block_dials(0, number);
+  }
+  const Machine* const stuck = group.cluster.leader();
+  const uint64_t terms = group.terms();
+  group.stall_log(stuck->number());
+  group.run_for(3s);
+  CHECK(group.cluster.leader() != stuck);
+  CHECK(group.terms() == terms + 1);
+}
+
 TEST_CASE("partial failure: a stuck leader prefers the follower whose store is fast") {
   for (const size_t slow : {1, 2}) {
     ServingGroup group(1);
@@ -147,6 +180,10 @@ TEST_CASE("partial failure: a stuck leader without a successor keeps serving rea
   SUBCASE("a follower is down") { group[2].kill(); }
   SUBCASE("a follower is cut off") { group.cut_off(group[2]); }
   SUBCASE("a follower is stuck too") { group.stall_log(2); }
+  SUBCASE("the followers have no connection") {
+    group.cut(1, 2);
+    group.run_for(6s);
+  }
   group.stall_log(0);
   group.run_for(12s);
   CHECK(group.longest_gap(1, wire::Op::kRange) < 1s);
@@ -221,16 +258,19 @@ TEST_CASE("partial failure: no transfer starts to a member whose disk has not be
   CHECK(group.cluster.leader() == &group[1]);
 }
 
-TEST_CASE("partial failure: a leader whose store is blocked expires no lease that it cannot renew") {
+TEST_CASE("partial failure: a leader whose store is blocked expires only the leases that nobody tries to renew") {
   ServingGroup group(1);
   group.start_clients();
+  group.grant_orphan(12s);
   group[2].kill();
   group.stall_store(0);
   group.write_bulk(1);
   group.run_for(3s);
   group.transfer_to(2);  // It fails, and from then on a renewal needs a read barrier.
   group.run_for(12s);
+  CHECK(group.has_lease(0));
   CHECK(group.has_lease(1));
+  CHECK_FALSE(group.has_orphan(1));
   CHECK(group.terms() == 0);
 }
 
@@ -335,18 +375,49 @@ TEST_CASE("partial failure: a member that has just handed over takes over again 
   CHECK(group.terms() == 2);
 }
 
-TEST_CASE("partial failure: a member with a flapping disk takes over again at most once a minute") {
+TEST_CASE("partial failure: links move the leadership at most once a minute in the whole cluster") {
   ServingGroup group(1);
-  group.start_clients();
-  for (int i = 0; i < 3; ++i) {
-    group.cluster.network().heal();
-    group.stall_log(0, 4s);
-    group.run_for(6s);
-    group.cut(1, 2);
-    group.run_for(6s);
+  group.cut(0, 1);
+  group.run_for(5s);
+  REQUIRE(group.cluster.leader() == &group[2]);
+  group.cluster.network().heal();
+  SUBCASE("under the new leader") {}
+  SUBCASE("under the member that was cut off") {
+    group.run_for(2s);
+    group.transfer_to(1);
   }
-  CHECK(group.terms() == 3);
-  CHECK(group.cluster.leader() != &group[0]);
+  group.run_for(1s);
+  const uint64_t terms = group.terms();
+  group.cut(1, 2);
+  group.run_for(50s);
+  CHECK(group.terms() == terms);
+  group.run_for(10s);
+  CHECK(group.cluster.leader() == &group[0]);
+}
+
+TEST_CASE("partial failure: a member that loses packets to and from all moves nothing") {
+  for (uint64_t seed = 1; seed <= sized(2, 10); ++seed) {
+    CAPTURE(seed);
+    ServingGroup group(seed, 5);
+    group.cluster.network().set_packet_loss(group[1].id(), 50);
+    group.run_for(75s);
+    CHECK(group.terms() == 0);
+  }
+}
+
+TEST_CASE("partial failure: with --plain-raft a link moves nothing, and a stuck leader still yields") {
+  size_t configured = 0, plain = 0;
+  SUBCASE("on the leader") {}
+  SUBCASE("on the only possible successor") { plain = 2; }
+  ServingGroup group(1, 3, {}, [&](cluster::Config& config) { config.plain_raft = configured++ == plain; });
+  group.start_clients();
+  group.cut(0, 1);
+  group.run_for(10s);
+  CHECK(group.terms() == 0);
+  group.stall_log(0);
+  group.run_for(8s);
+  CHECK(group.check_goal({2}) == "");
+  CHECK(group.terms() == 1);
 }
 
 // --- false alarms ---
@@ -358,6 +429,9 @@ TEST_CASE("partial failure: the leader stays if no other member would do better"
   const auto slow = [&rng] { return 2500ms + std::chrono::milliseconds(rng.below(500)); };
   SUBCASE("all WALs are slow") {
     for (const size_t number : {0, 1, 2}) group[number].disk_worker().set_cost(slow);
+  }
+  SUBCASE("all WALs stall, and the leader's recovers a second later") {
+    for (const size_t number : {0, 1, 2}) group.stall_log(number, number == 0 ? 5s : 4s);
   }
   SUBCASE("the leader's WAL is slow") { group.slow_log(0, 1500ms); }
   SUBCASE("the link between the followers is cut") { group.cut(1, 2); }

@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include <functional>
+#include <set>
 #include <string>
 
 namespace leader_choice_test {
@@ -14,20 +15,20 @@ using member::LeadershipFacts;
 
 constexpr NodeId kLeader(1), kFirst(2), kSecond(3);
 
-// Both followers respond, have synced, reach every member and are willing.
+// Both followers respond, have synced, reach every member and are willing, and have said so twice.
 LeadershipFacts three_voters(Handicap handicap) {
   LeadershipFacts facts{.self = kLeader, .leader = kLeader, .handicap = handicap};
   facts.voters[kLeader] = {};
   for (const NodeId id : {kFirst, kSecond}) {
-    facts.voters[id] = {.responds = true, .has_synced = true, .offer = member::Offer{.is_willing = true}};
-    facts.voters[id].offer->unreached.emplace();
+    const member::Offer offer{.is_willing = true, .unreached = std::set<NodeId>(), .is_repeated = true};
+    facts.voters[id] = {.responds = true, .has_synced = true, .has_caught_up = true, .offer = offer};
   }
   return facts;
 }
 
-void silence_second(LeadershipFacts& facts) { facts.voters[kSecond] = {.is_silent = true}; }
+void cut_second(LeadershipFacts& facts) { facts.voters[kSecond] = {.is_cut = true}; }
 void lose_second(LeadershipFacts& facts) {
-  silence_second(facts);
+  cut_second(facts);
   facts.voters[kFirst].offer->unreached->insert(kSecond);
 }
 void block_first(LeadershipFacts& facts) {
@@ -38,6 +39,9 @@ void rest_first(LeadershipFacts& facts) { facts.voters[kFirst].offer->has_handed
 void prefer_second(LeadershipFacts& facts) {
   facts.voters[kSecond].priority = 2;
   facts.voters[kSecond].is_proven = true;
+}
+std::function<void(LeadershipFacts&)> for_both(void (*change)(member::VoterFacts&)) {
+  return [change](LeadershipFacts& facts) { change(facts.voters[kFirst]), change(facts.voters[kSecond]); };
 }
 
 TEST_CASE("leader choice: the successor for each set of facts") {
@@ -52,36 +56,46 @@ TEST_CASE("leader choice: the successor for each set of facts") {
       {"a sound leader stays", kNone, [](auto&) {}, {}},
       {"a stuck one hands over", Handicap::kBlockedStore, [](auto&) {}, kFirst},
       {"to the higher priority", kStuck, prefer_second, kSecond},
-      {"to the better links", kStuck, [](auto& f) { f.voters[kFirst].offer->unreached->insert(kLeader); }, kSecond},
-      {"not to a voter that declines", kStuck, [](auto& f) { f.voters[kFirst].offer->is_willing = false; }, kSecond},
-      {"not to one that has just handed over", kStuck, rest_first, kSecond},
-      {"unless it has more links", kStuck, [](auto& f) { rest_first(f), silence_second(f); }, kFirst},
-      {"not without an offer", kStuck, [](auto& f) { f.voters[kFirst].offer.reset(); }, kSecond},
-      {"not right after a failed attempt", kStuck, [](auto& f) { f.voters[kFirst].is_paused = true; }, kSecond},
+      {"to the one that all can dial", kStuck, [](auto& f) { f.voters[kSecond].offer->unreached->insert(kFirst); }, kSecond},
+      {"to a willing voter", kStuck, [](auto& f) { f.voters[kFirst].offer->is_willing = false; }, kSecond},
+      {"to one that has not just handed over", kStuck, rest_first, kSecond},
+      {"to one that has made an offer", kStuck, [](auto& f) { f.voters[kFirst].offer.reset(); }, kSecond},
+      {"to one without a failed attempt", kStuck, [](auto& f) { f.voters[kFirst].is_paused = true; }, kSecond},
+      {"also if all decline", kStuck, for_both([](auto& v) { v.offer->is_willing = false; }), kFirst},
+      {"or have just handed over", kStuck, for_both([](auto& v) { v.offer->has_handed_over = true; }), kFirst},
+      {"or have made no offer", kStuck, for_both([](auto& v) { v.offer.reset(); }), kFirst},
+      {"or have failed", kStuck, for_both([](auto& v) { v.is_paused = true; }), kFirst},
+      {"or fail each other's requests", kStuck, for_both([](auto& v) { v.offer->unreached = {kFirst, kSecond}; }), kFirst},
+      {"or have slow stores", kStuck, for_both([](auto& v) { v.has_slow_store = true; }), kFirst},
+      {"unless the store is what is stuck", Handicap::kBlockedStore, for_both([](auto& v) { v.has_slow_store = true; }), {}},
+      {"another handicap needs an offer", Handicap::kFullDisk, for_both([](auto& v) { v.offer.reset(); }), {}},
       {"a quorum must have synced", kStuck, [](auto& f) { f.voters[kSecond].has_synced = false; }, {}},
-      {"the successor may vouch for a voter", kStuck, silence_second, kFirst},
-      {"Go etcd cannot", kStuck, [](auto& f) { silence_second(f), f.voters[kFirst].offer->unreached.reset(); }, {}},
-      {"a link may be dialed from either end", kStuck,
-       [](auto& f) { f.voters[kFirst].offer->unreached->insert(kSecond), f.voters[kSecond].is_paused = true; }, kFirst},
+      {"and be connected",
+       kStuck,
+       [](auto& f) { f.voters[kFirst].offer->disconnected = {kSecond}, f.voters[kSecond].offer->disconnected = {kFirst}; },
+       {}},
+      {"the successor may vouch for a voter", kStuck, cut_second, kFirst},
+      {"Go etcd cannot", kStuck, [](auto& f) { cut_second(f), f.voters[kFirst].offer->unreached.reset(); }, {}},
       {"a stuck leader is no part of the quorum", kStuck, lose_second, {}},
       {"one with an unreadable store still votes", Handicap::kUnreadableStore, lose_second, kFirst},
       {"a priority does not override that", kStuck, [](auto& f) { prefer_second(f), f.voters[kFirst].has_synced = false; }, {}},
       {"a voter that is down moves nothing", kNone, lose_second, {}},
-      {"nor does one that answers the leader too", kNone, silence_second, {}},
-      {"a cut link does", kNone, [](auto& f) { silence_second(f), f.voters[kFirst].offer->gained = {kSecond}; }, kFirst},
-      {"unless the successor lacks another",
-       kNone,
-       [](auto& f) {
-         silence_second(f);
-         f.voters[kFirst].offer->gained = {kSecond};
-         f.voters[kFirst].offer->unreached->insert(kLeader);
-       },
-       {}},
-      {"or the link works again", kNone, [](auto& f) { f.voters[kFirst].offer->gained = {kSecond}; }, {}},
+      {"nor does one that answers the leader's requests", kNone, [](auto& f) { f.voters[kSecond] = {}; }, {}},
+      {"a cut link does", kNone, cut_second, kFirst},
+      {"after the second offer", kNone, [](auto& f) { cut_second(f), f.voters[kFirst].offer->is_repeated = false; }, {}},
+      {"once a minute", kNone, [](auto& f) { cut_second(f), f.may_move_for_links = false; }, {}},
+      {"in the whole cluster", kNone, [](auto& f) { cut_second(f), f.voters[kFirst].offer->knows_link_move = true; }, {}},
       {"a voter cannot dial the leader", kNone, block_first, kSecond},
       {"nor the other voter", kNone, [](auto& f) { block_first(f), f.voters[kFirst].offer->unreached->insert(kSecond); },
        kFirst},
-      {"every voter must have tried", kNone, [](auto& f) { block_first(f), f.voters[kSecond].offer.reset(); }, {}},
+      {"no link is traded for another",
+       kNone,
+       [](auto& f) {
+         block_first(f);
+         f.voters[kFirst].offer->unreached->insert(kSecond);
+         f.voters[kSecond].offer->unreached->insert(kFirst);
+       },
+       {}},
       {"one failed request moves nothing", kNone, [](auto& f) { block_first(f), f.voters[kFirst].does_not_dial = false; }, {}},
       {"nor does a missing stream", kNone, [](auto& f) { f.voters[kFirst].does_not_dial = true; }, {}},
       {"a higher priority leads", kNone, prefer_second, kSecond},
@@ -97,6 +111,18 @@ TEST_CASE("leader choice: the successor for each set of facts") {
     const std::optional<member::LeaderChoice> choice = member::choose_leader(facts);
     CHECK((choice ? choice->successor : base::kNoNode).value() == row.successor.value());
   }
+}
+
+TEST_CASE("leader choice: a leader that stops takes the best voter that is not excluded") {
+  LeadershipFacts facts = three_voters(Handicap::kNone);
+  prefer_second(facts);
+  CHECK(member::choose_successor(facts).value() == kSecond.value());
+  facts.voters[kSecond].has_caught_up = false;
+  CHECK(member::choose_successor(facts).value() == kFirst.value());
+  facts.voters[kFirst].is_excluded = true;
+  CHECK(member::choose_successor(facts).value() == kSecond.value());
+  facts.voters[kSecond].is_excluded = true;
+  CHECK(member::choose_successor(facts).value() == base::kNoNode.value());
 }
 
 }  // namespace

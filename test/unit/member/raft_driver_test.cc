@@ -357,7 +357,8 @@ TEST_CASE("raft driver: a leader that cannot read its store reports that, and do
   const Replica& follower = group.leave_behind();
   REQUIRE(group.time.run_until([&first] { return first.driver.is_store_unreadable(); }));
   group.time.run_for(5s);
-  first.driver.transfer_leader(first.driver.successor());
+  const std::vector<raft::PeerStatus> peers = first.driver.raft().peers();
+  first.driver.transfer_leader(std::ranges::max(peers, {}, &raft::PeerStatus::match).id);
   CHECK(group.converges());
   CHECK(group.leader() != &first);
   CHECK(first.snapshots_sent == 1);
