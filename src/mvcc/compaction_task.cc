@@ -122,6 +122,8 @@ void CompactionTask::read() {
 
 bool CompactionTask::step_rows() {
   status_ = read_status_;
+  // A view keeps the error of a failed read. A later one has the same rows from here up to the compacted revision.
+  if (!status_.ok()) view_ = store_.backend().view();
   FAILPOINT(compactAfterAcquiredBatchTxLock);
   const size_t end = std::min(batch_.size(), next_ + kEraseStep);
   erased_ += end - next_;

@@ -247,6 +247,23 @@ class Members(unittest.TestCase):
                     self.assertNotIn(CLOSES, member.log.text())
             self.assertEqual(wait_until("a read", lambda: contents(member)), data)
 
+    def test_a_compaction_goes_on_after_a_read_error(self):
+        with Cluster(size=1) as cluster:
+            (member,) = cluster.members
+            for _ in range(30):
+                puts = [{"request_put": {"key": text(b"z%d" % i), "value": text(bytes(300))}} for i in range(100)]
+                self.assertEqual(call(member, "kv/txn", success=puts)[0], 0)
+            disk = faulty_disk.FaultyDisk(member.root)
+            stop(member)
+            member.environment = disk.environment
+            wait_until_idle(member.start())
+            disk.set_control(faulty_disk.BROKEN, faulty_disk.STORE_READS_FAIL)
+            self.assertNotEqual(call(member, "kv/compaction", revision=30, physical=True)[0], 0)
+            self.assertTrue(put(member, b"a write", b"that is committed meanwhile"))
+            wait_until_idle(member)
+            disk.set_control(faulty_disk.BROKEN, 0)
+            wait_for_line(member, "finished scheduled compaction")
+
     def test_the_files_of_release_7_are_checked_and_not_believed(self):
         for flags in ([], ["--initial-cluster-state=auto"]):
             with self.subTest(flags), Cluster(*flags) as cluster:
