@@ -361,7 +361,7 @@ Result<bool> has_log(const cluster::Config& config, io::Disk& disk) {
 Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, const WaitForLock& wait) {
   Result<bool> initialized = has_log(config, disk);
   if (!initialized.ok()) return initialized.status();
-  if (Status readable = check_damage_mark_is_readable(disk, config.member_dir()); !readable.ok()) return readable;
+  if (Status readable = Markers(disk, config.member_dir()).check_readable(); !readable.ok()) return readable;
   Result<FoundStore> store = find_store(disk, config, wait);
   if (!store.ok()) return store.status();
   Status status = *initialized ? Status() : set_abandoned_store_aside(config, disk, &*store);

@@ -149,6 +149,17 @@ Status Markers::check_not_excluded() const {
                     "); start with --initial-cluster-state auto, or replace this member with an empty data directory");
 }
 
+Status Markers::check_readable() const {
+  constexpr std::array<std::string_view, 7> kNames = {kLineageFile,    kExclusionFile,  kRenamedFile, kReplacesFile,
+                                                      "store/DAMAGED", "store/DIFFERS", "store/COPY"};
+  for (const std::string_view name : kNames) {
+    Status read = disk_.stat(in_member(name)).status();
+    if (read.ok()) read = io::read_file(disk_, in_member(name), kVerdictBytesMax).status();
+    if (read.cause() == base::Cause::kIoError) return read;
+  }
+  return {};
+}
+
 bool Markers::is_renamed() const { return read_verdict(disk_, in_member(kRenamedFile)).has_value(); }
 
 Status Markers::set_renamed() const {

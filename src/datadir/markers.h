@@ -82,6 +82,10 @@ class Markers {
   // kFailedPrecondition, with the reason, if there is one.
   base::Status check_not_excluded() const;
 
+  // An I/O error at a marker or at a verdict in the store; otherwise ok. Their readers cannot tell one from a file that makes
+  // no sense, so a start calls this before and after them, and fails instead of acting on what it has not seen.
+  base::Status check_readable() const;
+
   bool is_renamed() const;
   base::Status set_renamed() const;
 

@@ -132,6 +132,7 @@ Node::~Node() = default;
 base::Result<std::unique_ptr<Node>> Node::open(const cluster::Config& config, Environment environment, datadir::DataDir data) {
   std::unique_ptr<Node> node(new Node(config, environment, data));
   Status recovered = node->recover(data);
+  if (recovered.ok()) recovered = datadir::Markers(environment.files, config.member_dir()).check_readable();
   if (!recovered.ok()) return recovered;
   return node;
 }

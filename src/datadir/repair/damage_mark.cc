@@ -35,11 +35,6 @@ std::optional<DamageMark> read_damage_mark(io::Disk& disk, const std::string& me
   return DamageMark{*cause, cause->starts_with(kDivergedCause)};
 }
 
-base::Status check_damage_mark_is_readable(io::Disk& disk, const std::string& member_dir) {
-  const base::Status read = io::read_file(disk, damage_mark_path(member_dir), kCauseBytesMax).status();
-  return read.cause() == base::Cause::kIoError ? read : base::Status();
-}
-
 std::optional<DamageMark> read_divergence_mark(io::Disk& disk, const std::string& member_dir) {
   const std::optional<DamageMark> mark = read_damage_mark(disk, member_dir);
   return mark && mark->is_divergence ? mark : std::nullopt;

@@ -30,8 +30,6 @@ std::unique_ptr<Verdict> hold_damage_mark(io::Disk& disk, base::Loop& loop, cons
                                           std::string_view cause);
 // nullopt: there is no mark. A mark that cannot be read still counts.
 std::optional<DamageMark> read_damage_mark(io::Disk& disk, const std::string& member_dir);
-// An I/O error that keeps the mark from being read, which may hide a divergence; otherwise ok.
-base::Status check_damage_mark_is_readable(io::Disk& disk, const std::string& member_dir);
 // nullopt also if the mark is about damage.
 std::optional<DamageMark> read_divergence_mark(io::Disk& disk, const std::string& member_dir);
 base::Status remove_damage_mark(io::Disk& disk, const std::string& member_dir);

@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include "io/disk_wrappers.h"
 #include "io/mem_disk.h"
 
 namespace markers_test {
@@ -31,6 +32,26 @@ TEST_CASE("markers: an exclusion is read back, and can be removed") {
   }
   REQUIRE(directory.markers.set_exclusion(std::nullopt).ok());
   CHECK(directory.markers.check_not_excluded().ok());
+}
+
+TEST_CASE("markers: an I/O error at any of them is reported, and their absence is not") {
+  struct FailingDisk : io::ForwardingDisk {
+    using ForwardingDisk::ForwardingDisk;
+    base::Result<io::FileInfo> stat(const std::string& path) override {
+      if (path.ends_with(name)) return base::Status(base::Code::kInternal, "input/output error", base::Cause::kIoError);
+      return ForwardingDisk::stat(path);
+    }
+    std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override { return file; }
+    std::string name = "none";
+  };
+  Directory directory;
+  FailingDisk disk(directory.disk);
+  const datadir::Markers markers(disk, "/d/member");
+  CHECK(markers.check_readable().ok());
+  for (const char* name : {"LINEAGE", "EXCLUDED", "DAMAGED", "DIFFERS"}) {
+    disk.name = name;
+    CHECK(markers.check_readable().cause() == base::Cause::kIoError);
+  }
 }
 
 TEST_CASE("markers: the exclusions of release 4 hold, and any other text refuses a start") {
