@@ -24,6 +24,7 @@
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/memory_engine.h"
 #include "storage/recovery_advice.h"
+#include "storage/row_pairs.h"
 
 namespace datadir {
 namespace {
@@ -234,8 +235,14 @@ struct Candidates {
   Result<RowFacts> read_rows(const StoreFacts& facts) const {
     using Comparison = RowFacts::Comparison;
     using storage::bolt::DatabaseEngine;
-    const Result<bool> agree = facts.is_store_usable() ? compare_rows() : false;
+    Result<bool> agree = facts.is_store_usable() ? compare_rows() : false;
     if (!agree.ok() && !storage::is_damage(agree.status())) return agree.status();
+    // A store that has applied no leader's entry holds only what it was given. A later restore may differ in its users alone.
+    if (facts.is_store_usable() && ours->head.term == base::Term(1) && database.head.index >= ours->head.index) {
+      const Result<bool> is_same = has_same_users_and_leases();
+      if (!is_same.ok() && !storage::is_damage(is_same.status())) return is_same.status();
+      if (agree.ok() && is_same.ok() && !*is_same) agree = false;
+    }
     if (agree.ok() && *agree && !facts.database_is_ahead) return RowFacts{.comparison = Comparison::kAgree};
     // This reads the whole file, so it also shows in which of the two the comparison has met damage.
     const auto rows = DatabaseEngine::open(disk, database.path);
@@ -272,12 +279,26 @@ struct Candidates {
     return *store_has_data == *file_has_data ? can_follow(file, entries, store) : false;
   }
 
+  Result<bool> has_same_users_and_leases() const {
+    const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk, database.path);
+    if (!file.ok()) return file.status();
+    bool is_same = true;
+    const auto compare = [&is_same](const storage::RowPair& row) { return is_same = row.first == row.second; };
+    using storage::Bucket;
+    for (const Bucket bucket : {Bucket::kAuth, Bucket::kAuthRoles, Bucket::kAuthUsers, Bucket::kLease}) {
+      if (Status read = storage::for_each_row_pair(open_store.rows(), **file, bucket, compare); !read.ok()) return read;
+      if (!is_same) return false;
+    }
+    return true;
+  }
+
   Status read_rows_of_store(RowFacts* found) const {
     const Result<RowFacts::Origin> origin = origin_of(open_store.rows(), ours->head.index);
     const Result<bool> has_data = origin.ok() ? has_client_data(open_store.rows()) : origin.status();
     if (!has_data.ok()) return has_data.status();
     found->store_origin = *origin;
-    found->store_is_unused = !*has_data && ours->head.term == base::Term(1);  // the term of the founders' entries
+    // Term 1 is that of the founders' entries.
+    found->store_is_unused = ours->head.term == base::Term(1) && (!*has_data || found->database_has_client_data);
     return {};
   }
 

@@ -29,7 +29,7 @@ struct RowFacts {
   Comparison comparison = Comparison::kNone;
   // The rest is not gathered after kAgree or kDatabaseDamaged.
   Origin store_origin = Origin::kUnknown, database_origin = Origin::kUnknown;
-  bool store_is_unused = false;  // it has no data of clients, and has never applied an entry of a leader
+  bool store_is_unused = false;  // it has applied no entry of a leader, and has data of clients only if the database has too
   bool database_has_client_data = false;
 };
 

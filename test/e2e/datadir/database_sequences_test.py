@@ -309,6 +309,26 @@ class Sequences(unittest.TestCase):
             for member in cluster.members:
                 self.assertEqual(contents(member), OLD_DATA)
 
+    def test_a_second_restore_replaces_one_that_never_had_a_quorum(self):
+        with Cluster(size=2) as cluster:
+            member = cluster.members[0]
+            self.write_old_data(member)
+            snapshots = [member.root / name for name in ("first.db", "with a user.db", "with a key.db")]
+            for snapshot, change in zip(snapshots, (("user", "add", "name:password"), ("put", "key", "value"), ("get", "key"))):
+                member.ctl("snapshot", "save", snapshot)
+                member.ctl(*change)
+            for snapshot, data in zip(snapshots[1:], (OLD_DATA, {**OLD_DATA, b"key": b"value"})):
+                wipe(*cluster.members)
+                for one in cluster.members:
+                    restore(one, snapshot, cluster.members)
+                    restored = one.data_dir.rename(one.root / f"restored {snapshot.name}")
+                    restore(one, snapshots[0], cluster.members)
+                    wait_for_line(one.launch(), "is starting a new election")
+                    one.stop()
+                    replace_log_and_snap(one, restored / "member")
+                cluster.start()
+                self.assertEqual((contents(member), member.ctl("user", "list").stdout), (data, "name\n"))
+
     def test_the_directory_is_copied_in_again_after_the_store_has_moved_on(self):
         with Member(program=self.first_program) as member:
             story = Story(self, member, self.make_original(member))

@@ -266,7 +266,8 @@ TEST_CASE("found store: a restored database replaces a store that has applied on
     std::erase_if(*rows, [](const auto& row) { return row.first.first == "meta"; });
   for (const Case& row : {Case{"it has keys", 1, {}, key, "database"}, Case{"it has only users", 1, {}, user, "database"},
                           Case{"it is the store's own copy", 1, {}, {}, "store"},
-                          Case{"the store is of another restore", 1, other_key, key, "doubt, with a remedy"},
+                          Case{"the store is of another restore", 1, other_key, key, "database"},
+                          Case{"the database is of a first start", 1, key, {}, "doubt, with a remedy"},
                           Case{"the store has had a leader", 2, {}, key, "doubt, with a remedy"}}) {
     CAPTURE(row.rule);
     const data::Content head{{{"meta", "consistent_index"}, data::number(3)}, {{"meta", "term"}, data::number(row.term)}};
