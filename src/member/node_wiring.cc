@@ -328,6 +328,7 @@ void Node::create_replication() {
       .membership = membership_,
       .driver = *driver_,
       .consensus = *this,
+      .is_damaged = [this] { return repair_->is_damage_confirmed(); },
       .successor = [this] { return leader_placement_->successor(); },
       .ask_if_damaged =
           [this](const cluster::Member& member, const std::function<void(bool)>& done) {

@@ -46,16 +46,15 @@ class ChangeWaiter final : public Waiter {
   bool abandoned() const override { return gone_ && gone_(); }
   void done(Outcome outcome) override {
     // After this turn: by then Raft has the change, too.
-    loop_.post(
-        [self = self_, change = std::move(change_), status = std::move(outcome.status), done = std::move(done_)] {
-          if (status.code() != Code::kUnavailable) {  // The outcome is known.
-            base::log::info("applied a configuration change through raft",
-                            {{"local-member-id", base::hex(self.value())},
-                             {"raft-conf-change", type_text(change.type)},
-                             {"raft-conf-change-node-id", base::hex(change.node_id.value())}});
-          }
-          done(on_the_wire(status));
-        });
+    loop_.post([self = self_, change = std::move(change_), status = std::move(outcome.status), done = std::move(done_)] {
+      if (status.code() != Code::kUnavailable) {  // The outcome is known.
+        base::log::info("applied a configuration change through raft",
+                        {{"local-member-id", base::hex(self.value())},
+                         {"raft-conf-change", type_text(change.type)},
+                         {"raft-conf-change-node-id", base::hex(change.node_id.value())}});
+      }
+      done(on_the_wire(status));
+    });
   }
 
  private:
@@ -188,6 +187,11 @@ void Reconfiguration::add(const cluster::Member& member, Done done, Gone gone) {
   if (member.is_learner) learners_max = std::max<int64_t>(parts_.config.max_learners, 0);
   raft::ConfChange change{0, type, member.id, cluster::member_json(member, learners_max)};
   if (const Status safe = check_remaining_quorum(parts_, change, cluster::go_text(member)); !safe.ok()) return done(safe);
+  // The second voter is needed for every write, and could never catch up if it needs a snapshot.
+  if (!member.is_learner && parts_.config.strict_reconfig_check && parts_.driver.alone() && parts_.is_damaged()) {
+    base::log::warn("rejecting member add request; the only voter's store is damaged, so it cannot send a snapshot");
+    return done(errors::unhealthy());
+  }
   propose(std::move(change), std::move(done), std::move(gone));
 }
 

@@ -41,6 +41,7 @@ class Reconfiguration {
     const cluster::Membership& membership;
     RaftDriver& driver;
     Consensus& consensus;
+    std::function<bool()> is_damaged;         // this member's store
     std::function<base::NodeId()> successor;  // kNoNode: there is nobody
     // A member that does not say so counts as sound.
     std::function<void(const cluster::Member&, const std::function<void(bool is_damaged)>&)> ask_if_damaged;

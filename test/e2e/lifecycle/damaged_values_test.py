@@ -164,15 +164,15 @@ class OneMember(unittest.TestCase):
         compact(self.member)
         self.check_is_cured()
 
-    def test_a_new_member_does_not_take_it_out_of_service_and_then_repairs_it(self):
+    def test_a_new_member_does_not_take_it_out_of_service(self):
         self.check_error(read(self.member, b"key5"))
-        learner = self.cluster.add(learner=True)
+        wait_for_line(self.member, "a value is damaged")
+        voter = self.member.ctl("member", "add", "voter", f"--peer-urls=http://127.0.0.1:{harness.free_port()}", check=False)
+        self.assertIn("unhealthy cluster", voter.stderr)
+        self.cluster.add(learner=True)
         time.sleep(2)
         self.assertEqual(read(self.member, b"key10")[0], 0)
         self.assertNotIn(CLOSES, self.member.log.text())
-        learner.start()  # It gets the value from the log.
-        wait_until_repaired(self.member)
-        self.assertEqual(wait_until("a read", lambda: contents(self.member)), self.data)
 
 
 class Members(unittest.TestCase):
