@@ -213,6 +213,13 @@ void Leases::tick(Instant now) {
   last_tick_ = now;
   const Instant lease_time = lessor_now();
   for (const LeaseId id : renewing_) lessor_.keep(id, lease_time);
+  // A barrier would not do, because it cannot pass while the store is blocked.
+  if (stalled_ && may_work() && parts_.leads() && !std::exchange(is_confirming_, true)) {
+    parts_.confirm_leader([this, now](const Status& confirmed) {
+      is_confirming_ = false;
+      if (confirmed.ok() && parts_.leads() && stalled_at_ <= now) stalled_ = false;
+    });
+  }
   const auto expire = [now](std::vector<Wait>& waits, const Status& status) {
     if (waits.empty()) return;
     std::vector<Wait> all;
@@ -317,6 +324,10 @@ void Leases::renew(LeaseId id, Renewed done, std::optional<std::string> user) {
 
 void Leases::try_renewal(const Renewal& renewal) {
   if (std::optional<Result<int64_t>> now = renew_now(renewal.id)) return renewal.done(std::move(*now));
+  if (may_work() && leadership_in_doubt() && lessor_.exists(renewal.id)) {  // The next tick ends the doubt.
+    lessor_.keep(renewal.id, lessor_now());
+    return retry_renewal(renewal);
+  }
   if (may_work()) {
     return renew_here(renewal.id, [this, renewal](Result<int64_t> ttl) {
       if (ttl.ok() || ttl.status().code() != Code::kFailedPrecondition) return renewal.done(std::move(ttl));

@@ -70,6 +70,8 @@ class Leases final : public mvcc::LeaseRegistry {
     std::function<bool()> leads;            // RaftDriver::leads()
     std::function<bool()> is_transferring;  // a leadership transfer is in progress
     std::function<bool()> is_silent;        // RaftDriver::is_silent()
+    // Like Consensus::linearizable_barrier, but it does not wait for the store.
+    std::function<void(Consensus::Done)> confirm_leader;
     // Like Consensus::propose_message, but the request is never forwarded or queued: it is refused unless leads().
     std::function<void(wire::Op, const google::protobuf::Message&, Consensus::Done)> propose_in_term;
   };
@@ -193,7 +195,8 @@ class Leases final : public mvcc::LeaseRegistry {
   base::Instant last_tick_{}, stalled_at_{};
   base::Instant last_running_{};  // the last call of lessor_now(), at least once per tick
   bool stalled_ = false;          // and no quorum has confirmed us since
-  base::Term leading_term_;       // of the last promotion
+  bool is_confirming_ = false;
+  base::Term leading_term_;  // of the last promotion
 
   std::multiset<base::LeaseId> renewing_;  // their renewals wait in this member
   std::vector<Wait> applied_waits_, leader_waits_;

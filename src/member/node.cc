@@ -82,14 +82,15 @@ class CallbackWaiter final : public Waiter {
 
 class CallbackReader final : public Reader {
  public:
-  CallbackReader(std::function<void(const Status&)> done, bool needs_quorum)
-      : done_(std::move(done)), needs_quorum_(needs_quorum) {}
+  CallbackReader(std::function<void(const Status&)> done, bool needs_quorum, bool needs_state = true)
+      : done_(std::move(done)), needs_quorum_(needs_quorum), needs_state_(needs_state) {}
   void read(const Status& status) override { done_(status); }
   bool needs_quorum() const override { return needs_quorum_; }
+  bool needs_state() const override { return needs_state_; }
 
  private:
   std::function<void(const Status&)> done_;
-  const bool needs_quorum_;
+  const bool needs_quorum_, needs_state_;
 };
 
 // Requests that members make about themselves. They are exempt from the size limit, or a member could never become ready.
@@ -500,6 +501,10 @@ void Node::linearizable_read(std::unique_ptr<Reader> reader) {
 // Never completes inline unless it fails, so callers need not be reentrant.
 void Node::linearizable_barrier(std::function<void(const Status&)> done) {
   read_when_confirmed(std::make_unique<CallbackReader>(std::move(done), /*needs_quorum=*/true), false);
+}
+
+void Node::confirm_leader(Done done) {
+  read_when_confirmed(std::make_unique<CallbackReader>(std::move(done), /*needs_quorum=*/true, /*needs_state=*/false), false);
 }
 
 void Node::catch_up(Done done) {

@@ -152,6 +152,7 @@ class Node final : public Consensus {
 
   Metrics& metrics() const { return environment_.metrics; }
   void continue_shutdown();
+  void confirm_leader(Done done);
   void read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed);
   // Which unknown fields of a request may enter the log at the cluster's version.
   wire::UnknownFields loggable_unknown_fields() const;

@@ -137,6 +137,7 @@ void Node::create_store() {
       .leads = [this] { return driver_->leads(); },
       .is_transferring = [this] { return driver_->is_transferring(); },
       .is_silent = [this] { return driver_->is_silent(); },
+      .confirm_leader = std::bind_front(&Node::confirm_leader, this),
       .propose_in_term = std::bind_front(&Node::propose_in_term, this),
   });
   store_->set_leases(leases_.get());

@@ -53,8 +53,12 @@ void ReadQueue::confirm(std::string_view context, base::Index index) {
     return;
   }
   for (; !requested_.empty() && requested_.front().round <= id; requested_.pop_front()) {
-    confirmed_.push_back(std::move(requested_.front()));
-    confirmed_.back().index = index;
+    Waiting& waiting = requested_.front();
+    if (waiting.reader->needs_state()) {
+      confirmed_.emplace_back(std::move(waiting)).index = index;
+    } else {
+      confirmed_.push_front(std::move(waiting));
+    }
   }
   // All rounds before that of the first unconfirmed read are of no use any more, also the retries of this one.
   last_confirmed_id_ = requested_.empty() ? last_sent_id_ : requested_.front().round - 1;

@@ -28,6 +28,8 @@ class Reader {
   virtual void read(const base::Status& status) = 0;
   // False: the local state will do when there is no leader to confirm it.
   virtual bool needs_quorum() const { return true; }
+  // False: it waits only for the quorum, and not for this member to apply anything.
+  virtual bool needs_state() const { return true; }
 };
 
 class ReadQueue {

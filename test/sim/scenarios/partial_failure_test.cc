@@ -266,7 +266,7 @@ TEST_CASE("partial failure: a leader whose store is blocked expires only the lea
   group.stall_store(0);
   group.write_bulk(1);
   group.run_for(3s);
-  group.transfer_to(2);  // It fails, and from then on a renewal needs a read barrier.
+  group.transfer_to(2);  // It fails, and a quorum must confirm the leader before it renews again.
   group.run_for(12s);
   CHECK(group.has_lease(0));
   CHECK(group.has_lease(1));
