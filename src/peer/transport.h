@@ -70,7 +70,7 @@ class Transport {
   // `message` is a MsgSnap; on_snapshot_sent() tells how it went.
   virtual void send_snapshot(raft::Message message, std::unique_ptr<SnapshotBody> body) = 0;
 
-  // --- what is known. The streams that we open and those that it opens fail separately, and both outlive a silent cut by seconds.
+  // --- what is known. Our streams to a member and its streams to us fail separately. Both outlive a silent cut by seconds.
   // Since when ours work; nullopt: they do not. This is etcd's "active", and what a request of ours needs.
   virtual std::optional<base::Instant> active_since(base::NodeId id) const = 0;
   virtual size_t active_peers() const = 0;

@@ -11,6 +11,12 @@ using Reason = LeaderChoice::Reason;
 
 bool tells_links(const VoterFacts& voter) { return voter.offer && voter.offer->unreached; }
 bool misses(const VoterFacts& voter, NodeId id) { return tells_links(voter) && voter.offer->unreached->contains(id); }
+// As said by two offers in a row.
+bool keeps_missing(const VoterFacts& voter, NodeId id, bool misses_it = true) {
+  return tells_links(voter) && voter.offer->unreached_before && misses(voter, id) == misses_it &&
+         voter.offer->unreached_before->contains(id) == misses_it;
+}
+bool keeps_reaching(const VoterFacts& voter, NodeId id) { return keeps_missing(voter, id, false); }
 bool is_willing(const VoterFacts& voter) { return voter.offer && voter.offer->is_willing; }
 
 // The number of voters for which `holds(id, facts)` is true.
@@ -51,7 +57,8 @@ bool can_be_elected(const LeadershipFacts& facts, NodeId candidate, bool guesses
   const VoterFacts& successor = facts.voters.at(candidate);
   const auto will_vote = [&](NodeId id, const VoterFacts& voter) {
     if (id == facts.leader) return !is_stuck(facts.handicap);
-    if (successor.offer && successor.offer->disconnected.contains(id)) return false;
+    const bool dials_successor = tells_links(voter) && !voter.offer->disconnected.contains(candidate);
+    if (successor.offer && successor.offer->disconnected.contains(id) && !dials_successor) return false;
     if (voter.responds) return voter.has_synced || !is_stuck(facts.handicap);
     return tells_links(successor) ? !misses(successor, id) : guesses && voter.may_be_running;
   };
@@ -70,19 +77,18 @@ bool relieves_handicap(const LeadershipFacts& facts, NodeId candidate, bool gues
 // The candidate serves a voter that the leader has lost, and all those that the leader serves.
 bool restores_link(const LeadershipFacts& facts, NodeId candidate) {
   const VoterFacts& successor = facts.voters.at(candidate);
-  if (!tells_links(successor) || !is_willing(successor) || successor.has_slow_store) return false;
-  bool mends_cut = false, mends_dials = false, all_have_answered = true;
+  if (!tells_links(successor) || !is_willing(successor) || successor.has_slow_store || successor.is_paused) return false;
+  bool fixes_cut = false, fixes_dials = false, all_dial_it = true;
   for (const auto& [id, voter] : facts.voters) {
-    if (voter.offer && (!voter.offer->is_repeated || voter.offer->knows_link_move)) return false;
-    if (voter.responds && !tells_links(voter) && !is_willing(voter)) all_have_answered = false;
-    if (would_serve(facts, candidate, id)) {
-      mends_cut = mends_cut || voter.is_cut;
-      mends_dials = mends_dials || (voter.does_not_dial && misses(voter, facts.leader));
-    } else if (!voter.is_cut && !misses(voter, facts.leader)) {
-      return false;
-    }
+    if (voter.offer && voter.offer->knows_link_move) return false;
+    fixes_cut = fixes_cut || (voter.is_cut && keeps_reaching(successor, id));
+    fixes_dials = fixes_dials || (voter.does_not_dial && keeps_missing(voter, facts.leader));
+    if (id == candidate || !voter.responds) continue;
+    if (tells_links(voter) ? !keeps_reaching(voter, candidate) : !is_willing(voter)) all_dial_it = false;
+    const bool is_lost = tells_links(voter) ? keeps_missing(voter, candidate) : keeps_missing(successor, id);
+    if (is_lost && !misses(voter, facts.leader)) return false;
   }
-  return mends_cut || (mends_dials && all_have_answered);
+  return fixes_cut || (fixes_dials && all_dial_it);
 }
 
 // Ties go to the lowest id, so that the followers of a Go leader agree on which of them asks.

@@ -22,10 +22,9 @@ struct Offer {
   bool is_willing = false;
   bool has_handed_over = false;  // within the last minute
   bool knows_link_move = false;  // within the last minute
-  // The voters that failed its series of requests. Absent: it cannot tell, like Go etcd.
-  std::optional<std::set<base::NodeId>> unreached;
-  std::set<base::NodeId> disconnected;  // those of them with which it has no stream either
-  bool is_repeated = false;             // the offer before had the same `unreached`
+  // The voters that failed its series of requests, in this offer and in the one before. Absent: it cannot tell, like Go etcd.
+  std::optional<std::set<base::NodeId>> unreached, unreached_before;
+  std::set<base::NodeId> disconnected;  // those that did not answer at all, or with which it has no stream
 };
 
 struct VoterFacts {

@@ -24,8 +24,7 @@ constexpr std::string_view kProbePage = "/raft/probing";  // Every release of et
 // series.
 constexpr int kRequestsInSeries = 6;
 constexpr base::Duration kLaterRequestTimeout = std::chrono::milliseconds(150);
-constexpr uint64_t kElectionsUntilCut = 2;
-constexpr uint64_t kSuccessorLagMax = 1000;  // committed entries
+constexpr uint64_t kElectionsUntilCut = 2, kSuccessorLagEntriesMax = 1000;
 
 // What distance adds to a request: one round trip, and another if it needs a new connection.
 base::Duration distance_to(const Environment& environment, NodeId id) {
@@ -44,11 +43,7 @@ const char* transfer_message(LeaderChoice::Reason reason, Handicap handicap, boo
                       : "a voter cannot connect to this member; transferring the leadership";
 }
 
-std::set<NodeId> id_set(const google::protobuf::RepeatedField<uint64_t>& values) {
-  std::set<NodeId> ids;
-  for (const uint64_t id : values) ids.emplace(id);
-  return ids;
-}
+std::set<NodeId> id_set(const google::protobuf::RepeatedField<uint64_t>& ids) { return {ids.begin(), ids.end()}; }
 
 }  // namespace
 
@@ -93,19 +88,14 @@ Handicap LeaderPlacement::find_handicap() const {
 // The marker is the last entry at the start of the wait that made the leader stuck. Any other case needs a new entry.
 void LeaderPlacement::observe_self() {
   const Handicap before = std::exchange(handicap_, find_handicap());
-  if (handicap_ == Handicap::kNone) {
-    if (!marker_ || clock_.now() - parts_.disk.longest_wait() > marked_at_) set_marker();
-    return;
-  }
-  if (is_resting()) rests_until_ = clock_.now() + kPauseMax;
-  if (before != handicap_ && (before != Handicap::kNone || !is_stuck(handicap_))) marker_.reset();
-  if (!marker_ && voters_.size() > 1 && driver_.append_empty_entry()) set_marker();
-}
-
-void LeaderPlacement::set_marker() {
+  const bool is_sound = handicap_ == Handicap::kNone;
+  if (!is_sound && is_resting()) rests_until_ = clock_.now() + kPauseMax;
+  const bool is_new_wait = is_sound && clock_.now() - parts_.disk.longest_wait() > marked_at_;
+  if (is_new_wait || (before != handicap_ && (before != Handicap::kNone || !is_stuck(handicap_)))) marker_.reset();
+  if (marker_ || !(is_sound || (voters_.size() > 1 && driver_.append_empty_entry()))) return;
   marker_ = driver_.log().last_index();
   marked_at_ = clock_.now();
-  for (auto& [id, voter] : voters_) voter.ticks_until_sync = voter.ticks_since_sync = 0;
+  for (auto& [id, voter] : voters_) voter.ticks_since_sync = 0;
 }
 
 void LeaderPlacement::observe_voters(bool uses_priorities) {
@@ -118,8 +108,16 @@ void LeaderPlacement::observe_voters(bool uses_priorities) {
     if (!uses_priorities) voter.checks = {};
     const peer::Transport* peers = parts_.environment.peers;
     if (peers == nullptr || peers->is_dialed_by(id) || !responds(id)) voter.dialed_at = clock_.now();
-    const std::optional<raft::PeerStatus> peer = driver_.raft().peer(id);
-    ++(marker_ && peer && peer->match >= *marker_ ? voter.ticks_since_sync : voter.ticks_until_sync);
+    const raft::PeerStatus peer = driver_.raft().peer(id).value_or(raft::PeerStatus{.match = driver_.log().last_index()});
+    if (std::exchange(voter.match, peer.match) != peer.match) voter.sync_ticks = std::exchange(voter.waiting_ticks, 0);
+    if (peer.match < driver_.log().last_index()) ++voter.waiting_ticks;
+    // A disk that takes much longer than before may have hung too.
+    const bool keeps_up = voter.waiting_ticks <= parts_.config.election_ticks() / 2 + 2 * voter.sync_ticks;
+    voter.ticks_since_sync = marker_ && peer.match >= *marker_ && keeps_up ? voter.ticks_since_sync + 1 : 0;
+    if (peer.silent_ticks != parts_.config.election_ticks() / 2 + 1) continue;
+    for (auto& [other, one] : voters_) {  // What they have said of it is older than its silence.
+      if (one.offer && one.offer->unreached) one.offer->unreached->insert(id);
+    }
   }
 }
 
@@ -128,7 +126,11 @@ void LeaderPlacement::on_new_leader() {
   term_ = driver_.term();
   leader_since_ = clock_.now();
   marker_.reset();
+  const bool has_moved_for_link = leader_since_ < std::exchange(link_transfer_until_, {}) && leader_ != membership_.self();
+  if (has_moved_for_link) on_link_move();
   for (auto& [id, voter] : voters_) {
+    const cluster::Member* const member = membership_.find(id);
+    if (has_moved_for_link && member != nullptr) parts_.fitness.check(*member, kLinkMovePage, [](const auto&) {});
     voter.offer.reset();
     voter.checks.next_check = clock_.now();
     if (voter.checks.eligible_at) voter.checks.eligible_at = clock_.now() + initial_pause_of(voter);
@@ -171,7 +173,7 @@ LeadershipFacts LeaderPlacement::gather_facts() const {
       facts.does_not_dial = now - voter.dialed_at >= election_timeout_;
       facts.has_synced = marker_ && voter.ticks_since_sync > (is_stuck(handicap_) ? kElectionsUntilStuck * election_ticks : 0);
       facts.has_slow_store = voter.offer && voter.store_write_time > std::max(election_timeout_, parts_.disk.apply_wait() / 2);
-      facts.has_caught_up = peer->match + kSuccessorLagMax >= driver_.committed();
+      facts.has_caught_up = peer->match + kSuccessorLagEntriesMax >= driver_.committed();
       facts.match = peer->match;
     }
     facts.is_paused = voter.attempted_at >= leader_since_ && now < voter.attempted_at + voter.pause;
@@ -204,23 +206,19 @@ void LeaderPlacement::transfer(const LeaderChoice& choice, const LeadershipFacts
     return driver_.transfer_leader(choice.successor);
   }
   bool has_cut_link = false;
-  if (choice.reason == LeaderChoice::Reason::kLink) {
-    on_link_move();
-    for (const auto& [id, voter] : facts.voters) {
-      if (voter.responds) parts_.fitness.check(*membership_.find(id), kLinkMovePage, [](const browsepb::MemberFitness&) {});
-      // Under the new leader, both ends of a cut link will look fit, although they are no quorum without it.
-      if (voter.is_cut) parts_.fitness.on_link_cut(id);
-      has_cut_link = has_cut_link || (voter.is_cut && !target.offer->unreached->contains(id));
-    }
+  for (const auto& [id, voter] : facts.voters) {
+    if (choice.reason != LeaderChoice::Reason::kLink || !voter.is_cut || target.offer->unreached->contains(id)) continue;
+    parts_.fitness.on_link_cut(id);  // Under the new leader both ends will look fit, although they are no quorum without it.
+    has_cut_link = true;
   }
+  if (choice.reason == LeaderChoice::Reason::kLink) link_transfer_until_ = clock_.now() + target.pause;
   base::log::warn(transfer_message(choice.reason, handicap_, has_cut_link),
                   {{"local-member-id", self}, {"transferee-member-id", successor}, base::log::shown()});
   rests_until_ = clock_.now() + kPauseMax;
   marker_.reset();  // Writes wait during an attempt, so the next one needs new evidence.
   if (choice.reason == LeaderChoice::Reason::kHandicapWithUnknownLinks) return driver_.fall_silent();
   // The successor must save the whole log first, which takes a slow disk up to two syncs.
-  driver_.transfer_leader(choice.successor,
-                          std::min<uint64_t>(2 * target.ticks_until_sync, 4 * parts_.config.election_ticks()));
+  driver_.transfer_leader(choice.successor, std::min<uint64_t>(2 * target.sync_ticks, 4 * parts_.config.election_ticks()));
 }
 
 // --- offers ---
@@ -232,10 +230,10 @@ void LeaderPlacement::test_link(NodeId id, int requests, base::Instant began, ba
   if (member == nullptr || parts_.environment.members == nullptr) return done(Link::kRefused);
   peer::Question question;
   question.target = kProbePage;
-  const auto on_answer = [this, id, requests, began, done = std::move(done)](const base::Result<peer::Answer>& answer) {
+  const auto on_answer = [=, this, done = std::move(done)](const base::Result<peer::Answer>& answer) {
     const bool is_late = answer.status().code() == Code::kDeadlineExceeded || answer.status().cause() == base::Cause::kTimedOut;
-    // A proxy in front of a member that is down answers with a 5xx status.
-    if (!answer.ok() || answer->status >= 500) return done(is_late ? Link::kTimedOut : Link::kRefused);
+    if (is_late) return done(limit == kLaterRequestTimeout ? Link::kLossy : Link::kTimedOut);
+    if (!answer.ok() || answer->status >= 500) return done(Link::kRefused);  // as from a proxy before a member that is down
     if (requests == 1 || clock_.now() - began >= kResponseTimeout) return done(Link::kWorks);
     test_link(id, requests - 1, began, kLaterRequestTimeout, done);
   };
@@ -258,8 +256,8 @@ void LeaderPlacement::make_offer(FitnessCheck::Done done) {
     for (size_t i = 0; i < others.size(); ++i) {
       if (links[i] == Link::kWorks) continue;
       offer.add_unreached_peers(others[i].value());
-      const peer::Transport* peers = parts_.environment.peers;
-      if (peers != nullptr && !peers->reaches(others[i])) offer.add_disconnected_peers(others[i].value());
+      if (links[i] == Link::kTimedOut || !parts_.environment.peers->reaches(others[i]))
+        offer.add_disconnected_peers(others[i].value());
     }
     done(std::move(offer));
   });
@@ -293,7 +291,7 @@ void LeaderPlacement::on_offer(Voter& voter, const browsepb::MemberFitness& fitn
     offer.unreached = id_set(fitness.unreached_peers());
     offer.disconnected = id_set(fitness.disconnected_peers());
   }
-  offer.is_repeated = voter.offer && voter.offer->unreached == offer.unreached;
+  if (voter.offer) offer.unreached_before = voter.offer->unreached;
   voter.offer = std::move(offer);
   // After a shared stall, the leader gets two election timeouts for its own store to recover.
   const base::Duration write_time = std::chrono::milliseconds(std::min<uint64_t>(fitness.store_write_ms(), UINT32_MAX));

@@ -33,8 +33,7 @@ class LeaderPlacement {
   static constexpr base::Duration kPauseMin = std::chrono::seconds(5), kPauseMax = std::chrono::seconds(60);
   static constexpr base::Duration kPauseResetAfter = std::chrono::minutes(2);
 
-  // All outlive this.
-  struct Parts {
+  struct Parts {  // All outlive this.
     const cluster::Config& config;
     const Environment& environment;
     const cluster::Membership& membership;
@@ -48,8 +47,7 @@ class LeaderPlacement {
 
   explicit LeaderPlacement(const Parts& parts) : parts_(parts) {}
 
-  // Once per heartbeat interval.
-  void tick();
+  void tick();  // once per heartbeat interval
   void on_priorities_in_use() { in_use_until_ = clock_.now() + kInUseDuration; }
   void on_link_move() { links_wait_until_ = clock_.now() + kPauseMax; }
   // The response of kOfferPage. `done` runs once, possibly before this returns.
@@ -63,8 +61,7 @@ class LeaderPlacement {
   bool lacks_successor() const { return lacks_successor_; }
 
  private:
-  // What the periodic checks have found.
-  struct Checks {
+  struct Checks {                                         // What the periodic checks have found.
     uint32_t priority = cluster::kDefaultLeaderPriority;  // as last reported
     bool self_reported = false, unsound = false, checking = false;
     std::set<base::NodeId> unreached;                         // the members that it has no connection to
@@ -80,19 +77,20 @@ class LeaderPlacement {
     base::Duration store_write_time{0};  // the longest in its offers since store_reported_at
     base::Instant store_reported_at{}, probe_answered_at{};
     bool may_be_running = false;
-    uint64_t ticks_until_sync = 0, ticks_since_sync = 0;  // of marker_; ticks, because a pause of this process proves nothing
+    // In ticks, because a pause of this process proves nothing: its pending sync, its last one, and since it has had marker_.
+    uint64_t waiting_ticks = 0, sync_ticks = 0, ticks_since_sync = 0;
+    base::Index match;
     base::Instant dialed_at{};  // the last tick at which it had a stream to this member, or did not respond to it
     base::Duration pause = kPauseMin;
     base::Instant attempted_at{};
   };
-  enum class Link { kWorks, kRefused, kTimedOut };
+  enum class Link { kWorks, kLossy, kRefused, kTimedOut };
 
   bool is_resting() const { return clock_.now() < rests_until_; }
   Handicap find_handicap() const;
   void observe_self();
   void observe_voters(bool uses_priorities);
   void on_new_leader();
-  void set_marker();
   bool responds(base::NodeId id) const;
   LeadershipFacts gather_facts() const;
   void transfer(const LeaderChoice& choice, const LeadershipFacts& facts);
@@ -116,11 +114,10 @@ class LeaderPlacement {
   std::map<base::NodeId, Voter> voters_;  // including this member
   base::NodeId leader_ = base::kNoNode;   // and its term, as of the last tick
   base::Term term_;
-  base::Instant leader_since_{}, in_use_until_{}, links_wait_until_{};
+  base::Instant leader_since_{}, in_use_until_{}, links_wait_until_{}, link_transfer_until_{};
   base::Instant rests_until_{};  // it has handed over, and had a handicap within kPauseMax
   Handicap handicap_ = Handicap::kNone;
-  // A voter that has this entry has finished a sync since the leader's trouble began.
-  std::optional<base::Index> marker_;
+  std::optional<base::Index> marker_;  // a voter that has this entry has finished a sync since the leader's trouble began
   base::Instant marked_at_{};
   bool lacks_successor_ = false;
 };

@@ -180,10 +180,10 @@ TEST_CASE("partial failure: a stuck leader without a successor keeps serving rea
   SUBCASE("a follower is down") { group[2].kill(); }
   SUBCASE("a follower is cut off") { group.cut_off(group[2]); }
   SUBCASE("a follower is stuck too") { group.stall_log(2); }
-  SUBCASE("the followers have no connection") {
-    group.cut(1, 2);
-    group.run_for(6s);
+  SUBCASE("a follower gets stuck a moment later") {
+    (void)group.cluster.world().after(700ms, [&group] { group.stall_log(2); });
   }
+  SUBCASE("the followers have just lost their connection") { group.cut(1, 2); }
   group.stall_log(0);
   group.run_for(12s);
   CHECK(group.longest_gap(1, wire::Op::kRange) < 1s);
@@ -393,6 +393,26 @@ TEST_CASE("partial failure: links move the leadership at most once a minute in t
   CHECK(group.terms() == terms);
   group.run_for(10s);
   CHECK(group.cluster.leader() == &group[0]);
+}
+
+TEST_CASE("partial failure: a failed transfer for a link does not use up the minute") {
+  ServingGroup group(1);
+  group.start_clients();
+  group.cut(0, 1);
+  group.run_for(1500ms);
+  group.stall_log(2, 2500ms);
+  group.run_for(15s);
+  CHECK(group.cluster.leader() == &group[2]);
+}
+
+TEST_CASE("partial failure: a cut link is cured although another member loses packets") {
+  for (uint64_t seed = 1; seed <= sized(1, 5); ++seed) {
+    ServingGroup group(seed, 5);
+    group.cluster.network().set_packet_loss(group[4].id(), 20);
+    group.cut(0, 1);
+    group.run_for(kServiceGapMax);
+    CHECK(group.terms() == 1);
+  }
 }
 
 TEST_CASE("partial failure: a member that loses packets to and from all moves nothing") {

@@ -20,7 +20,7 @@ LeadershipFacts three_voters(Handicap handicap) {
   LeadershipFacts facts{.self = kLeader, .leader = kLeader, .handicap = handicap};
   facts.voters[kLeader] = {};
   for (const NodeId id : {kFirst, kSecond}) {
-    const member::Offer offer{.is_willing = true, .unreached = std::set<NodeId>(), .is_repeated = true};
+    const member::Offer offer{.is_willing = true, .unreached = std::set<NodeId>(), .unreached_before = std::set<NodeId>()};
     facts.voters[id] = {.responds = true, .has_synced = true, .has_caught_up = true, .offer = offer};
   }
   return facts;
@@ -74,6 +74,7 @@ TEST_CASE("leader choice: the successor for each set of facts") {
        kStuck,
        [](auto& f) { f.voters[kFirst].offer->disconnected = {kSecond}, f.voters[kSecond].offer->disconnected = {kFirst}; },
        {}},
+      {"by a dial from either end", kStuck, [](auto& f) { f.voters[kFirst].offer->disconnected = {kSecond}; }, kFirst},
       {"the successor may vouch for a voter", kStuck, cut_second, kFirst},
       {"Go etcd cannot", kStuck, [](auto& f) { cut_second(f), f.voters[kFirst].offer->unreached.reset(); }, {}},
       {"a stuck leader is no part of the quorum", kStuck, lose_second, {}},
@@ -82,7 +83,7 @@ TEST_CASE("leader choice: the successor for each set of facts") {
       {"a voter that is down moves nothing", kNone, lose_second, {}},
       {"nor does one that answers the leader's requests", kNone, [](auto& f) { f.voters[kSecond] = {}; }, {}},
       {"a cut link does", kNone, cut_second, kFirst},
-      {"after the second offer", kNone, [](auto& f) { cut_second(f), f.voters[kFirst].offer->is_repeated = false; }, {}},
+      {"after the second offer", kNone, [](auto& f) { cut_second(f), f.voters[kFirst].offer->unreached_before.reset(); }, {}},
       {"once a minute", kNone, [](auto& f) { cut_second(f), f.may_move_for_links = false; }, {}},
       {"in the whole cluster", kNone, [](auto& f) { cut_second(f), f.voters[kFirst].offer->knows_link_move = true; }, {}},
       {"a voter cannot dial the leader", kNone, block_first, kSecond},
@@ -108,6 +109,9 @@ TEST_CASE("leader choice: the successor for each set of facts") {
     CAPTURE(std::string(row.rule));
     LeadershipFacts facts = three_voters(row.handicap);
     row.change(facts);
+    for (auto& [id, voter] : facts.voters) {
+      if (voter.offer && voter.offer->unreached_before) voter.offer->unreached_before = voter.offer->unreached;
+    }
     const std::optional<member::LeaderChoice> choice = member::choose_leader(facts);
     CHECK((choice ? choice->successor : base::kNoNode).value() == row.successor.value());
   }
