@@ -4,7 +4,6 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
-#include "base/varint.h"
 #include "io/zeros.h"
 #include "storage/wal/record.h"
 #include "storage/wal/wal.h"
@@ -32,29 +31,6 @@ bool has_zero_sector(uint64_t offset, std::string_view bytes) {
 
 constexpr size_t kRecordHeadBytes = 18;  // most that stands before a record's data: type, crc, size of the data
 
-std::optional<uint64_t> take_varint(std::string_view& in) {
-  uint64_t value;
-  return base::take_strict_varint(&in, &value) ? std::optional(value) : std::nullopt;
-}
-
-// What a record says of its own size, and how many bytes say it.
-struct OwnSize {
-  uint64_t record_bytes, head_bytes;
-};
-// nullopt: it does not begin as records with data do. `body`: what follows the frame's head. The fields stand in order.
-std::optional<OwnSize> own_size(std::string_view body) {
-  std::string_view rest = body;
-  std::optional<uint64_t> number;
-  for (const char tag : {'\x08', '\x10', '\x1a'}) {
-    if (rest.empty() || rest[0] != tag) return std::nullopt;
-    rest.remove_prefix(1);
-    number = take_varint(rest);
-    if (!number.has_value()) return std::nullopt;
-  }
-  const uint64_t head_bytes = body.size() - rest.size();
-  return OwnSize{head_bytes + *number, head_bytes};
-}
-
 // Whether a record whose frame has a head can be the remains of a torn write: not if it says itself that the frame lies.
 bool frame_may_be_true(uint64_t offset, std::string_view body, uint64_t record_bytes) {
   if (const std::optional<OwnSize> own = own_size(body)) {
@@ -79,27 +55,12 @@ class ProofSearch {
   }
 
  private:
-  // The record at `at` and the end of its frame; nullopt when there is no sound frame.
-  struct Found {
-    Record record;
-    size_t end;
-  };
-  std::optional<Found> frame_at(size_t at) const {
-    if (at + kFrameHeadBytes > bytes_.size()) return std::nullopt;
-    const Frame frame = decode_frame_head(base::load_le64(bytes_.data() + at));
-    if (!frame.sound || frame.record_bytes == 0) return std::nullopt;
-    if (frame.record_bytes > bytes_.size() || frame.total() > bytes_.size() - at) return std::nullopt;
-    const std::optional<Record> record = decode_record(bytes_.substr(at + kFrameHeadBytes, frame.record_bytes));
-    if (!record.has_value() || record->type > kSnapshot) return std::nullopt;
-    return Found{*record, at + frame.total()};
-  }
-
   // Follows frames from `at` while each one's CRC continues that of the one before; returns where they end, or `at`.
   size_t follow_chain(size_t at) {
-    std::optional<Found> here = frame_at(at);
+    std::optional<FoundFrame> here = frame_at(bytes_, at);
     bool is_first = true;
     while (here.has_value()) {
-      const std::optional<Found> next = frame_at(here->end);
+      const std::optional<FoundFrame> next = frame_at(bytes_, here->end);
       const bool continued = next.has_value() && continues(here->record, next->record);
       if (!continued && is_first) return at;  // A single frame may be chance; two whose CRCs fit are not.
       note(here->record.type);
@@ -287,8 +248,8 @@ Status LogReader::end_of_last(SegmentWindow& window, uint64_t skip, bool break_i
   if (!bytes.ok()) return bytes.status();
   if (io::is_all_zeros(*bytes)) return {};
   if (ProofSearch(bytes->substr(skip), break_is_entry).found()) {
-    return Status(Code::kDataLoss, "wal: " + why + " in " + position() + ", though later records were synced; " +
-                                       damage_advice());
+    return Status(Code::kDataLoss,
+                  "wal: " + why + " in " + position() + ", though later records were synced; " + damage_advice());
   }
   torn_bytes_ = bytes->find_last_not_of('\0') + 1;
   ends_inside_record_ = runs_past_end;

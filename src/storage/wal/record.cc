@@ -1,5 +1,7 @@
 #include "storage/wal/record.h"
 
+#include <algorithm>
+
 #include "base/bytes.h"
 #include "base/proto.h"
 #include "base/varint.h"
@@ -44,6 +46,29 @@ std::optional<Record> decode_record(std::string_view bytes) {
   }
   if (!in.ok() || record.type == 0) return std::nullopt;
   return record;
+}
+
+std::optional<FoundFrame> frame_at(std::string_view bytes, size_t at) {
+  if (at + kFrameHeadBytes > bytes.size()) return std::nullopt;
+  const Frame frame = decode_frame_head(base::load_le64(bytes.data() + at));
+  if (!frame.sound || frame.record_bytes == 0) return std::nullopt;
+  if (frame.record_bytes > bytes.size() || frame.total() > bytes.size() - at) return std::nullopt;
+  const std::optional<Record> record = decode_record(bytes.substr(at + kFrameHeadBytes, frame.record_bytes));
+  if (!record.has_value() || record->type > kSnapshot) return std::nullopt;
+  return FoundFrame{*record, at + frame.total()};
+}
+
+std::optional<OwnSize> own_size(std::string_view body) {
+  std::string_view rest = body;
+  uint64_t number = 0, before = 0;
+  for (const char tag : {'\x08', '\x10', '\x1a'}) {
+    if (rest.empty() || rest[0] != tag) return std::nullopt;
+    rest.remove_prefix(1);
+    before = number;
+    if (!base::take_strict_varint(&rest, &number)) return std::nullopt;
+  }
+  const uint64_t head_bytes = body.size() - rest.size();
+  return OwnSize{head_bytes + std::min(number, UINT64_MAX - head_bytes), head_bytes, static_cast<uint32_t>(before)};
 }
 
 void append_frame(std::string& out, uint32_t type, uint32_t crc, std::string_view data, std::string_view more) {

@@ -39,6 +39,21 @@ struct Record {
 // nullopt: not a walpb.Record with a type.
 std::optional<Record> decode_record(std::string_view bytes);
 
+struct FoundFrame {
+  Record record;
+  size_t end;  // of its frame
+};
+// nullopt: there is no sound frame at `at`. Its checksum is not verified.
+std::optional<FoundFrame> frame_at(std::string_view bytes, size_t at);
+
+// What a record says of its own size, and how many bytes say it.
+struct OwnSize {
+  uint64_t record_bytes, head_bytes;
+  uint32_t crc;
+};
+// nullopt: it does not begin as records with data do. `body`: what follows the frame's head. The fields stand in order.
+std::optional<OwnSize> own_size(std::string_view body);
+
 // A frame around data given in two parts (either may be empty), with the crc as given.
 void append_frame(std::string& out, uint32_t type, uint32_t crc, std::string_view data, std::string_view more = {});
 // Without the data field, as kCrc records are.

@@ -40,7 +40,7 @@ Result<std::vector<SegmentName>> list_segments(io::Disk& disk, const std::string
   for (const std::string& name : *names) {
     if (const std::optional<SegmentName> segment = wal::parse_segment_name(name)) {
       segments.push_back(*segment);
-    } else if (!name.ends_with(".tmp") && name != "lost+found") {
+    } else if (!name.ends_with(".tmp") && name != "lost+found" && !name.starts_with(kWalDamagedName)) {
       base::log::warn("ignored file in WAL directory", {{"path", io::join(dir, name)}});
     }
   }
@@ -312,6 +312,18 @@ Status Wal::scan(io::Disk& disk, const std::string& dir, Index first, const Visi
 
 // --- creating and opening ---
 
+Result<std::vector<SegmentName>> Wal::segments(io::Disk& disk, const std::string& dir) { return list_segments(disk, dir); }
+
+std::unique_ptr<Wal> Wal::after(io::Disk& disk, const std::string& dir, std::string_view metadata, WalEnd end,
+                                const WalOptions& options) {
+  std::unique_ptr<Wal> log(new Wal(disk, dir, options));
+  log->metadata_ = metadata;
+  log->crc_ = end.crc;
+  log->encode_sequence_ = end.sequence;
+  log->segments_.push_back({end.sequence, Index(0), {}, nullptr});
+  return log;
+}
+
 Result<bool> Wal::exists(io::Disk& disk, const std::string& dir) {
   // Not list_segments(), which would warn of each set-aside file at every check of a running member.
   const Result<std::vector<std::string>> names = disk.list(dir);
@@ -564,6 +576,30 @@ void Wal::encode(std::span<const WalEntry> entries, const HardState& state, WalB
   encode_offset_ = batch->next_head_.size();
 }
 
+void Wal::encode_restart(std::span<const WalEntry> entries, const WalSnapshot& snapshot, const HardState& state,
+                         WalBatch* batch) {
+  VERIFY(state.commit >= snapshot.index && (entries.empty() || entries.front().index <= snapshot.index + 1));
+  encode({}, {}, batch);
+  state_ = state;
+  std::string& out = batch->next_head_;
+  add_head(out);
+  const auto later = std::ranges::upper_bound(entries, snapshot.index, {}, &WalEntry::index);
+  for (const WalEntry& entry : std::span(entries.begin(), later)) add_entry(entry, out);
+  std::string message;
+  encode_wal_snapshot(snapshot, message);
+  add_record(wal::kSnapshot, message, out);
+  for (const WalEntry& entry : std::span(later, entries.end())) add_entry(entry, out);
+  message.clear();
+  encode_hard_state(state, message);
+  // The second one shows a reader that all before it was synced, so that damage there does not pass for a torn write.
+  for (int i = 0; i < 2; ++i) add_record(wal::kState, message, out);
+  batch->cut_ = true;
+  batch->next_first_index_ = entries.empty() ? snapshot.index : std::min(entries.front().index, snapshot.index);
+  last_index_ = entries.empty() ? snapshot.index : std::max(entries.back().index, snapshot.index);
+  ++encode_sequence_;
+  encode_offset_ = out.size();
+}
+
 // --- disk thread ---
 
 Status Wal::sync(io::File& file) {
@@ -587,6 +623,11 @@ Status Wal::write(const WalBatch& batch, const std::function<void()>& written) {
   if (batch.empty()) return {};
   Segment& tail = segments_.back();
   VERIFY(batch.sequence_ == tail.sequence && batch.offset_ == write_offset_);
+  if (batch.bytes_.empty()) {  // a restart
+    Status done = cut(batch);
+    if (done.ok()) segments_.erase(segments_.begin(), segments_.end() - 1);
+    return done;
+  }
   if (Status done = tail.file->write_at(batch.offset_, batch.bytes_); !done.ok()) return done;
   write_offset_ += batch.bytes_.size();
   batches_are_big_ = batch.bytes_.size() >= kWalBigBatchBytes;
@@ -651,9 +692,7 @@ uint64_t Wal::zero_fill_to() const {
   return to > write_offset_ + kWalZeroAheadBytes ? filled : to;
 }
 
-bool Wal::wants_next() const {
-  return next_file_ == nullptr && !lacks_room_ && write_offset_ >= options_.segment_bytes / 2;
-}
+bool Wal::wants_next() const { return next_file_ == nullptr && !lacks_room_ && write_offset_ >= options_.segment_bytes / 2; }
 
 // On a short disk the store needs what is free, and an old segment is usually recycled before the next one is due.
 bool Wal::may_take_space_early() {
@@ -676,8 +715,8 @@ Result<bool> Wal::prepare() {
     if (done.ok()) return true;
     if (done.code() != Code::kResourceExhausted) return done;
     // There is half a segment left to write to, and what is free is for the store, which may be about to give some back.
-    base::log::warn("not enough disk space to preallocate the next WAL segment", {{"error", done},
-                                                                                  base::log::begins("WAL space")});
+    base::log::warn("not enough disk space to preallocate the next WAL segment",
+                    {{"error", done}, base::log::begins("WAL space")});
     lacks_room_ = true;
     next_file_.reset();
     (void)disk_.unlink(next_path_);

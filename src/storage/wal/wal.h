@@ -48,6 +48,9 @@ constexpr size_t wal_segments_held_max(uint64_t store_bytes) {
 // A disk with less free space than this many segments is short: the WAL then takes no more space than it must.
 inline constexpr uint64_t kWalShortDiskSegments = 4;
 
+// The folders in the log's own that hold the segments which a repair has replaced begin with this name.
+inline constexpr const char* kWalDamagedName = "damaged";
+
 struct WalOptions {
   uint64_t segment_bytes = kWalSegmentBytes;  // smaller in tests
   bool no_sync = false;                       // --unsafe-no-fsync
@@ -57,7 +60,7 @@ struct WalOptions {
 class WalBatch {
  public:
   size_t bytes() const { return bytes_.size(); }
-  bool empty() const { return bytes_.empty(); }
+  bool empty() const { return bytes_.empty() && !cut_; }
   bool must_sync() const { return must_sync_; }
 
  private:
@@ -92,12 +95,21 @@ struct WalCursor {
   uint32_t crc = 0;
 };
 
+// The last segment of a log, and the running checksum after its last record.
+struct WalEnd {
+  uint64_t sequence = 0;
+  uint32_t crc = 0;
+};
+
 class Wal {
  public:
   // Starts a log in `dir` (made when missing, 0700): metadata, and the record of the empty snapshot at index 0.
   // kAlreadyExists when the folder holds a log.
   static base::Result<std::unique_ptr<Wal>> create(io::Disk& disk, const std::string& dir, std::string_view metadata,
                                                    const WalOptions& options = {});
+  // A log that is not read, for encode_restart() alone. Touches no file.
+  static std::unique_ptr<Wal> after(io::Disk& disk, const std::string& dir, std::string_view metadata, WalEnd end,
+                                    const WalOptions& options);
   using Judge = std::function<base::Status(const WalContents& read)>;
   // Reads everything behind the snapshot (index, term), which the log must have a record of, and opens for appending.
   // A torn last record is cut off and logged; before that, and before anything else is changed, `judge` may refuse what was
@@ -132,6 +144,8 @@ class Wal {
   };
   static base::Status scan(io::Disk& disk, const std::string& dir, base::Index first, const Visitor& visitor,
                            WalCursor* cursor = nullptr);
+  // Oldest first.
+  static base::Result<std::vector<wal::SegmentName>> segments(io::Disk& disk, const std::string& dir);
   // Whether the folder holds at least one segment.
   static base::Result<bool> exists(io::Disk& disk, const std::string& dir);
 
@@ -144,6 +158,9 @@ class Wal {
   // be missing. Entries may go back to an index that was written before (a new leader overwrites). 0.1 us an entry + copy.
   void encode(std::span<const WalEntry> entries, const HardState& state, WalBatch* batch,
               const WalSnapshot* snapshot = nullptr);
+  // Fills `batch` with a new segment that needs none before it, and gives those up. `entries` have no gap, and include all
+  // after `snapshot`, which `state` has committed.
+  void encode_restart(std::span<const WalEntry> entries, const WalSnapshot& snapshot, const HardState& state, WalBatch* batch);
   base::Index last_index() const { return last_index_; }
   // The segment that the next batch goes to, and how much more fits into it.
   uint64_t sequence() const { return encode_sequence_; }
