@@ -15,14 +15,15 @@ namespace datadir {
 inline constexpr size_t kRepairsListedMax = 16;
 inline constexpr base::Duration kRepairBackoffMax = std::chrono::minutes(10);
 
-// The source of a repair that replaced only files which are derived from the store: the saved index or a .snap file.
+// The source of a repair that replaced only files which the store makes up for: the saved index, a .snap file or the log.
 inline constexpr const char* kOwnStoreSource = "its own store";
+inline constexpr const char* kOwnLogSource = "its own log";
 
 struct RepairRecord {
   int64_t unix_ms = 0;  // of its end
   int64_t took_ms = 0;
   std::string cause;
-  std::string source;        // "member NAME", "its own log", or kOwnStoreSource
+  std::string source;        // "member NAME", kOwnLogSource or kOwnStoreSource
   bool replays_log = false;  // the new store is older than the log's newest snapshot; see log_replay.h
 };
 

@@ -561,6 +561,13 @@ Result<bool> LevelDbEngine::get(std::string_view key, std::string* value, const 
   }
 }
 
+Status LevelDbEngine::rewrite_long_part(std::string_view key, std::string_view part) {
+  const ValueFiles::SetPointer files = impl_->values.pin([] {});  // None of them is recycled meanwhile.
+  std::string row;
+  if (const leveldb::Status found = impl_->db.get(key, &row); !found.ok()) return from_leveldb(found);
+  return impl_->values.rewrite(*files, parse_reference(row).value_or(Reference()).location, key, part);
+}
+
 Result<bool> LevelDbEngine::find(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const {
   const ValueFiles::SetPointer files =
       snapshot != nullptr ? static_cast<const Snapshot*>(snapshot)->files() : impl_->values.pin([] {});

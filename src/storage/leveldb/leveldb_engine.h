@@ -76,6 +76,9 @@ class LevelDbEngine final : public Engine {
   // Reads go through open descriptors, so they do not notice a deleted file. Any thread.
   base::Status check_value_files_exist() const;
 
+  // Writes the long part of that row's value to its place again. kNotFound unless `part` has its size and checksum. Any thread.
+  base::Status rewrite_long_part(std::string_view key, std::string_view part);
+
   // `handler` sees each error that means damage (storage/damage.h), in the thread that met it and before the caller does.
   // It also sees those given to report_damage().
   // REQUIRES: no other thread uses the engine yet.

@@ -244,6 +244,16 @@ Status ValueFiles::read(const Set& set, const ValueLocation& location, char* int
   return corrupt_value_file("damaged value in " + path_of(location.file) + " at offset " + std::to_string(location.offset));
 }
 
+Status ValueFiles::rewrite(const Set& set, const ValueLocation& location, std::string_view key, std::string_view part) const {
+  if (!set.contains(location.file) || part.size() != location.bytes || base::crc32c(part) != location.crc) {
+    return Status(Code::kNotFound, "the row has another value");
+  }
+  const std::string header = record_header(key, part, location.crc);
+  const Result<std::unique_ptr<io::File>> file = disk_.open(path_of(location.file), io::OpenMode::kReadWrite);
+  Status done = file.ok() ? (*file)->write_at(location.offset - header.size(), header + std::string(part)) : file.status();
+  return done.ok() ? (*file)->sync() : done;
+}
+
 // --- writing ---
 
 ValueFiles::State& ValueFiles::change(uint32_t file) {

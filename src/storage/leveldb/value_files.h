@@ -71,6 +71,8 @@ class ValueFiles {
   }
   // Reads `location.bytes` bytes. kDataLoss names the file and offset.
   base::Status read(const Set& set, const ValueLocation& location, char* into) const;
+  // Writes the record of `key` over its damaged bytes. kNotFound unless `part` is what `location` refers to.
+  base::Status rewrite(const Set& set, const ValueLocation& location, std::string_view key, std::string_view part) const;
   // Bytes on disk, including files that only views still need.
   uint64_t size_bytes() const { return size_bytes_.load(std::memory_order_relaxed); }
 

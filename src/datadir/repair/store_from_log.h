@@ -1,0 +1,33 @@
+// Rebuilds damaged parts of the store from the member's own log, while the rest of the store stays in place. Blocking.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/ids.h"
+#include "cluster/config.h"
+#include "io/disk.h"
+#include "storage/leveldb/leveldb_engine.h"
+
+namespace datadir {
+
+// Reads every row with its value.
+base::Status check_all_rows(const storage::Engine& store);
+
+// Writes damaged long values again, for which a put in the log has the same key, size and checksum. Looks at the rows from
+// `first_row` on, for about `bytes_max` of values. Returns how many it has written. The member may be running.
+base::Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
+                                    std::string_view first_row, uint64_t bytes_max);
+
+// For a closed member. Rewrites values, and takes back the store's recent writes from the first damaged one on, so that the
+// start applies them again. Returns the store's last entry. Changes nothing unless the result is sound and the log continues
+// it. kFailedPrecondition: no such damage was found.
+base::Result<base::Index> repair_store_in_place(const cluster::Config& config, io::Disk& disk);
+
+// Whether the log has every entry up to `last`, and no Go etcd has applied any of them. Our replay of Go's entries need not
+// give Go's results, and only a peer could show that. The member may be running.
+bool can_replay_whole_log(const cluster::Config& config, io::Disk& disk, base::Index last);
+
+}  // namespace datadir
