@@ -278,7 +278,7 @@
 # With --initial-cluster-state auto: join again after a removal, if --initial-cluster lists this member.
 #rejoin-after-removal: true
 
-# Replace a damaged or diverged store by a snapshot from another member.
+# Repair a damaged store or log, or a diverged store, from another copy.
 #self-repair: true
 
 # Interval between background checks of the stored files (0: disabled).

@@ -2,6 +2,7 @@
 #include <asio.hpp>
 
 #include "base/log.h"
+#include "datadir/repair/log_repair.h"
 #include "lifecycle/steps.h"
 
 namespace lifecycle {
@@ -22,9 +23,11 @@ datadir::WaitForLock StepContext::wait_for_store() const {
   };
 }
 
-Event inspect(const cluster::Config& config, io::Disk& disk, const datadir::WaitForLock& wait, const base::Status& open_error) {
+Event inspect(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const datadir::WaitForLock& wait,
+              const base::Status& open_error) {
   if (!datadir::is_store_suspect(config, disk, open_error)) return Event(std::in_place_type<event::Inspected>);
   base::Result<datadir::DirectoryState> directory = datadir::classify_directory(config, disk, wait, open_error);
+  if (datadir::repair_log_if_damaged(config, disk, clock, wait, directory)) return event::Done();
   // Opening reports what keeps the directory from being examined.
   return directory.ok() ? event::Inspected{std::move(*directory)} : event::Inspected();
 }

@@ -132,6 +132,10 @@ void Repair::attempt() {
 
 void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (result.ok()) return standby_.finish(event::Done());
+  if (plan_.peers.empty() && plan_.may_use_own_log) {
+    base::log::warn(kRepairFailed, {{"error", result.error}});
+    return standby_.finish(event::NoSnapshot());
+  }
   // With `auto`, the waiting step finds that out too, and the member starts over as any removed one does.
   if (result.outcome == RepairResult::Outcome::kRemoved && !context_.config.is_auto()) {
     return standby_.finish(Failure{result.error, kRepairFailed});
@@ -139,7 +143,7 @@ void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) request_leader_snapshot();
   const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
   context_.probes.set_outage(outage());
-  if (std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
+  if (!plan_.peers.empty() && std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
     const std::string advice = is_displaced ? kDisplacedAdvice
                                             : "start a member whose data is sound; if there is none, stop this one and " +
                                                   std::string(storage::kRecoveryAdvice);

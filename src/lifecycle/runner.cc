@@ -104,7 +104,7 @@ Event Runner::carry_out(const StateMachine& machine) {
     case State::kWaiting:
       return wait_until_startable(context_);
     case State::kInspecting:
-      return inspect(config_, disk_, context_.wait_for_store(), machine.open_error());
+      return inspect(config_, disk_, base::RealClock(), context_.wait_for_store(), machine.open_error());
     case State::kOpening:
       if (Failure failure = hold_clients(); !failure.error.ok()) return failure;
       return open(machine.repair_pause());

@@ -9,6 +9,8 @@ namespace lifecycle {
 namespace {
 
 constexpr base::Duration kServingPauseMin = std::chrono::seconds(10);
+// Each takes 5 s. Storage that gives I/O errors often comes back, and then nothing needs to be rebuilt.
+constexpr int kRepairsBeforeRebuildForIoError = 3;
 
 }  // namespace
 
@@ -37,12 +39,14 @@ void StateMachine::on(const event::Done&) {
   if (state_ == State::kWaiting) {
     state_ = State::kInspecting;
   } else if (state_ == State::kOpening) {
-    forces_new_cluster_ = false;
+    forces_new_cluster_ = has_repaired_ = false;
+    failed_repairs_ = 0;
     state_ = State::kServing;
   } else if (state_ == State::kSettling) {
     suspect_store(verdict_);
   } else {
-    VERIFY(state_ == State::kRecording || state_ == State::kRepairing);
+    VERIFY(state_ == State::kRecording || state_ == State::kRepairing || state_ == State::kInspecting);
+    has_repaired_ = has_repaired_ || state_ == State::kRepairing;
     repair_pause_ = {};
     begin();
   }
@@ -50,6 +54,8 @@ void StateMachine::on(const event::Done&) {
 
 void StateMachine::on(const event::NoSnapshot&) {
   VERIFY(state_ == State::kRepairing || state_ == State::kInspecting);
+  ++failed_repairs_;
+  if (!can_serve_ && plan_.peers.empty() && plan_.may_use_own_log) return on(Failure{open_error_});
   if (can_serve_) repair_pause_ = std::clamp(2 * repair_pause_, kServingPauseMin, datadir::kRepairBackoffMax);
   begin();
 }
@@ -57,12 +63,24 @@ void StateMachine::on(const event::NoSnapshot&) {
 void StateMachine::on(const event::Inspected& inspected) {
   VERIFY(state_ == State::kInspecting);
   const std::optional<datadir::DirectoryState>& found = inspected.directory;
-  const bool is_repairable =
-      found && found->log == datadir::DirectoryState::Log::kSound && found->store_damage && !found->peers.empty();
+  const bool is_repairable = may_repair_ && found && found->log == datadir::DirectoryState::Log::kSound && found->store_damage;
   // A forced start says that the peers are gone.
-  if (is_repairable && may_repair_ && !forces_new_cluster_) {
-    plan_ = {found->store_damage->cause,         found->self,   found->cluster_id, found->term, found->log_start, found->peers,
-             found->store_damage->is_divergence, found->lineage};
+  const bool has_peers = is_repairable && !found->peers.empty() && !forces_new_cluster_;
+  // A store that does not open after a repair would not after a replay either.
+  const bool has_own_log = is_repairable && !found->store_damage->is_divergence && !has_repaired_;
+  if (has_peers || has_own_log) {
+    // The peers get one try first.
+    const int tries = open_error_.cause() == base::Cause::kIoError ? kRepairsBeforeRebuildForIoError : has_peers ? 1 : 0;
+    plan_ = {.cause = found->store_damage->cause,
+             .self = found->self,
+             .cluster_id = found->cluster_id,
+             .term = found->term,
+             .log_start = found->log_start,
+             .peers = has_peers ? found->peers : std::vector<cluster::Member>(),
+             .has_diverged = found->store_damage->is_divergence,
+             .lineage = found->lineage,
+             .last_index = found->last_index,
+             .may_use_own_log = has_own_log && failed_repairs_ >= tries};
     state_ = State::kRepairing;
   } else if (open_error_.ok()) {
     state_ = State::kOpening;
@@ -83,6 +101,7 @@ void StateMachine::on(const event::Damaged& damaged) {
   VERIFY(state_ == State::kOpening || state_ == State::kServing);
   forces_new_cluster_ = false;
   can_serve_ = damaged.can_serve;
+  if (damaged.found.has_no_donor) ++failed_repairs_;
   if (!damaged.found.is_divergence) return suspect_store(damaged.found.cause);
   verdict_ = damaged.found.cause;
   state_ = State::kRecording;

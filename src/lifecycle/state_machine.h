@@ -13,6 +13,7 @@
 // - Divergence is durable before anything acts on it: `recording` ends only when the mark is written.
 // - Damage is not stored, and counts for one repair. If that finds no snapshot, the store is opened again.
 // - Every way back leads to the first state, so a member that is opened again passes the same checks as a new process.
+// - A damaged log is repaired by `inspecting` itself, and only from a sound store.
 // - A store is repaired only if its log is sound, so the member has forgotten nothing that it acknowledged.
 // - A member whose files were deleted or replaced while it ran writes nothing more, because they are the operator's. The
 //   exception is a store that was deleted alone: it is repaired once the deletion has ended.
@@ -116,6 +117,8 @@ class StateMachine {
   State state_ = State::kInspecting;
   base::Status open_error_;
   bool can_serve_ = false;
+  int failed_repairs_ = 0;     // since it was last open
+  bool has_repaired_ = false;  // since then
   base::Duration repair_pause_{0};
   std::string verdict_;
   recovery::RepairPlan plan_;

@@ -35,8 +35,9 @@ struct StepContext {
 // Asks the other members, and answers them on the peer port. The client ports refuse, so that clients use the other members.
 Event wait_until_startable(const StepContext& context);
 
-// Reads the log only if the store is suspect: opening reads it anyway.
-Event inspect(const cluster::Config& config, io::Disk& disk, const datadir::WaitForLock& wait, const base::Status& open_error);
+// Reads the log only if the store is suspect: opening reads it anyway. Done: it has repaired the log.
+Event inspect(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const datadir::WaitForLock& wait,
+              const base::Status& open_error);
 
 // Retries until the mark of a diverged store is durable.
 Event record_verdict(const StepContext& context, const std::string& verdict);

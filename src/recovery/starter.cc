@@ -110,7 +110,8 @@ Status Starter::inspect(const datadir::WaitForLock& wait_for_lock) {
             .wal_dir = datadir::place_in_member(config_.data_dir, config_.effective_wal_dir()).empty()
                            ? datadir::whole_path(config_.wal_dir)
                            : ""};
-  if (Status status = inspect_volume(config_, parts_.disk, wait_for_lock, &local_); !status.ok()) return status;
+  if (Status status = inspect_volume(config_, parts_.disk, clock, wait_for_lock, &local_); !status.ok()) return status;
+  if (local_.volume == VolumeState::kLog) log_fingerprint_ = log_fingerprint(config_, parts_.disk);  // It may be repaired.
   next_inspection_ = clock.now() + std::max(kInspectionPauseMin, kInspectionPauseFactor * (clock.now() - began));
   // A restore computes the ids from the flags, so each one would get the same. A forced start finds longer logs by that id.
   const size_t voters = local_.restored_voters.size();

@@ -13,6 +13,7 @@
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/repair_history.h"
 #include "datadir/repair/set_aside.h"
+#include "datadir/repair/store_from_log.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/verdict.h"
@@ -65,6 +66,15 @@ class StoreReplacement {
     return done;
   }
 
+  Status in_place() {
+    const Result<Index> applied = datadir::repair_store_in_place(config_, disk_);
+    if (!applied.ok()) return applied.status();
+    stage_ = Stage::kLocked;  // The store stays in place. After a kill it is behind the log, and the repair is repeated.
+    Status done = record(datadir::kOwnLogSource, *applied);
+    if (done.ok()) finish(datadir::kOwnLogSource, *applied);
+    return done;
+  }
+
   // Leaves no store, so that the start applies the log from its first entry.
   Status from_own_log() {
     VERIFY(!plan_.has_diverged);
@@ -72,9 +82,9 @@ class StoreReplacement {
     if (!log.ok()) return log.status();
     stage_ = Stage::kHasReplacement;
     Status done = lock_old_store();
-    if (done.ok()) done = record("its own log", Index(0));
+    if (done.ok()) done = record(datadir::kOwnLogSource, Index(0));
     if (done.ok()) done = set_old_store_aside();
-    if (done.ok()) finish("its own log", Index(0));
+    if (done.ok()) finish(datadir::kOwnLogSource, Index(0));
     return done;
   }
 
@@ -242,10 +252,13 @@ RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const b
     reasons += (reasons.empty() ? "" : "; ") + name + ": " + std::string(done.error.text());
   }
   // Go members may have applied an entry differently than we do, and a replay would repeat that divergence.
-  if (has_running_peer && !plan.has_diverged) {
-    Status done = StoreReplacement(config, disk, clock, plan).from_own_log();
+  if ((has_running_peer || plan.may_use_own_log) && !plan.has_diverged) {
+    Status done = StoreReplacement(config, disk, clock, plan).in_place();
+    if (!done.ok() && (has_running_peer || datadir::can_replay_whole_log(config, disk, plan.last_index))) {
+      done = StoreReplacement(config, disk, clock, plan).from_own_log();
+    }
     if (done.ok()) return done;
-    reasons += "; " + datadir::cause_of(done);
+    reasons += (reasons.empty() ? "" : "; ") + std::string(datadir::kOwnLogSource) + ": " + datadir::cause_of(done);
   }
   const Outcome outcome = has_running_peer    ? Outcome::kNoSnapshot
                           : has_other_cluster ? Outcome::kOtherCluster

@@ -1,5 +1,6 @@
-// Replaces a damaged store by a snapshot from another member. The member keeps its id, its vote and its log, so it has
-// forgotten nothing that it acknowledged. Runs while the member is closed, and takes no part in Raft. Blocking.
+// Replaces a damaged store by a snapshot from another member, or else rebuilds it from the member's own log. The member keeps
+// its id, its vote and its log, so it has forgotten nothing that it acknowledged. Runs while the member is closed, and takes no
+// part in Raft. Blocking. With a snapshot:
 //
 //   1. fetch a database to member/store.fetched, and check that it continues our log
 //   2. import it into member/store.importing
@@ -34,6 +35,8 @@ struct RepairPlan {
   std::vector<cluster::Member> peers;  // the id is kNoNode for those that only --initial-cluster names
   bool has_diverged = false;
   datadir::Lineage lineage = {};
+  base::Index last_index{};
+  bool may_use_own_log = false;  // also without a running peer
 };
 
 // The result of fetching a snapshot, or of a whole attempt to repair.

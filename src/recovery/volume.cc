@@ -7,6 +7,7 @@
 #include "datadir/data_dir.h"
 #include "datadir/directory_state.h"
 #include "datadir/member_log.h"
+#include "datadir/repair/log_repair.h"
 #include "datadir/repair/set_aside.h"
 #include "recovery/staged_restore.h"
 #include "storage/recovery_advice.h"
@@ -92,14 +93,17 @@ Status set_log_aside(io::Disk& disk, const std::string& wal_dir, const std::stri
   return rename_log_files(disk, wal_dir, suffix);
 }
 
-Status inspect_volume(const cluster::Config& config, io::Disk& disk, const datadir::WaitForLock& wait, LocalState* local) {
-  const Result<datadir::DirectoryState> state = datadir::classify_directory(config, disk, wait);
+Status inspect_volume(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const datadir::WaitForLock& wait,
+                      LocalState* local) {
+  const datadir::Markers markers(disk, config.member_dir());
+  if (Status readable = markers.check_readable(); !readable.ok()) return readable;
+  Result<datadir::DirectoryState> state = datadir::classify_directory(config, disk, wait);
+  if (datadir::repair_log_if_damaged(config, disk, clock, wait, state)) state = datadir::classify_directory(config, disk, wait);
   if (!state.ok()) return state.status();
   using Log = datadir::DirectoryState::Log;
   local->is_forced = config.force_new_cluster && (state->log == Log::kSound || state->log == Log::kDamaged);
   local->log_is_empty = state->log_is_empty;
   local->own.lineage = state->lineage;
-  const datadir::Markers markers(disk, config.member_dir());
   if (state->log == Log::kNone) {
     local->volume = VolumeState::kEmpty;
   } else if (state->log != Log::kSound) {
@@ -126,7 +130,7 @@ Status inspect_volume(const cluster::Config& config, io::Disk& disk, const datad
     if (!local->is_forced && state->is_removed) local->exclusion = removal_of(own.id);
     local->replaced_clusters = markers.replaced_clusters(config.backup_url);
   }
-  return {};
+  return markers.check_readable();
 }
 
 Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const datadir::Bootstrap& bootstrap) {

@@ -13,8 +13,9 @@
 
 namespace recovery {
 
-// Fills in the volume's part of `local`. Changes nothing. A damaged store with a sound log is kLog.
-base::Status inspect_volume(const cluster::Config& config, io::Disk& disk, const datadir::WaitForLock& wait, LocalState* local);
+// Fills in the volume's part of `local`. Repairs a damaged log if it can. A damaged store with a sound log is kLog.
+base::Status inspect_volume(const cluster::Config& config, io::Disk& disk, const base::Clock& clock,
+                            const datadir::WaitForLock& wait, LocalState* local);
 
 // Renames the member directory and the files of a separate --wal-dir, if there are any.
 base::Status set_member_aside(const cluster::Config& config, io::Disk& disk);

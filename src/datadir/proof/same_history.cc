@@ -34,11 +34,6 @@ bool has_request_id(const storage::WalEntry& entry) {
   return entry.type == storage::kEntryNormal && wire::parse(data_of(entry), request) && request.id() != 0;
 }
 
-RequestInLog compare_with_entry(const LastRequest& request, const storage::WalEntry& entry) {
-  if (LastRequest::of(entry.index, data_of(entry)) != request) return RequestInLog::kOther;
-  return has_request_id(entry) ? RequestInLog::kFound : RequestInLog::kNoProof;
-}
-
 // The files may also hold an entry of that index which a later leader replaced.
 Result<RequestInLog> find_in_files(io::Disk& disk, const std::string& wal_dir, const LastRequest& request) {
   RequestInLog found = RequestInLog::kNoProof;
@@ -100,6 +95,11 @@ class ExpectedPuts {
 };
 
 }  // namespace
+
+RequestInLog compare_with_entry(const LastRequest& request, const storage::WalEntry& entry) {
+  if (LastRequest::of(entry.index, data_of(entry)) != request) return RequestInLog::kOther;
+  return has_request_id(entry) ? RequestInLog::kFound : RequestInLog::kNoProof;
+}
 
 Result<RequestInLog> find_request(io::Disk& disk, const std::string& wal_dir, const storage::WalContents& log,
                                   const LastRequest& request, Index applied) {

@@ -20,6 +20,7 @@ enum class RequestInLog {
   kNoProof,
 };
 
+RequestInLog compare_with_entry(const LastRequest& request, const storage::WalEntry& entry);
 // Compares `request` with the log's last request up to the entry `applied`. If that precedes the log's snapshot, it is looked
 // up in the files of `wal_dir`. Errors: those of reading that do not show damage. REQUIRES: `applied` is in `log`, or is its
 // snapshot.

@@ -18,6 +18,7 @@ namespace datadir {
 struct DamageMark {
   std::string cause;
   bool is_divergence = false;  // the store is readable, but its data differs from the majority
+  bool has_no_donor = false;   // a running member has asked its peers already; never stored
 };
 
 // The cause for a store that differs from the majority. The file holds only text, so read_damage_mark() recognizes this one.

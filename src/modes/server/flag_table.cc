@@ -687,7 +687,7 @@ constexpr ServerFlag kFeatures[] = {
     {"rejoin-after-removal", "rejoin-after-removal", " 'true'",
      "With --initial-cluster-state auto: join again after a removal, if --initial-cluster lists this member.",
      switch_field<&C::rejoin_after_removal>(), kOwn},
-    {"self-repair", "self-repair", " 'true'", "Replace a damaged or diverged store by a snapshot from another member.",
+    {"self-repair", "self-repair", " 'true'", "Repair a damaged store or log, or a diverged store, from another copy.",
      switch_field<&C::self_repair>(), kOwn},
     {"scrub-interval", "scrub-interval", " '24h0m0s'", "Interval between background checks of the stored files (0: disabled).",
      duration_field<&C::scrub_interval>(), kOwn},

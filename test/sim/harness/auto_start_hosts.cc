@@ -164,7 +164,7 @@ void Host::carry_out() {
       case State::kWaiting:
         return wait();
       case State::kInspecting:
-        machine_->step(lifecycle::inspect(config_, *volume_.disk, nullptr, machine_->open_error()));
+        machine_->step(lifecycle::inspect(config_, *volume_.disk, loop().clock(), nullptr, machine_->open_error()));
         break;
       case State::kOpening:
         machine_->step(open());
@@ -272,7 +272,8 @@ void Host::attempt_repair(size_t attempt) {
   wait_for_leveldb();
   if (result.ok()) return finish_step(event::Done());
   loop().after(500ms, [this, attempt, outcome = result.outcome] {
-    outcome == Outcome::kFailed ? attempt_repair(attempt + 1) : finish_step(event::NoSnapshot());
+    outcome == Outcome::kFailed && !machine_->plan().peers.empty() ? attempt_repair(attempt + 1)
+                                                                   : finish_step(event::NoSnapshot());
   });
 }
 
@@ -332,7 +333,10 @@ void Host::corrupt_log() {
   cut_power();
   const std::string dir = config_.effective_wal_dir();
   for (const std::string& name : names_in(*volume_.disk, dir)) {
-    if (name.ends_with(".wal")) volume_.disk->damage_for_test(io::join(dir, name), kMetadataOffset, 0xff);
+    if (!name.ends_with(".wal")) continue;
+    // In every record, so that the store cannot make up for it.
+    const size_t written = io::read_file(*volume_.disk, io::join(dir, name), size_t{1} << 30)->find_last_not_of('\0');
+    for (size_t at = kMetadataOffset; at <= written; at += 16) volume_.disk->damage_for_test(io::join(dir, name), at, 0xff);
   }
   volume_.log_is_lost = true;
 }

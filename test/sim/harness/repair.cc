@@ -5,6 +5,7 @@
 
 #include "datadir/data_dir.h"
 #include "datadir/repair/damage_mark.h"
+#include "datadir/repair/repair_history.h"
 #include "io/tree.h"
 #include "lifecycle/steps.h"
 #include "member/maintenance/database_export.h"
@@ -50,8 +51,11 @@ base::Status repair_once(Cluster& cluster, Machine& machine, const recovery::Rep
       recovery::repair_store(config, disk, machine.loop().clock(), plan, fetch, /*attempt=*/1);
   if (!repaired.ok()) return repaired.error;
   if (disk.lost_power()) return {base::Code::kUnavailable, "the power has failed"};
-  probe("a store was repaired from a peer");
-  if (!has_copy(disk, config.member_dir(), before)) {
+  const bool is_from_own_log =
+      datadir::load_repair_history(disk, config.member_dir()).recent.back().source == datadir::kOwnLogSource;
+  probe(is_from_own_log ? "a store was repaired from its own log" : "a store was repaired from a peer");
+  const bool is_in_place = is_from_own_log && disk.stat(config.member_dir() + "/store").ok();
+  if (!is_in_place && !has_copy(disk, config.member_dir(), before)) {
     cluster.fail("member " + std::to_string(machine.number()) + " deleted its damaged store instead of setting it aside");
   }
   return {};
@@ -83,7 +87,7 @@ base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::
   for (;;) {
     switch (machine.state()) {
       case State::kInspecting:
-        machine.step(lifecycle::inspect(config, disk, nullptr, machine.open_error()));
+        machine.step(lifecycle::inspect(config, disk, base::RealClock(), nullptr, machine.open_error()));
         break;
       case State::kOpening: {
         const base::Status opened = steps.open();
@@ -93,9 +97,12 @@ base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::
       case State::kRecording:
         machine.step(done_or_failed(datadir::write_damage_mark(disk, config.member_dir(), machine.verdict())));
         break;
-      case State::kRepairing:
-        machine.step(done_or_failed(steps.repair(machine.plan())));
+      case State::kRepairing: {
+        const base::Status repaired = steps.repair(machine.plan());
+        const bool is_alone = machine.plan().peers.empty();
+        machine.step(!repaired.ok() && is_alone ? lifecycle::event::NoSnapshot() : done_or_failed(repaired));
         break;
+      }
       case State::kServing:
       case State::kFailed:
         return machine.failure().error;
@@ -143,12 +150,36 @@ std::string damage_store(io::MemDisk& disk, const std::string& member_dir, base:
   return path + (truncates ? " is truncated" : " has a flipped bit");
 }
 
-base::Status repair_if_damaged(Cluster& cluster, Machine& machine) {
+std::string damage_block(io::MemDisk& disk, const std::string& member_dir, base::Rng& rng) {
+  constexpr size_t kReadBytesMax = 1u << 20;
+  std::vector<std::string> files = list_files(disk, member_dir);
+  std::erase_if(files, [](const std::string& path) {
+    return path.find(".set-aside-") != std::string::npos || !(path.ends_with(".wal") || path.ends_with(".recent"));
+  });
+  if (files.empty()) return {};
+  const std::string& path = files[files.size() - 1 - rng.below(std::min<size_t>(files.size(), 3))];
+  std::string bytes(kReadBytesMax, '\0');
+  bytes.resize((*disk.open(path, io::OpenMode::kRead))->read_at(0, bytes.data(), bytes.size()).value());
+  bytes.resize(bytes.find_last_not_of('\0') + 1);
+  if (bytes.empty()) return {};
+  const size_t at = rng.below(bytes.size()), sector = at / io::kSectorBytes * io::kSectorBytes;
+  const bool flips = rng.one_in(2);
+  if (flips) disk.damage_for_test(path, at, static_cast<uint8_t>(1u << rng.below(8)));
+  for (size_t i = sector; !flips && i < std::min<size_t>(sector + io::kSectorBytes, bytes.size()); ++i) {
+    disk.damage_for_test(path, i, static_cast<uint8_t>(bytes[i]));
+  }
+  return path + (flips ? " has a flipped bit at " : " has a zeroed sector at ") + std::to_string(at);
+}
+
+base::Status repair_if_damaged(Cluster& cluster, Machine& machine, bool has_waited) {
   const datadir::PeerGetter silent = [](const net::Url&, const std::string&, base::Duration) {
     return base::Status(base::Code::kUnavailable, "connection refused");
   };
   const StartSteps steps{[&] { return datadir::open_data_dir(machine.config(), machine.disk(), silent).status(); },
-                         [&](const recovery::RepairPlan& plan) { return repair_once(cluster, machine, plan); }};
+                         [&](recovery::RepairPlan plan) {
+                           plan.may_use_own_log = plan.may_use_own_log || has_waited;
+                           return repair_once(cluster, machine, plan);
+                         }};
   return start_member(machine.config(), machine.disk(), steps);
 }
 

@@ -31,8 +31,12 @@ void lose_current_file(io::Disk& disk, const std::string& member_dir);
 // Deletes, truncates or alters a file that every start reads, or removes the whole store. Returns what was done.
 std::string damage_store(io::MemDisk& disk, const std::string& member_dir, base::Rng& rng);
 
+// Flips a bit or zeroes a sector in the written part of the log, or of the store's recent writes. Empty: there was none.
+std::string damage_block(io::MemDisk& disk, const std::string& member_dir, base::Rng& rng);
+
 // What a server does before it opens its data: one attempt to repair, if the store needs it. Ok: nothing stands in the way of
 // a start. Fails the run if a file of the old store is gone afterwards.
-base::Status repair_if_damaged(Cluster& cluster, Machine& machine);
+// `has_waited`: it has tried its peers before, so it may use its own log.
+base::Status repair_if_damaged(Cluster& cluster, Machine& machine, bool has_waited = false);
 
 }  // namespace sim

@@ -80,6 +80,24 @@ TEST_CASE("lifecycle: a damaged member that turns out to be beyond repair is ope
   }
 }
 
+TEST_CASE("lifecycle: the own log is used after the peers have had a try, and after an I/O error has lasted") {
+  const base::Status io_error(base::Code::kInternal, "input/output error", base::Cause::kIoError);
+  for (const auto& [is_alone, error, tries] :
+       {std::tuple(true, kCorrupt, 0), {false, kCorrupt, 1}, {true, io_error, 3}, {false, io_error, 3}}) {
+    datadir::DirectoryState directory = damaged_store();
+    if (is_alone) directory.peers.clear();
+    StateMachine machine(config_with("new"));
+    for (int i = 0; i <= tries; ++i) {
+      machine.step(event::Inspected());
+      machine.step(event::OpenFailed{error});
+      REQUIRE(after(machine, event::Inspected{directory}) == State::kRepairing);
+      CHECK(machine.plan().may_use_own_log == (i == tries));
+      machine.step(event::NoSnapshot());
+    }
+    CHECK(machine.state() == (is_alone ? State::kFailed : State::kInspecting));
+  }
+}
+
 TEST_CASE("lifecycle: which failed openings lead to a repair") {
   using Directory = datadir::DirectoryState;
   struct Row {
@@ -91,9 +109,9 @@ TEST_CASE("lifecycle: which failed openings lead to a repair") {
       {"a damaged store with a sound log and peers", [](cluster::Config&, Directory&) {}, State::kRepairing},
       {"the log is damaged too", [](cluster::Config&, Directory& d) { d.log = Directory::Log::kDamaged; }, State::kFailed},
       {"the store is not at fault", [](cluster::Config&, Directory& d) { d.store_damage.reset(); }, State::kFailed},
-      {"the member is alone", [](cluster::Config&, Directory& d) { d.peers.clear(); }, State::kFailed},
+      {"the member is alone", [](cluster::Config&, Directory& d) { d.peers.clear(); }, State::kRepairing},
       {"repairs are off", [](cluster::Config& c, Directory&) { c.self_repair = false; }, State::kFailed},
-      {"the start is forced", [](cluster::Config& c, Directory&) { c.force_new_cluster = true; }, State::kFailed},
+      {"the start is forced", [](cluster::Config& c, Directory&) { c.force_new_cluster = true; }, State::kRepairing},
   };
   for (const Row& row : rows) {
     CAPTURE(row.rule);

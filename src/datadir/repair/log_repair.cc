@@ -1,0 +1,214 @@
+#include "datadir/repair/log_repair.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "cluster/membership.h"
+#include "cluster/v2_store_json.h"
+#include "datadir/data_dir.h"
+#include "datadir/found_store.h"
+#include "datadir/markers.h"
+#include "datadir/proof/same_history.h"
+#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/repair_history.h"
+#include "datadir/repair/set_aside.h"
+#include "datadir/repair/store_from_log.h"
+#include "datadir/takeover/downgrade_guard.h"
+#include "etcdserver.pb.h"
+#include "io/overlay_disk.h"
+#include "storage/backend.h"
+#include "storage/snap/snap.h"
+#include "storage/wal/tail_reader.h"
+
+namespace datadir {
+namespace {
+
+using base::Code;
+using base::Index;
+using base::NodeId;
+using base::Result;
+using base::Status;
+using storage::wal::Tail;
+
+Status not_repairable(std::string why) { return Status(Code::kFailedPrecondition, std::move(why)); }
+
+// For a log whose heads are all damaged. A founder's ids are hashes of what the store holds, as long as all members are
+// founders.
+Result<etcdserverpb::Metadata> identity_without_log(const cluster::Config& config, io::Disk& disk, storage::Backend& rows) {
+  const Markers markers(disk, config.member_dir());
+  cluster::Membership membership(rows, base::kNoNode, 0, 0);
+  if (Status read = membership.recover(); !read.ok()) return read;
+  etcdserverpb::Metadata identity;
+  std::vector<NodeId> founders;
+  for (const auto& [id, member] : membership.members()) {
+    if (markers.lineage(id).is_known()) identity.set_nodeid(id.value());
+    if (cluster::member_id(member.peer_urls, config.initial_cluster_token) == id) founders.push_back(id);
+  }
+  if (const Result<Bootstrap> first = markers.first_start(); first.ok() && first->self.value() == identity.nodeid()) {
+    identity.set_clusterid(first->cluster_id);
+  } else if (founders.size() == membership.members().size() && membership.removed().empty() && !config.is_auto()) {
+    identity.set_clusterid(cluster::cluster_id(founders));
+  }
+  const bool is_restored = markers.lineage(NodeId(identity.nodeid())).is_restored();  // It may have drawn its cluster id.
+  if (identity.nodeid() != 0 && identity.clusterid() != 0 && !is_restored) return identity;
+  return not_repairable("no other file has the ids of this member and its cluster");
+}
+
+Status check_evidence(const Tail& tail, const StoreHead& store) {
+  if (!tail.continues(store.index)) {
+    return not_repairable("the records after the damage do not continue the store's entry " +
+                          std::to_string(store.index.value()) + ", so an acknowledged write or a vote may be lost");
+  }
+  const auto entry_at = [&tail](Index index) {
+    return index > *tail.before ? &tail.entries[index - *tail.before - 1] : nullptr;
+  };
+  const storage::WalEntry* const last = entry_at(store.index);
+  const std::optional<LastRequest>& request = store.last_request;
+  const storage::WalEntry* const requested = request && request->index <= store.index ? entry_at(request->index) : nullptr;
+  const RequestInLog proof = requested != nullptr ? compare_with_entry(*request, *requested) : RequestInLog::kNoProof;
+  if ((last != nullptr && last->term != store.term) || tail.state->term < store.term || proof == RequestInLog::kOther) {
+    return not_repairable("the store has applied other entries than the log has");
+  }
+  if (tail.may_be_inside_value && proof != RequestInLog::kFound) return not_repairable("the end of the log is not sound");
+  return {};
+}
+
+class LogRepair {
+ public:
+  LogRepair(const cluster::Config& config, io::Disk& disk) : config_(config), disk_(disk) {}
+
+  Status examine(const WaitForLock& wait) {
+    const Result<FoundStore> store = find_store(disk_, config_, wait);
+    if (!store.ok()) return store.status();
+    const StoreHead& head = store->head;
+    // A database of Go etcd has no checksums.
+    if (store->kind != FoundStore::Kind::kOurs || head.is_installing || head.index == Index(0) || head.term == base::Term(0) ||
+        read_divergence_mark(disk_, config_.member_dir())) {
+      return not_repairable("there is no sound store");
+    }
+    const auto fits = [&](const storage::WalContents& log) {
+      return check_log_of_store(disk_, config_, *store, log.start, log);
+    };
+    if (visit_log(config_, disk_, fits).ok()) return not_repairable("the log is sound");
+    Result<std::unique_ptr<io::File>> lock = open_locked(disk_, io::join(store->path, "LOCK"), io::OpenMode::kCreate, wait);
+    if (!lock.ok()) return lock.status();
+    lock_ = std::move(*lock);
+    Result<Tail> tail = storage::wal::read_tail(disk_, wal_dir_, head.index, wal_options(config_));
+    if (!tail.ok()) return tail.status();
+    tail_ = std::move(*tail);
+    if (Status evident = check_evidence(tail_, head); !evident.ok()) return evident;
+    return read_store(*store);
+  }
+
+  Status restart_log() {
+    guard_before_snapshot(disk_, config_, cluster_version_);
+    Status done = io::make_dirs(disk_, config_.snap_dir());
+    if (done.ok()) done = storage::SnapDir(disk_, config_.snap_dir()).save(snapshot_);
+    if (!done.ok()) return done;
+    storage::HardState state = tail_.state.value_or(storage::HardState());
+    state.commit = std::max(state.commit, snapshot_.index);
+    const std::vector<storage::WalEntry> entries(tail_.entries.begin(), tail_.entries.end());
+    const std::unique_ptr<storage::Wal> log =
+        storage::Wal::after(disk_, wal_dir_, identity_.SerializeAsString(), tail_.end, wal_options(config_));
+    storage::WalBatch batch;
+    log->encode_restart(entries, {snapshot_.index, snapshot_.term, snapshot_.conf_state}, state, &batch);
+    if (done = log->write(batch); done.ok()) set_old_segments_aside(disk_, wal_dir_);
+    return done;
+  }
+
+  NodeId self() const { return NodeId(identity_.nodeid()); }
+  Index applied() const { return snapshot_.index; }
+
+ private:
+  // The log is about to be given up as a second copy, so all of the store must be readable.
+  Status read_store(const FoundStore& store) {
+    io::OverlayDisk unchanged(disk_);
+    const auto engine = storage::LevelDbEngine::open(unchanged, store.path, store_options(config_));
+    if (!engine.ok()) return engine.status();
+    if (Status read = check_all_rows(**engine); !read.ok()) return read;
+    storage::Backend rows(**engine);
+    if (!identity_.ParseFromString(tail_.metadata) || identity_.nodeid() == 0) {
+      Result<etcdserverpb::Metadata> identity = identity_without_log(config_, disk_, rows);
+      if (!identity.ok()) return identity.status();
+      identity_ = std::move(*identity);
+    }
+    cluster::Membership membership(rows, self(), identity_.clusterid(), 0);
+    if (Status read = membership.recover(); !read.ok()) return read;
+    if (membership.find(self()) == nullptr) return not_repairable("the store does not list this member");
+    cluster_version_ = membership.cluster_version();
+    snapshot_ = {store.head.index, store.head.term, membership.conf_state(), cluster::v2_store_json(membership)};
+    return {};
+  }
+
+  const cluster::Config& config_;
+  io::Disk& disk_;
+  const std::string wal_dir_ = config_.effective_wal_dir();
+  std::unique_ptr<io::File> lock_;  // of the store
+  Tail tail_;
+  etcdserverpb::Metadata identity_;
+  storage::SnapFile snapshot_;
+  std::string cluster_version_;
+};
+
+}  // namespace
+
+Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
+                  const std::string& cause) {
+  const base::Instant began = clock.now();
+  LogRepair repair(config, disk);
+  Status done = repair.examine(wait);
+  if (done.ok()) done = repair.restart_log();
+  if (!done.ok()) return done;
+  const base::Duration took = clock.now() - began;
+  RepairHistory history = load_repair_history(disk, config.member_dir());
+  history.add({clock.unix_ns() / 1'000'000, took / std::chrono::milliseconds(1), cause, kOwnStoreSource});
+  if (const Status saved = save_repair_history(disk, config.member_dir(), history); !saved.ok()) {
+    base::log::warn("cannot record the repair", {{"error", saved}});
+  }
+  base::log::warn("repaired the log", {{"local-member-id", base::hex(repair.self().value())},
+                                       {"cause", cause},
+                                       {"source", kOwnStoreSource},
+                                       {"applied-index", repair.applied().value()},
+                                       base::log::Field::duration("took", took.count()),
+                                       base::log::shown()});
+  return {};
+}
+
+Status check_log_repair(const cluster::Config& config, io::Disk& disk) {
+  io::OverlayDisk unchanged(disk);
+  return LogRepair(config, unchanged).examine(nullptr);
+}
+
+bool repair_log_if_damaged(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
+                           const Result<DirectoryState>& directory) {
+  const bool is_damaged =
+      directory.ok() ? directory->log == DirectoryState::Log::kDamaged : directory.status().cause() == base::Cause::kIoError;
+  if (!is_damaged || !config.self_repair) return false;
+  const Status damage = directory.ok() ? Status(Code::kDataLoss, directory->log_damage) : directory.status();
+  const Status repaired = repair_log(config, disk, clock, wait, cause_of(damage));
+  if (!repaired.ok()) base::log::info("cannot repair the log from the store", {{"reason", cause_of(repaired)}});
+  return repaired.ok();
+}
+
+void set_old_segments_aside(io::Disk& disk, const std::string& wal_dir) {
+  const std::string folder = io::join(wal_dir, storage::kWalDamagedName);
+  const Result<std::vector<storage::wal::SegmentName>> names = storage::Wal::segments(disk, wal_dir);
+  Status done = names.ok() ? io::make_dirs(disk, folder) : names.status();
+  for (size_t i = 0; done.ok() && i + 1 < names->size(); ++i) {
+    const std::string name = storage::wal::segment_name((*names)[i]);
+    done = disk.rename(io::join(wal_dir, name), io::join(folder, name));
+    if (done.code() == Code::kNotFound) done = {};  // purged meanwhile
+  }
+  if (done.ok()) done = disk.sync_dir(folder);
+  if (done.ok()) done = set_aside(disk, folder).status();
+  if (!done.ok()) return base::log::warn("cannot set the damaged log aside", {{"error", done}});
+  prune_set_aside(disk, folder);
+}
+
+}  // namespace datadir

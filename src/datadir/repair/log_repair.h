@@ -1,0 +1,36 @@
+// Repairs a damaged log without a peer, if the store has passed the damage. Blocking.
+//
+// Let A be the last entry that a sound store has applied. The records after the last damage (storage/wal/tail_reader.h) must
+// include a hard state, and entries from A + 1 or earlier up to A or later. That state is the newest, so no vote is lost. An
+// entry replaces all from its index on, so no entry after A is lost. Those up to A are committed, and the store stands for
+// them.
+//
+// The log then goes on in one new segment, with a snapshot at A. A kill before that segment has its name changes nothing, and
+// afterwards no start reads the older ones.
+#pragma once
+
+#include <string>
+
+#include "base/clock.h"
+#include "cluster/config.h"
+#include "datadir/directory_state.h"
+#include "datadir/locked_file.h"
+#include "io/disk.h"
+
+namespace datadir {
+
+// `cause` is for the log and the history. An error says why the log cannot be repaired, or that it is sound.
+base::Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
+                        const std::string& cause);
+
+// Ok if repair_log() would succeed. Changes nothing.
+base::Status check_log_repair(const cluster::Config& config, io::Disk& disk);
+
+// For a start, with what classify_directory() has returned. True if the log was repaired; otherwise it logs why not.
+bool repair_log_if_damaged(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
+                           const base::Result<DirectoryState>& directory);
+
+// After Wal::encode_restart(): moves all segments but the last to `wal_dir`/damaged.set-aside-N. Failures are logged.
+void set_old_segments_aside(io::Disk& disk, const std::string& wal_dir);
+
+}  // namespace datadir
