@@ -274,6 +274,7 @@ void Node::create_repair(const datadir::DataDir& data) {
       .has_room_for_copy = [this] { return quota_->disk().has_room_for(db_size_in_use_bytes()); },
       .rebuild_index = std::bind_front(&IndexKeeper::rebuild, index_.get()),
       .take_snapshot = [this](base::Index index) { driver_->force_snapshot(index); },
+      .restart_wal = [this](std::function<void()> done) { driver_->restart_wal(std::move(done)); },
   });
   disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_, [this] {
     // The WAL pauses while a snapshot is installed.
@@ -318,6 +319,7 @@ void Node::create_replication() {
       .on_read_state = [this](std::string_view context, base::Index index) { reads_.confirm(context, index); },
       .on_saved = [this] { commits_.on_saved(); },
       .on_removed = [this] { on_removed(base::Duration(0)); },
+      .on_wal_unreadable = [this] { repair_->check_log(); },
       .after_turn = [this] { after_turn(); },
       .accepts_message = std::bind_front(&LineageKeeper::accepts, lineage_.get()),
       .lineage = [this] { return datadir::to_text(lineage_->lineage()); },

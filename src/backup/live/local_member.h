@@ -48,6 +48,7 @@ class LocalMember {
   virtual const raft::Log& log() const = 0;
   // Keeps the entries after `index` in the WAL, up to storage::wal_segments_held_max().
   virtual void keep_wal_after(base::Index index) = 0;
+  virtual void on_wal_unreadable() {}
   // Calls `done` once this member has applied everything that the cluster committed before the call. Fails without a quorum.
   virtual void catch_up(std::function<void(const base::Status&)> done) = 0;
   // The store as a database file, read on `worker`. REQUIRES: neither installing nor mid_entry.

@@ -66,6 +66,7 @@ class RunningMember final : public LocalMember {
 
   const raft::Log& log() const override { return parts_.driver.log(); }
   void keep_wal_after(base::Index index) override { parts_.driver.retain_wal_after(index); }
+  void on_wal_unreadable() override { parts_.driver.on_wal_unreadable(); }
   void catch_up(std::function<void(const Status&)> done) override { parts_.consensus.linearizable_barrier(std::move(done)); }
   Result<std::unique_ptr<peer::SnapshotBody>> open_snapshot(base::Worker& worker) override {
     return member::open_snapshot_body(parts_.maintainer, parts_.divergence, worker);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "storage/damage.h"
 
 namespace backup {
 namespace {
@@ -324,6 +325,7 @@ void TimelineWriter::submit(const std::shared_ptr<LogChunk>& chunk) {
       [this, chunk, digest, wanted_last = chunk->header.last] {
         const Status& error = chunk->wal_error;
         if (error.ok()) return finish_chunk(*chunk, *digest, chunk->header.last < wanted_last);
+        if (storage::is_unreadable(error)) member_.on_wal_unreadable();
         // The first full copy must finish first, or a store that is slower than the cluster would never get one.
         if (!position_->copy) return record_failure(error);
         restart_timeline(Status(error.code(), "the storage was unreachable or too slow for longer than the log is kept: " +

@@ -145,7 +145,7 @@ Result<uint64_t> ScrubPass::read_rows(const std::string& first) {
       return Status(Code::kDataLoss, "the row " + base::hex_bytes(row->key()) + " of " + store_dir_ + " is malformed");
     }
     if (Status read = row->read_value(&value); !read.ok()) {
-      damaged_value_ = {std::string(pair.key), pair.mod_revision};
+      damaged_value_ = {std::string(pair.key), pair.mod_revision, std::string(row->key())};
       return read;
     }
     bytes += value.size() + kScrubRowCostBytes;

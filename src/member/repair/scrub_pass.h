@@ -26,6 +26,7 @@ struct ScrubOutcome {
 struct DamagedValue {
   std::string key;
   int64_t revision = 0;
+  std::string row;
   friend bool operator==(const DamagedValue&, const DamagedValue&) = default;
 };
 
@@ -34,6 +35,9 @@ class ScrubPass {
   // `disk` and `store` outlive this. The log has been written up to `saved_index`. Without that, only the store is read.
   ScrubPass(const cluster::Config& config, io::Disk& disk, const storage::LevelDbEngine& store,
             std::optional<base::Index> saved_index);
+
+  // Before the first step: only the log and the .snap files are read.
+  void leave_out_store() { steps_ = {{Kind::kListSegments, {}}}; }
 
   // Returns the bytes that it has read. A step that fails is repeated by the next call, until skip() or record_damage().
   base::Result<uint64_t> step();

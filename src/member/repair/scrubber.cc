@@ -29,7 +29,15 @@ Scrubber::Scrubber(const cluster::Config& config, const Environment& environment
 
 void Scrubber::start() {
   if (store_ == nullptr || config_.scrub_interval <= base::Duration(0)) return;
+  next_pass_at_ = environment_.loop.clock().now() + config_.scrub_interval / kFirstPassDivisor;
   after(config_.scrub_interval / kFirstPassDivisor, &Scrubber::begin_pass);
+}
+
+void Scrubber::check_log() {
+  if (store_ == nullptr || pass_ != nullptr || stopped_) return;
+  environment_.loop.cancel(timer_);
+  is_whole_pass_ = false;
+  begin_pass();
 }
 
 void Scrubber::stop() {
@@ -43,6 +51,7 @@ void Scrubber::after(base::Duration pause, void (Scrubber::*next)()) {
 
 void Scrubber::begin_pass() {
   pass_ = std::make_shared<ScrubPass>(config_, environment_.files, *store_, saved_index_());
+  if (!is_whole_pass_) pass_->leave_out_store();
   began_ = environment_.loop.clock().now();
   step();
 }
@@ -83,9 +92,13 @@ void Scrubber::finish_pass() {
   const base::Duration took = clock.now() - began_;
   const bool is_damaged = !outcome.store.ok() || !outcome.log.ok() || !outcome.index.ok() || !outcome.snap.ok();
   base::log::info("finished a scrub", {{"found-damage", is_damaged}, base::log::Field::duration("took", took.count())});
-  const int64_t unix_seconds = clock.unix_ns() / 1'000'000'000;
-  environment_.metrics.scrub_last.set(static_cast<double>(unix_seconds));
-  after(std::max(config_.scrub_interval - took, kScrubRetryPause), &Scrubber::begin_pass);
+  if (std::exchange(is_whole_pass_, true)) {
+    const int64_t unix_seconds = clock.unix_ns() / 1'000'000'000;
+    environment_.metrics.scrub_last.set(static_cast<double>(unix_seconds));
+    next_pass_at_ = began_ + config_.scrub_interval;
+  }
+  if (next_pass_at_ != base::Instant::max())
+    after(std::max(next_pass_at_ - clock.now(), kScrubRetryPause), &Scrubber::begin_pass);
   done_(outcome);
 }
 

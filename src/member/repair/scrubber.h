@@ -31,6 +31,8 @@ class Scrubber {
 
   void start();
   void stop();
+  // Makes a pass over the log now, unless one is under way. The next whole pass keeps its time.
+  void check_log();
 
  private:
   void begin_pass();
@@ -47,6 +49,8 @@ class Scrubber {
 
   std::shared_ptr<ScrubPass> pass_;  // the worker uses it during a step
   base::Instant began_{};
+  base::Instant next_pass_at_ = base::Instant::max();
+  bool is_whole_pass_ = true;
   base::Status last_error_;  // the last error of the current step
   int failures_ = 0;         // in a row with that error
   int tries_ = 0;            // of the current step

@@ -7,6 +7,8 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/read_time.h"
+#include "datadir/data_dir.h"
+#include "datadir/repair/store_from_log.h"
 #include "member/maintenance/peer_hash.h"
 #include "member/metrics.h"
 #include "mvcc/store.h"
@@ -23,6 +25,10 @@ constexpr base::Duration kCorruptAlarmRestartDelay = std::chrono::seconds(10);
 constexpr int kDonorPauseFactor = 10;
 constexpr base::Duration kDonorPauseMin = std::chrono::seconds(1), kDonorPauseMax = std::chrono::seconds(60);
 constexpr base::Duration kDonorHashTimeout = std::chrono::seconds(5);  // plus the time to read the store
+// The peers get this long to answer for a hash. Each member waits for the next step of this before it replays its own log, so
+// that they do not all close at once.
+constexpr base::Duration kDonorPatience = std::chrono::seconds(3), kReplayStagger = std::chrono::seconds(10);
+constexpr uint64_t kRewrittenRangeBytes = 64u << 20;  // of the values after a damaged one, which may share its block
 constexpr std::string_view kStoreDamageState = "store damage";
 
 }  // namespace
@@ -97,6 +103,8 @@ void SelfRepair::on_still_damaged(const base::Status& damage, const DamagedValue
   }
   const base::Instant now = clock_.now();
   if (!failing_since_) failing_since_ = now;
+  if (!is_confirmed_) confirmed_at_ = now;
+  damaged_value_ = value;
   is_confirmed_ = is_confirmed_ || storage::is_damage(damage) || now - *failing_since_ >= kIoErrorPatience;
   // Only the log names the key, because every user may read the finding.
   if (is_confirmed_ && !value.key.empty() && std::exchange(logged_value_, value) != value) {
@@ -107,7 +115,8 @@ void SelfRepair::on_still_damaged(const base::Status& damage, const DamagedValue
 }
 
 void SelfRepair::on_sound() {
-  is_confirmed_ = false;
+  is_confirmed_ = may_replay_log_ = false;
+  tried_damage_.clear();
   failing_since_.reset();
   logged_value_ = {};
   const std::lock_guard hold(mutex_);
@@ -126,17 +135,23 @@ void SelfRepair::on_diverged(base::Index index) {
 // --- the way to a repair ---
 
 std::optional<datadir::DamageMark> SelfRepair::repair_cause() const {
-  if (!config_.self_repair || restart_ == nullptr || was_declined_ || membership_.members().size() <= 1) return std::nullopt;
+  if (!config_.self_repair || restart_ == nullptr || was_declined_) return std::nullopt;
+  if (divergence_ != nullptr && membership_.members().size() <= 1) return std::nullopt;
   if (divergence_ != nullptr) return datadir::DamageMark{*divergence_->text(), true};
   std::string damage = store_damage();
   return damage.empty() ? std::nullopt : std::optional(datadir::DamageMark{std::move(damage)});
 }
 
 void SelfRepair::tick(base::Instant now) {
-  if (is_ending_ || now < restart_not_before_) return;
+  if (is_ending_) return;
+  if (wants_own_log(now)) try_own_log();
+  if (now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
   if (divergence_ != nullptr && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart();
   if (!wants_donor()) return;
+  const auto& members = membership_.members();
+  const auto rank = std::distance(members.begin(), members.lower_bound(membership_.self()));
+  if (may_replay_log_ && now >= confirmed_at_ + rank * kReplayStagger) return restart(/*has_no_donor=*/true);
   for (const cluster::Member& peer : cluster::other_members(membership_)) {
     if (now >= next_hash_at_[peer.id] && environment_.peers->active_since(peer.id)) ask_for_hash(peer);
   }
@@ -161,21 +176,58 @@ void SelfRepair::ask_for_hash(const cluster::Member& peer) {
   fetch_hash(*environment_.members, membership_.cluster_id(), peer, 0, timeout, on_answer);
 }
 
-void SelfRepair::restart() {
+// Once for each damage, and only while no peer is about to answer.
+bool SelfRepair::wants_own_log(base::Instant now) const {
+  if (!is_confirmed_ || !config_.self_repair || divergence_ != nullptr || is_trying_own_log_ || parts_.store == nullptr)
+    return false;
+  const auto is_asked = [](const auto& peer) { return peer.second == base::Instant::max(); };
+  const bool awaits_peer = now < confirmed_at_ + kDonorPatience || std::ranges::any_of(next_hash_at_, is_asked);
+  return (membership_.members().size() <= 1 || !awaits_peer) && tried_damage_ != store_damage();
+}
+
+void SelfRepair::try_own_log() {
+  struct Found {
+    size_t rewritten = 0;
+    bool is_log_whole = false;
+  };
+  const auto found = std::make_shared<Found>();
+  tried_damage_ = store_damage();
+  is_trying_own_log_ = true;
+  scrub_worker(environment_)
+      .submit(
+          [found, &config = config_, &disk = environment_.files, &store = *parts_.store, row = damaged_value_.row,
+           last = parts_.saved_index()] {
+            const base::Result<size_t> rewritten =
+                row.empty() ? size_t{0}
+                            : datadir::rewrite_values(store, disk, config.effective_wal_dir(), row, kRewrittenRangeBytes);
+            found->rewritten = rewritten.ok() ? *rewritten : 0;
+            found->is_log_whole = found->rewritten == 0 && datadir::can_replay_whole_log(config, disk, last);
+          },
+          [this, found] {
+            is_trying_own_log_ = false;
+            may_replay_log_ = found->is_log_whole && is_confirmed_;
+            if (is_ending_ || found->rewritten == 0) return;
+            on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, datadir::kOwnLogSource);
+          });
+}
+
+void SelfRepair::restart(bool has_no_donor) {
   is_ending_ = true;
-  environment_.loop.post([this, cause = *repair_cause()] { restart_(cause); });
+  datadir::DamageMark cause = repair_cause().value_or(datadir::DamageMark());
+  cause.has_no_donor = has_no_donor;
+  environment_.loop.post([this, cause] { restart_(cause); });
 }
 
 // --- other files ---
 
-void SelfRepair::on_file_replaced(std::string_view message, const base::Status& damage) {
+void SelfRepair::on_file_replaced(std::string_view message, const base::Status& damage, const char* source) {
   const std::string cause = datadir::cause_of(damage);
   const int64_t unix_ms = environment_.loop.clock().unix_ns() / 1'000'000;
   // A start looks for `replays_log` in the newest record, and this repair has not changed the store.
   const bool replays_log = !history_.recent.empty() && history_.recent.back().replays_log;
-  history_.add({unix_ms, 0, cause, datadir::kOwnStoreSource, replays_log});
+  history_.add({unix_ms, 0, cause, source, replays_log});
   environment_.metrics.repairs.set_total(history_.total);
-  base::log::warn(message, {{"local-member-id", base::hex(membership_.self().value())}, {"cause", cause}});
+  base::log::warn(message, {{"local-member-id", base::hex(membership_.self().value())}, {"cause", cause}, {"source", source}});
   if (const size_t count = history_.count_within(std::chrono::hours(24), unix_ms); count > 1) {
     base::log::warn("the files need repeated repairs; check this member's disk and memory", {{"repairs-in-last-day", count}});
   }
@@ -203,7 +255,18 @@ void SelfRepair::on_scrubbed(const ScrubOutcome& outcome) {
   log_damage_ = datadir::cause_of(outcome.log);
   if (outcome.log.ok()) return;
   // The member keeps running: it still knows all that it acknowledged, and a restart could cost the cluster its quorum.
-  base::log::error("the log is damaged; this member may be unable to restart", {{"error", outcome.log}});
+  const std::string wal_dir = config_.effective_wal_dir();
+  const base::Result<uint64_t> room = environment_.files.free_bytes(wal_dir);
+  const bool has_room = room.ok() && *room >= storage::kWalShortDiskSegments * datadir::wal_options(config_).segment_bytes;
+  // A log that is gone as a whole was deleted, and is the operator's.
+  const base::Result<bool> has_log = storage::Wal::exists(environment_.files, wal_dir);
+  if (!config_.self_repair || !has_room || !has_log.ok() || !*has_log) {
+    return base::log::error("the log is damaged; this member may be unable to restart", {{"error", outcome.log}});
+  }
+  parts_.restart_wal([this, damage = outcome.log] {
+    log_damage_.clear();
+    on_file_replaced("repaired the log", damage);
+  });
 }
 
 }  // namespace member

@@ -4,9 +4,12 @@
 //                2. The store is read again (store_check.h). The finding ends when all of it can be read.
 //                3. While the damage lasts, the peers are asked for a hash, which makes them read all of their values.
 //                4. When one has answered, the lifecycle closes the member and repairs the store (recovery/store_repair.h).
+//                   If none answers, the member's own log is tried: a value is written again at once, and for other damage
+//                   the member closes if its log is whole (datadir/repair/store_from_log.h).
+//   damaged log  The log in memory is written to a new segment, and the older ones are set aside.
 //   divergence   The verdict is recorded (datadir/repair/damage_mark.h), the member refuses clients, and step 4 follows.
 //
-// Invariant: damage is never stored, and the member serves on unless a peer can replace its store. The exception is a task that
+// Invariant: damage is never stored, and the member serves on unless its store can be replaced. The exception is a task that
 // cannot go on and calls base::fatal(): then the lifecycle closes the member at once, without a handover.
 #pragma once
 
@@ -49,6 +52,7 @@ class SelfRepair {
     std::function<bool()> has_room_for_copy;   // of the store
     std::function<void(uint32_t file, const base::Status& damage)> rebuild_index;
     std::function<void(base::Index)> take_snapshot;  // once that entry is durable
+    std::function<void(std::function<void()> done)> restart_wal;
   };
 
   explicit SelfRepair(Parts parts);
@@ -66,8 +70,10 @@ class SelfRepair {
   void on_diverged(base::Index index);
   // A compaction may have removed the damaged rows.
   void on_compacted();
-  // Logs and records a repair that needed no peer: a file that is derived from the store was replaced.
-  void on_file_replaced(std::string_view message, const base::Status& damage);
+  // A read of the log has failed.
+  void check_log() { scrubber_.check_log(); }
+  // Logs and records a repair that needed neither a peer nor a restart.
+  void on_file_replaced(std::string_view message, const base::Status& damage, const char* source = datadir::kOwnStoreSource);
   // What a repair would be for. nullopt: there is neither damage nor divergence, or this member may not repair itself.
   std::optional<datadir::DamageMark> repair_cause() const;
 
@@ -85,7 +91,9 @@ class SelfRepair {
   void replace_snap_file(const ScrubOutcome& outcome);
   bool wants_donor() const;
   void ask_for_hash(const cluster::Member& peer);
-  void restart();
+  bool wants_own_log(base::Instant now) const;
+  void try_own_log();
+  void restart(bool has_no_donor = false);
 
   const Parts parts_;
   const cluster::Config& config_ = parts_.config;
@@ -107,7 +115,10 @@ class SelfRepair {
   std::string store_damage_;                    // guarded by mutex_
   std::optional<base::Instant> failing_since_;  // of the check
   bool is_confirmed_ = false;
-  DamagedValue logged_value_;
+  base::Instant confirmed_at_{};
+  DamagedValue damaged_value_, logged_value_;
+  std::string tried_damage_;  // the last one for which the own log was tried
+  bool is_trying_own_log_ = false, may_replay_log_ = false;
   std::map<base::NodeId, base::Instant> next_hash_at_;
 
   std::unique_ptr<datadir::Verdict> divergence_;  // null: the member has not diverged

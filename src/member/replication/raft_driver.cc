@@ -15,6 +15,7 @@
 #include "member/replication/peer_messages.h"
 #include "member/replication/raft_texts.h"
 #include "raft/message_check.h"
+#include "storage/damage.h"
 #include "storage/recovery_advice.h"
 
 namespace member {
@@ -56,7 +57,11 @@ RaftDriver::RaftDriver(Parts parts)
     : parts_(std::move(parts)),
       catch_up_(
           environment_, config_.effective_wal_dir(), log_limits(memory_).catch_up_read_bytes,
-          [this]() -> const raft::Log& { return log(); }, [this] { wake(); }),
+          [this]() -> const raft::Log& { return log(); },
+          [this](const Status& read) {
+            if (storage::is_unreadable(read)) on_wal_unreadable();
+            wake();
+          }),
       apply_({.loop = environment_.loop,
               .committed_entry = [this](Index index) { return index <= committed() ? &log().at(index) : nullptr; },
               .apply = [this](const raft::Entry& entry) { apply(entry); },
@@ -124,7 +129,7 @@ Status RaftDriver::start(datadir::DataDir& data, Index applied, Term applied_ter
                              .on_snapshot_saved = std::bind_front(&RaftDriver::on_snapshot_saved, this),
                              .wal_needed_from = [this] { return catch_up_.needed_from(); },
                              .store_bytes = parts_.store_bytes};
-  wal_ = std::make_unique<WalWriter>(std::move(wal_parts), std::move(data.wal), data.log.state);
+  wal_ = std::make_unique<WalWriter>(std::move(wal_parts), std::move(data.wal), data.log.state, data.snapshot);
   elections_ = std::make_unique<Elections>(Elections::Parts{.config = config_,
                                                             .environment = environment_,
                                                             .consensus = parts_.consensus,
@@ -481,6 +486,11 @@ void RaftDriver::before_dropping_entries(Index last) {
 void RaftDriver::shrink_wal() {
   if (wal_->holds_old_segment()) snapshots_->force(applied());
   wal_->purge();
+}
+
+void RaftDriver::restart_wal(std::function<void()> done) {
+  wal_->restart_soon(std::move(done));
+  wake();
 }
 
 uint64_t RaftDriver::wal_segment_bytes_left() const { return wal_->bytes_left_in_segment(); }

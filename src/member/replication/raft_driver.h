@@ -85,6 +85,8 @@ class RaftDriver final : public peer::Events {
     // saved() has changed.
     std::function<void()> on_saved;
     std::function<void()> on_removed;
+    // A read of the WAL has failed, perhaps only because the file changed meanwhile.
+    std::function<void()> on_wal_unreadable = [] {};
     std::function<void()> after_turn;
     // False: the message is dropped.
     std::function<bool(const raft::Message&)> accepts_message = [](const raft::Message&) { return true; };
@@ -190,12 +192,15 @@ class RaftDriver final : public peer::Events {
   const raft::Log& log() const { return raft_->log(); }
   // Keeps the entries after `index` in the WAL for the backup, up to storage::wal_segments_held_max().
   void retain_wal_after(base::Index index) { catch_up_.retain_after(index); }
+  void on_wal_unreadable() const { parts_.on_wal_unreadable(); }
   // The engine durably holds everything up to `index`, so a snapshot may be due.
   void on_durable(base::Index index, base::Term term);
   // Takes a snapshot as soon as `index` is durable. After a downgrade, the older etcd cannot replay that entry.
   void force_snapshot(base::Index index) { snapshots_->force(index); }
   // For a short disk: releases and purges old WAL segments without waiting for the next regular snapshot.
   void shrink_wal();
+  // For a damaged WAL: writes the log in memory to a new segment, and sets the older ones aside.
+  void restart_wal(std::function<void()> done);
   uint64_t wal_segment_bytes_left() const;
   // A snapshot is due for what is applied, and waits for the engine's next commit.
   bool awaits_commit() const { return snapshots_->awaits_commit(apply_.index()); }

@@ -54,7 +54,7 @@ struct WalCatchUp::Read {
 };
 
 WalCatchUp::WalCatchUp(const Environment& environment, std::string wal_dir, uint64_t read_bytes,
-                       std::function<const raft::Log&()> memory, std::function<void()> on_read)
+                       std::function<const raft::Log&()> memory, std::function<void(const base::Status&)> on_read)
     : environment_(environment),
       wal_dir_(std::move(wal_dir)),
       read_bytes_(read_bytes),
@@ -160,13 +160,13 @@ void WalCatchUp::finish_read(NodeId id, Follower& follower, Read& read) {
         "cannot read a follower's next entries from the WAL; it needs a new snapshot",
         {{"remote-peer-id", base::hex(id.value())}, {"from-index", read.prev.value() + 1}, {"error", read.entries.status()}});
     follower.failed = true;
-    return on_read_();
+    return on_read_(read.entries.status());
   }
   const raft::EntryId start{read.prev_term.value_or(read.entries->front().term), read.prev};
   follower.chunk = std::make_unique<raft::Log>(log_after(start, std::move(*read.entries)));
   VERIFY(follower.chunk->last_index() > read.prev);
   follower.cursor = read.cursor;
-  on_read_();
+  on_read_({});
 }
 
 }  // namespace member

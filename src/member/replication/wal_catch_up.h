@@ -29,7 +29,7 @@ class WalCatchUp final : public raft::LogArchive {
   // `memory` returns the entries that Raft has. All earlier ones must be in the WAL. `on_read` runs when a read has ended,
   // successfully or not; Raft may then have more to send.
   WalCatchUp(const Environment& environment, std::string wal_dir, uint64_t read_bytes, std::function<const raft::Log&()> memory,
-             std::function<void()> on_read);
+             std::function<void(const base::Status&)> on_read);
   ~WalCatchUp() override;
 
   // The leader of `leader_term` begins to send `snapshot` to the follower.
@@ -60,7 +60,7 @@ class WalCatchUp final : public raft::LogArchive {
   const std::string wal_dir_;
   const uint64_t read_bytes_;
   const std::function<const raft::Log&()> memory_;
-  const std::function<void()> on_read_;
+  const std::function<void(const base::Status&)> on_read_;
   std::map<base::NodeId, std::shared_ptr<Follower>> followers_;
   base::Index retained_after_{UINT64_MAX};
 };

@@ -8,6 +8,7 @@
 #include "base/verify.h"
 #include "datadir/data_dir.h"
 #include "datadir/received_database.h"
+#include "datadir/repair/log_repair.h"
 #include "member/metrics.h"
 #include "member/replication/timed_snap_save.h"
 
@@ -37,16 +38,19 @@ struct WalWriter::Job {
   std::vector<storage::WalEntry> entries;
   bool raft_waits = false;  // false: it has only a commit index or the record of a local snapshot
   std::optional<storage::WalSnapshot> record;
-  raft::SnapshotPtr received;  // set if `record` is that of a received snapshot
+  raft::SnapshotPtr received;          // set if `record` is that of a received snapshot
+  std::function<void()> on_restarted;  // set if the batch restarts the log
   Status result;
   bool wants_preallocation = false;
   base::Duration write_took{0}, sync_took{0};
 };
 
-WalWriter::WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state)
+WalWriter::WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state,
+                     storage::WalSnapshot snapshot)
     : parts_(std::move(parts)),
       wal_(std::move(wal)),
       snap_dir_(parts_.environment.files, parts_.config.snap_dir()),
+      snapshot_(std::move(snapshot)),
       job_(std::make_unique<Job>()),
       state_(state) {}
 
@@ -57,11 +61,22 @@ void WalWriter::start_batch() {
   std::optional<raft::Save> save = parts_.raft.take_save();
   const storage::HardState state = save ? save->state : parts_.raft.hard_state();
   const bool is_commit_due = std::exchange(save_commit_, false) && state != state_;
-  if (!save && !record_ && !is_commit_due) return;
+  const bool restarts = on_restarted_ && parts_.raft.pending_snapshot() == nullptr;
+  if (!save && !record_ && !is_commit_due && !restarts) return;
   Job& job = *job_;
   job.raft_waits = save.has_value();
-  fill(job, std::move(save).value_or(raft::Save()));
-  wal_->encode(job.entries, state != state_ ? state : storage::HardState(), &job.batch, job.record ? &*job.record : nullptr);
+  job.on_restarted = restarts ? std::exchange(on_restarted_, nullptr) : nullptr;
+  raft::Save content = std::move(save).value_or(raft::Save());
+  const raft::Log& log = parts_.raft.log();
+  if (restarts) content.entries = log.slice(log.first_index(), log.last_index() + 1);
+  fill(job, std::move(content));
+  if (job.record && job.record->index >= snapshot_.index) snapshot_ = *job.record;
+  if (restarts) {
+    job.record = snapshot_;
+    wal_->encode_restart(job.entries, snapshot_, state, &job.batch);
+  } else {
+    wal_->encode(job.entries, state != state_ ? state : storage::HardState(), &job.batch, job.record ? &*job.record : nullptr);
+  }
   state_ = state;
   busy_ = true;
   batch_began_ = parts_.environment.loop.clock().now();
@@ -93,6 +108,9 @@ void WalWriter::write(Job& job) {
   if (job.record) FAILPOINT(raftBeforeWALSaveSnaphot);
   if (job.result.ok()) job.result = wal_->write(job.batch, [&written, &clock] { written = clock.now(); });
   if (job.received != nullptr) FAILPOINT(raftAfterSaveSnap);
+  if (job.result.ok() && job.on_restarted) {
+    datadir::set_old_segments_aside(parts_.environment.files, parts_.config.effective_wal_dir());
+  }
   job.write_took = written - before;
   job.sync_took = clock.now() - written;
   job.wants_preallocation = job.result.ok() && wal_->wants_preparing();
@@ -107,6 +125,10 @@ void WalWriter::finish_batch() {
   if (!FAILPOINT_PASS(raftAfterSave, after_save_, parts_.environment.loop, [this] { finish_batch(); })) return;
   record_metrics(job);
   if (job.record) release_segments(job);
+  if (job.on_restarted) {
+    job.batch = {};  // It was as large as the log.
+    std::exchange(job.on_restarted, nullptr)();
+  }
   if (job.received != nullptr) return parts_.on_snapshot_saved(*job.received);
   busy_ = false;
   if (job.raft_waits) parts_.raft.on_saved();

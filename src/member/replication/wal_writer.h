@@ -31,8 +31,8 @@ class WalWriter {
     std::function<uint64_t()> store_bytes;
   };
 
-  // `state`: the hard state in `wal`.
-  WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state);
+  // `state`: the hard state in `wal`. `snapshot`: where it was opened.
+  WalWriter(Parts parts, std::unique_ptr<storage::Wal> wal, const storage::HardState& state, storage::WalSnapshot snapshot);
   ~WalWriter();
   WalWriter(const WalWriter&) = delete;
   WalWriter& operator=(const WalWriter&) = delete;
@@ -41,6 +41,8 @@ class WalWriter {
   void add_snapshot_record(storage::WalSnapshot record) { record_ = std::move(record); }
   // A commit index may be lost in a crash, so it is written with the next batch, or by itself after this call.
   void save_commit_soon() { save_commit_ = true; }
+  // The next batch is a new segment with the newest snapshot and the whole log in memory. All older ones are set aside.
+  void restart_soon(std::function<void()> done) { on_restarted_ = std::move(done); }
   // Starts to write what is unsaved, unless a batch is being written.
   void start_batch();
   // Completes the save of a received snapshot.
@@ -72,8 +74,10 @@ class WalWriter {
   storage::SnapDir snap_dir_;
 
   std::optional<storage::WalSnapshot> record_;
-  const std::unique_ptr<Job> job_;  // the disk worker owns it while a batch is being written
-  bool busy_ = false;               // with a batch, or paused for a snapshot
+  storage::WalSnapshot snapshot_;       // the newest that was encoded
+  std::function<void()> on_restarted_;  // set: a restart is wanted
+  const std::unique_ptr<Job> job_;      // the disk worker owns it while a batch is being written
+  bool busy_ = false;                   // with a batch, or paused for a snapshot
   bool preallocating_ = false;
   storage::HardState state_;  // the newest that was encoded
   bool save_commit_ = false;

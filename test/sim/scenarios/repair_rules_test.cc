@@ -167,8 +167,10 @@ TEST_CASE("scrub: it finds a damaged value that no client reads, and a damaged l
   REQUIRE(repair.store_damage() + repair.log_damage() == "");
 
   machine.disk().damage_for_test(file_ending_in(machine, ".wal"), 300, 1);
-  CHECK(group.cluster.world().run_while_not(10s, [&] { return !repair.log_damage().empty(); }));
-  CHECK(machine.node().components().health.serving());
+  CHECK(group.cluster.world().run_while_not(10s, [&] { return repair.history().total == 1; }));
+  CHECK(repair.log_damage().empty());
+  group.put_keys(1);
+  group.check_all_have_the_keys();
 
   const std::string values = file_ending_in(machine, ".values");
   machine.disk().damage_for_test(values, 1000, 1);
@@ -185,12 +187,26 @@ struct ScrubbingGroup : RepairGroup {
     }
     bring_back();
     put_keys(20);
-    cluster.world().run_for(6s);
+    drop_values_from_logs();
     for (const auto& machine : cluster.machines()) {
       at(*machine, [this, one = machine.get()](member::Node& node) {
         node.components().repair.set_restart([this, one](const auto&) { closed.insert(one); });
       });
     }
+  }
+  // Otherwise each member would restore its values by itself.
+  void drop_values_from_logs() {
+    etcdserverpb::DeleteRangeRequest nothing;
+    nothing.set_key("a key that marks the end of the puts");
+    REQUIRE(propose(wire::Op::kDeleteRange, nothing).empty());
+    cluster.world().run_for(6s);
+    for (const auto& machine : cluster.machines()) {
+      machine->kill();
+      const std::string path = file_ending_in(*machine, ".wal");
+      machine->disk().damage_for_test(path, io::read_file(machine->disk(), path, 1u << 30)->find(nothing.key()) - 200, 1);
+      REQUIRE(repair_if_damaged(cluster, *machine).ok());
+    }
+    bring_back();
   }
   // A second call undoes the first.
   static void flip_a_bit(Machine& machine) { machine.disk().damage_for_test(file_ending_in(machine, ".values"), 1000, 1); }

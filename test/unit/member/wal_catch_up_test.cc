@@ -48,7 +48,7 @@ struct CatchUpRig {
   raft::Log memory{{base::Term(4), base::Index(60)}};
   int reads = 0;
   member::WalCatchUp catch_up{machine.environment, machine.config.effective_wal_dir(), 3000,
-                              [this]() -> const raft::Log& { return memory; }, [this] { ++reads; }};
+                              [this]() -> const raft::Log& { return memory; }, [this](const base::Status&) { ++reads; }};
 };
 
 TEST_CASE("wal catch-up: entries come in bounded chunks, and never ones that were replaced") {

@@ -48,6 +48,7 @@ struct Writer {
                             .wal_needed_from = [this] { return needed_from; },
                             .store_bytes = [this] { return store_bytes; }},
                            machine.create_wal(),
+                           {},
                            {}};
   std::vector<uint64_t> batches;  // what was saved after each
   base::Index received;
