@@ -1,5 +1,5 @@
-// Recovery advice for the end of error messages about damaged files. Only the operator knows whether another copy of the data
-// exists, so no message may advise deleting this one.
+// Recovery advice for the end of error messages about damaged files, in the order of least loss. Only the operator knows
+// whether another copy of the data exists, so no message may advise deleting this one.
 #pragma once
 
 #include <string_view>
@@ -7,9 +7,9 @@
 namespace storage {
 
 inline constexpr std::string_view kRecoveryAdvice =
-    "restore its data directory from a backup, or, if the other members are healthy, remove this one from the cluster and add "
-    "it again with a new data directory; if it is the only member and there is no backup, 'etcdutl salvage' saves what can "
-    "still be read; keep the old directory until then, it may be the only copy";
+    "if the other members are healthy, remove this one from the cluster and add it again with a new data directory; otherwise "
+    "'etcdutl salvage' saves what can still be read, and says what is lost; if that is too much, restore its data "
+    "directory from a backup; keep the old directory until then, it may be the only copy";
 
 // The message up to `advice`, or all of it if it has none.
 inline std::string_view without_recovery_advice(std::string_view message, std::string_view advice = kRecoveryAdvice) {

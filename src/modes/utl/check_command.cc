@@ -3,6 +3,8 @@
 #include "backup/restore/read_member.h"
 #include "cli/progress_line.h"
 #include "datadir/data_dir_check.h"
+#include "datadir/found_store.h"
+#include "datadir/repair/start_prediction.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
@@ -13,7 +15,8 @@ namespace {
 constexpr const char* kCheckDetails =
     "Verifies a stopped member's data directory without changing it: the WAL records, the blocks and rows of the store and\n"
     "their consistency, the saved index, the members and the snapshot files. Each problem is printed with its file and\n"
-    "offset, and the exit code is then 1. It also checks the directories of Go etcd.\n";
+    "offset, and the exit code is then 1. It also checks the directories of Go etcd. After the problems, a line says\n"
+    "whether the next start will repair them from the member's own files.\n";
 
 // Operators compare this revision to choose the member to recover from.
 void add_last_revision(const Invocation& invocation, io::Disk& disk, const backup::MemberFiles& files,
@@ -45,6 +48,9 @@ Exit run_check(const Invocation& invocation, std::string wal_dir) {
   if (report->problems.empty()) {
     invocation.terminal.out << "ok\n";
     return Exit();
+  }
+  if (const std::string start = datadir::predict_start(datadir::config_of_directory(data_dir, wal_dir), disk); !start.empty()) {
+    invocation.terminal.out << "next start: " << start << "\n";
   }
   return fail(kExitError, "check of " + data_dir + " found " + std::to_string(report->problems.size()) + " problems");
 }
