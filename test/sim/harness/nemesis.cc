@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "cluster/membership.h"
+#include "datadir/repair/repair_history.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "sim/harness/files.h"
@@ -22,9 +23,7 @@ constexpr size_t kMachinesMax = 12;
 constexpr Duration kSnapshotDelayMax = 3s;
 std::string name_of(const Machine& machine) { return "member " + std::to_string(machine.number()); }
 // As it knows them. REQUIRES: up.
-std::vector<NodeId> voters_of(Machine& machine) {
-  return machine.node().components().driver.conf_state().voters;
-}
+std::vector<NodeId> voters_of(Machine& machine) { return machine.node().components().driver.conf_state().voters; }
 }  // namespace
 
 void Nemesis::start() {
@@ -48,11 +47,18 @@ void Nemesis::restart(Machine& machine) {
 // random numbers of its own, so that the other faults of a seed do not depend on it.
 void Nemesis::damage_and_repair(Machine& machine) {
   base::Rng rng(static_cast<uint64_t>(cluster_.world().now().time_since_epoch().count()) + machine.number());
-  if (machine.id() == base::kNoNode || !rng.one_in(4)) return;
+  if (machine.id() == base::kNoNode || !rng.one_in(2)) return;
+  const std::string dir = machine.config().member_dir();
   std::unique_ptr<io::MemDisk> intact = machine.disk().clone();
-  const std::string what = damage_store(machine.disk(), machine.config().member_dir(), rng);
-  if (!repair_if_damaged(cluster_, machine).ok()) return machine.replace_disk(std::move(intact));
-  cluster_.tell("on " + name_of(machine) + ", " + what + ", and it repairs its store");
+  const uint64_t repairs = datadir::load_repair_history(machine.disk(), dir).total;
+  const std::string what = rng.one_in(2) ? damage_store(machine.disk(), dir, rng) : damage_block(machine.disk(), dir, rng);
+  // Without a repair, zeros may have passed for a torn write, which loses that write.
+  if (!repair_if_damaged(cluster_, machine, /*has_waited=*/true).ok() ||
+      datadir::load_repair_history(machine.disk(), dir).total == repairs) {
+    return machine.replace_disk(std::move(intact));
+  }
+  if (what.find(".wal") != std::string::npos) probe("a log was repaired from its store");
+  cluster_.tell("on " + name_of(machine) + ", " + what + ", and it repairs that");
 }
 
 void Nemesis::rest() {
