@@ -1,6 +1,7 @@
 // Flips one bit at a time in what a member keeps on disk, starts it, and judges: the member has everything it had, or it says
-// which file is damaged and stops. Three images: a member whose store has all of its log; one whose store lags behind what
-// was acknowledged; a snapshot file that is restored. Each try is a process of its own, so a crash is a finding too.
+// which file is damaged and stops. It may stop only if its other files cannot make up for the damage. Three images: a member
+// whose store has all of its log; one whose store lags behind what was acknowledged; a snapshot file that is restored. Each try
+// is a process of its own, so a crash is a finding too.
 //
 //   damage            FLIPS=300 by default; SEED=n begins elsewhere, VERBOSE=1 tells each try
 //
@@ -24,6 +25,7 @@
 #include "datadir/data_dir.h"
 #include "datadir/small_files.h"
 #include "io/mem_disk.h"
+#include "lifecycle/steps.h"
 #include "member/maintenance/database_export.h"
 #include "member/metrics.h"
 #include "member/node.h"
@@ -45,6 +47,8 @@ constexpr int kPutsSettled = 400, kPutsLate = 40, kKeys = 60;
 constexpr unsigned kTrySecondsMax = 300;
 constexpr uint64_t kStepsMax = 5'000'000;
 constexpr uint64_t kBehindEnd = 4096;  // zeros behind the end of a log are flipped too
+constexpr uint64_t kSegmentBytes = 64 << 10;
+constexpr const char* kLastApplied = "the last value of the history";
 constexpr const char* kSnapshotPath = "/saved.db";
 
 [[noreturn]] void stop(const std::string& text) {
@@ -209,7 +213,7 @@ void write_history(Machine& machine) {
   grant.set_id(4711);
   grant.set_ttl(1'000'000);
   machine.propose(wire::Op::kLeaseGrant, grant.SerializeAsString());
-  machine.put("leased", "value", 4711);
+  machine.put("leased", kLastApplied, 4711);
   machine.run_for(std::chrono::seconds(20));  // commits, the compaction, snapshots
 }
 
@@ -338,14 +342,26 @@ Flip choose(base::Rng& rng, const Image& image) {
   return {file->path, rng.below(reach), static_cast<uint8_t>(1u << rng.below(8))};
 }
 
+// The steps of a start that has failed with `error`, up to the next attempt to open the member.
+bool repair(io::Disk& disk, const Status& error) {
+  const base::RealClock clock;
+  lifecycle::StateMachine start(config());
+  start.step(lifecycle::event::Inspected());
+  start.step(lifecycle::event::OpenFailed{error});
+  start.step(lifecycle::inspect(config(), disk, clock, nullptr, error));
+  if (start.state() != lifecycle::State::kRepairing) return !start.has_ended();
+  return recovery::repair_store(config(), disk, clock, start.plan(), nullptr, 0).ok();
+}
+
 void start_member(io::Disk& disk, FILE* out) {
   auto* machine = new Machine(disk, 1);
-  const Status booted = machine->boot();
+  Status booted = machine->boot();
+  if (!booted.ok() && repair(disk, booted)) booted = machine->boot();
   if (!booted.ok()) {
     std::fprintf(out, "REFUSED %s\n", std::string(booted.text()).c_str());
     return;
   }
-  machine->run_for(std::chrono::seconds(2));
+  machine->run_for(std::chrono::seconds(5));  // It reads all values, and restores those that its log has.
   std::fprintf(out, "DIGEST %08x\n", machine->digest());
 }
 
@@ -391,6 +407,19 @@ std::string line_of(const std::string& output, const std::string& word) {
   return at == std::string::npos ? "" : output.substr(at, output.find('\n', at) - at);
 }
 
+// By the rules of a repair without a peer. The log of these members is whole, so it can rebuild the store. Their stores have
+// applied the put of kLastApplied, and its record or the next one is the first that they need, apart from a hard state.
+bool must_start(const Subject& image, const Flip& flip) {
+  if (image.start != start_member || !flip.path.ends_with(".wal")) return image.start == start_member;
+  for (const ImageFile& file : image.files) {
+    const size_t applied = file.path.ends_with(".wal") ? file.bytes.find(kLastApplied) : std::string::npos;
+    if (applied == std::string::npos) continue;
+    constexpr uint64_t kRecordsBeforeBytes = 200;  // the start of that record, and the one that must verify it
+    return flip.path < file.path || (flip.path == file.path && flip.offset + kRecordsBeforeBytes < applied);
+  }
+  stop("the log lacks the last put");
+}
+
 enum class Verdict { kHarmless, kStopped, kWrong };
 
 Verdict judge(const Subject& image, const Ended& ended, const std::string& sound) {
@@ -412,6 +441,7 @@ int main() {
   base::log::set_level(base::log::Level::kWarn);  // what was cut off is told as a warning
   const uint64_t flips = from_environment("FLIPS", kFlipsDefault), seed = from_environment("SEED", 1);
   const bool verbose = from_environment("VERBOSE", 0) != 0;
+  datadir::set_wal_segment_bytes_for_test(kSegmentBytes);
   datadir::set_long_values_for_test(kLongValueBytes, kValueFileBytes);
   const Subject images[] = {
       {"member", made_in_process([&] { return make_member(seed, false); }), start_member, "/data/member/"},
@@ -431,6 +461,7 @@ int main() {
       Verdict verdict = judge(image, ended, sound);
       // A digest is over all bytes of the file: none is harmless.
       if (image.start == restore_file && verdict == Verdict::kHarmless) verdict = Verdict::kWrong;
+      if (verdict == Verdict::kStopped && must_start(image, flip)) verdict = Verdict::kWrong;
       harmless += verdict == Verdict::kHarmless;
       stopped += verdict == Verdict::kStopped;
       if (verdict == Verdict::kWrong || verbose) {

@@ -95,7 +95,7 @@ class StoppedMember(unittest.TestCase):
             shutil.rmtree(self.data)
             shutil.copytree(self.member.data_dir, self.data)
             path = self.flip(pattern, marker)
-            other = harness.Member(data_dir=self.data).launch()
+            other = harness.Member("--self-repair=false", data_dir=self.data).launch()
             self.assertNotEqual(other.wait(), 0)
             self.assertRegex(other.log.text(), rf"{path.name} at offset \d+")
             other.remove()

@@ -12,6 +12,7 @@ from pathlib import Path
 import harness
 from harness import Cluster, Member, certificates, wait_until
 from harness.lineages import TWO_HISTORIES, restore, wipe
+from harness.store_damage import damage_end_of_log
 
 AUTO = "--initial-cluster-state=auto"
 LONG_TIMEOUT = "--election-timeout=30000"  # also how long a starting member waits for answers, and half of how long it listens
@@ -143,9 +144,7 @@ class AutoStart(unittest.TestCase):
             damaged = cluster.members[1]
             self.wait_for_key(damaged)
             damaged.stop()
-            with open(next((damaged.data_dir / "member/wal").glob("*.wal")), "r+b") as segment:
-                segment.seek(100)
-                segment.write(b"damage")
+            damage_end_of_log(damaged)
             before = files_of(damaged.data_dir / "member")
             damaged.launch()
             self.wait_until_voter(damaged)

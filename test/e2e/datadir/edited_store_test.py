@@ -37,8 +37,10 @@ class EditedStore(unittest.TestCase):
 
     def test_a_store_from_before_the_snapshot_of_the_log(self):
         with harness.Member("--snapshot-count=10", "--snapshot-catchup-entries=5") as member:
-            log = self.start_with_stale_copy(member, "store", 40, logged="saved snapshot to disk")
+            log = self.start_with_stale_copy(member, "store", 40, "--self-repair=false", logged="saved snapshot to disk")
             self.assertIn("before the snapshot of the log at", log)
+            member.flags.remove("--self-repair=false")
+            self.assertEqual(member.start().ctl("get", "key").stdout, "key\n39\n")
 
     def test_a_forced_cluster_has_one_member_in_its_files(self):
         with harness.Cluster() as cluster:

@@ -10,6 +10,7 @@ import unittest
 import harness
 from harness import Cluster, wait_until
 from harness.lineages import restore, wait_for_one_lineage
+from harness.store_damage import damage_end_of_log
 
 CASES = int(os.environ.get("CASES", "3"))
 HAS_LINEAGES = harness.differs("Members with the same IDs")
@@ -67,9 +68,7 @@ class SmallCases(unittest.TestCase):
         if kind == "no_lineage":
             (member.data_dir / "member/LINEAGE").unlink(missing_ok=True)
         if kind == "damaged":
-            with open(next((member.data_dir / "member/wal").glob("*.wal")), "r+b") as segment:
-                segment.seek(100)
-                segment.write(b"damage")
+            damage_end_of_log(member)
 
     def replay(self, mode, *flags):
         lines = subprocess.run([harness.PROGRAMS / "small_cases_client", mode, os.environ.get("SEED", "1"), str(20 * CASES)],

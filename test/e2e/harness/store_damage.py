@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import time
+from pathlib import Path
 
 import harness
 from harness import wait_until
@@ -19,6 +20,11 @@ SMALL_COMMIT_SECONDS = 5  # a few writes wait this long for the store's commit
 
 def store_of(member):
     return member.data_dir / "member" / "store"
+
+
+def wal_of(member):
+    flags = [flag for flag in member.process.args if str(flag).startswith("--wal-dir=")]
+    return Path(flags[-1].split("=", 1)[1]) if flags else member.data_dir / "member" / "wal"
 
 
 def stop(member):
@@ -84,6 +90,24 @@ def overwrite(folder, needle, pattern="*"):
         file.seek(path.read_bytes().index(needle) + len(needle) // 2)
         file.write(b"?")
     return path
+
+
+def damage_end_of_log(member):
+    """No store makes up for that."""
+    with open(max((member.data_dir / "member/wal").glob("*.wal")), "r+b") as segment:
+        segment.seek(len(segment.read(1 << 22).rstrip(b"\0")) - 6)
+        segment.write(b"damage")
+
+
+def drop_from_log(member, value):
+    """Restarts the member with a log that begins after the put of `value`, as if the rest had been purged."""
+    stop(member)
+    overwrite(wal_of(member), value, "*.wal")
+    member.launch()
+    wait_for_line(member, "repaired the log")
+    (member.data_dir / "member/repairs.json").unlink()
+    shutil.rmtree(wal_of(member) / "damaged.set-aside-1")
+    wait_for_line(member, harness.READY)
 
 
 def damage_value(member, value):

@@ -16,8 +16,10 @@ from harness.store_damage import (
     contents,
     damage_value,
     doctor,
+    drop_from_log,
     drop_from_page_cache,
     fill,
+    put,
     stop,
     store_of,
     text,
@@ -50,7 +52,11 @@ def compact(member):
 
 
 def restart_with_damage(cluster, values):
-    """`values`: by member. No member has seen its damage, or has the value in memory. Returns the last damaged file."""
+    """`values`: by member. No member has seen its damage, or has the value in memory or in its log. Returns the last damaged
+    file."""
+    for member, value in values.items():
+        if "--self-repair=false" not in member.flags:
+            drop_from_log(member, value)
     for member in cluster.members:
         stop(member)
     cluster.start()

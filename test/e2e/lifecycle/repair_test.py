@@ -21,6 +21,7 @@ from harness.store_damage import (
     contents,
     damage_value,
     doctor,
+    drop_from_log,
     fill,
     metric,
     overwrite,
@@ -113,8 +114,9 @@ class Repair(unittest.TestCase):
             self.assertIn(".values", wait_until_repaired(member)["cause"])
             self.check_data(cluster, data)
             overwrite(other.data_dir / "member" / "wal", data[b"key5"], "*.wal")
-            wait_until("the finding", lambda: "its log" in doctor(member).get(("damaged", other.name), {}).get("what", ""))
+            wait_for_line(other, "repaired the log")
             stop(other)
+            overwrite(other.data_dir / "member" / "wal", data[b"key5"], "*.wal")
             (store_of(other) / "CURRENT").unlink()
             self.assertEqual(other.launch().wait(), 1)
             self.assertNotIn("starting the repair", other.log.text())
@@ -189,6 +191,8 @@ class Repair(unittest.TestCase):
     def test_what_is_not_repaired(self):
         with Member() as lone:
             lone.ctl("put", "key", "value")
+            lone.ctl("put", "key", "later")
+            drop_from_log(lone, b"value")
             stop(lone)
             DAMAGES["no CURRENT"](lone)
             self.assertEqual(lone.launch().wait(), 1)

@@ -250,13 +250,15 @@ class Manual(unittest.TestCase):
     def test_cure_a_damaged_value(self):
         self.start_alone()
         self.put("/config/a", "old" * 2000)
+        self.put("/config/b")
         self.hosts[1].stop()
+        overwrite(self.hosts[1].folder / "data/member/wal", b"old" * 600, "*.wal")  # The log would have the value.
         self.start_alone()
         overwrite(self.hosts[1].folder / "data/member/store", b"old" * 600, "*.values")
         self.assertIn("this member cannot read key", self.attempt("etcdctl --command-timeout 1s get /config/a").stderr)
         self.wait_for_advice("#a-value-is-damaged")
         self.run_all(block("cure"))
-        wait_until("no finding", lambda: "damaged" not in self.attempt("etcdctl doctor").stdout)
+        wait_until("no finding", lambda: "#a-value-is-damaged" not in self.attempt("etcdctl doctor").stdout)
         self.assertEqual(self.get("/config/a"), "its value")
 
     def test_free_space_ends_the_alarm(self):

@@ -96,13 +96,20 @@ class WithSavedIndex(unittest.TestCase):
                                      ("--garble", ["txn"], 'value("k00005") = "x"\n\n\n\n'),
                                      ("--garble", ["txn"], 'value("k00005") = "x"\n\n\nput a b\n\n'),
                                      ("--garble", ["put", "k00005", "--ignore-value"], "")):
-            member = self.copy()
+            member = self.copy("--self-repair=false")
             alter(member, "k00005", flag)
             done = member.start().ctl(*command, stdin=stdin, check=False)
             self.assertEqual((done.returncode != 0, done.stdout), (True, ""))
             self.assertRegex(done.stderr, "cannot read key .*k00005.*missing or malformed")
             self.assertIn("etcdutl salvage", doctor(member)["damaged", member.name]["advice"])
             self.assertEqual(member.ctl("get", "k00006").stdout, "k00006\nv\n")
+
+    def test_a_lone_member_with_a_wrong_row_rebuilds_its_store_from_its_whole_log(self):
+        member = self.copy()
+        alter(member, "k00005", "--erase")
+        member.start().ctl("get", "k00005", check=False)
+        self.assertEqual(wait_until_repaired(member)["source"], "its own log")
+        self.assertEqual(member.ctl("get", "k00005").stdout, "k00005\nv\n")
 
     def test_the_scrub_finds_a_malformed_row(self):
         member = self.copy(FREQUENT_SCRUB)
@@ -168,7 +175,7 @@ class Others(unittest.TestCase):
                 self.assertEqual(wait_until("a read", lambda: contents(member)), data)
 
     def test_a_replaced_log_segment_is_reported(self):
-        with Member(FREQUENT_SCRUB) as member:
+        with Member(FREQUENT_SCRUB, "--self-repair=false") as member:
             (segment,) = (member.data_dir / "member" / "wal").glob("*.wal")
             self.assertFalse(wait_for_full_pass(member))
             with open(segment, "rb") as file:

@@ -151,6 +151,7 @@ class Damage(unittest.TestCase):
             break
         else:
             self.fail("no MANIFEST in the data directory")
+        member.flags.append("--self-repair=false")
         self.refuses_to_start(member, path.name)
 
 
