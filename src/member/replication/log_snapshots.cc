@@ -20,6 +20,7 @@ using base::Term;
 
 // etcd purges old snapshot files at this interval.
 constexpr auto kSnapshotPurgeDelay = std::chrono::seconds(30);
+constexpr auto kSnapshotRetryPause = std::chrono::seconds(1);
 
 // Lowers `last` to the last entry that no connected follower needs. A follower that lags a little would otherwise get a whole
 // snapshot, and its clients would never learn the results of the requests in it.
@@ -71,6 +72,7 @@ void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
   parts_.environment.helper.submit(
       [this, snap, saved, timed] { *saved = timed->save(dir_, *snap, parts_.environment.loop.clock()); },
       [this, snap, saved, timed] {
+        if (saved->code() == base::Code::kResourceExhausted) return retry_later(snap->index, *saved);
         is_saving_ = false;
         if (!saved->ok()) base::fatal("cannot save a snapshot of the raft log: " + saved->to_string());
         timed->record(parts_.environment.metrics);
@@ -83,6 +85,16 @@ void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
         compact_log(snap->index);
         parts_.on_snapshot_taken({snap->index, snap->term, snap->conf_state});
       });
+}
+
+// Nothing depends on the file yet, and is_backlogged() bounds the log meanwhile.
+void LogSnapshots::retry_later(Index index, const Status& error) {
+  base::log::warn("cannot save a snapshot of the raft log; trying again", {{"error", error}});
+  force(index);
+  parts_.environment.loop.after(kSnapshotRetryPause, [this] {
+    is_saving_ = false;
+    take_if_due();
+  });
 }
 
 void LogSnapshots::purge_later() {

@@ -62,6 +62,7 @@ class LogSnapshots {
   bool is_due(base::Index index) const;
   std::shared_ptr<storage::SnapFile> make_snap_file() const;
   void save(std::shared_ptr<storage::SnapFile> snap);
+  void retry_later(base::Index index, const base::Status& error);
   void purge_later();
   void compact_log(base::Index snapshot_index);
   void drop_entries(base::Index to, base::Index snapshot_index);

@@ -265,6 +265,24 @@ TEST_CASE("repair: a member does not close for a repair on a full disk, or for a
   CHECK(group.cluster.world().run_while_not(5s, [&] { return group.closed.contains(&machine); }));
 }
 
+TEST_CASE("full disk: a snapshot that cannot be saved is saved once the disk has room") {
+  RepairGroup group;
+  group.put_keys(3);
+  group.cluster.world().run_for(6s);
+  Machine& machine = group.follower();
+  const base::Index applied = machine.node().components().driver.applied();
+  machine.disk().set_capacity(0);
+  group.at(machine, [applied](member::Node& node) { node.components().driver.force_snapshot(applied); });
+  group.cluster.world().run_for(5s);
+  REQUIRE(machine.up());
+  machine.disk().set_capacity(io::MemDisk::kDefaultCapacityBytes);
+  group.cluster.world().run_for(2s);
+  CHECK(storage::SnapDir(machine.disk(), machine.config().snap_dir()).load_newest()->value().index == applied);
+  machine.cut_power();
+  group.bring_back();
+  group.check_all_have_the_keys();
+}
+
 TEST_CASE("repair: a verdict that cannot be written holds in memory, and is written once the disk has room") {
   RepairGroup group;
   group.put_keys(3);
