@@ -160,7 +160,7 @@ void SelfRepair::tick(base::Instant now) {
 // A member with a damaged log would not come back. A back-off is spent in service.
 bool SelfRepair::wants_donor() const {
   return is_confirmed_ && divergence_ == nullptr && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
-         parts_.has_room_for_copy() && history_.backoff(clock_.unix_ns() / 1'000'000) == base::Duration(0);
+         parts_.has_room_for_copy() && clock_.now() >= backs_off_until_;
 }
 
 // Go etcd and earlier releases have this page too. A peer that does not know of its own damage finds it here.

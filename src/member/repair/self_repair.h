@@ -101,6 +101,8 @@ class SelfRepair {
   const base::Clock& clock_ = environment_.loop.clock();
   const cluster::Membership& membership_ = parts_.membership;
   datadir::RepairHistory history_;
+  // Computed once, because the history's times may lie in the future of a clock that was set back.
+  const base::Instant backs_off_until_ = clock_.now() + history_.backoff(clock_.unix_ns() / 1'000'000);
   const std::optional<datadir::DamageMark> earlier_mark_;  // from before this member was opened
   // The start could not repair this diverged store, so another one would not either, unless the member was alone.
   const bool was_declined_;

@@ -207,6 +207,7 @@ struct ScrubbingGroup : RepairGroup {
       REQUIRE(repair_if_damaged(cluster, *machine).ok());
     }
     bring_back();
+    cluster.world().run_for(6s);  // The stores commit.
   }
   // A second call undoes the first.
   static void flip_a_bit(Machine& machine) { machine.disk().damage_for_test(file_ending_in(machine, ".values"), 1000, 1); }
