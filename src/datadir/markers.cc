@@ -123,15 +123,15 @@ std::optional<Exclusion> Markers::exclusion() const {
   const auto name = lines.size() < 2 ? kExclusionNames.end() : std::ranges::find(kExclusionNames, base::trimmed(lines[0]));
   if (name == kExclusionNames.end()) return Exclusion{.reason = "an earlier start has excluded this log"};
   Exclusion out{static_cast<Exclusion::Kind>(name - kExclusionNames.begin()), std::string(base::trimmed(lines[1]))};
-  if (out.kind == Exclusion::Kind::kRemoved) return std::nullopt;
   if (out.reason.ends_with(kLostEntriesText)) out.kind = Exclusion::Kind::kRolledBack;
   if (lines.size() > 2) out.acknowledged = base::Index(base::parse_hex(base::trimmed(lines[2])).value_or(0));
   out.addresses = parse_address_lines(*text);
+  if (out.kind == Exclusion::Kind::kRemoved && out.addresses.empty()) return std::nullopt;
   return out;
 }
 
 Status Markers::set_exclusion(const std::optional<Exclusion>& exclusion) const {
-  if (!exclusion || exclusion->kind == Exclusion::Kind::kRemoved) return write(in_member(kExclusionFile), "");
+  if (!exclusion) return write(in_member(kExclusionFile), "");
   std::string text = std::string(kExclusionNames[static_cast<size_t>(exclusion->kind)]) + "\n" + exclusion->reason + "\n";
   if (exclusion->kind == Exclusion::Kind::kRolledBack) text += base::hex(exclusion->acknowledged.value()) + "\n";
   return write(in_member(kExclusionFile), text + address_lines(exclusion->addresses));

@@ -38,13 +38,14 @@ struct Exclusion {
   enum class Kind {
     kCopy,          // another member runs on the same data
     kRolledBack,    // the log lacks entries that it has acknowledged
-    kRemoved,       // the cluster has removed the member; never stored, because its store or its peers show it again
+    kRemoved,       // the cluster has removed the member; after a forced start, the removed ones could be a quorum again
     kOtherHistory,  // the member has given way to another history
   };
   Kind kind = Kind::kCopy;
   std::string reason;
   base::Index acknowledged;  // kRolledBack; 0 in a file of release 4
-  Addresses addresses;       // kOtherHistory: where that has answered; empty in a file of release 4
+  // kOtherHistory: where that has answered; empty in a file of release 4. kRemoved: the member that has said so.
+  Addresses addresses;
 
   friend bool operator==(const Exclusion&, const Exclusion&) = default;
 };
@@ -75,7 +76,7 @@ class Markers {
   Lineage lineage(base::NodeId self) const;
   base::Status set_lineage(base::NodeId self, const Lineage& lineage) const;
 
-  // A file that makes no sense counts as kCopy. One of kRemoved does not count: earlier releases wrote it after any HTTP 403.
+  // A file that makes no sense counts as kCopy. A removal without an address is ignored: release 7 wrote it after any 403.
   std::optional<Exclusion> exclusion() const;
   base::Status set_exclusion(const std::optional<Exclusion>& exclusion) const;
   void discard_stored_removal() const;

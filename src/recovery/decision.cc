@@ -370,7 +370,9 @@ Decision decide_restart(const LocalState& local, const Contacts& contacts) {
     out.cluster_id = *cluster_id;
     return out;
   }
-  if (any_has_removed(same_history, own.id)) return exclude(removal_of(own.id));
+  for (const Contact* contact : same_history) {
+    if (contact->answer->removed.contains(own.id)) return exclude(removal_of(own.id, {contact->urls}));
+  }
   if (std::optional<Decision> other = avoid_other_history(local, contacts, same_history)) return std::move(*other);
   if (const std::optional<base::Index> lost = find_lost_entry(local, same_history)) {
     const std::string reason = "the log of " + member_text(own.id) + " " + std::string(datadir::kLostEntriesText);
@@ -602,7 +604,9 @@ Decision wait_for_cluster(const LocalState& local, const Contacts& contacts) {
 
 }  // namespace
 
-Exclusion removal_of(base::NodeId id) { return {Exclusion::Kind::kRemoved, member_text(id) + " was removed from the cluster"}; }
+Exclusion removal_of(base::NodeId id, datadir::Addresses told_by) {
+  return {Exclusion::Kind::kRemoved, member_text(id) + " was removed from the cluster", base::Index(0), std::move(told_by)};
+}
 
 Report LocalState::report() const {
   Report out = own;

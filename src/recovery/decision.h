@@ -95,7 +95,7 @@ inline constexpr std::string_view kQuorumRemedy =
     "otherwise start them with their data; if their data is lost for good, restart one member that has its data once with "
     "--force-new-cluster, which may lose the latest writes, or restore a backup; the others then join by themselves";
 
-datadir::Exclusion removal_of(base::NodeId id);
+datadir::Exclusion removal_of(base::NodeId id, datadir::Addresses told_by = {});
 
 // The cluster id that a member which was restored with others, and has no entry since, should take instead of its own.
 std::optional<uint64_t> find_restored_cluster(const Report& own, const std::vector<Contact>& contacts);

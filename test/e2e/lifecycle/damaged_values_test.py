@@ -285,17 +285,17 @@ class Members(unittest.TestCase):
                     self.assertEqual(wait_until("a read", lambda: contents(member)), data)
                 self.assertEqual([path for path in files if path.exists()], [])
 
-    def test_a_removal_is_found_again_by_asking_members_without_auto(self):
+    def test_a_removal_is_learned_from_members_without_auto_and_kept(self):
         with Cluster() as cluster:
             member = cluster.members[2]
             cluster.put("key", "value")
             member.stop()
             cluster.take_out(member)
             member.flags += ["--initial-cluster-state=auto", "--rejoin-after-removal=false"]
-            for _ in range(2):
+            for stopped in (cluster.members[:2], []):  # The second time nobody can be asked.
                 wait_for_line(member.launch(), "this member was removed from the cluster, and")
-                member.stop()
-            self.assertFalse((member.data_dir / "member/EXCLUDED").exists())
+                for one in (member, *stopped):
+                    one.stop()
 
 
 if __name__ == "__main__":

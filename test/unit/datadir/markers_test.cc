@@ -57,6 +57,7 @@ TEST_CASE("markers: an I/O error at any of them is reported, and their absence i
 TEST_CASE("markers: the exclusions of release 4 hold, and any other text refuses a start") {
   Directory directory;
   CHECK(directory.with("EXCLUDED", "removed\nan HTTP 403\n").check_not_excluded().ok());
+  CHECK_FALSE(directory.with("EXCLUDED", "removed\na member's report\nhttp://10.0.0.1:2380\n").check_not_excluded().ok());
   CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").exclusion() == Exclusion{Kind::kOtherHistory, "why"}));
   const std::string lost = "the log of member 1 lacks entries that it has acknowledged";
   CHECK((directory.with("EXCLUDED", "damaged\n" + lost + "\n").exclusion() == Exclusion{Kind::kRolledBack, lost}));
