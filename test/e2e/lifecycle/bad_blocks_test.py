@@ -244,7 +244,7 @@ class Backup(unittest.TestCase):
 
     @staticmethod
     def restores(member, revision):
-        return member.ctl("restore", "--revision", revision, "--prefix", "key", "--dry-run", check=False).returncode == 0
+        return member.ctl("restore", f"--revision={revision}", "--prefix", "key", "--dry-run", check=False).returncode == 0
 
 
 if __name__ == "__main__":

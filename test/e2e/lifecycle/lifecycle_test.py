@@ -19,9 +19,9 @@ from harness.store_damage import (
     DAMAGES,
     WAITING,
     contents,
+    damage_end_of_log,
     damage_value,
     fill,
-    overwrite,
     stop,
     store_of,
     wait_for_line,
@@ -165,11 +165,10 @@ class Lifecycle(unittest.TestCase):
             member = cluster.members[0]
             cluster.put("key", "value")
             member.kill()
+            damage_end_of_log(member)
             log = self.folder()
-            for segment in (member.data_dir / "member/wal").glob("*.wal"):
-                shutil.move(segment, log)
+            (segment,) = (Path(shutil.move(path, log)) for path in list((member.data_dir / "member/wal").glob("*.wal")))
             member.flags.append(f"--wal-dir={log}")
-            segment = overwrite(log, b"m1", "*.wal")
             # A file cannot be renamed to the name of a directory.
             obstacles = [segment.with_name(f"{segment.name}.set-aside-{number}") / "file" for number in range(1, 9)]
             for obstacle in obstacles:
