@@ -75,7 +75,6 @@ Status check_evidence(const Tail& tail, const StoreHead& store) {
   if ((last != nullptr && last->term != store.term) || tail.state->term < store.term || proof == RequestInLog::kOther) {
     return not_repairable("the store has applied other entries than the log has");
   }
-  if (tail.may_be_inside_value && proof != RequestInLog::kFound) return not_repairable("the end of the log is not sound");
   return {};
 }
 
@@ -99,7 +98,8 @@ class LogRepair {
     Result<std::unique_ptr<io::File>> lock = open_locked(disk_, io::join(store->path, "LOCK"), io::OpenMode::kCreate, wait);
     if (!lock.ok()) return lock.status();
     lock_ = std::move(*lock);
-    Result<Tail> tail = storage::wal::read_tail(disk_, wal_dir_, head.index, wal_options(config_));
+    const Index requested = head.last_request ? std::min(head.last_request->index, head.index) : head.index;
+    Result<Tail> tail = storage::wal::read_tail(disk_, wal_dir_, head.index, requested, wal_options(config_));
     if (!tail.ok()) return tail.status();
     tail_ = std::move(*tail);
     if (Status evident = check_evidence(tail_, head); !evident.ok()) return evident;

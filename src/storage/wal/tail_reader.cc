@@ -45,7 +45,8 @@ Result<std::string> read_despite_errors(const io::File& file) {
 
 class TailReader {
  public:
-  TailReader(Index applied, const WalOptions& options) : applied_(applied), options_(options) {}
+  TailReader(Index applied, Index first_kept, const WalOptions& options)
+      : applied_(applied), first_kept_(first_kept), options_(options) {}
 
   Status read_segment(io::Disk& disk, const std::string& dir, SegmentName name, bool is_last) {
     const std::string path = io::join(dir, segment_name(name));
@@ -88,11 +89,11 @@ class TailReader {
   // What a start would accept as the end, unless the store shows that more has been written.
   bool ends_log(const LogReader::Source& segment) {
     if (!tail_.continues(applied_)) return false;
+    if (!is_at_known_boundary_) return is_rest_empty();  // The rest of a value looks like a torn write.
     LogReader reader({segment});
     reader.start_at(at_, tail_.end.crc);
     if (!reader.read_all([](uint32_t, std::string_view) { return Status(base::Code::kDataLoss, "a record"); }).ok())
       return false;
-    tail_.may_be_inside_value = reader.torn_bytes() > 0 && !is_at_known_boundary_;
     return reader.end_offset() == at_ && (!reader.ends_inside_record() || bytes_.size() >= options_.segment_bytes);
   }
 
@@ -134,7 +135,7 @@ class TailReader {
     if (!tail_.entries.empty() && tail_.entries.back().term > entry->term) forget();
     if (tail_.entries.empty()) tail_.before = entry->index - 1;
     kept_bytes_ += data_bytes(tail_.entries.emplace_back(std::move(*entry)));
-    while (kept_bytes_ > kTailExtraBytes && tail_.entries.front().index < applied_ && tail_.entries.size() > 1) {
+    while (kept_bytes_ > kTailExtraBytes && tail_.entries.front().index < first_kept_ && tail_.entries.size() > 1) {
       tail_.before = tail_.entries.front().index;
       drop(tail_.entries.begin());
     }
@@ -202,7 +203,7 @@ class TailReader {
     return false;
   }
 
-  const Index applied_;
+  const Index applied_, first_kept_;
   const WalOptions options_;
   Tail tail_;
   uint64_t kept_bytes_ = 0;  // of tail_.entries
@@ -217,10 +218,10 @@ class TailReader {
 
 }  // namespace
 
-Result<Tail> read_tail(io::Disk& disk, const std::string& dir, Index applied, const WalOptions& options) {
+Result<Tail> read_tail(io::Disk& disk, const std::string& dir, Index applied, Index first_kept, const WalOptions& options) {
   const Result<std::vector<SegmentName>> names = Wal::segments(disk, dir);
   if (!names.ok()) return names.status();
-  TailReader reader(applied, options);
+  TailReader reader(applied, first_kept, options);
   for (const SegmentName& name : *names) {
     if (Status read = reader.read_segment(disk, dir, name, &name == &names->back()); !read.ok()) return read;
   }

@@ -3,7 +3,8 @@
 // continues that of the record before it. Takes no lock, changes nothing, and holds one segment in memory. Blocking.
 //
 // Where damage hides the boundaries of records, what looks like records may lie inside a value or be left from an earlier use
-// of the file. Such entries do not count unless they are later than all that were found at known boundaries.
+// of the file. Such entries count only if they are later than all that were found at known boundaries, and if nothing but zeros
+// follows their last record. A value is always followed by the rest of its own record.
 #pragma once
 
 #include <cstdint>
@@ -25,9 +26,6 @@ struct Tail {
   std::optional<HardState> state;
   std::optional<base::Index> before;  // the log consists of `entries` from the one after this on; nullopt: nothing is known
   std::deque<WalEntry> entries;
-  // It ends with what looks like a torn write, and began at a boundary that was searched for. The rest of a value looks the
-  // same.
-  bool may_be_inside_value = false;
   WalEnd end;
 
   base::Index last() const { return entries.empty() ? before.value_or(base::Index(0)) : entries.back().index; }
@@ -38,7 +36,9 @@ struct Tail {
   }
 };
 
-// The entries after `applied` are wanted. A block that gives an I/O error counts as damage. Errors: those of opening files.
-base::Result<Tail> read_tail(io::Disk& disk, const std::string& dir, base::Index applied, const WalOptions& options);
+// The entries after `applied` must be there, and those from `first_kept` on are returned if they are. A block that gives an I/O
+// error counts as damage. Errors: those of opening files. REQUIRES: `first_kept` <= `applied`.
+base::Result<Tail> read_tail(io::Disk& disk, const std::string& dir, base::Index applied, base::Index first_kept,
+                             const WalOptions& options);
 
 }  // namespace storage::wal

@@ -46,12 +46,14 @@ struct Log {
     for (std::string& name : all) name = io::join(kDir, name);
     return all;
   }
-  std::string bytes_of(const std::string& path) { return *io::read_file(disk, path, 1 << 20); }
+  std::string bytes_of(const std::string& path) { return *io::read_file(disk, path, 1 << 30); }
   // The same call undoes it.
   void invert(const std::string& path, uint64_t offset, std::string_view mask) {
     for (const char byte : mask) disk.damage_for_test(path, offset++, static_cast<uint8_t>(byte));
   }
-  Tail tail(uint64_t applied) { return std::move(*storage::wal::read_tail(disk, kDir, Index(applied), options)); }
+  Tail tail(uint64_t applied) {
+    return std::move(*storage::wal::read_tail(disk, kDir, Index(applied), Index(applied), options));
+  }
 
   const QuietLog quiet;
   const storage::WalOptions options;
@@ -145,12 +147,14 @@ std::string forged_records(uint64_t first, uint64_t last) {
 TEST_CASE("tail reader: records inside a value are no evidence") {
   for (size_t shift = 0; shift < 8; ++shift) {
     CAPTURE(shift);
-    Log log(1 << 16);
+    Log log(2 * storage::kWalProofBytes);
     log.append_up_to(10);
     uint64_t first = 10;
     SUBCASE("they claim to be the next ones") {}
     SUBCASE("they are a copy of this log") { first = 1; }
-    log.append(entry_of(11, std::string(1024 + shift, 'x') + forged_records(first, 12) + std::string(600, '\0') + "id"), {});
+    size_t zeros = 600;
+    SUBCASE("more zeros follow them than a start looks at") { zeros = storage::kWalProofBytes + 600; }
+    log.append(entry_of(11, std::string(1024 + shift, 'x') + forged_records(first, 12) + std::string(zeros, '\0') + "id"), {});
     const Place value = places_of(log).back();
     const std::string bytes = log.bytes_of(value.path);
     for (const std::string& mask : {std::string("\1"), bytes.substr(value.begin, 40), std::string(100, '\0') + "\1"}) {
@@ -158,7 +162,7 @@ TEST_CASE("tail reader: records inside a value are no evidence") {
       const Tail tail = log.tail(10);
       log.invert(value.path, value.begin, mask);
       const bool is_forged = !tail.entries.empty() && *tail.entries.back().data == "forged";
-      CHECK((!tail.continues(Index(10)) || !is_forged || tail.may_be_inside_value));
+      CHECK((!tail.continues(Index(10)) || !is_forged));
     }
   }
 }
@@ -170,6 +174,13 @@ TEST_CASE("tail reader: records of an earlier use of the file are no evidence") 
   const std::string bytes = log.bytes_of(last.path);
   log.invert(last.path, 8192, bytes.substr(0, 2048));
   for (const uint64_t applied : {3, 30}) CHECK_FALSE(log.tail(applied).continues(Index(applied)));
+}
+
+TEST_CASE("tail reader: the entries that are asked for stay, however much follows them") {
+  Log log(2 * storage::wal::kTailExtraBytes);
+  log.append_up_to(10);
+  log.append(entry_of(11, std::string(storage::wal::kTailExtraBytes, 'x')), state_of(10));
+  CHECK(storage::wal::read_tail(log.disk, kDir, Index(10), Index(7), log.options)->before == Index(6));
 }
 
 TEST_CASE("tail reader: entries that a later leader or a snapshot has replaced are left out") {
