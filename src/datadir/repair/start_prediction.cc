@@ -25,7 +25,8 @@ std::string predict_start(const cluster::Config& config, io::Disk& disk) {
   if (repaired.ok() || can_replay_whole_log(config, trial, state->last_index)) {
     return "it repairs the store from its own log if no other member can, and nothing is lost";
   }
-  return "it needs another member with a sound store, because its own log cannot rebuild this one";
+  return "it needs another member with a sound store, because its own log cannot rebuild this one, or the disk lacks room for "
+         "that";
 }
 
 }  // namespace datadir

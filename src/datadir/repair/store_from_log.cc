@@ -9,6 +9,7 @@
 #include "datadir/data_dir.h"
 #include "datadir/directory_state.h"
 #include "datadir/found_store.h"
+#include "datadir/markers.h"
 #include "datadir/member_database.h"
 #include "datadir/proof/logged_puts.h"
 #include "datadir/repair/log_replay.h"
@@ -26,6 +27,14 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kRewrittenValuesMax = 100'000;  // at a time
+// A replay writes all history again, and may be faster than its compactions free space.
+constexpr uint64_t kReplayRoomFactor = 2;
+
+bool is_request_of_member_or_client(const storage::WalEntry& entry) {
+  if (entry.type != storage::kEntryNormal || entry.data == nullptr || entry.data->empty()) return false;
+  wire::InternalRequest request;
+  return !wire::parse(*entry.data, request) || request.op != wire::Op::kClusterVersionSet;
+}
 
 // LevelDB's own logs hold the writes that are not in a table yet.
 enum class Cut { kAtDamage, kAllRecentWrites };
@@ -148,18 +157,26 @@ Result<Index> repair_store_in_place(const cluster::Config& config, io::Disk& dis
 }
 
 bool can_replay_whole_log(const cluster::Config& config, io::Disk& disk, Index last) {
-  if (MemberDatabase(disk, config.member_dir()).has_outdated()) return false;
+  const Lineage lineage = Markers(disk, config.member_dir()).lineage(base::kNoNode);
+  if (!lineage.has_begun() || lineage.is_restored() || MemberDatabase(disk, config.member_dir()).has_outdated()) return false;
   Index next(1);
-  bool is_restored = false;  // No leader writes in term 1.
+  storage::WalEntry first_request;
+  uint64_t bytes = 0;
   const auto on_entry = [&](const storage::WalEntry& entry) -> Result<bool> {
     if (entry.index > next) return Status(Code::kNotFound, "a received snapshot has left a gap");
+    if (entry.index <= first_request.index) first_request = {};  // A later leader has replaced it.
+    if (first_request.data == nullptr && is_request_of_member_or_client(entry)) first_request = entry;
+    bytes += entry.data != nullptr ? entry.data->size() : 0;
     next = entry.index + 1;
     return next > last;
   };
-  const auto on_snapshot = [&](const storage::WalSnapshot& snapshot) {
-    is_restored = is_restored || (snapshot.index > Index(0) && snapshot.term <= base::Term(1));
-  };
-  return storage::Wal::scan(disk, config.effective_wal_dir(), Index(0), {on_entry, on_snapshot}).ok() && !is_restored;
+  if (!storage::Wal::scan(disk, config.effective_wal_dir(), Index(0), {on_entry, [](const storage::WalSnapshot&) {}}).ok()) {
+    return false;
+  }
+  // A lineage that began later, as after Go etcd, does not know what the store held before the first entry.
+  if (first_request.data == nullptr || digest_of_entry(*first_request.data) != lineage.founding) return false;
+  const Result<uint64_t> room = disk.free_bytes(config.member_dir());
+  return room.ok() && *room >= kReplayRoomFactor * bytes;
 }
 
 }  // namespace datadir

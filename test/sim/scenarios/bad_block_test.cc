@@ -3,8 +3,10 @@
 
 #include "datadir/data_dir.h"
 #include "datadir/repair/repair_history.h"
+#include "datadir/repair/store_from_log.h"
 #include "datadir/small_files.h"
 #include "lifecycle/steps.h"
+#include "member/replication/raft_driver.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/three.h"
 
@@ -113,6 +115,16 @@ TEST_CASE("bad block: a log that may have lost an entry or a vote is not repaire
   CHECK(repair_if_damaged(group.cluster, machine).code() == base::Code::kDataLoss);
   CHECK((BadBlocks::bytes_of(machine) == before));
   CHECK(BadBlocks::repairs_of(machine) == 0);
+}
+
+TEST_CASE("bad block: a whole log is replayed only if the disk has room for its history") {
+  BadBlocks group(1);
+  Machine& machine = group.cluster.machine(0);
+  const base::Index last = machine.node().components().driver.applied();
+  group.kill_all();
+  CHECK(datadir::can_replay_whole_log(machine.config(), machine.disk(), last));
+  machine.disk().set_capacity(0);
+  CHECK_FALSE(datadir::can_replay_whole_log(machine.config(), machine.disk(), last));
 }
 
 TEST_CASE("bad block: a power cut at any step of the repair of a log is harmless") {
