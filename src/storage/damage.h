@@ -2,9 +2,15 @@
 // permissions do not: a new copy of the data would not cure them.
 #pragma once
 
+#include <chrono>
+
+#include "base/clock.h"
 #include "base/status.h"
 
 namespace storage {
+
+// A checksum that fails twice is damage. An I/O error counts as damage only after this time, because storage often comes back.
+inline constexpr base::Duration kIoErrorPatience = std::chrono::seconds(15);
 
 enum class Evidence {
   kFailedRead,  // a checksum, a missing file or an I/O error; reading again shows whether it lasts

@@ -23,6 +23,7 @@
 #include "etcdserver.pb.h"
 #include "io/overlay_disk.h"
 #include "storage/backend.h"
+#include "storage/damage.h"
 #include "storage/snap/snap.h"
 #include "storage/wal/tail_reader.h"
 
@@ -190,6 +191,17 @@ bool repair_log_if_damaged(const cluster::Config& config, io::Disk& disk, const 
   const bool is_damaged =
       directory.ok() ? directory->log == DirectoryState::Log::kDamaged : directory.status().cause() == base::Cause::kIoError;
   if (!is_damaged || !config.self_repair) return false;
+  if (!directory.ok()) {
+    const auto is_unreadable = [&] {
+      return visit_log(config, disk, [](const storage::WalContents&) { return Status(); }).cause() == base::Cause::kIoError;
+    };
+    if (!wait || !is_unreadable()) return false;
+    base::log::warn("cannot read the log; trying again before it counts as damaged", {{"error", directory.status()}});
+    for (const base::Instant end = clock.now() + storage::kIoErrorPatience; clock.now() < end;) {
+      if (!wait()) return false;
+      if (!is_unreadable()) return true;
+    }
+  }
   const Status damage = directory.ok() ? Status(Code::kDataLoss, directory->log_damage) : directory.status();
   const Status repaired = repair_log(config, disk, clock, wait, cause_of(damage));
   if (!repaired.ok()) base::log::info("cannot repair the log from the store", {{"reason", cause_of(repaired)}});

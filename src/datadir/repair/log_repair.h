@@ -26,7 +26,8 @@ base::Status repair_log(const cluster::Config& config, io::Disk& disk, const bas
 // Ok if repair_log() would succeed. Changes nothing.
 base::Status check_log_repair(const cluster::Config& config, io::Disk& disk);
 
-// For a start, with what classify_directory() has returned. True if the log was repaired; otherwise it logs why not.
+// For a start, with what classify_directory() has returned. True if the log was repaired, or can be read again
+// after an I/O error, for which it calls `wait`. Otherwise it logs why not.
 bool repair_log_if_damaged(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
                            const base::Result<DirectoryState>& directory);
 

@@ -105,7 +105,7 @@ void SelfRepair::on_still_damaged(const base::Status& damage, const DamagedValue
   if (!failing_since_) failing_since_ = now;
   if (!is_confirmed_) confirmed_at_ = now;
   damaged_value_ = value;
-  is_confirmed_ = is_confirmed_ || storage::is_damage(damage) || now - *failing_since_ >= kIoErrorPatience;
+  is_confirmed_ = is_confirmed_ || storage::is_damage(damage) || now - *failing_since_ >= storage::kIoErrorPatience;
   // Only the log names the key, because every user may read the finding.
   if (is_confirmed_ && !value.key.empty() && std::exchange(logged_value_, value) != value) {
     base::log::error("a value is damaged; unless the member repairs itself, overwrite or delete the key, and compact",
@@ -144,6 +144,7 @@ std::optional<datadir::DamageMark> SelfRepair::repair_cause() const {
 
 void SelfRepair::tick(base::Instant now) {
   if (is_ending_) return;
+  if (now >= check_log_again_at_) scrubber_.check_log();
   if (wants_own_log(now)) try_own_log();
   if (now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
@@ -252,6 +253,11 @@ void SelfRepair::on_scrubbed(const ScrubOutcome& outcome) {
   if (!outcome.store.ok()) on_damage(outcome.store, storage::Evidence::kFailedRead);
   if (!outcome.index.ok()) parts_.rebuild_index(outcome.index_file, outcome.index);
   if (!outcome.snap.ok()) replace_snap_file(outcome);
+  if (outcome.log.cause() == base::Cause::kIoError && clock_.now() < check_log_again_at_) {
+    check_log_again_at_ = std::min(check_log_again_at_, clock_.now() + storage::kIoErrorPatience);
+    return;
+  }
+  check_log_again_at_ = base::Instant::max();
   log_damage_ = datadir::cause_of(outcome.log);
   if (outcome.log.ok()) return;
   // The member keeps running: it still knows all that it acknowledged, and a restart could cost the cluster its quorum.
@@ -260,7 +266,9 @@ void SelfRepair::on_scrubbed(const ScrubOutcome& outcome) {
   const bool has_room = room.ok() && *room >= storage::kWalShortDiskSegments * datadir::wal_options(config_).segment_bytes;
   // A log that is gone as a whole was deleted, and is the operator's.
   const base::Result<bool> has_log = storage::Wal::exists(environment_.files, wal_dir);
-  if (!config_.self_repair || !has_room || !has_log.ok() || !*has_log) {
+  // A failed write of the log is fatal, so the folder for the old segments shows first that files can be created.
+  if (!config_.self_repair || !has_room || !has_log.ok() || !*has_log ||
+      !io::make_dirs(environment_.files, io::join(wal_dir, storage::kWalDamagedName)).ok()) {
     return base::log::error("the log is damaged; this member may be unable to restart", {{"error", outcome.log}});
   }
   parts_.restart_wal([this, damage = outcome.log] {

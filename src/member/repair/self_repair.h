@@ -36,9 +36,6 @@ class Store;
 
 namespace member {
 
-// A checksum that fails twice is damage. An I/O error counts as damage only after this time, because storage often comes back.
-inline constexpr base::Duration kIoErrorPatience = std::chrono::seconds(15);
-
 class SelfRepair {
  public:
   struct Parts {
@@ -119,7 +116,8 @@ class SelfRepair {
   bool is_confirmed_ = false;
   base::Instant confirmed_at_{};
   DamagedValue damaged_value_, logged_value_;
-  std::string tried_damage_;  // the last one for which the own log was tried
+  std::string tried_damage_;                                 // the last one for which the own log was tried
+  base::Instant check_log_again_at_ = base::Instant::max();  // after an I/O error
   bool is_trying_own_log_ = false, may_replay_log_ = false;
   std::map<base::NodeId, base::Instant> next_hash_at_;
 

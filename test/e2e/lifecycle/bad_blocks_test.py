@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import Cluster, Member, wait_until
+from harness import Cluster, Member, faulty_disk, wait_until
 from harness.etcdutl import utl
 from harness.store_damage import (
     REPAIRED,
@@ -205,6 +205,39 @@ class OneMember(unittest.TestCase):
         self.assertIn("needs another member", next_start(member))
         self.check_refuses()
         self.assertEqual(set_aside(member), [])
+
+    def test_a_log_that_is_older_than_its_lineage_does_not(self):
+        """As after Go etcd, which may have begun that log on a database with data."""
+        member = self.start()
+        stop(member)
+        (member.data_dir / "member/LINEAGE").unlink()
+        wait_for_line(member.start(), "history has a lineage")
+        stop(member)
+        (store_of(member) / "CURRENT").unlink()
+        self.check_refuses()
+
+    def test_a_read_error_that_passes_costs_no_log(self):
+        member = self.start("--scrub-interval=1s")
+        disk = faulty_disk.FaultyDisk(member.root)
+        stop(member)
+        member.environment = disk.environment
+        for sign in ("cannot read the log", '"found-damage":true'):  # at a start, and while it runs
+            disk.set_control(faulty_disk.BROKEN, faulty_disk.LOG_READS_FAIL)
+            wait_for_line(member if member.runs() else member.launch(), sign)
+            disk.set_control(faulty_disk.BROKEN, 0)
+            wait_for_line(member, '"found-damage":false', len(member.log.lines))
+        self.assertNotIn(LOG_REPAIRED, member.log.text())
+        self.assertNotIn(("damaged", member.name), doctor(member))
+        self.check_goes_on()
+
+    def test_a_running_member_that_cannot_create_files_keeps_its_log(self):
+        member = self.start("--scrub-interval=1s")
+        (wal_of(member) / "damaged").touch()  # Root may write everywhere, so this stands for a folder without permission.
+        overwrite(wal_of(member), self.data[b"key5"], "*.wal")
+        wait_until("the finding", lambda: ("damaged", member.name) in doctor(member))
+        (wal_of(member) / "damaged").unlink()
+        wait_for_line(member, LOG_REPAIRED)
+        self.check_goes_on()
 
 
 class ThreeMembers(unittest.TestCase):
