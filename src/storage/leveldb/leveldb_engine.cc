@@ -644,7 +644,7 @@ Status LevelDbEngine::write_changes(const Changes& changes) {
     VERIFY(!change.key.starts_with(kLedgerByte));
     if (values.may_have(change.key)) {
       const leveldb::Status found = impl_->db.get(change.key, &before);
-      if (!found.ok() && !found.IsNotFound()) return from_leveldb(found);
+      if (!found.ok() && !found.IsNotFound()) return impl_->reporter.check_read(from_leveldb(found));
       const std::optional<Reference> old = found.ok() ? parse_reference(before) : std::nullopt;
       if (old) values.release(change.key, old->location);
     }

@@ -19,8 +19,8 @@
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "base/rng.h"
-#include "io/disk_wrappers.h"
 #include "io/big_files.h"
+#include "io/disk_wrappers.h"
 #include "io/mem_disk.h"
 #include "io/real_disk.h"
 #include "storage/backend.h"
@@ -1569,4 +1569,39 @@ TEST_CASE("leveldb: an unused value file is kept for reuse only while the disk h
     REQUIRE(engine->write(erased, true).ok());
     CHECK(disk.stat(io::join(kDir, "00000001.values")).ok() == is_kept);
   }
+}
+
+TEST_CASE("leveldb: a failed read inside a write is reported as one") {
+  struct UnreadableDisk final : io::ForwardingDisk {
+    using ForwardingDisk::ForwardingDisk;
+    struct File final : io::ForwardingFile {
+      File(std::unique_ptr<io::File> file, const std::atomic<bool>& flag) : ForwardingFile(std::move(file)), fails(flag) {}
+      base::Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
+        if (fails) return Status(Code::kInternal, "input/output error", base::Cause::kIoError);
+        return ForwardingFile::read_at(offset, into, n);
+      }
+      const std::atomic<bool>& fails;
+    };
+    std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override {
+      return std::make_unique<File>(std::move(file), fails);
+    }
+    std::atomic<bool> fails = false;
+  };
+  const QuietLog quiet;
+  io::MemDisk files;
+  UnreadableDisk disk(files);
+  LevelDbOptions options = small();
+  options.block_cache_bytes = 0;
+  const std::unique_ptr<LevelDbEngine> engine = open(disk, options);
+  int reports = 0;
+  engine->set_damage_handler([&reports](const Status&, storage::Evidence) { ++reports; });
+  Backend backend(*engine);
+  backend.put("f" + number(1), std::string(1000, 'v'));
+  REQUIRE(backend.commit_now().ok());
+  REQUIRE(engine->compact("", "").ok());
+  disk.fails = true;
+  WriteBatch batch;
+  batch.erase("f" + number(1));  // The engine looks up where its value is.
+  CHECK_FALSE(engine->write(batch, true).ok());
+  CHECK(reports > 0);
 }
