@@ -237,9 +237,9 @@ struct Candidates {
     using storage::bolt::DatabaseEngine;
     Result<bool> agree = facts.is_store_usable() ? compare_rows() : false;
     if (!agree.ok() && !storage::is_damage(agree.status())) return agree.status();
-    // A store that has applied no leader's entry holds only what it was given. A later restore may differ in its users alone.
+    // A store that has applied no leader's entry holds only what it was given. A later restore may have the same keys.
     if (facts.is_store_usable() && ours->head.term == base::Term(1) && database.head.index >= ours->head.index) {
-      const Result<bool> is_same = has_same_users_and_leases();
+      const Result<bool> is_same = has_same_other_rows();
       if (!is_same.ok() && !storage::is_damage(is_same.status())) return is_same.status();
       if (agree.ok() && is_same.ok() && !*is_same) agree = false;
     }
@@ -279,13 +279,19 @@ struct Candidates {
     return *store_has_data == *file_has_data ? can_follow(file, entries, store) : false;
   }
 
-  Result<bool> has_same_users_and_leases() const {
+  Result<bool> has_same_other_rows() const {
     const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk, database.path);
     if (!file.ok()) return file.status();
     bool is_same = true;
     const auto compare = [&is_same](const storage::RowPair& row) { return is_same = row.first == row.second; };
+    const std::string mark = storage::row_key(storage::Bucket::kMeta, "scheduledCompactRev");
+    std::string in_store, in_file;
+    Result<bool> found = open_store.rows().get(mark, &in_store);
+    if (found.ok()) found = (*file)->get(mark, &in_file);
+    if (!found.ok()) return found;
+    if (in_store != in_file) return false;
     using storage::Bucket;
-    for (const Bucket bucket : {Bucket::kAuth, Bucket::kAuthRoles, Bucket::kAuthUsers, Bucket::kLease}) {
+    for (const Bucket bucket : {Bucket::kAlarm, Bucket::kAuth, Bucket::kAuthRoles, Bucket::kAuthUsers, Bucket::kLease}) {
       if (Status read = storage::for_each_row_pair(open_store.rows(), **file, bucket, compare); !read.ok()) return read;
       if (!is_same) return false;
     }

@@ -313,21 +313,27 @@ class Sequences(unittest.TestCase):
         with Cluster(size=2) as cluster:
             member = cluster.members[0]
             self.write_old_data(member)
-            snapshots = [member.root / name for name in ("first.db", "with a user.db", "with a key.db")]
-            for snapshot, change in zip(snapshots, (("user", "add", "name:password"), ("put", "key", "value"), ("get", "key"))):
-                member.ctl("snapshot", "save", snapshot)
+
+            def state():
+                is_compacted = member.ctl("get", "key", "--rev=1", check=False).returncode != 0
+                return contents(member), member.ctl("user", "list").stdout, is_compacted
+
+            saved = []
+            for change in ("get", "key"), ("user", "add", "name:password"), ("compact", "2"), ("put", "key", "value"):
                 member.ctl(*change)
-            for snapshot, data in zip(snapshots[1:], (OLD_DATA, {**OLD_DATA, b"key": b"value"})):
+                saved.append((member.root / f"{change[0]}.db", state()))
+                member.ctl("snapshot", "save", saved[-1][0])
+            for (first, _), (second, expected) in itertools.pairwise(saved):
                 wipe(*cluster.members)
                 for one in cluster.members:
-                    restore(one, snapshot, cluster.members)
-                    restored = one.data_dir.rename(one.root / f"restored {snapshot.name}")
-                    restore(one, snapshots[0], cluster.members)
+                    restore(one, second, cluster.members)
+                    restored = one.data_dir.rename(one.root / f"restored {second.name}")
+                    restore(one, first, cluster.members)
                     wait_for_line(one.launch(), "is starting a new election")
                     one.stop()
                     replace_log_and_snap(one, restored / "member")
                 cluster.start()
-                self.assertEqual((contents(member), member.ctl("user", "list").stdout), (data, "name\n"))
+                self.assertEqual(state(), expected)
 
     def test_the_directory_is_copied_in_again_after_the_store_has_moved_on(self):
         with Member(program=self.first_program) as member:
