@@ -105,8 +105,15 @@ Status Markers::set_first_start(const Bootstrap& bootstrap) const {
 }
 
 Lineage Markers::lineage(NodeId self) const {
-  const std::vector<std::string> words = read_words(in_member(kLineageFile));
-  if (words.size() != 2 || (self != base::kNoNode && words[0] != base::hex(self.value()))) return {};
+  const Result<Lineage> read = read_lineage(self);
+  return read.ok() ? *read : Lineage();
+}
+
+Result<Lineage> Markers::read_lineage(NodeId self) const {
+  const Result<std::string> text = io::read_file(disk_, in_member(kLineageFile), kVerdictBytesMax);
+  if (text.status().cause() == base::Cause::kIoError) return text.status();
+  const std::vector<std::string> words = base::split(base::trimmed(text.ok() ? *text : std::string_view()), ' ');
+  if (words.size() != 2 || (self != base::kNoNode && words[0] != base::hex(self.value()))) return Lineage();
   return parse_lineage(words[1]);
 }
 

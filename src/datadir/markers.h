@@ -74,6 +74,8 @@ class Markers {
 
   // The file names its member, because an operator may delete a log and leave the file. kNoNode matches any.
   Lineage lineage(base::NodeId self) const;
+  // The same, but an I/O error is not taken for an unknown lineage.
+  base::Result<Lineage> read_lineage(base::NodeId self) const;
   base::Status set_lineage(base::NodeId self, const Lineage& lineage) const;
 
   // A file that makes no sense counts as kCopy. A removal without an address is ignored: release 7 wrote it after any 403.
