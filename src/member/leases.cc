@@ -213,13 +213,6 @@ void Leases::tick(Instant now) {
   last_tick_ = now;
   const Instant lease_time = lessor_now();
   for (const LeaseId id : renewing_) lessor_.keep(id, lease_time);
-  // A barrier would not do, because it cannot pass while the store is blocked.
-  if (stalled_ && may_work() && parts_.leads() && !std::exchange(is_confirming_, true)) {
-    parts_.confirm_leader([this, now](const Status& confirmed) {
-      is_confirming_ = false;
-      if (confirmed.ok() && parts_.leads() && stalled_at_ <= now) stalled_ = false;
-    });
-  }
   const auto expire = [now](std::vector<Wait>& waits, const Status& status) {
     if (waits.empty()) return;
     std::vector<Wait> all;
@@ -295,8 +288,12 @@ void Leases::wait_leader(Continuation resume) {
 // --- renewals and lookups ---
 
 std::optional<Result<int64_t>> Leases::renew_now(LeaseId id) {
+  return leadership_in_doubt() ? std::nullopt : renew_as_leader(id);
+}
+
+std::optional<Result<int64_t>> Leases::renew_as_leader(LeaseId id) {
   if (FAILPOINT_ARMED(beforeCheckpointInLeaseRenew)) return std::nullopt;  // The failpoint must delay only this renewal.
-  if (!may_work() || leadership_in_doubt() || !fast_keep_alive_) return std::nullopt;
+  if (!may_work() || !fast_keep_alive_) return std::nullopt;
   if (!lessor_.exists(id) || lessor_.renewal_needs_checkpoint(id)) return std::nullopt;
   Result<int64_t> ttl = lessor_.renew(id, lessor_now());
   if (!ttl.ok() && ttl.status().code() == Code::kAborted) return std::nullopt;
@@ -322,12 +319,17 @@ void Leases::renew(LeaseId id, Renewed done, std::optional<std::string> user) {
   try_renewal({id, std::move(user), loop_.clock().now() + parts_.consensus.request_timeout(), std::move(done)});
 }
 
-void Leases::try_renewal(const Renewal& renewal) {
-  if (std::optional<Result<int64_t>> now = renew_now(renewal.id)) return renewal.done(std::move(*now));
-  if (may_work() && leadership_in_doubt() && lessor_.exists(renewal.id)) {  // The next tick ends the doubt.
+void Leases::try_renewal(const Renewal& renewal, bool is_confirmed) {
+  // A barrier would not do, because it cannot pass while the store is blocked.
+  if (!is_confirmed && may_work() && leadership_in_doubt() && lessor_.exists(renewal.id)) {
     lessor_.keep(renewal.id, lessor_now());
-    return retry_renewal(renewal);
+    return parts_.confirm_leader([this, renewal, asked = loop_.clock().now()](const Status& confirmed) {
+      if (!confirmed.ok() || !parts_.leads()) return retry_renewal(renewal);
+      if (stalled_at_ <= asked) stalled_ = false;
+      try_renewal(renewal, /*is_confirmed=*/true);
+    });
   }
+  if (std::optional<Result<int64_t>> now = renew_as_leader(renewal.id)) return renewal.done(std::move(*now));
   if (may_work()) {
     return renew_here(renewal.id, [this, renewal](Result<int64_t> ttl) {
       if (ttl.ok() || ttl.status().code() != Code::kFailedPrecondition) return renewal.done(std::move(ttl));

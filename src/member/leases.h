@@ -151,7 +151,9 @@ class Leases final : public mvcc::LeaseRegistry {
 
   // The time, for the lessor. Detects a stall, whichever event is the first after it.
   base::Instant lessor_now();
-  void try_renewal(const Renewal& renewal);
+  std::optional<base::Result<int64_t>> renew_as_leader(base::LeaseId id);
+  // `is_confirmed`: a quorum has confirmed this leader since the renewal arrived.
+  void try_renewal(const Renewal& renewal, bool is_confirmed = false);
   void forward_renewal(const Renewal& renewal);
   void retry_renewal(const Renewal& renewal);
   void find_until(base::LeaseId id, bool with_keys, base::Instant deadline, FoundDone done);
@@ -195,8 +197,7 @@ class Leases final : public mvcc::LeaseRegistry {
   base::Instant last_tick_{}, stalled_at_{};
   base::Instant last_running_{};  // the last call of lessor_now(), at least once per tick
   bool stalled_ = false;          // and no quorum has confirmed us since
-  bool is_confirming_ = false;
-  base::Term leading_term_;  // of the last promotion
+  base::Term leading_term_;       // of the last promotion
 
   std::multiset<base::LeaseId> renewing_;  // their renewals wait in this member
   std::vector<Wait> applied_waits_, leader_waits_;

@@ -423,3 +423,19 @@ TEST_CASE("lease rules: leases expire on a leader that stalls again and again") 
   REQUIRE(group.cluster.leader() == &leader);
   CHECK_FALSE(leader.node().components().leases.exists(kLease));
 }
+
+TEST_CASE("lease rules: a distant leader that stalls again and again answers renewals") {
+  Holders group;
+  group.grant(kLease, 60);
+  group.cluster.network().set_fixed_delay(20ms);
+  Machine& leader = *group.cluster.leader();
+  std::shared_ptr<Holders::Renewal> renewal;
+  for (int i = 0; i < 5; ++i) {
+    leader.pause();
+    group.run_for(400ms);
+    leader.resume();
+    if (i == 1) renewal = group.renew(leader, kLease);
+    group.run_for(30ms);
+  }
+  CHECK((renewal->ttl.has_value() && renewal->ttl->ok()));
+}
