@@ -111,9 +111,7 @@ void LeaderPlacement::observe_voters(bool uses_priorities) {
     const raft::PeerStatus peer = driver_.raft().peer(id).value_or(raft::PeerStatus{.match = driver_.log().last_index()});
     if (std::exchange(voter.match, peer.match) != peer.match) voter.sync_ticks = std::exchange(voter.waiting_ticks, 0);
     if (peer.match < driver_.log().last_index()) ++voter.waiting_ticks;
-    // A disk that takes much longer than before may have hung too.
-    const bool keeps_up = voter.waiting_ticks <= parts_.config.election_ticks() / 2 + 2 * voter.sync_ticks;
-    voter.ticks_since_sync = marker_ && peer.match >= *marker_ && keeps_up ? voter.ticks_since_sync + 1 : 0;
+    voter.ticks_since_sync = marker_ && peer.match >= *marker_ ? voter.ticks_since_sync + 1 : 0;
     if (peer.silent_ticks != parts_.config.election_ticks() / 2 + 1) continue;
     for (auto& [other, one] : voters_) {  // What they have said of it is older than its silence.
       if (one.offer && one.offer->unreached) one.offer->unreached->insert(id);
@@ -171,7 +169,10 @@ LeadershipFacts LeaderPlacement::gather_facts() const {
                      now - voter.probe_answered_at >= 3 * kCheckInterval;
       facts.may_be_running = voter.may_be_running;
       facts.does_not_dial = now - voter.dialed_at >= election_timeout_;
-      facts.has_synced = marker_ && voter.ticks_since_sync > (is_stuck(handicap_) ? kElectionsUntilStuck * election_ticks : 0);
+      // A disk that takes much longer than before may have hung too.
+      const bool keeps_up = voter.waiting_ticks <= election_ticks / 2 + 2 * voter.sync_ticks;
+      facts.has_synced =
+          marker_ && keeps_up && voter.ticks_since_sync > (is_stuck(handicap_) ? kElectionsUntilStuck * election_ticks : 0);
       facts.has_slow_store = voter.offer && voter.store_write_time > std::max(election_timeout_, parts_.disk.apply_wait() / 2);
       facts.has_caught_up = peer->match + kSuccessorLagEntriesMax >= driver_.committed();
       facts.match = peer->match;

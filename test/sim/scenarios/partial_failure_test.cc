@@ -162,6 +162,18 @@ TEST_CASE("partial failure: a stuck leader yields whatever the offers say") {
   CHECK(group.terms() == terms + 1);
 }
 
+TEST_CASE("partial failure: a stuck leader yields to followers whose syncs are slow now and then") {
+  ServingGroup group(1);
+  group.start_clients();
+  group.stall_log(0);
+  for (int i = 0; i < 4; ++i) {
+    for (const size_t follower : {1, 2}) group.stall_log(follower, 900ms);
+    group.run_for(1500ms);
+  }
+  CHECK(group.cluster.leader() != &group[0]);
+  CHECK(group.terms() == 1);
+}
+
 TEST_CASE("partial failure: a stuck leader prefers the follower whose store is fast") {
   for (const size_t slow : {1, 2}) {
     ServingGroup group(1);
