@@ -72,7 +72,7 @@ void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
   parts_.environment.helper.submit(
       [this, snap, saved, timed] { *saved = timed->save(dir_, *snap, parts_.environment.loop.clock()); },
       [this, snap, saved, timed] {
-        if (saved->code() == base::Code::kResourceExhausted) return retry_later(snap->index, *saved);
+        if (saved->code() == base::Code::kResourceExhausted && !is_full()) return retry_later(snap->index, *saved);
         is_saving_ = false;
         if (!saved->ok()) base::fatal("cannot save a snapshot of the raft log: " + saved->to_string());
         timed->record(parts_.environment.metrics);
@@ -87,7 +87,7 @@ void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
       });
 }
 
-// Nothing depends on the file yet, and is_backlogged() bounds the log meanwhile.
+// Nothing depends on the file until the log in memory is full. A leader that stayed then would block all writes.
 void LogSnapshots::retry_later(Index index, const Status& error) {
   base::log::warn("cannot save a snapshot of the raft log; trying again", {{"error", error}});
   force(index);
