@@ -170,7 +170,7 @@ LeadershipFacts LeaderPlacement::gather_facts() const {
       facts.may_be_running = voter.may_be_running;
       facts.does_not_dial = now - voter.dialed_at >= election_timeout_;
       // A disk that takes much longer than before may have hung too.
-      const bool keeps_up = voter.waiting_ticks <= election_ticks / 2 + 2 * voter.sync_ticks;
+      const bool keeps_up = voter.waiting_ticks <= 1 + 2 * voter.sync_ticks;
       facts.has_synced =
           marker_ && keeps_up && voter.ticks_since_sync > (is_stuck(handicap_) ? kElectionsUntilStuck * election_ticks : 0);
       facts.has_slow_store = voter.offer && voter.store_write_time > std::max(election_timeout_, parts_.disk.apply_wait() / 2);

@@ -195,6 +195,9 @@ TEST_CASE("partial failure: a stuck leader without a successor keeps serving rea
   SUBCASE("a follower gets stuck a moment later") {
     (void)group.cluster.world().after(700ms, [&group] { group.stall_log(2); });
   }
+  SUBCASE("a follower gets stuck just before the handover") {
+    (void)group.cluster.world().after(1700ms, [&group] { group.stall_log(2); });
+  }
   SUBCASE("the followers have just lost their connection") { group.cut(1, 2); }
   group.stall_log(0);
   group.run_for(12s);
