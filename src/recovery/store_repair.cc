@@ -254,8 +254,9 @@ RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const b
   // Go members may have applied an entry differently than we do, and a replay would repeat that divergence.
   if ((has_running_peer || plan.may_use_own_log) && !plan.has_diverged) {
     Status done = StoreReplacement(config, disk, clock, plan).in_place();
-    if (!done.ok() && (has_running_peer || datadir::can_replay_whole_log(config, disk, plan.last_index))) {
-      done = StoreReplacement(config, disk, clock, plan).from_own_log();
+    if (!done.ok()) {
+      done = has_running_peer ? Status() : datadir::check_whole_log_replay(config, disk, plan.last_index);
+      if (done.ok()) done = StoreReplacement(config, disk, clock, plan).from_own_log();
     }
     if (done.ok()) return done;
     reasons += (reasons.empty() ? "" : "; ") + std::string(datadir::kOwnLogSource) + ": " + datadir::cause_of(done);

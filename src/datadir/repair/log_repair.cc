@@ -64,7 +64,8 @@ Result<etcdserverpb::Metadata> identity_without_log(const cluster::Config& confi
 Status check_evidence(const Tail& tail, const StoreHead& store) {
   if (!tail.continues(store.index)) {
     return not_repairable("the records after the damage do not continue the store's entry " +
-                          std::to_string(store.index.value()) + ", so an acknowledged write or a vote may be lost");
+                          std::to_string(store.index.value()) +
+                          " up to a sound end, so an acknowledged write or a vote may be lost");
   }
   const auto entry_at = [&tail](Index index) {
     return index > *tail.before ? &tail.entries[index - *tail.before - 1] : nullptr;

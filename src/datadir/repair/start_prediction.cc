@@ -22,11 +22,9 @@ std::string predict_start(const cluster::Config& config, io::Disk& disk) {
   if (state->store_damage) return "the store has diverged, and only another member can replace it";
   const base::Status repaired = repair_store_in_place(config, trial).status();
   if (repaired.code() == base::Code::kFailedPrecondition) return "it needs none of the damaged parts";
-  if (repaired.ok() || can_replay_whole_log(config, trial, state->last_index)) {
-    return "it repairs the store from its own log if no other member can, and nothing is lost";
-  }
-  return "it needs another member with a sound store, because its own log cannot rebuild this one, or the disk lacks room for "
-         "that";
+  const base::Status usable = repaired.ok() ? repaired : check_whole_log_replay(config, trial, state->last_index);
+  if (usable.ok()) return "it repairs the store from its own log if no other member can, and nothing is lost";
+  return "it needs another member with a sound store: " + cause_of(usable);
 }
 
 }  // namespace datadir

@@ -156,9 +156,11 @@ Result<Index> repair_store_in_place(const cluster::Config& config, io::Disk& dis
   return error;
 }
 
-bool can_replay_whole_log(const cluster::Config& config, io::Disk& disk, Index last) {
+Status check_whole_log_replay(const cluster::Config& config, io::Disk& disk, Index last) {
+  const Status not_whole(Code::kFailedPrecondition, "the log is not known to be whole");
   const Lineage lineage = Markers(disk, config.member_dir()).lineage(base::kNoNode);
-  if (!lineage.has_begun() || lineage.is_restored() || MemberDatabase(disk, config.member_dir()).has_outdated()) return false;
+  if (!lineage.has_begun() || lineage.is_restored() || MemberDatabase(disk, config.member_dir()).has_outdated())
+    return not_whole;
   Index next(1);
   storage::WalEntry first_request;
   uint64_t bytes = 0;
@@ -171,12 +173,14 @@ bool can_replay_whole_log(const cluster::Config& config, io::Disk& disk, Index l
     return next > last;
   };
   if (!storage::Wal::scan(disk, config.effective_wal_dir(), Index(0), {on_entry, [](const storage::WalSnapshot&) {}}).ok()) {
-    return false;
+    return not_whole;
   }
   // A lineage that began later, as after Go etcd, does not know what the store held before the first entry.
-  if (first_request.data == nullptr || digest_of_entry(*first_request.data) != lineage.founding) return false;
+  if (first_request.data == nullptr || digest_of_entry(*first_request.data) != lineage.founding) return not_whole;
   const Result<uint64_t> room = disk.free_bytes(config.member_dir());
-  return room.ok() && *room >= kReplayRoomFactor * bytes;
+  if (!room.ok() || *room >= kReplayRoomFactor * bytes) return room.status();
+  return Status(Code::kResourceExhausted, "the log can rebuild the store without loss once the disk has " +
+                                              std::to_string(kReplayRoomFactor * bytes / 1'000'000 + 1) + " MB free");
 }
 
 }  // namespace datadir

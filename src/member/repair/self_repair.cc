@@ -28,6 +28,7 @@ constexpr base::Duration kDonorHashTimeout = std::chrono::seconds(5);  // plus t
 // The peers get this long to answer for a hash. Each member waits for the next step of this before it replays its own log, so
 // that they do not all close at once.
 constexpr base::Duration kDonorPatience = std::chrono::seconds(3), kReplayStagger = std::chrono::seconds(10);
+constexpr base::Duration kReplayRetryPause = std::chrono::seconds(10);  // for want of disk space
 constexpr uint64_t kRewrittenRangeBytes = 64u << 20;  // of the values after a damaged one, which may share its block
 constexpr std::string_view kStoreDamageState = "store damage";
 
@@ -177,9 +178,9 @@ void SelfRepair::ask_for_hash(const cluster::Member& peer) {
   fetch_hash(*environment_.members, membership_.cluster_id(), peer, 0, timeout, on_answer);
 }
 
-// Once for each damage, and only while no peer is about to answer.
+// Once for each damage unless space is lacking, and only while no peer is about to answer.
 bool SelfRepair::wants_own_log(base::Instant now) const {
-  if (!is_confirmed_ || !config_.self_repair || divergence_ != nullptr || is_trying_own_log_ || parts_.store == nullptr)
+  if (!is_confirmed_ || !config_.self_repair || divergence_ != nullptr || now < try_own_log_at_ || parts_.store == nullptr)
     return false;
   const auto is_asked = [](const auto& peer) { return peer.second == base::Instant::max(); };
   const bool awaits_peer = now < confirmed_at_ + kDonorPatience || std::ranges::any_of(next_hash_at_, is_asked);
@@ -189,11 +190,11 @@ bool SelfRepair::wants_own_log(base::Instant now) const {
 void SelfRepair::try_own_log() {
   struct Found {
     size_t rewritten = 0;
-    bool is_log_whole = false;
+    base::Status replay{base::Code::kAborted, "not needed"};
   };
   const auto found = std::make_shared<Found>();
   tried_damage_ = store_damage();
-  is_trying_own_log_ = true;
+  try_own_log_at_ = base::Instant::max();
   scrub_worker(environment_)
       .submit(
           [found, &config = config_, &disk = environment_.files, &store = *parts_.store, row = damaged_value_.row,
@@ -202,11 +203,16 @@ void SelfRepair::try_own_log() {
                 row.empty() ? size_t{0}
                             : datadir::rewrite_values(store, disk, config.effective_wal_dir(), row, kRewrittenRangeBytes);
             found->rewritten = rewritten.ok() ? *rewritten : 0;
-            found->is_log_whole = found->rewritten == 0 && datadir::can_replay_whole_log(config, disk, last);
+            if (found->rewritten == 0) found->replay = datadir::check_whole_log_replay(config, disk, last);
           },
           [this, found] {
-            is_trying_own_log_ = false;
-            may_replay_log_ = found->is_log_whole && is_confirmed_;
+            try_own_log_at_ = clock_.now();
+            may_replay_log_ = found->replay.ok() && is_confirmed_;
+            if (found->replay.code() == base::Code::kResourceExhausted) {
+              base::log::warn("cannot repair the store yet", {{"error", found->replay}});
+              tried_damage_.clear();
+              try_own_log_at_ += kReplayRetryPause;
+            }
             if (is_ending_ || found->rewritten == 0) return;
             on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, datadir::kOwnLogSource);
           });

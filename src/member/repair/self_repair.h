@@ -118,7 +118,8 @@ class SelfRepair {
   DamagedValue damaged_value_, logged_value_;
   std::string tried_damage_;                                 // the last one for which the own log was tried
   base::Instant check_log_again_at_ = base::Instant::max();  // after an I/O error
-  bool is_trying_own_log_ = false, may_replay_log_ = false;
+  base::Instant try_own_log_at_{};
+  bool may_replay_log_ = false;
   std::map<base::NodeId, base::Instant> next_hash_at_;
 
   std::unique_ptr<datadir::Verdict> divergence_;  // null: the member has not diverged

@@ -6,6 +6,7 @@
 #include "datadir/repair/store_from_log.h"
 #include "datadir/small_files.h"
 #include "lifecycle/steps.h"
+#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/three.h"
@@ -117,14 +118,23 @@ TEST_CASE("bad block: a log that may have lost an entry or a vote is not repaire
   CHECK(BadBlocks::repairs_of(machine) == 0);
 }
 
-TEST_CASE("bad block: a whole log is replayed only if the disk has room for its history") {
+TEST_CASE("bad block: a whole log is replayed once the disk has room for its history") {
   BadBlocks group(1);
   Machine& machine = group.cluster.machine(0);
+  for (const char filler : {'a', 'b', 'c', 'd'}) group.put(std::string(100'000, filler));
+  group.cluster.world().run_for(10s);
   const base::Index last = machine.node().components().driver.applied();
-  group.kill_all();
-  CHECK(datadir::can_replay_whole_log(machine.config(), machine.disk(), last));
   machine.disk().set_capacity(0);
-  CHECK_FALSE(datadir::can_replay_whole_log(machine.config(), machine.disk(), last));
+  CHECK(datadir::check_whole_log_replay(machine.config(), machine.disk(), last).code() == base::Code::kResourceExhausted);
+  bool is_closed = false;
+  group.at(machine, [&is_closed](member::Node& node) {
+    node.components().repair.set_restart([&is_closed](const auto&) { is_closed = true; });
+    node.components().repair.on_damage({base::Code::kDataLoss, "a row is missing"}, storage::Evidence::kWrongRow);
+  });
+  group.cluster.world().run_for(15s);
+  CHECK_FALSE(is_closed);
+  machine.disk().set_capacity(io::MemDisk::kDefaultCapacityBytes);
+  CHECK(group.cluster.world().run_while_not(15s, [&] { return is_closed; }));
 }
 
 TEST_CASE("bad block: a power cut at any step of the repair of a log is harmless") {
