@@ -274,7 +274,10 @@ TEST_CASE("partial failure: no transfer starts to a member whose disk has not be
 }
 
 TEST_CASE("partial failure: a leader whose store is blocked expires only the leases that nobody tries to renew") {
-  ServingGroup group(1);
+  const char* gate = "FastLeaseKeepAlive=true";
+  SUBCASE("renewals are answered") {}
+  SUBCASE("renewals wait for the store") { gate = "FastLeaseKeepAlive=false"; }
+  ServingGroup group(1, 3, {}, [gate](cluster::Config& config) { REQUIRE(config.feature_gates.set(gate).ok()); });
   group.start_clients();
   group.grant_orphan(12s);
   group[2].kill();
@@ -397,6 +400,11 @@ TEST_CASE("partial failure: links move the leadership at most once a minute in t
   REQUIRE(group.cluster.leader() == &group[2]);
   group.cluster.network().heal();
   SUBCASE("under the new leader") {}
+  SUBCASE("after a restart of the member that has moved it") {
+    group[0].kill();
+    group.cluster.start(group[0]);
+    group.run_for(2s);
+  }
   SUBCASE("under the member that was cut off") {
     group.run_for(2s);
     group.transfer_to(1);
