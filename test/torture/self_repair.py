@@ -161,7 +161,7 @@ class Run(torture.Run):
         names = self.options.only.split(",") if self.options.only else list(ROUNDS)
         for number in range(1, self.options.rounds + 1):
             name = self.choose.choices(names, [ROUNDS[one] for one in names])[0]
-            began, copies = time.monotonic(), self.set_aside_stores()
+            began, copies = time.monotonic(), self.set_aside_files()
             victims, description = self.inject_damage(name)
             print(f"round {number}: {name}, {description}", end="", flush=True)
             self.expose_damage(victims, name)
@@ -173,7 +173,7 @@ class Run(torture.Run):
             may_change = {victim.name for victim in victims} if name in ("log", "wipe") else set()
             if not replaced <= may_change or (name == "wipe" and not replaced):
                 self.wrong.append(f"identity: {sorted(replaced)} took new IDs in round {number} ({name})")
-            outcome = "replaced" if replaced else "repaired" if self.set_aside_stores() - copies else "needed no repair"
+            outcome = "replaced" if replaced else "repaired" if self.set_aside_files() - copies else "needed no repair"
             print(f": {outcome}, {time.monotonic() - began:.0f} s", flush=True)
             self.outcomes[f"{name}: {outcome}"] += 1
             self.count[name] += 1
@@ -182,8 +182,8 @@ class Run(torture.Run):
                 self.compact()
             self.supervise(f"writes after round {number}", lambda: sum(self.acknowledged) >= writes_min)
 
-    def set_aside_stores(self):
-        return {path for member in self.members for path in member.folder.glob("data/member/store.set-aside-*")}
+    def set_aside_files(self):
+        return {path for member in self.members for path in member.folder.glob("data/member/**/*.set-aside-*")}
 
     def judge(self, contents):
         super().judge(contents)
