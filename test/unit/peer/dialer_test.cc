@@ -37,7 +37,8 @@ asio::awaitable<void> accept_tls(net::Listener& listener, asio::io_context& loop
 
 asio::awaitable<void> dial_tls(peer::Dialer& dialer, std::string url, Status* said) {
   auto stream = co_await dialer.dial(*peer::parse_peer_url(url), base::RealClock().now() + std::chrono::seconds(30));
-  *said = stream.ok() ? co_await (*stream)->handshake() : stream.status();
+  *said = stream.status();
+  if (stream.ok()) *said = co_await (*stream)->handshake();
 }
 
 }  // namespace
