@@ -24,7 +24,9 @@ class Relay(socketserver.BaseRequestHandler):
                     return self.respond("200 OK", json.dumps({"etcdserver": release, "etcdcluster": release[:3] + ".0"}))
                 if release and first.startswith(b"GET /members/checksums/"):
                     return self.respond("404 Not Found", "404 page not found")
-                if b" /raft" not in first.split(b"\r\n")[0]:  # Only the first request of a connection is examined.
+                # Only the first request of a connection is examined, and a leader asks for versions where it has probed.
+                request_line = first.split(b"\r\n")[0]
+                if b" /raft" not in request_line or b" /raft/probing" in request_line:
                     first = first.replace(b"\r\n", b"\r\nConnection: close\r\n", 1)
                 member.sendall(first)
                 splice(self.request, member)
