@@ -3,7 +3,7 @@
 
 The cases are generated: each fault, on one member, a majority or all, for 0.1 to 10 s, with and without `auto`, and with or
 without a restart during the fault. By default each fault has two cases. CASES=all runs every combination of fault, members
-and `auto`. SEED=n draws the rest anew."""
+and `auto`. SEED=n changes the random choices."""
 
 import contextlib
 import itertools
