@@ -166,10 +166,15 @@ class TailReader {
     return record.type != kCrc && base::crc32c_extend(crc, record.data) == record.crc;
   }
 
+  // Counts those bytes against the limit of a segment.
+  bool may_search(uint64_t bytes) {
+    searched_bytes_ += bytes;
+    return searched_bytes_ <= kSearchedBytesMax;
+  }
+
   bool is_continued_at(size_t at, uint32_t crc) {
     const std::optional<FoundFrame> next = frame_at(bytes_, at);
-    if (!next || (searched_bytes_ += next->record.data.size()) > kSearchedBytesMax) return false;
-    return continues(crc, next->record);
+    return next && may_search(next->record.data.size()) && continues(crc, next->record);
   }
 
   // A record gives its size twice. If the two agree, or the record's checksum confirms its own, the next boundary is known, and
@@ -178,7 +183,7 @@ class TailReader {
     if (at_ + kFrameHeadBytes > bytes_.size()) return false;
     const std::string_view body = std::string_view(bytes_).substr(at_ + kFrameHeadBytes);
     const std::optional<OwnSize> own = own_size(body);
-    if (!own || own->record_bytes > body.size() || (searched_bytes_ += own->record_bytes) > kSearchedBytesMax) return false;
+    if (!own || own->record_bytes > body.size() || !may_search(own->record_bytes)) return false;
     const std::string_view data = body.substr(own->head_bytes, own->record_bytes - own->head_bytes);
     const uint32_t computed = base::crc32c_extend(tail_.end.crc, data);
     if (computed != own->crc && decode_frame_head(base::load_le64(bytes_.data() + at_)).record_bytes != own->record_bytes) {
