@@ -25,6 +25,10 @@ class TwoFaults {
     const size_t victim = leader != nullptr && rng.one_in(2) ? leader->number() : rng.below(size_);
     const size_t other = (victim + 1 + rng.below(size_ - 1)) % size_;
     const uint64_t kind = rng.below(6);
+    // Links move the leadership at most once a minute. Another bad link may need a second move, and so may the election after
+    // a kill, which the member with the bad link can win.
+    if ((kind == 0 || kind >= 3) && has_link_fault_ && group.terms() > 0) group.run_for(60s);
+    has_link_fault_ = kind >= 3;
     story += std::to_string(victim);
     if (kind == 5 && group.cluster.network().may_dial(group[other].id(), group[victim].id())) {
       story += " cannot dial " + std::to_string(other) + "; ";
@@ -81,6 +85,7 @@ class TwoFaults {
 
   const size_t size_;
   std::set<size_t> unsound_, ends_of_cuts_;
+  bool has_link_fault_ = false;
 
  public:
   ServingGroup group;
