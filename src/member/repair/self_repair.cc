@@ -116,7 +116,8 @@ void SelfRepair::on_still_damaged(const base::Status& damage, const DamagedValue
 }
 
 void SelfRepair::on_sound() {
-  is_confirmed_ = may_replay_log_ = false;
+  is_confirmed_ = false;
+  replay_at_ = base::Instant::max();
   tried_damage_.clear();
   failing_since_.reset();
   logged_value_ = {};
@@ -150,19 +151,17 @@ void SelfRepair::tick(base::Instant now) {
   if (now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
   if (divergence_ != nullptr && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart();
+  if (now >= replay_at_ && may_close()) return restart(/*has_no_donor=*/true);
   if (!wants_donor()) return;
-  const auto& members = membership_.members();
-  const auto rank = std::distance(members.begin(), members.lower_bound(membership_.self()));
-  if (may_replay_log_ && now >= confirmed_at_ + rank * kReplayStagger) return restart(/*has_no_donor=*/true);
   for (const cluster::Member& peer : cluster::other_members(membership_)) {
     if (now >= next_hash_at_[peer.id] && environment_.peers->active_since(peer.id)) ask_for_hash(peer);
   }
 }
 
 // A member with a damaged log would not come back. A back-off is spent in service.
-bool SelfRepair::wants_donor() const {
+bool SelfRepair::may_close() const {
   return is_confirmed_ && divergence_ == nullptr && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
-         parts_.has_room_for_copy() && clock_.now() >= backs_off_until_;
+         clock_.now() >= backs_off_until_;
 }
 
 // Go etcd and earlier releases have this page too. A peer that does not know of its own damage finds it here.
@@ -207,7 +206,10 @@ void SelfRepair::try_own_log() {
           },
           [this, found] {
             try_own_log_at_ = clock_.now();
-            may_replay_log_ = found->replay.ok() && is_confirmed_;
+            const auto& members = membership_.members();
+            const auto rank = std::distance(members.begin(), members.lower_bound(membership_.self()));
+            const base::Instant turn = std::min(replay_at_, clock_.now() + rank * kReplayStagger);
+            replay_at_ = found->replay.ok() && is_confirmed_ ? turn : base::Instant::max();
             if (found->replay.code() == base::Code::kResourceExhausted) {
               base::log::warn("cannot repair the store yet", {{"error", found->replay}});
               tried_damage_.clear();

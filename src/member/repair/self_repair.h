@@ -86,7 +86,8 @@ class SelfRepair {
   void on_sound();
   void on_scrubbed(const ScrubOutcome& outcome);
   void replace_snap_file(const ScrubOutcome& outcome);
-  bool wants_donor() const;
+  bool may_close() const;
+  bool wants_donor() const { return may_close() && parts_.has_room_for_copy(); }
   void ask_for_hash(const cluster::Member& peer);
   bool wants_own_log(base::Instant now) const;
   void try_own_log();
@@ -119,7 +120,7 @@ class SelfRepair {
   std::string tried_damage_;                                 // the last one for which the own log was tried
   base::Instant check_log_again_at_ = base::Instant::max();  // after an I/O error
   base::Instant try_own_log_at_{};
-  bool may_replay_log_ = false;
+  base::Instant replay_at_ = base::Instant::max();  // set while the log is whole and the disk has room for its replay
   std::map<base::NodeId, base::Instant> next_hash_at_;
 
   std::unique_ptr<datadir::Verdict> divergence_;  // null: the member has not diverged

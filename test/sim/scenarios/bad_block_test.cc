@@ -118,23 +118,38 @@ TEST_CASE("bad block: a log that may have lost an entry or a vote is not repaire
   CHECK(BadBlocks::repairs_of(machine) == 0);
 }
 
-TEST_CASE("bad block: a whole log is replayed once the disk has room for its history") {
-  BadBlocks group(1);
-  Machine& machine = group.cluster.machine(0);
-  for (const char filler : {'a', 'b', 'c', 'd'}) group.put(std::string(100'000, filler));
-  group.cluster.world().run_for(10s);
-  const base::Index last = machine.node().components().driver.applied();
-  machine.disk().set_capacity(0);
-  CHECK(datadir::check_whole_log_replay(machine.config(), machine.disk(), last).code() == base::Code::kResourceExhausted);
-  bool is_closed = false;
-  group.at(machine, [&is_closed](member::Node& node) {
-    node.components().repair.set_restart([&is_closed](const auto&) { is_closed = true; });
-    node.components().repair.on_damage({base::Code::kDataLoss, "a row is missing"}, storage::Evidence::kWrongRow);
-  });
-  group.cluster.world().run_for(15s);
-  CHECK_FALSE(is_closed);
-  machine.disk().set_capacity(io::MemDisk::kDefaultCapacityBytes);
-  CHECK(group.cluster.world().run_while_not(15s, [&] { return is_closed; }));
+TEST_CASE("bad block: whole logs are replayed in turn once the disks have the room that the message names") {
+  for (const size_t members : {1, 3}) {
+    BadBlocks group(members);
+    for (const char filler : {'a', 'b', 'c', 'd'}) group.put(std::string(100'000, filler));
+    group.cluster.world().run_for(10s);
+    const auto set_free = [&group](uint64_t bytes) {
+      for (const auto& machine : group.cluster.machines()) {
+        io::MemDisk& disk = machine->disk();
+        disk.set_capacity(io::MemDisk::kDefaultCapacityBytes);
+        disk.set_capacity(io::MemDisk::kDefaultCapacityBytes - *disk.free_bytes(machine->config().member_dir()) + bytes);
+      }
+    };
+    set_free(500'000);
+    group.cluster.world().run_for(10s);  // The members measure their disks.
+    size_t closed = 0;
+    for (const auto& machine : group.cluster.machines()) {
+      const base::Index last = machine->node().components().driver.applied();
+      CHECK(datadir::check_whole_log_replay(machine->config(), machine->disk(), last).text().ends_with("has 1 MB free"));
+      group.at(*machine, [&closed](member::Node& node) {
+        node.components().repair.set_restart([&closed](const auto&) { ++closed; });
+        node.components().repair.on_damage({base::Code::kDataLoss, "a row is missing"}, storage::Evidence::kWrongRow);
+      });
+    }
+    group.cluster.world().run_for(40s);
+    CHECK(closed == 0);
+    set_free(1'000'000);
+    for (size_t turn = 1; turn <= members; ++turn) {
+      CHECK(group.cluster.world().run_while_not(15s, [&] { return closed >= turn; }));
+      group.cluster.world().run_for(5s);
+      CHECK(closed == turn);
+    }
+  }
 }
 
 TEST_CASE("bad block: a power cut at any step of the repair of a log is harmless") {
