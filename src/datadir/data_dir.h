@@ -7,6 +7,7 @@
 // Blocking; called once, before the loops run.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
@@ -44,6 +45,9 @@ inline constexpr const char* kImportingSuffix = ".importing";         // suffix 
 // The options with which a member opens its log and its store.
 storage::WalOptions wal_options(const cluster::Config& config);
 storage::LevelDbOptions store_options(const cluster::Config& config);
+
+// Free space that a store of that size needs to merge tables and move values.
+constexpr uint64_t store_reserve_bytes(uint64_t store_bytes) { return std::min<uint64_t>((4u << 20) + store_bytes, 64u << 20); }
 
 // Whether `config.data_dir` holds a member's log.
 base::Result<bool> has_log(const cluster::Config& config, io::Disk& disk);

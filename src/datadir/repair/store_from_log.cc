@@ -27,8 +27,9 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kRewrittenValuesMax = 100'000;  // at a time
-// A replay writes all history again, and may be faster than its compactions free space.
-constexpr uint64_t kReplayRoomFactor = 2;
+// A replay writes all history again, and may be faster than its compactions free space. The rows of very short keys and values
+// take more than twice the bytes of their entries.
+constexpr uint64_t kReplayRoomFactor = 3;
 
 bool is_request_of_member_or_client(const storage::WalEntry& entry) {
   if (entry.type != storage::kEntryNormal || entry.data == nullptr || entry.data->empty()) return false;
@@ -178,9 +179,10 @@ Status check_whole_log_replay(const cluster::Config& config, io::Disk& disk, Ind
   // A lineage that began later, as after Go etcd, does not know what the store held before the first entry.
   if (first_request.data == nullptr || digest_of_entry(*first_request.data) != lineage.founding) return not_whole;
   const Result<uint64_t> room = disk.free_bytes(config.member_dir());
-  if (!room.ok() || *room >= kReplayRoomFactor * bytes) return room.status();
+  const uint64_t needed = kReplayRoomFactor * bytes + store_reserve_bytes(kReplayRoomFactor * bytes);
+  if (!room.ok() || *room >= needed) return room.status();
   return Status(Code::kResourceExhausted, "the log can rebuild the store without loss once the disk has " +
-                                              std::to_string(kReplayRoomFactor * bytes / 1'000'000 + 1) + " MB free");
+                                              std::to_string(needed / 1'000'000 + 1) + " MB free");
 }
 
 }  // namespace datadir

@@ -35,8 +35,7 @@ void measure_disk(io::Disk& disk, const cluster::Config& config, DiskFacts& fact
 }  // namespace
 
 uint64_t writable_bytes(const DiskFacts& facts) {
-  const uint64_t reserve = std::min(kStoreReserveBytesMin + facts.store_used_bytes, kStoreReserveBytesMax);
-  const uint64_t for_store = minus(facts.store_free_bytes, reserve);
+  const uint64_t for_store = minus(facts.store_free_bytes, datadir::store_reserve_bytes(facts.store_used_bytes));
   if (facts.has_next_segment) return for_store;
   const uint64_t within_segment = std::min(for_store, minus(facts.segment_left_bytes, facts.segment_bytes / 8));
   if (facts.shares_disk) return std::max(within_segment, minus(for_store, facts.segment_bytes));

@@ -18,9 +18,6 @@ struct DiskFacts {
   bool has_next_segment = false;                       // its space is taken already
 };
 
-// Free space that the store needs to merge tables and move values: this plus its own size, up to the maximum.
-inline constexpr uint64_t kStoreReserveBytesMin = 4u << 20, kStoreReserveBytesMax = 64u << 20;
-
 // The bytes that clients may still write. They must fit into the store beside its reserve, and into the WAL: either there is
 // space for another segment, or they leave an eighth of the current one.
 uint64_t writable_bytes(const DiskFacts& facts);

@@ -151,17 +151,17 @@ void SelfRepair::tick(base::Instant now) {
   if (now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
   if (divergence_ != nullptr && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart();
-  if (now >= replay_at_ && may_close()) return restart(/*has_no_donor=*/true);
   if (!wants_donor()) return;
+  if (now >= replay_at_) return restart(/*has_no_donor=*/true);
   for (const cluster::Member& peer : cluster::other_members(membership_)) {
     if (now >= next_hash_at_[peer.id] && environment_.peers->active_since(peer.id)) ask_for_hash(peer);
   }
 }
 
 // A member with a damaged log would not come back. A back-off is spent in service.
-bool SelfRepair::may_close() const {
+bool SelfRepair::wants_donor() const {
   return is_confirmed_ && divergence_ == nullptr && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
-         clock_.now() >= backs_off_until_;
+         parts_.has_room_for_copy() && clock_.now() >= backs_off_until_;
 }
 
 // Go etcd and earlier releases have this page too. A peer that does not know of its own damage finds it here.

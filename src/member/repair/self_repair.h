@@ -86,8 +86,7 @@ class SelfRepair {
   void on_sound();
   void on_scrubbed(const ScrubOutcome& outcome);
   void replace_snap_file(const ScrubOutcome& outcome);
-  bool may_close() const;
-  bool wants_donor() const { return may_close() && parts_.has_room_for_copy(); }
+  bool wants_donor() const;
   void ask_for_hash(const cluster::Member& peer);
   bool wants_own_log(base::Instant now) const;
   void try_own_log();
@@ -120,7 +119,7 @@ class SelfRepair {
   std::string tried_damage_;                                 // the last one for which the own log was tried
   base::Instant check_log_again_at_ = base::Instant::max();  // after an I/O error
   base::Instant try_own_log_at_{};
-  base::Instant replay_at_ = base::Instant::max();  // set while the log is whole and the disk has room for its replay
+  base::Instant replay_at_ = base::Instant::max();  // this member's turn, once its log was found whole
   std::map<base::NodeId, base::Instant> next_hash_at_;
 
   std::unique_ptr<datadir::Verdict> divergence_;  // null: the member has not diverged

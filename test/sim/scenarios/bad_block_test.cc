@@ -130,12 +130,15 @@ TEST_CASE("bad block: whole logs are replayed in turn once the disks have the ro
         disk.set_capacity(io::MemDisk::kDefaultCapacityBytes - *disk.free_bytes(machine->config().member_dir()) + bytes);
       }
     };
+    for (const auto& from : group.cluster.machines()) {  // No peer can give a snapshot.
+      for (const auto& to : group.cluster.machines()) group.cluster.network().cut(from->id(), to->id());
+    }
     set_free(500'000);
     group.cluster.world().run_for(10s);  // The members measure their disks.
     size_t closed = 0;
     for (const auto& machine : group.cluster.machines()) {
       const base::Index last = machine->node().components().driver.applied();
-      CHECK(datadir::check_whole_log_replay(machine->config(), machine->disk(), last).text().ends_with("has 1 MB free"));
+      CHECK(datadir::check_whole_log_replay(machine->config(), machine->disk(), last).text().ends_with("has 7 MB free"));
       group.at(*machine, [&closed](member::Node& node) {
         node.components().repair.set_restart([&closed](const auto&) { ++closed; });
         node.components().repair.on_damage({base::Code::kDataLoss, "a row is missing"}, storage::Evidence::kWrongRow);
@@ -143,12 +146,18 @@ TEST_CASE("bad block: whole logs are replayed in turn once the disks have the ro
     }
     group.cluster.world().run_for(40s);
     CHECK(closed == 0);
-    set_free(1'000'000);
-    for (size_t turn = 1; turn <= members; ++turn) {
+    set_free(7'000'000);
+    for (size_t turn = 1; turn <= std::min<size_t>(members, 2); ++turn) {
       CHECK(group.cluster.world().run_while_not(15s, [&] { return closed >= turn; }));
       group.cluster.world().run_for(5s);
       CHECK(closed == turn);
     }
+    // The last of three serves on while the room is gone again.
+    set_free(500'000);
+    group.cluster.world().run_for(20s);
+    CHECK(closed == std::min<size_t>(members, 2));
+    set_free(7'000'000);
+    CHECK(group.cluster.world().run_while_not(15s, [&] { return closed == members; }));
   }
 }
 

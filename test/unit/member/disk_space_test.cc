@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include "datadir/data_dir.h"
 #include "unit/member/replication_world.h"
 
 namespace member {
@@ -35,7 +36,7 @@ TEST_CASE("disk space: writes count until a measurement can have seen them") {
   replication_test::Time time;
   replication_test::Machine machine(time);
   REQUIRE(io::make_dirs(machine.disk, machine.config.effective_wal_dir()).ok());
-  machine.disk.set_capacity(kStoreReserveBytesMin + 1000);
+  machine.disk.set_capacity(datadir::store_reserve_bytes(0) + 1000);
   int shrinks = 0;
   uint64_t uncommitted = 0;
   DiskSpace space({machine.config, machine.environment, [] { return uint64_t{0}; }, [&uncommitted] { return uncommitted; },
