@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Measures the speed of self-repair on three members. Not a test.
 
-usage: PYTHONPATH=test/e2e test/e2e/lifecycle/repair_speed.py [heal|wipe|replace|scrub] [MEGABYTES [VALUE_BYTES]]
+usage: PYTHONPATH=test/e2e test/e2e/lifecycle/repair_speed.py [heal|wipe|replace|log|scrub] [MEGABYTES [VALUE_BYTES]]
        heal, 1000 and 10000 by default
 
   heal     a follower's store is damaged: the time until it serves again
   wipe     a follower with --initial-cluster-state auto loses its volume: the time until it has all data, and until it votes
   replace  a follower is dead: the time that `etcdctl member replace` takes
+  log      a bit flips in an applied entry of a follower's log: the time until it serves again, beside a start on sound files
   scrub    puts per second while all members scrub without a break, and with the scrub off, in alternating rounds
 
 The first three also count the puts that fail at the other members meanwhile.
@@ -23,7 +24,7 @@ import threading
 import time
 
 import harness
-from harness.store_damage import DAMAGES, metric, put, stop, wait_for_line, wait_until_repaired
+from harness.store_damage import DAMAGES, metric, put, stop, wait_for_line, wait_until_repaired, wal_of
 
 CONNECTED_SECONDS_MIN = 5  # before that, members refuse membership changes
 SCRUB_ROUNDS = int(os.environ.get("ROUNDS", 6))
@@ -110,6 +111,27 @@ def replace(cluster):
         print(f"added after {added:.1f} s, and votes after {time.monotonic() - began:.1f} s")
 
 
+def log(cluster):
+    member = cluster.followers()[0]
+
+    def seconds_to_start():
+        began = time.monotonic()
+        member.start()
+        return time.monotonic() - began
+
+    stop(member)
+    sound = seconds_to_start()
+    stop(member)
+    segments = sorted(wal_of(member).glob("*.wal"))
+    megabytes = sum(segment.stat().st_size for segment in segments) / 1e6
+    with open(segments[-1], "r+b") as file:
+        flipped = os.pread(file.fileno(), 1, 1 << 20)[0] ^ 1
+        os.pwrite(file.fileno(), bytes([flipped]), 1 << 20)
+    damaged = seconds_to_start()
+    assert '"repaired the log"' in member.log.text(), "the start did not need the damaged segment"
+    print(f"{megabytes:.0f} MB of log: ready after {damaged:.2f} s with the repair, and {sound:.2f} s on sound files")
+
+
 def scrub(cluster):
     rates = {"0": [], "1s": []}
     for number in range(2 * SCRUB_ROUNDS):
@@ -126,7 +148,7 @@ def scrub(cluster):
     print(f"median {off:.0f} puts/s without the scrub, {on:.0f} with it: it costs {100 * (1 - on / off):.1f} %")
 
 
-MEASUREMENTS = {"heal": heal, "wipe": wipe, "replace": replace, "scrub": scrub}
+MEASUREMENTS = {"heal": heal, "wipe": wipe, "replace": replace, "log": log, "scrub": scrub}
 
 
 def main(name="heal", megabytes=1000, value_bytes=10_000):
