@@ -138,7 +138,9 @@ TEST_CASE("bad block: whole logs are replayed in turn once the disks have the ro
     size_t closed = 0;
     for (const auto& machine : group.cluster.machines()) {
       const base::Index last = machine->node().components().driver.applied();
-      CHECK(datadir::check_whole_log_replay(machine->config(), machine->disk(), last).text().ends_with("has 7 MB free"));
+      const base::Status replay = datadir::check_whole_log_replay(machine->config(), machine->disk(), last);
+      CHECK(replay.code() == base::Code::kResourceExhausted);
+      CHECK(replay.text().ends_with("has 7 MB free"));
       group.at(*machine, [&closed](member::Node& node) {
         node.components().repair.set_restart([&closed](const auto&) { ++closed; });
         node.components().repair.on_damage({base::Code::kDataLoss, "a row is missing"}, storage::Evidence::kWrongRow);
