@@ -30,6 +30,7 @@ struct Mark {
   bool is_late = false;  // the member was catching up: the cluster may have committed these entries much earlier
 };
 
+// A login is stored without its token.
 void append_entry(std::string& out, const raft::Entry& entry);
 void append_mark(std::string& out, const Mark& mark);
 
