@@ -707,6 +707,7 @@ void Node::publish() {
                      {"cluster-id", base::hex(membership_.cluster_id())},
                      base::log::Field::duration("publish-timeout", request_timeout().count())});
     published_ = true;
+    access_->on_caught_up();
     report_if_ready();
     quota_->on_space_freed();
   });
@@ -802,7 +803,7 @@ std::string Node::metrics_text() {
   }
   metrics.is_learner.set(is_learner() ? 1 : 0);
   metrics.quota_backend_bytes.set(static_cast<double>(quota_->limit_bytes()));
-  refresh_quota_metrics(*prefix_quotas_, metrics);
+  refresh_quota_metrics(*prefix_quotas_, access_->enabled(), metrics);
   metrics.proposals_committed.set(static_cast<double>(committed_index().value()));
   metrics.proposals_applied.set(static_cast<double>(applied_index().value()));
   metrics.proposals_pending.set(static_cast<double>(waiters_.size()));

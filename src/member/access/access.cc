@@ -53,7 +53,7 @@ Access::Access(AccessParts parts)
       side_work_(side_workers(parts_.environment)),
       logins_(parts_, store_, side_work_, tokens_, secret(parts_.environment)),
       store_(parts_.backend, [this](std::string_view password) { return logins_.hash_now(password); }),
-      tokens_(parts_, store_, side_work_) {}
+      tokens_(parts_, store_, side_work_, secret(parts_.environment)) {}
 
 Access::~Access() = default;
 

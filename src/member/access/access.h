@@ -51,10 +51,16 @@ class Access {
   base::Status recover(base::Index applied);
   // Replaces all users and roles with those of a snapshot up to entry `index`. Returns the old state, which is slow to destroy.
   base::Result<std::unique_ptr<auth::Image>> restart(std::unique_ptr<auth::Image> image, base::Index index);
+  void on_caught_up() { tokens_.on_caught_up(); }
   void tick(base::Instant now);
   void stop();
 
   bool enabled() const { return store_.enabled(); }
+  // Whether the client port requires a login or a certificate.
+  bool restricts_clients() const {
+    const cluster::TlsConfig& tls = parts_.config.client_tls;
+    return enabled() || tls.client_cert_auth || !tls.trusted_ca_file.empty();
+  }
   const auth::Store& store() const { return store_; }
   Logins& logins() { return logins_; }
   base::Duration token_ttl() const { return tokens_.ttl(); }

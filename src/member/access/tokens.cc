@@ -51,8 +51,8 @@ class IssueWaiter final : public Waiter {
 
 }  // namespace
 
-Tokens::Tokens(const AccessParts& parts, const auth::Store& store, SideWork& side_work)
-    : parts_(parts), store_(store), side_work_(side_work), simple_(store, parts.cluster_id, simple_token_ttl(parts.config)) {}
+Tokens::Tokens(const AccessParts& parts, const auth::Store& store, SideWork& side_work, std::string secret)
+    : parts_(parts), store_(store), side_work_(side_work), simple_(store, std::move(secret), simple_token_ttl(parts.config)) {}
 
 base::Duration Tokens::ttl() const { return kind_ == Kind::kJwt ? jwt_options_.ttl : simple_token_ttl(parts_.config); }
 
@@ -94,12 +94,13 @@ Status Tokens::open() {
 }
 
 Status Tokens::on_recover(Index applied) {
-  time_ = time();
+  tick_time_ = parts_.environment.loop.clock().now();
+  tick_unix_s_ = unix_s();
   oldest_revision_ = store_.revision();
   const Result<Index> stored = read_enabled_at(parts_.backend);
   if (!stored.ok()) return stored.status();
   if (*stored <= applied) {
-    simple_.set_enabled_at(*stored);
+    enabled_at_ = *stored;
   } else {  // A restore started a new log.
     storage::erase_row(parts_.backend, storage::Bucket::kMeta, kEnabledAtRow);
   }
@@ -108,7 +109,8 @@ Status Tokens::on_recover(Index applied) {
 
 void Tokens::set_enabled_at(Index index) {
   oldest_revision_ = store_.revision();
-  simple_.set_enabled_at(index);
+  enabled_at_ = index;
+  simple_.clear();
 }
 
 void Tokens::on_enable(Index index) {
@@ -124,7 +126,7 @@ Status Tokens::on_snapshot(bool was_enabled, Index index) {
   if (!stored.ok()) return stored.status();
   if (!store_.enabled()) {
     simple_.clear();
-  } else if (*stored > Index(0) && *stored != simple_.enabled_at()) {
+  } else if (*stored > Index(0) && *stored != enabled_at_) {
     set_enabled_at(*stored);
   } else if (*stored == Index(0) && !was_enabled) {  // A Go member sent the snapshot.
     set_enabled_at(index);
@@ -133,7 +135,8 @@ Status Tokens::on_snapshot(bool was_enabled, Index index) {
 }
 
 void Tokens::tick(base::Instant now) {
-  time_ = time();
+  tick_time_ = now;
+  tick_unix_s_ = unix_s();
   if (kind_ != Kind::kJwt || reloading_keys_ || now < reload_keys_at_) return;
   reload_keys_at_ = now + kKeyReloadInterval;
   reload_keys();
@@ -176,10 +179,7 @@ void Tokens::reload_keys() {
       });
 }
 
-auth::SimpleTokens::Time Tokens::time() const {
-  const base::Clock& clock = parts_.environment.loop.clock();
-  return {clock.now(), clock.unix_ns() / 1'000'000'000};
-}
+int64_t Tokens::unix_s() const { return parts_.environment.loop.clock().unix_ns() / 1'000'000'000; }
 
 base::Instant Tokens::deadline() const { return parts_.environment.loop.clock().now() + parts_.consensus.request_timeout(); }
 
@@ -190,7 +190,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
   if (kind_ == Kind::kJwt) {
     const auto cached = jwt_cache_.find(token);
     if (cached == jwt_cache_.end()) return std::nullopt;
-    if (time_.unix_s < cached->second.expires_s) {
+    if (tick_unix_s_ < cached->second.expires_s) {
       IdentityResult found = identity_from_claims(cached->second);
       if (found.ok()) *who = std::move(*found);
       return found.status();
@@ -198,7 +198,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
     jwt_cache_.erase(cached);
     return auth::errors::bad_token();
   }
-  const auth::SimpleTokens::Lookup found = simple_.find(token, parts_.consensus.applied_index(), time_);
+  const auth::SimpleTokens::Lookup found = simple_.find(token, parts_.consensus.applied_index(), tick_time_);
   if (found.state == auth::SimpleTokens::State::kNotApplied) return std::nullopt;
   if (found.state == auth::SimpleTokens::State::kInvalid) return auth::errors::bad_token();
   who->user = found.user;
@@ -228,7 +228,7 @@ void Tokens::find_later(std::string token, std::string_view peer, std::function<
   auto text = std::make_shared<const std::string>(std::move(token));
   side_work_.run(
       SideWork::Kind::kShort, peer, deadline(),
-      [claims, text, jwt = jwt_, unix_s = time().unix_s] { *claims = jwt->read(*text, unix_s); },
+      [claims, text, jwt = jwt_, now_s = unix_s()] { *claims = jwt->read(*text, now_s); },
       [this, claims, text, jwt = jwt_, done = std::move(done)](const Status& job_status) {
         if (!job_status.ok()) return done(job_status);
         if (!claims->ok()) {
@@ -250,12 +250,12 @@ void Tokens::issue(const std::string& user, std::string_view peer, std::function
   if (kind_ == Kind::kSimple) {
     etcdserverpb::InternalAuthenticateRequest request;
     request.set_name(user);
-    request.set_simple_token(simple_.make_prefix(user, time().unix_s));
+    request.set_simple_token(simple_.make_prefix());
     return parts_.consensus.propose_own(wire::Op::kAuthenticate, request.SerializeAsString(),
                                         std::make_unique<IssueWaiter>(std::move(done)));
   }
   const std::chrono::seconds ttl = std::chrono::duration_cast<std::chrono::seconds>(jwt_options_.ttl);
-  const auth::JwtClaims claims{user, store_.revision(), time().unix_s + ttl.count()};
+  const auth::JwtClaims claims{user, store_.revision(), unix_s() + ttl.count()};
   auto token = std::make_shared<Result<std::string>>(std::string());
   side_work_.run(
       SideWork::Kind::kShort, peer, deadline(), [claims, token, jwt = jwt_] { *token = jwt->sign(claims); },
@@ -267,7 +267,8 @@ void Tokens::issue(const std::string& user, std::string_view peer, std::function
 }
 
 std::string Tokens::on_login(std::string_view user, std::string_view token_prefix, Index index) {
-  return kind_ == Kind::kSimple ? simple_.issue(user, token_prefix, index, time()) : std::string();
+  if (kind_ != Kind::kSimple || !has_caught_up_) return {};
+  return simple_.issue(user, token_prefix, index, parts_.environment.loop.clock().now());
 }
 
 }  // namespace member

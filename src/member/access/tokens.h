@@ -27,7 +27,7 @@ class Tokens {
 
   using IdentityResult = base::Result<auth::Identity>;
 
-  Tokens(const AccessParts& parts, const auth::Store& store, SideWork& side_work);
+  Tokens(const AccessParts& parts, const auth::Store& store, SideWork& side_work, std::string secret);
 
   // The lifetime of a new token.
   base::Duration ttl() const;
@@ -36,6 +36,9 @@ class Tokens {
   base::Status open();
   // Called after the store was loaded at startup, as of entry `applied`.
   base::Status on_recover(base::Index applied);
+  // Called once this member has caught up after its start. Earlier logins issue no token here: their entries have no time, so
+  // a replay would give an expired token a new life.
+  void on_caught_up() { has_caught_up_ = true; }
   // Called after a received snapshot, up to entry `index`, replaced the store.
   base::Status on_snapshot(bool was_enabled, base::Index index);
   // Reloads keys whose files have changed. The previous keys stay in use while the files are invalid.
@@ -69,7 +72,7 @@ class Tokens {
   IdentityResult identity_from_claims(const auth::JwtClaims& claims) const;
   void set_enabled_at(base::Index index);
   void reload_keys();
-  auth::SimpleTokens::Time time() const;
+  int64_t unix_s() const;
   base::Instant deadline() const;
 
   const AccessParts& parts_;
@@ -77,7 +80,11 @@ class Tokens {
   SideWork& side_work_;
   Kind kind_ = Kind::kSimple;
   auth::SimpleTokens simple_;
-  auth::SimpleTokens::Time time_;  // of the last tick, because reading the clock costs more than checking a token
+  bool has_caught_up_ = false;
+  base::Index enabled_at_;  // the entry that enabled auth; 0: unknown
+  // The time of the last tick, because reading the clock costs more than checking a token.
+  base::Instant tick_time_{};
+  int64_t tick_unix_s_ = 0;
   auth::JwtOptions jwt_options_;
   std::shared_ptr<const auth::Jwt> jwt_;
   Keys keys_;

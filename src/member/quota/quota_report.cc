@@ -20,7 +20,7 @@ void describe_quota(const PrefixQuota& quota, quotapb::State& state) {
     state.set_exceeded(state.exceeded() + quota.times_exceeded(limit));
 }
 
-void refresh_quota_metrics(const QuotaTable& table, Metrics& metrics) {
+void refresh_quota_metrics(const QuotaTable& table, bool hides_prefixes, Metrics& metrics) {
   metrics.prefix_quotas.set(static_cast<double>(table.all().size()));
   metrics.prefix_quota_used.clear();
   metrics.prefix_quota_limit.clear();
@@ -30,7 +30,9 @@ void refresh_quota_metrics(const QuotaTable& table, Metrics& metrics) {
   for (const auto& [prefix, quota] : table.all()) quotas.push_back(quota.get());
   for (const PrefixQuota* quota : fullest_quotas(quotas, kQuotasShownMax, table.now())) {
     const QuotaDefinition& limits = quota->definition();
-    const std::string prefix = encoded_quota_prefix(limits.prefix), mode = limits.observe ? "observe" : "enforce";
+    const std::string prefix = hides_prefixes ? "#" + std::to_string(std::ranges::find(quotas, quota) - quotas.begin() + 1)
+                                              : encoded_quota_prefix(limits.prefix);
+    const std::string mode = limits.observe ? "observe" : "enforce";
     metrics.prefix_quota_used.with({prefix, "bytes"}).set(static_cast<double>(quota->usage().bytes));
     metrics.prefix_quota_used.with({prefix, "keys"}).set(static_cast<double>(quota->usage().keys));
     metrics.prefix_quota_written.with({prefix}).set_total(quota->written_bytes());

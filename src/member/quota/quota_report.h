@@ -17,7 +17,8 @@ struct Metrics;
 inline constexpr size_t kQuotasShownMax = 100;
 
 void describe_quota(const PrefixQuota& quota, quotapb::State& state);
-// Replaces the series of all quotas. O(quotas).
-void refresh_quota_metrics(const QuotaTable& table, Metrics& metrics);
+// Replaces the series of all quotas. O(quotas). `hides_prefixes`: a quota is named by its position among all, because anyone
+// may read the metrics.
+void refresh_quota_metrics(const QuotaTable& table, bool hides_prefixes, Metrics& metrics);
 
 }  // namespace member

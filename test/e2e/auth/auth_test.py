@@ -47,12 +47,16 @@ def next_data(connection):
 
 class OneMember(unittest.TestCase):
     @harness.only_ours("Simple tokens")
-    def test_tokens_outlive_the_process_but_not_their_password(self):
+    def test_tokens_end_with_the_process_or_their_password(self):
         with Member(FAST_BCRYPT) as member:
             root = enable(member)
             ann = add_reader(root)
             root.put("b", "1")
             member.restart()
+            for user in ann, root:
+                with self.assertRaisesRegex(Refused, INVALID_TOKEN):
+                    user.get("b")
+                user.log_in()
             self.assertEqual(ann.get("b"), "1")
             self.assertEqual(root.get("b"), "1")
             self.assertEqual(User(member).refusal("kv/range", key="YQ=="), "etcdserver: user name is empty")
@@ -71,7 +75,6 @@ class OneMember(unittest.TestCase):
             root.call("auth/disable")
             self.assertEqual(User(member).get("b"), "1")
             User(member).call("auth/enable")
-            member.restart()
             with self.assertRaisesRegex(Refused, INVALID_TOKEN):
                 root.get("b")
 

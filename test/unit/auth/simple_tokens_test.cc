@@ -13,7 +13,7 @@ using namespace std::chrono_literals;
 
 constexpr auto kTtl = 300s;
 
-SimpleTokens::Time at(int64_t seconds) { return {base::Instant(std::chrono::seconds(seconds)), 1'800'000'000 + seconds}; }
+base::Instant at(int64_t seconds) { return base::Instant(std::chrono::seconds(seconds)); }
 
 // Two members of one cluster with the same rows.
 struct Members : auth_test::Fixture {
@@ -21,31 +21,34 @@ struct Members : auth_test::Fixture {
     add_user("root", "r");
     add_user("alice", "a");
     add_user("bob", "b");
-    for (SimpleTokens* tokens : {&issuer, &peer}) tokens->set_enabled_at(Index(20));
   }
+  // Both apply the entry.
   std::string login(std::string_view user, int64_t seconds, uint64_t index) {
-    return issuer.issue(user, issuer.make_prefix(user, at(seconds).unix_s), Index(index), at(seconds));
+    const std::string prefix = issuer.make_prefix();
+    peer.issue(user, prefix, Index(index), at(seconds));
+    return issuer.issue(user, prefix, Index(index), at(seconds));
   }
   State look_up(SimpleTokens& tokens, const std::string& token, int64_t seconds, uint64_t applied = 1000) {
     return tokens.find(token, Index(applied), at(seconds)).state;
   }
-  SimpleTokens issuer{store, 7, kTtl}, peer{store, 7, kTtl};
+  SimpleTokens issuer{store, "one secret", kTtl}, peer{store, "another", kTtl};
 };
 
 }  // namespace
 
-TEST_CASE("auth: a simple token has etcd's format and is valid on members that missed the login") {
+TEST_CASE("auth: a simple token has etcd's format and is valid only on members that applied the login") {
   Members m;
   const std::string token = m.login("alice", 0, 31);
   CHECK(token.substr(16) == ".30");
   for (const char letter : token.substr(0, 16)) CHECK(isalpha(letter) != 0);
   CHECK(m.issuer.find(token, Index(31), at(1)).user == "alice");
   CHECK(m.peer.find(token, Index(31), at(1)).user == "alice");
-  // A newly created user, and a token issued by Go etcd.
-  const std::string foreign = m.peer.issue("bob", "abcdefghijklmnop", Index(40), at(2));
-  CHECK(foreign == "abcdefghijklmnop.39");
-  CHECK(m.peer.find(foreign, Index(40), at(3)).user == "bob");
-  CHECK(m.look_up(m.issuer, foreign, 3) == State::kInvalid);
+  SimpleTokens copy(m.store, "a third", kTtl);
+  CHECK(m.look_up(copy, token, 1) == State::kInvalid);
+  const std::string prefix = copy.make_prefix();
+  CHECK(prefix != token.substr(0, 16));
+  CHECK(prefix != copy.make_prefix());
+  CHECK(m.look_up(m.issuer, copy.issue("root", prefix, Index(40), at(2)), 3) == State::kInvalid);
 }
 
 TEST_CASE("auth: a simple token expires when it is unused for the TTL") {
@@ -56,8 +59,6 @@ TEST_CASE("auth: a simple token expires when it is unused for the TTL") {
   CHECK(m.look_up(m.peer, token, 598) == State::kInvalid);  // never used on that member
   CHECK(m.look_up(m.issuer, token, 898) == State::kInvalid);
   CHECK(m.look_up(m.issuer, token, 899) == State::kInvalid);
-  // The token holds the low bits of a time in seconds: they repeat after 48 days, but the signature does not.
-  CHECK(m.look_up(m.peer, token, int64_t{1} << 22) == State::kInvalid);
 }
 
 TEST_CASE("auth: changes that invalidate one user's simple tokens, or all") {
@@ -69,20 +70,14 @@ TEST_CASE("auth: changes that invalidate one user's simple tokens, or all") {
     CHECK(m.look_up(*member, bob, 1) == State::kValid);
   }
   m.delete_user("bob");
-  for (SimpleTokens* member : {&m.issuer, &m.peer}) CHECK(m.look_up(*member, bob, 2) == State::kInvalid);
+  CHECK(m.look_up(m.issuer, bob, 2) == State::kInvalid);
   m.add_user("bob", "b");
   for (SimpleTokens* member : {&m.issuer, &m.peer}) CHECK(m.look_up(*member, bob, 2) == State::kInvalid);
 
   const std::string root = m.login("root", 3, 40);
   CHECK(m.look_up(m.peer, root, 3) == State::kValid);
-  for (SimpleTokens* member : {&m.issuer, &m.peer}) member->set_enabled_at(Index(50));
-  for (SimpleTokens* member : {&m.issuer, &m.peer}) CHECK(m.look_up(*member, root, 3) == State::kInvalid);
-  const std::string later_suffix = root.substr(0, 16) + ".55";
-  for (SimpleTokens* member : {&m.issuer, &m.peer}) CHECK(m.look_up(*member, later_suffix, 3) == State::kInvalid);
-  CHECK(m.look_up(m.peer, m.login("root", 3, 58), 3) == State::kValid);
-  SimpleTokens other_cluster(m.store, 8, kTtl);
-  other_cluster.set_enabled_at(Index(50));
-  CHECK(m.look_up(other_cluster, m.login("root", 3, 60), 3) == State::kInvalid);
+  m.peer.clear();
+  CHECK(m.look_up(m.peer, root, 3) == State::kInvalid);
 }
 
 TEST_CASE("auth: malformed simple tokens, and tokens of entries not yet applied") {
