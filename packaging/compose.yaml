@@ -12,7 +12,6 @@ x-member: &member
   environment:
     - ETCD_INITIAL_CLUSTER_STATE=auto
     - ETCD_INITIAL_CLUSTER=etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380
-    - ETCD_INITIAL_CLUSTER_TOKEN=compose
     - ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380
 
 services:

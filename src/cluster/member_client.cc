@@ -104,6 +104,9 @@ void HttpMemberClient::set_dialling(peer::DialOptions how) {
 void HttpMemberClient::ask(const Member& member, peer::Question question, base::Duration timeout, Done done) {
   const Shared::LaneKey key(kind_of(question), member.peer_urls);
   Shared::Lane& lane = shared_->lanes[key];
+  if (proofs_ && key.first == RequestKind::kOther && member.id != base::kNoNode) {
+    question.fields.emplace_back(kProofField, proofs_->proof_for(member.id));
+  }
   Shared::Request request{std::move(question), clock_.now() + timeout, std::move(done)};
   if (lane.slots_used < kMemberQuestionsMax) {
     ++lane.slots_used;

@@ -5,10 +5,12 @@
 #include <asio.hpp>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <vector>
 
 #include "base/clock.h"
+#include "cluster/member_proof.h"
 #include "cluster/membership.h"
 #include "peer/fetch.h"
 
@@ -47,6 +49,8 @@ class HttpMemberClient final : public MemberClient {
   void set_dialling(peer::DialOptions how);
   // Members have no credentials for each other's client ports. These are tried there after the peer credentials.
   void set_client_tls(std::shared_ptr<net::TlsPolicy> tls);
+  // From now on, requests to members carry this process's proof.
+  void set_proofs(MemberProofs proofs) { proofs_ = std::move(proofs); }
   ~HttpMemberClient() override;
   void ask(const Member& member, peer::Question question, base::Duration timeout, Done done) override;
   void ask_client_port(const Member& member, peer::Question question, base::Duration timeout, Done done) override;
@@ -56,6 +60,7 @@ class HttpMemberClient final : public MemberClient {
 
   std::shared_ptr<Shared> shared_;  // with the requests in flight, which may outlive the client
   const base::Clock& clock_;
+  std::optional<MemberProofs> proofs_;
   std::unique_ptr<HttpMemberClient> with_client_tls_;  // null: the client port has no TLS
 };
 

@@ -39,6 +39,7 @@ class FieldReader {
       out.insert(base::NodeId(hex_of(item.is_string() ? item.get<std::string>() : "", key)));
     return out;
   }
+  std::set<base::NodeId> ids_or_none(const char* key) { return object_.contains(key) ? ids(key) : std::set<base::NodeId>(); }
   std::map<base::NodeId, base::Index> indexes(const char* key) {
     std::map<base::NodeId, base::Index> out;
     const auto found = object_.find(key);

@@ -17,6 +17,7 @@
 #include "recovery/snapshot_fetch.h"
 #include "storage/recovery_advice.h"
 #include "web/http_access.h"
+#include "web/peer_guard.h"
 
 namespace lifecycle {
 namespace {
@@ -61,11 +62,12 @@ class Repair {
   void attempt();
   void finish_attempt(const RepairResult& result, base::Duration took);
   bool has_lost_patience() const;
-  void request_leader_snapshot();
+  void serve_peers();
 
   const StepContext& context_;
   const recovery::RepairPlan& plan_;
   const bool can_serve_;
+  const cluster::MemberProofs proofs_{plan_.self, random_secret()};
   Standby standby_;
   Runtime& runtime_ = standby_.runtime();
   const base::Instant began_ = runtime_.clock().now();
@@ -107,8 +109,10 @@ void Repair::start() {
 void Repair::attempt() {
   if (standby_.is_finished()) return;
   if (has_lost_patience()) return standby_.finish(event::NoSnapshot());
+  if (attempts_ == 0) serve_peers();
   recovery::RepairPlan plan = plan_;
-  recovery::FetchSnapshot fetch = recovery::fetch_from_peers(context_.config, runtime_.disk(), context_.ports.dial_options());
+  recovery::FetchSnapshot fetch =
+      recovery::fetch_from_peers(context_.config, runtime_.disk(), context_.ports.dial_options(), proofs_);
   const bool has_snapshot = leader_ != nullptr && leader_->snapshot.received().has_value();
   if (has_snapshot) {
     const LeaderSnapshot::Received received = *leader_->snapshot.received();
@@ -140,7 +144,9 @@ void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (result.outcome == RepairResult::Outcome::kRemoved && !context_.config.is_auto()) {
     return standby_.finish(Failure{result.error, kRepairFailed});
   }
-  if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) request_leader_snapshot();
+  if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) {
+    leader_ = std::make_unique<LeaderSnapshotSource>(context_, runtime_, plan_);
+  }
   const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
   context_.probes.set_outage(outage());
   if (!plan_.peers.empty() && std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
@@ -160,12 +166,15 @@ bool Repair::has_lost_patience() const {
   return runtime_.clock().now() - began_ >= (leader_ != nullptr ? kLeaderSnapshotPatience : kRepairPatience);
 }
 
-void Repair::request_leader_snapshot() {
-  leader_ = std::make_unique<LeaderSnapshotSource>(context_, runtime_, plan_);
+// A donor checks this member's proof at its peer URL, and a leader sends its snapshot there.
+void Repair::serve_peers() {
   const auto handler = [this](const std::shared_ptr<rpc::HttpCall>& call) {
-    if (!leader_->snapshot.serve(call)) call->finish(web::plain_error(503, "it is repairing its own store"));
+    if (web::serve_proof(proofs_, *call) || (leader_ != nullptr && leader_->snapshot.serve(call))) return;
+    call->finish(web::plain_error(503, "it is repairing its own store"));
   };
-  const base::Status served = standby_.serve_peers(handler, [this] { leader_->link.transport().stop([] {}); });
+  const base::Status served = standby_.serve_peers(handler, [this] {
+    if (leader_ != nullptr) leader_->link.transport().stop([] {});
+  });
   if (!served.ok()) base::log::warn("creating peer listener failed", {{"error", served}});
 }
 

@@ -99,4 +99,14 @@ uint64_t random_seed() {
   return static_cast<uint64_t>(entropy()) << 32 | entropy();
 }
 
+std::string random_secret() {
+  constexpr size_t kSecretBytes = 32;
+  std::string secret;
+  while (secret.size() < kSecretBytes) {
+    const uint64_t bits = random_seed();
+    secret.append(reinterpret_cast<const char*>(&bits), sizeof bits);
+  }
+  return secret;
+}
+
 }  // namespace lifecycle

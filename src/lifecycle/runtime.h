@@ -65,5 +65,6 @@ class Runtime {
 
 // From the system's source of entropy.
 uint64_t random_seed();
+std::string random_secret();
 
 }  // namespace lifecycle

@@ -45,7 +45,6 @@ constexpr auto kStopTimeout = std::chrono::seconds(5);
 constexpr auto kStuckAfterStop = std::chrono::seconds(2), kStuckBeforeNextStep = std::chrono::seconds(60);
 constexpr auto kReadStuckAfterStop = std::chrono::seconds(5);  // the same for a read, which cannot be aborted
 constexpr auto kTraceFlushTimeout = std::chrono::seconds(2);   // for the last spans
-constexpr size_t kSecretBytes = 32;
 constexpr unsigned kSideWorkersMax = 16;
 constexpr int kSideNiceness = 10;
 constexpr int kReadNiceness = 5;  // a third of the normal share each: there may be 32 of them, but writes can wait for one
@@ -76,15 +75,6 @@ web::Outage describe_wait_for_quorum(const member::Components& parts, const peer
   return {reason, std::nullopt};
 }
 
-std::string random_secret() {
-  std::string secret;
-  while (secret.size() < kSecretBytes) {
-    const uint64_t bits = random_seed();
-    secret.append(reinterpret_cast<const char*>(&bits), sizeof bits);
-  }
-  return secret;
-}
-
 void log_serving(const Ports::Group& group, const Ports::Port& port) {
   const std::string& address = port.socket->address();
   if (group.kind == web::Port::kPeer) return base::log::info("serving peer traffic", {{"address", address}});
@@ -106,6 +96,7 @@ Service::~Service() {
   calls_.stop();
   runtime_.discard();
   for (Frontend& frontend : frontends_) frontend.site.reset();
+  peer_guard_.reset();
   peer_port_.reset();
   receiver_.reset();
   backup_.reset();
@@ -156,6 +147,8 @@ Status Service::open_node() {
   const uint64_t seed = random_seed();
   http_client_.set_dialling(dial_options);
   http_client_.set_client_tls(context_.ports.client_tls());
+  proofs_.emplace(data->self, random_secret());
+  http_client_.set_proofs(*proofs_);
   link_ = std::make_unique<PeerLink>(config_, runtime_, metrics_.registry, dial_options, data->self, data->cluster_id);
   start_side_workers();
   tracer_ = start_tracing(config_, runtime_.home(), runtime_.loop(), *side_workers_.back(), metrics_.registry, seed);
@@ -248,6 +241,7 @@ void Service::open_frontends() {
                                                          [this] { return node_->db_size_in_use_bytes(); });
   if (config_.is_auto()) auto_member_ = make_auto_member(*node_);
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
+  peer_guard_ = std::make_unique<web::PeerGuard>(all);
   pages_ = make_pages(home, *node_);
   recorder_ = std::make_unique<member::HistoryRecorder>(recorder_parts(*node_), history_);
   history_pages_ = std::make_unique<web::HistoryPages>(web::HistoryPages::Parts{
@@ -373,12 +367,20 @@ void Service::add_http_handler(Frontend& frontend) {
   if (kind == web::Port::kClient && config_.enable_rest)
     site.rest = std::make_unique<web::Rest>(home, server.local(), node_->components());
   server.set_http_handler([this, kind, &site](std::shared_ptr<rpc::HttpCall> call) {
-    if (kind == web::Port::kPeer && peer_port_->serve(call)) return;
-    if (kind == web::Port::kPeer && serve_repair_snapshot(runtime_.home(), *node_, call)) return;
-    if (kind == web::Port::kPeer && history_pages_->serve_peer(call)) return;
+    if (kind == web::Port::kPeer) return serve_peer(site, call);
     if (kind == web::Port::kClient && audit_ != nullptr && config_.enable_v2) call = audit_->wrap_v2(std::move(call));
     pages_->serve(kind, site, std::move(call));
   });
+}
+
+void Service::serve_peer(const web::ClientSite& site, const std::shared_ptr<rpc::HttpCall>& call) {
+  if (peer_port_->serve(call) || web::serve_proof(*proofs_, *call)) return;
+  const auto admit_member = std::bind_front(&web::PeerGuard::admit_member, peer_guard_.get());
+  if (serve_repair_snapshot(runtime_.home(), *node_, admit_member, call)) return;
+  const auto serve_page = [this, &site, call] {
+    if (!history_pages_->serve_peer(call)) pages_->serve(web::Port::kPeer, site, call);
+  };
+  peer_guard_->is_for_members(call->request()) ? admit_member(call, serve_page) : serve_page();
 }
 
 // Otherwise only a new connection would load a list that names an open one.

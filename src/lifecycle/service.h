@@ -24,6 +24,7 @@
 #include "member/replication/snapshot_receiver.h"
 #include "recovery/auto_member.h"
 #include "rpc/trace/tracer.h"
+#include "web/peer_guard.h"
 #include "web/peer_port.h"
 
 namespace lifecycle {
@@ -70,6 +71,7 @@ class Service {
   void serve_ports(Frontend& frontend);
   void add_http_handler(Frontend& frontend);
   void schedule_traffic_window();
+  void serve_peer(const web::ClientSite& site, const std::shared_ptr<rpc::HttpCall>& call);
   void watch_revocations();
   void schedule_memory_release();
 
@@ -113,6 +115,7 @@ class Service {
   std::shared_ptr<rpc::Tracer> tracer_;  // null: none
   cluster::HttpMemberClient http_client_{runtime_.home(), runtime_.clock()};
   StoppableClient member_client_{runtime_.loop(), http_client_};
+  std::optional<cluster::MemberProofs> proofs_;
   std::unique_ptr<PeerLink> link_;
   std::vector<Frontend> frontends_;
   std::unique_ptr<recovery::AutoMember> auto_member_;  // null: not --initial-cluster-state auto
@@ -120,6 +123,7 @@ class Service {
   std::unique_ptr<backup::BackupScheduler> backup_;  // null: no backup
   std::unique_ptr<member::SnapshotReceiver> receiver_;
   std::unique_ptr<web::PeerPort> peer_port_;
+  std::unique_ptr<web::PeerGuard> peer_guard_;
   std::unique_ptr<web::Pages> pages_;
   std::unique_ptr<member::HistoryRecorder> recorder_;
   std::unique_ptr<web::HistoryPages> history_pages_;

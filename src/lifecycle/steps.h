@@ -42,8 +42,9 @@ Event inspect(const cluster::Config& config, io::Disk& disk, const base::Clock& 
 // Retries until the mark of a diverged store is durable.
 Event record_verdict(const StepContext& context, const std::string& verdict);
 
-// Tries for some seconds to get a snapshot from a peer. The member neither votes nor accepts entries. The peer port refuses, so
-// that the others treat it as down. `can_serve`: the member would serve without the repair, so it spends no long pause here.
+// Tries for some seconds to get a snapshot from a peer. The member neither votes nor accepts entries. The peer port answers
+// 503, so that the others treat it as down. `can_serve`: the member would serve without the repair, so it spends no long pause
+// here.
 Event repair(const StepContext& context, const recovery::RepairPlan& plan, bool can_serve);
 
 // Succeeds once the directory has stopped changing, if only the store is gone. Fails as soon as more is gone or replaced.

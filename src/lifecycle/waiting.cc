@@ -51,12 +51,6 @@ BackupListing list_backup(const cluster::Config& config) {
   return listed;
 }
 
-bool checks_peer_certificates(const cluster::Config& config) {
-  const cluster::TlsConfig& tls = config.peer_tls;
-  return tls.has_key_pair() && (tls.client_cert_auth || !tls.trusted_ca_file.empty()) &&
-         std::ranges::all_of(config.listen_peer_urls, &net::Url::is_tls);
-}
-
 web::Outage waiting_outage(const std::string& reason) { return {"waiting to start: " + reason, std::nullopt}; }
 
 class Waiting {
@@ -128,13 +122,6 @@ Event Waiting::run() {
 
 }  // namespace
 
-Event wait_until_startable(const StepContext& context) {
-  if (!checks_peer_certificates(context.config)) {
-    base::log::warn(
-        "peer certificates are not checked, so any host that reaches the peer port and knows "
-        "--initial-cluster-token can join the cluster; set --peer-client-cert-auth");
-  }
-  return Waiting(context).run();
-}
+Event wait_until_startable(const StepContext& context) { return Waiting(context).run(); }
 
 }  // namespace lifecycle

@@ -4,7 +4,6 @@
 
 #include "member/node_wiring.h"
 #include "member/replication/raft_driver.h"
-#include "recovery/snapshot_donor.h"
 #include "web/v2_keys.h"
 
 namespace lifecycle {
@@ -106,6 +105,7 @@ std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node) {
                                     .environment = all.environment,
                                     .membership = all.membership,
                                     .store = all.store,
+                                    .access = all.access,
                                     .lineage = all.lineage,
                                     .health = all.health,
                                     .repair = all.repair,
@@ -115,11 +115,11 @@ std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node) {
   return std::make_unique<recovery::AutoMember>(parts);
 }
 
-bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const std::shared_ptr<rpc::HttpCall>& call) {
+bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const recovery::AdmitMember& admit_member,
+                           const std::shared_ptr<rpc::HttpCall>& call) {
   const member::Components& all = node.components();
   const recovery::DonorParts parts{.environment = all.environment,
                                    .membership = all.membership,
-                                   .survey = all.survey,
                                    .alarms = all.alarms,
                                    .health = all.health,
                                    .repair = all.repair,
@@ -127,7 +127,7 @@ bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const std
                                    .lineage = all.lineage.lineage(),
                                    .maintainer = all.maintainer,
                                    .consensus = node};
-  return recovery::donate_snapshot(loop, parts, call);
+  return recovery::donate_snapshot(loop, parts, admit_member, call);
 }
 
 }  // namespace lifecycle

@@ -12,6 +12,7 @@
 #include "member/node.h"
 #include "recovery/auto_member.h"
 #include "recovery/removal.h"
+#include "recovery/snapshot_donor.h"
 #include "web/pages.h"
 
 namespace lifecycle {
@@ -26,6 +27,7 @@ DatabaseMirror::Parts database_mirror_parts(const member::Node& node);
 recovery::RemovalParts removal_parts(const member::Node& node);
 std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node);
 // recovery::donate_snapshot() for this node, which must live as long as `loop` runs.
-bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const std::shared_ptr<rpc::HttpCall>& call);
+bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const recovery::AdmitMember& admit_member,
+                           const std::shared_ptr<rpc::HttpCall>& call);
 
 }  // namespace lifecycle

@@ -11,6 +11,8 @@
 #include "base/verify.h"
 #include "cluster/config.h"
 #include "cluster/member_client.h"
+#include "cluster/member_proof.h"
+#include "member/access/access.h"
 #include "member/observe/health.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
@@ -84,6 +86,9 @@ Report AutoMember::report() const {
   out.leader = parts_.consensus.leader();
   for (const auto& [id, member] : parts_.membership.members()) out.members.push_back(member);
   out.removed = parts_.membership.removed();
+  for (const auto& [urls, id] : awaited_) {
+    if (out.find(id) == nullptr && !out.removed.contains(id)) out.awaited.insert(id);
+  }
   const raft::Raft& raft = parts_.driver.raft();
   out.term = raft.term();
   out.last_index = raft.log().last_index();
@@ -99,6 +104,7 @@ Report AutoMember::report() const {
 
 struct AutoMember::Join {
   cluster::Member joiner;
+  std::string address_proof;
   base::NodeId unresponsive;  // its predecessor, if that did not answer
   Done done;
 };
@@ -112,15 +118,34 @@ void AutoMember::admit(std::string_view body, Done done) {
     return done(Status(Code::kPermissionDenied, "the cluster id or --initial-cluster-token does not match"));
   }
   if (joins_ >= kJoinRequestsMax) return done(Status(Code::kResourceExhausted, "too many members are joining"));
-  ++joins_;
   const auto join = std::make_shared<Join>();
   join->joiner = std::move(request->member);
   join->joiner.is_learner = true;
+  join->address_proof = std::move(request->address_proof);
+  // Already here, so that a stranger cannot make this member connect to an address.
+  if (const Status allowed = check_address(*join); !allowed.ok()) return done(allowed);
+  ++joins_;
   join->done = [this, done = std::move(done)](const Status& status) {
     --joins_;
     done(status);
   };
   check_joiner(join);
+}
+
+// A joiner gets all data. If clients need credentials, it needs a peer certificate, a listed address or a private token.
+Status AutoMember::check_address(const Join& join) const {
+  if (!parts_.access.restricts_clients() || cluster::checks_peer_certificates(parts_.config)) return {};
+  const cluster::Member& joiner = join.joiner;
+  const auto awaited = awaited_.find(joiner.peer_urls);
+  if (is_listed_address(parts_.membership.members(), joiner) || (awaited != awaited_.end() && awaited->second == joiner.id)) {
+    return {};
+  }
+  const std::string& token = parts_.config.initial_cluster_token;
+  const bool is_private = !token.empty() && token != cluster::Config().initial_cluster_token;
+  if (is_private && equal_secrets(join.address_proof, address_proof(token, parts_.membership.cluster_id(), joiner))) return {};
+  return Status(Code::kPermissionDenied,
+                "a new address needs a peer certificate, or a private --initial-cluster-token on all members; or run 'etcdctl "
+                "member add' for it, after 'etcdctl member remove' if it replaces a member");
 }
 
 void AutoMember::request_report(const cluster::Member& member, std::function<void(const Result<peer::Answer>&)> done) {
@@ -155,6 +180,7 @@ void AutoMember::check_predecessor(const std::shared_ptr<Join>& join) {
 void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
   parts_.consensus.linearizable_barrier([this, join](const Status& confirmed) {
     if (!confirmed.ok()) return join->done(retryable_error("waiting for a quorum", confirmed));
+    if (const Status allowed = check_address(*join); !allowed.ok()) return join->done(allowed);
     const bool is_connected =
         join->unresponsive == self() || parts_.environment.peers->active_since(join->unresponsive).has_value();
     const AdmissionFacts facts{parts_.membership.members(), parts_.membership.removed(),
@@ -178,6 +204,7 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
         return join->done(Status(Code::kFailedPrecondition, step.refusal));
       case AdmissionStep::Kind::kRemove:
         VERIFY(step.predecessor == join->unresponsive && !is_connected);
+        if (is_listed_address(facts.members, join->joiner)) awaited_[join->joiner.peer_urls] = join->joiner.id;
         return parts_.reconfiguration.remove(step.predecessor, log_and_answer, request_expiry());
       case AdmissionStep::Kind::kAddLearner:
         VERIFY(join->joiner.is_learner && !facts.members.contains(join->joiner.id) && !facts.removed.contains(join->joiner.id));

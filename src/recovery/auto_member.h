@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +22,7 @@
 #include "recovery/protocol.h"
 
 namespace member {
+class Access;
 class Health;
 class RaftDriver;
 class Reconfiguration;
@@ -42,6 +44,7 @@ class AutoMember {
     const member::Environment& environment;
     const cluster::Membership& membership;
     const mvcc::Store& store;
+    const member::Access& access;
     member::LineageKeeper& lineage;
     const member::Health& health;
     const member::SelfRepair& repair;
@@ -65,6 +68,7 @@ class AutoMember {
   // Where this process answers: at the URLs of its entry in a member list, only at the advertised ones, or at neither.
   enum class Move { kNone, kMoved, kUnreachable };
 
+  base::Status check_address(const Join& join) const;
   void check_joiner(const std::shared_ptr<Join>& join);
   void check_predecessor(const std::shared_ptr<Join>& join);
   void change_membership(const std::shared_ptr<Join>& join);
@@ -92,6 +96,8 @@ class AutoMember {
   net::UrlsMap founders_;             // --initial-cluster
   std::function<void()> start_over_;  // null once it has run
   size_t joins_ = 0;
+  // By their peer URLs, the joiners that came back at a listed address and whose predecessor this member removes.
+  std::map<std::vector<std::string>, base::NodeId> awaited_;
   bool promotion_step_running_ = false;
   std::optional<base::Instant> caught_up_since_;
   base::Instant next_quorum_warning_{};

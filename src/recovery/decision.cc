@@ -455,13 +455,16 @@ std::string missing_voters(const Report& report, const Responders& running) {
   return out;
 }
 
-Decision request_join(const Responders& running) {
+Decision request_join(base::NodeId joiner, const Responders& running) {
   const Contact *with_auto = nullptr, *best = nullptr;
   for (const Contact* contact : running) {
     const Report& report = *contact->answer;
     if (report.state != State::kRunning) continue;
     with_auto = contact;
     if (report.leader == report.id || (best == nullptr && report.leader != base::kNoNode)) best = contact;
+    if (report.leader == base::kNoNode || !report.awaited.contains(joiner)) continue;
+    best = contact;
+    break;
   }
   const std::string cluster = "cluster " + base::hex(running[0]->answer->cluster_id);
   if (with_auto == nullptr) {
@@ -516,7 +519,7 @@ Decision decide_join(const LocalState& local, const Responders& running) {
   if (local.exclusion && local.exclusion->kind == Exclusion::Kind::kRolledBack && !local.has_paused) {
     return wait_for(local.exclusion->reason + "; it joins again shortly, unless the others are rolled back too", "");
   }
-  return request_join(running);
+  return request_join(local.next_id, running);
 }
 
 // --- founding ---

@@ -25,6 +25,12 @@ const cluster::Member* find_predecessor(const std::map<base::NodeId, cluster::Me
   return by_name;
 }
 
+bool is_listed_address(const std::map<base::NodeId, cluster::Member>& members, const cluster::Member& joiner) {
+  const cluster::Member* const old = find_predecessor(members, joiner);
+  const auto is_listed = [old](const std::string& url) { return std::ranges::count(old->peer_urls, url) != 0; };
+  return old != nullptr && std::ranges::all_of(joiner.peer_urls, is_listed);
+}
+
 AdmissionStep next_admission_step(const AdmissionFacts& facts, const cluster::Member& joiner) {
   if (facts.members.contains(joiner.id)) return {AdmissionStep::Kind::kDone, base::kNoNode, ""};
   if (facts.removed.contains(joiner.id)) return refuse_admission("its id has been removed");

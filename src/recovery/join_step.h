@@ -29,6 +29,9 @@ struct AdmissionStep {
 // The member that `joiner` may replace: the one at its address, or else the one with its name. Null if there is none.
 const cluster::Member* find_predecessor(const std::map<base::NodeId, cluster::Member>& members, const cluster::Member& joiner);
 
+// Whether one member has all of the joiner's peer URLs. One more URL would be enough to receive the data.
+bool is_listed_address(const std::map<base::NodeId, cluster::Member>& members, const cluster::Member& joiner);
+
 // REQUIRES: `joiner` has answered at its own peer URLs.
 AdmissionStep next_admission_step(const AdmissionFacts& facts, const cluster::Member& joiner);
 

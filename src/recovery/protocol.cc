@@ -48,6 +48,10 @@ std::string Contact::label() const { return founder_name.empty() ? urls.front() 
 
 std::string token_digest(std::string_view token) { return digest("report:", token); }
 std::string token_proof(std::string_view token) { return digest("join:", token); }
+std::string address_proof(std::string_view token, uint64_t cluster_id, const cluster::Member& joiner) {
+  const json subject = json::array({cluster_id, joiner.id.value(), joiner.peer_urls});
+  return digest("address:" + base::dump_json(subject), token);
+}
 std::string founders_digest(const net::UrlsMap& founders) { return digest("founders:", net::urls_map_text(founders)); }
 
 std::string to_json(const Report& report) {
@@ -64,6 +68,7 @@ std::string to_json(const Report& report) {
   out["members"] = datadir::member_array(report.members);
   out["removed"] = json::array();
   for (const NodeId id : report.removed) out["removed"].push_back(base::hex(id.value()));
+  for (const NodeId id : report.awaited) out["awaited"].push_back(base::hex(id.value()));
   out["term"] = base::hex(report.term.value());
   out["lastTerm"] = base::hex(report.last_term.value());
   out["lastIndex"] = base::hex(report.last_index.value());
@@ -94,6 +99,7 @@ Result<Report> parse_report(std::string_view text) {
   out.leader = NodeId(fields.hex("leader"));
   out.members = fields.members("members");
   out.removed = fields.ids("removed");
+  out.awaited = fields.ids_or_none("awaited");
   out.term = base::Term(fields.hex("term"));
   out.last_term = base::Term(fields.hex_or_zero("lastTerm"));
   out.last_index = base::Index(fields.hex_or_zero("lastIndex"));
@@ -121,6 +127,7 @@ std::string to_json(const JoinRequest& request) {
   json out;
   out["clusterID"] = base::hex(request.cluster_id);
   out["tokenProof"] = request.token_proof;
+  out["addressProof"] = request.address_proof;
   out["members"] = datadir::member_array({request.member});
   return base::dump_json(out);
 }
@@ -130,6 +137,7 @@ Result<JoinRequest> parse_join_request(std::string_view text) {
   JoinRequest out;
   out.cluster_id = fields.hex("clusterID");
   out.token_proof = fields.text("tokenProof");
+  out.address_proof = fields.text_or_empty("addressProof");
   const std::vector<cluster::Member> members = fields.members("members");
   if (members.size() != 1 || members[0].name.empty()) fields.reject("members");
   if (!fields.status().ok()) return fields.status();

@@ -56,6 +56,7 @@ struct Report {
   base::NodeId leader;
   std::vector<cluster::Member> members;  // ascending by id
   std::set<base::NodeId> removed;
+  std::set<base::NodeId> awaited;  // joiners whose predecessor it has removed: only it knows that their address was listed
   std::map<base::NodeId, base::Index> acknowledged;  // leader only: the last entry that each member has stored in `term`
 
   bool runs() const { return state == State::kRunning || state == State::kPlain; }
@@ -79,12 +80,16 @@ struct Contact {
 struct JoinRequest {
   uint64_t cluster_id = 0;
   std::string token_proof;
+  std::string address_proof;
   cluster::Member member;  // id, name and peer URLs
 };
 
 // A report shows token_digest() to anyone who asks. A join needs token_proof(), which cannot be computed from it.
 std::string token_digest(std::string_view token);
 std::string token_proof(std::string_view token);
+// An address that the membership does not list needs this too. A waiting member may send its request to anyone who claims to be
+// a cluster, so the proof holds only for one cluster and joiner.
+std::string address_proof(std::string_view token, uint64_t cluster_id, const cluster::Member& joiner);
 std::string founders_digest(const net::UrlsMap& founders);
 
 // Parsers give kInvalidArgument if a field is missing or malformed.

@@ -10,7 +10,6 @@
 #include "member/stall_detector.h"
 #include "net/spawn.h"
 #include "peer/handshake.h"
-#include "peer/transport.h"
 #include "recovery/snapshot_fetch.h"
 
 namespace recovery {
@@ -19,7 +18,6 @@ namespace {
 using base::Status;
 
 constexpr base::Duration kMidEntryRetry = std::chrono::milliseconds(2);
-constexpr base::Duration kRequesterCheckTimeout = std::chrono::seconds(1);
 
 struct Donation {
   std::shared_ptr<rpc::HttpCall> call;
@@ -101,8 +99,6 @@ void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::
     });
     return;
   }
-  if (parts.membership.is_removed(to)) return refuse_donation(*call, 410, kRemovedText);
-  if (parts.membership.find(to) == nullptr) return refuse_donation(*call, 403, "it does not know this member");
   if (const Status status = check_own_data(parts); !status.ok()) return refuse_donation(*call, 503, status.text());
   if (const Status status = parts.divergence.check_source(); !status.ok()) return refuse_donation(*call, 503, status.text());
   if (consensus.installing() || consensus.applied_index() < applied_min) {
@@ -118,22 +114,6 @@ void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::
   net::spawn(loop.get_executor(), "repair snapshot", donate(parts, donation));
 }
 
-// Member ids are public, so without peer certificates any host can use one. A request in the name of a running member is
-// refused. A member under repair is disconnected, or, while it waits for the leader's snapshot, answers other pages with 503.
-void check_requester(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call,
-                     base::NodeId to, base::Index applied_min) {
-  static constexpr std::string_view kRunning = "it is still connected to a running member with this id";
-  if (to == parts.membership.self()) return refuse_donation(*call, 403, kRunning);
-  const cluster::Member* const member = parts.membership.find(to);
-  if (member == nullptr || !parts.environment.peers->active_since(to))
-    return begin_donation(loop, parts, call, to, applied_min);
-  parts.survey.ask(*member, kRequesterCheckTimeout, [=, &loop](const member::VersionAnswer& answer) {
-    if (call->closed()) return;
-    if (answer.http_status != 503) return refuse_donation(*call, 403, kRunning);
-    begin_donation(loop, parts, call, to, applied_min);
-  });
-}
-
 // A restored member whose store was damaged before its first start knows only that it was restored.
 bool has_other_history(const datadir::Lineage& asker, const datadir::Lineage& own) {
   return asker.is_pending ? own.has_begun() && !own.is_restored() : datadir::are_in_conflict(asker, own);
@@ -141,7 +121,8 @@ bool has_other_history(const datadir::Lineage& asker, const datadir::Lineage& ow
 
 }  // namespace
 
-bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call) {
+bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const AdmitMember& admit_member,
+                     const std::shared_ptr<rpc::HttpCall>& call) {
   const rpc::HttpRequest& request = call->request();
   if (!request.target.starts_with(kRepairSnapshotPage)) return false;
   const std::optional<uint64_t> applied_min = base::parse_hex(request.target.substr(kRepairSnapshotPage.size()));
@@ -152,8 +133,14 @@ bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const std:
     refuse_donation(*call, 412, "it belongs to another cluster");
   } else if (has_other_history(datadir::parse_lineage(request.headers.find(peer::kLineageField)), parts.lineage)) {
     refuse_donation(*call, 412, "it has another history: one of the two was restored, or founded again");
+  } else if (parts.membership.is_removed(base::NodeId(*to))) {
+    refuse_donation(*call, 410, kRemovedText);
+  } else if (parts.membership.find(base::NodeId(*to)) == nullptr) {
+    refuse_donation(*call, 403, "it does not know this member");
   } else {
-    check_requester(loop, parts, call, base::NodeId(*to), base::Index(*applied_min));
+    admit_member(call, [&loop, parts, call, id = base::NodeId(*to), index = base::Index(*applied_min)] {
+      begin_donation(loop, parts, call, id, index);
+    });
   }
   return true;
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <asio.hpp>
+#include <functional>
 #include <memory>
 
 #include "cluster/membership.h"
@@ -13,7 +14,6 @@
 #include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
 #include "member/observe/health.h"
-#include "member/peer_survey.h"
 #include "member/repair/self_repair.h"
 #include "rpc/server.h"
 
@@ -22,7 +22,6 @@ namespace recovery {
 struct DonorParts {
   const member::Environment& environment;
   const cluster::Membership& membership;
-  member::PeerSurvey& survey;
   const member::Alarms& alarms;
   const member::Health& health;
   const member::SelfRepair& repair;
@@ -32,7 +31,11 @@ struct DonorParts {
   const member::Consensus& consensus;
 };
 
+// Runs `serve` if the call comes from a member, and otherwise refuses it.
+using AdmitMember = std::function<void(const std::shared_ptr<rpc::HttpCall>& call, std::function<void()> serve)>;
+
 // Returns false, without responding, for any other path. What `parts` refers to must live as long as `loop` runs.
-bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const std::shared_ptr<rpc::HttpCall>& call);
+bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const AdmitMember& admit_member,
+                     const std::shared_ptr<rpc::HttpCall>& call);
 
 }  // namespace recovery

@@ -77,14 +77,15 @@ class Download {
 // --- the peer port ---
 
 // kNoSnapshot: the peer does not have the page.
-asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::string url, const SnapshotRequest* request,
-                                                 Download* download) {
+asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::string url, std::string proof,
+                                                 const SnapshotRequest* request, Download* download) {
   Status done = co_await client->open(url, kPeerResponseTimeout);
   if (!done.ok()) co_return done;
   http1::Fields fields;
   fields.emplace_back("X-Etcd-Cluster-ID", base::hex(request->plan.cluster_id));
   fields.emplace_back("X-Server-From", base::hex(request->plan.self.value()));
   if (request->plan.lineage.is_known()) fields.emplace_back(peer::kLineageField, to_text(request->plan.lineage));
+  fields.emplace_back(cluster::kProofField, std::move(proof));
   fields.emplace_back(kRepairFillerHeader, "1");
   std::string target = std::string(kRepairSnapshotPage) + base::hex(request->applied_min.value());
   done = co_await client->request("GET", std::move(target), std::move(fields), 0, kPeerResponseTimeout);
@@ -125,22 +126,31 @@ asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::
 }
 
 asio::awaitable<RepairResult> read_snapshot_and_close(peer::HttpClient* client, net::TimerQueue* timers, std::string url,
-                                                      const SnapshotRequest* request, Download* download) {
-  RepairResult result = co_await read_snapshot_page(client, std::move(url), request, download);
+                                                      std::string proof, const SnapshotRequest* request, Download* download) {
+  RepairResult result = co_await read_snapshot_page(client, std::move(url), std::move(proof), request, download);
   client->close();
   timers->stop();
   co_return result;
 }
 
 RepairResult fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& dial_options, const std::string& url,
-                                  const SnapshotRequest& request) {
+                                  const std::string& proof, const SnapshotRequest& request) {
   const base::RealClock clock;
   asio::io_context loop{1};
   net::TimerQueue timers(loop, clock);
   const std::unique_ptr<peer::Dialer> dialer = peer::make_dialer(loop, dial_options);
   peer::HttpClient client(*dialer, timers);
   Download download(disk, request.path);
-  return net::run_blocking(loop, "repair", read_snapshot_and_close(&client, &timers, url, &request, &download));
+  return net::run_blocking(loop, "repair", read_snapshot_and_close(&client, &timers, url, proof, &request, &download));
+}
+
+// A peer that only --initial-cluster names has no known id. kNoNode: it does not tell, as Go etcd does not.
+base::NodeId id_at(const peer::DialOptions& dial_options, const std::string& peer_url, const cluster::Member& peer) {
+  const Result<net::Url> url = net::parse_url(peer_url);
+  if (peer.id != base::kNoNode || !url.ok()) return peer.id;
+  const std::string page = std::string(cluster::kProofPage) + "0";
+  const Result<peer::Answer> answer = datadir::make_peer_getter(dial_options)(*url, page, kPeerResponseTimeout);
+  return answer.ok() && answer->status == 200 ? cluster::sender_of_proof(answer->body) : base::kNoNode;
 }
 
 // --- the client port ---
@@ -217,11 +227,13 @@ RepairResult fetch_through_client_urls(const cluster::Config& config, io::Disk& 
 
 }  // namespace
 
-FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions dial_options) {
-  return [&config, &disk, dial_options = std::move(dial_options)](const SnapshotRequest& request) {
+FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions dial_options,
+                               cluster::MemberProofs proofs) {
+  return [&config, &disk, dial_options = std::move(dial_options), proofs = std::move(proofs)](const SnapshotRequest& request) {
     RepairResult fetched = Status(Code::kUnavailable, "it has no peer URL");
     for (const std::string& url : request.peer.peer_urls) {
-      fetched = fetch_from_peer_port(disk, dial_options, url, request);
+      fetched =
+          fetch_from_peer_port(disk, dial_options, url, proofs.proof_for(id_at(dial_options, url, request.peer)), request);
       if (fetched.outcome == Outcome::kNoSnapshot) {
         fetched = fetch_through_client_urls(config, disk, dial_options, url, request);
       }

@@ -7,14 +7,16 @@
 
 #include "client/client.h"
 #include "cluster/config.h"
+#include "cluster/member_proof.h"
 #include "peer/dialer.h"
 #include "recovery/store_repair.h"
 
 namespace recovery {
 
 // GET on the peer port, followed by the lowest acceptable applied index in hex. The headers X-Etcd-Cluster-ID and
-// X-Server-From must name the cluster and one of its members. The response has the sender's term in kRepairTermHeader, in hex,
-// and a snapshot file as its body: a bbolt database and its SHA-256 digest. A removed member gets 410 with kRemovedText.
+// X-Server-From must name the cluster and one of its members, and the caller needs a peer certificate or a member's proof. The
+// response has the sender's term in kRepairTermHeader, in hex, and a snapshot file as its body: a bbolt database and its
+// SHA-256 digest. A removed member gets 410 with kRemovedText.
 inline constexpr std::string_view kRepairSnapshotPage = "/members/snapshot/v1/";
 inline constexpr std::string_view kRemovedText = "this member was removed from the cluster";
 inline constexpr std::string_view kRepairTermHeader = "x-raft-term";
@@ -24,6 +26,7 @@ inline constexpr std::string_view kRepairFillerHeader = "x-accept-filler";
 inline constexpr char kRepairFiller = '.';
 
 // `config` and `disk` outlive the result.
-FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions dial_options);
+FetchSnapshot fetch_from_peers(const cluster::Config& config, io::Disk& disk, peer::DialOptions dial_options,
+                               cluster::MemberProofs proofs);
 
 }  // namespace recovery

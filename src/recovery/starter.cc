@@ -315,6 +315,7 @@ void Starter::send_join_request(const Decision& decision) {
   request.member = member_with_urls(local_.own.peer_urls);
   request.member.id = local_.next_id;
   request.member.name = local_.own.name;
+  request.address_proof = address_proof(config_.initial_cluster_token, request.cluster_id, request.member);
   peer::Question question;
   question.method = "POST";
   question.target = kJoinPath;

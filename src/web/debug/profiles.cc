@@ -54,9 +54,15 @@ std::string read_file(const char* path) {
   return std::move(out).str();
 }
 
+// The arguments, separated by zero bytes. The cluster token is hidden, because it lets a member with `auto` join.
 std::string command_line() {
   std::string text = read_file("/proc/self/cmdline");
   if (text.ends_with('\0')) text.pop_back();
+  constexpr std::string_view kFlag = "-initial-cluster-token";
+  for (size_t at = text.find(kFlag); at != std::string::npos; at = text.find(kFlag, at + kFlag.size())) {
+    const size_t value = at + kFlag.size() + 1;  // after '=', or the next argument
+    if (value <= text.size()) text.replace(value, text.find('\0', value) - value, "hidden");
+  }
   return text;
 }
 

@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 
 import harness
 from harness import STEADY_3S, Cluster, Member, certificates, wait_until
+from harness.member_proof import StandIn
 from harness.store_damage import (
     DAMAGES,
     REPAIRED,
@@ -205,12 +206,13 @@ class Repair(unittest.TestCase):
             def fetch(changed=None):
                 return harness.http_request(other.peer_url, SNAPSHOT_PAGE, headers={**requester, **(changed or {})})[0]
 
-            wait_until("a refusal in the name of a running member", lambda: fetch() == 403)
-            self.assertEqual(fetch({"X-Server-From": cluster.id_of(other)}), 403)
+            self.assertEqual([fetch(), fetch({"X-Server-From": cluster.id_of(other)})], [404, 404])
             self.assertEqual([fetch({"X-Server-From": "1"}), fetch({"X-Etcd-Cluster-ID": "1"})], [403, 412])
             self.assertEqual(harness.http_request(other.peer_url, SNAPSHOT_PAGE)[0], 400)
             stop(removed)
-            wait_until("a snapshot for a member that is down", lambda: fetch() == 200)
+            self.assertEqual(fetch(), 404)
+            with StandIn(removed, requester["X-Server-From"]) as stand_in:
+                wait_until("a snapshot for the process at the member's address", lambda: fetch(stand_in.headers) == 200)
             cluster.take_out(removed)
             wait_until("the removal", lambda: fetch() == 410)
             stop(switched_off)

@@ -15,6 +15,7 @@ import harness
 from harness import Cluster, seccomp, wait_until
 from harness.faulty_disk import BLOCKED, SLOW_TABLES, FaultyDisk
 from harness.large_store import SHORT_LOG, SMALL_CACHES, add_behind_proxy, fill, have_same_data, memory_bytes, shorten_log
+from harness.member_proof import StandIn
 from harness.maintenance_client import MAINTENANCE, messages
 from harness.raw_grpc import DATA, Connection, fields
 from harness.small_disk import add_on_small_disk
@@ -99,7 +100,7 @@ class LargeStore(unittest.TestCase):
             self.assertEqual(member.get("/v3/auth/role/add", "POST", json.dumps({"name": f"{i:030000}"}))[0], 200)
         absent = cluster.add(learner=True, ask=member)
         headers = {"X-Etcd-Cluster-ID": f"{int(member.status()['header']['cluster_id']):x}",
-                   "X-Server-From": cluster.id_of(absent)}
+                   **self.enterContext(StandIn(absent, cluster.id_of(absent))).headers}
         plain = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers=headers)[2]
         self.check_digest(plain)
         filled = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers={**headers, "X-Accept-Filler": "1"})[2]

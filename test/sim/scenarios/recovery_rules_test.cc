@@ -185,7 +185,8 @@ TEST_CASE("repair: a donor refuses while an alarm names it, survives a broken tr
   const auto download = [&](bool breaks) {
     auto call = std::make_shared<Download>(damaged.id(), donor.node().components().membership.cluster_id());
     call->breaks = breaks;
-    group.at(donor, [&](member::Node& node) { CHECK(lifecycle::serve_repair_snapshot(sockets, node, call)); });
+    const auto admit = [](const std::shared_ptr<rpc::HttpCall>&, const std::function<void()>& serve) { serve(); };
+    group.at(donor, [&](member::Node& node) { CHECK(lifecycle::serve_repair_snapshot(sockets, node, admit, call)); });
     for (int turn = 0; turn < 100 && call.use_count() > 1; ++turn) {
       group.at(donor, [&sockets](member::Node&) {
         sockets.restart();

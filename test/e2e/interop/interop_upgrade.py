@@ -1,0 +1,58 @@
+#!/usr/bin/env python3
+"""A rolling upgrade with authentication and a backup, under the load of Go's client. EARLIER names the server of the previous
+release; without it, the members only restart."""
+
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+import harness
+from harness import Cluster, wait_until
+from harness.auth_client import User, enable
+from harness.downloads import fetch
+
+BUILD = harness.PROGRAMS / "go_load"
+ROOT = "--user=root:root"
+MIXED_SECONDS = 10  # longer than a follower waits before it takes over the backup
+
+
+class Upgrade(unittest.TestCase):
+    def test_only_requests_at_the_member_that_restarts_fail(self):
+        shutil.copytree(Path(__file__).with_name("go_client"), BUILD, dirs_exist_ok=True)
+        fetch(["go", "get", "./load"], BUILD)
+        subprocess.run(["go", "build", "-mod=mod", "-o", "run", "./load"], cwd=BUILD, check=True)
+        backup = self.enterContext(tempfile.TemporaryDirectory())
+        cluster = self.enterContext(Cluster("--bcrypt-cost=4", f"--backup-url=file://{backup}", harness.STEADY_3S,
+                                            programs=[os.environ.get("EARLIER")] * 3))
+        enable(cluster.leader())
+        load = self.enterContext(subprocess.Popen([BUILD / "run", cluster.endpoints()], stdin=subprocess.PIPE,
+                                                  stdout=subprocess.PIPE, text=True))
+        restarts = []
+        for member in cluster.members:
+            time.sleep(MIXED_SECONDS)
+            cluster.ctl(ROOT, "member", "can-stop", member.name, "--wait=1m")
+            began = time.time()
+            member.stop()
+            member.program = harness.SERVER
+            member.start()
+            restarts.append((member.client_url, began, time.time()))
+        wait_until("a sound cluster and backup", lambda: cluster.ctl(ROOT, "doctor", check=False).returncode == 0, 120)
+        *failures, total = map(json.loads, load.communicate()[0].splitlines())
+        print(f"{total['successes']} requests succeeded, and these failed: {failures}")
+
+        def is_at_restart(failure):
+            return failure["what"] in ("put", "get") and any(
+                url in failure["endpoints"] and failure["began"] <= ended and failure["ended"] >= began
+                for url, began, ended in restarts)
+        self.assertEqual([failure for failure in failures if not is_at_restart(failure)], [])
+        self.assertGreater(total["successes"], 1000)
+        self.assertEqual(len(User(cluster.members[0], "root", "root").call("lease/leases")["leases"]), 4)
+
+
+if __name__ == "__main__":
+    harness.main()
