@@ -63,6 +63,7 @@ class HostileInput(unittest.TestCase):
                     stream = connection.start(f"/etcdserverpb.Auth/{path}", message, [(b"token", root.token.encode())])
                     self.assertEqual(connection.finish(stream), b"")
             member.restart()
+            root.log_in()
             for listed in (root.call("auth/user/list")["users"], root.call("auth/role/list")["roles"]):
                 self.assertEqual(sorted(listed), sorted(["root", *names]))
 

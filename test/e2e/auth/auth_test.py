@@ -304,6 +304,9 @@ class ThreeMembers(unittest.TestCase):
             self.check_range_streams(cluster, root, ann)
             # A restarted member has seen no login.
             cluster.members[2].restart()
+            self.assertEqual(root.at(cluster.members[2]).refusal("kv/range", key=text("b")), INVALID_TOKEN)
+            for user in root, ann:
+                user.log_in()
             self.assertEqual(root.at(cluster.members[2]).get("b"), "3")
             for member in cluster.members:
                 with self.assertRaisesRegex(Refused, DENIED):
