@@ -257,8 +257,8 @@ TEST_CASE("access rules: invalidating all tokens is permanent, also on members t
   group.write_a_lot();
   group.cluster.network().heal();
   group.settle();
-  const std::string fresh_token = group.log_in("ann");
   for (int starts = 0; starts < 2; ++starts) {
+    const std::string fresh_token = group.log_in("ann");
     for (const auto& machine : group.cluster.machines()) {
       CAPTURE(machine->number());
       CHECK(error_contains(group.read(*machine, token), kBadToken));

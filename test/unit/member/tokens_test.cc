@@ -25,7 +25,7 @@ TEST_CASE("tokens: one client that fills its queue of JWTs to sign does not fail
   consensus.timeout = std::chrono::hours(1);
   const AccessParts parts{machine.config, machine.environment, auth.backend, consensus, 7, [] { return int64_t{1}; }, {}};
   SideWork side_work({&machine.helper});
-  Tokens tokens(parts, auth.store, side_work);
+  Tokens tokens(parts, auth.store, side_work, "secret");
   const base::Status opened = tokens.open();
   std::filesystem::remove(key_file);
   REQUIRE(opened.ok());

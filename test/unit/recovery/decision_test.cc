@@ -249,6 +249,15 @@ TEST_CASE("auto start: what a member does after a round") {
   }
 }
 
+TEST_CASE("decision: a joiner asks the member that has removed its predecessor, even if another one leads") {
+  Round round;
+  round.runs(2, kOldSelf);
+  round.runs(3, kOldSelf);
+  CHECK(recovery::decide(round.local, round.contacts).urls == round.contacts[1].urls);
+  round.of(3).awaited = {round.local.next_id};
+  CHECK(recovery::decide(round.local, round.contacts).urls == round.contacts[2].urls);
+}
+
 TEST_CASE("auto start: a restore replaces only the clusters that the backup held when it was made") {
   using Clusters = std::vector<BackedUpCluster>;
   Round round;
@@ -338,7 +347,7 @@ TEST_CASE("auto start: messages survive encoding, and malformed ones are errors"
     CHECK(!parse_report(text).ok());
     CHECK(!parse_join_request(text).ok());
   }
-  JoinRequest request{1, token_proof("token"), {NodeId(1), "m1", {peer_url(1)}, {}, false}};
+  JoinRequest request{1, token_proof("token"), "proof", {NodeId(1), "m1", {peer_url(1)}, {}, false}};
   CHECK(parse_join_request(to_json(request))->member == request.member);
   request.member.peer_urls = {"nonsense"};
   CHECK(!parse_join_request(to_json(request)).ok());

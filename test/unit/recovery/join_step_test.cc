@@ -12,6 +12,16 @@ cluster::Member named(uint64_t id, const std::string& name, const std::string& h
   return {NodeId(id), name, {"http://" + host + ":2380"}, {}, is_learner};
 }
 
+TEST_CASE("join step: an address is listed only if one member has all of the joiner's URLs") {
+  const std::map<NodeId, cluster::Member> members{{NodeId(1), named(1, "a", "a")}, {NodeId(2), named(2, "b", "b")}};
+  cluster::Member joiner = named(9, "b", "b");
+  CHECK(recovery::is_listed_address(members, joiner));
+  joiner.peer_urls.emplace_back("http://d:2380");
+  CHECK_FALSE(recovery::is_listed_address(members, joiner));
+  CHECK_FALSE(recovery::is_listed_address(members, named(9, "b", "d")));
+  CHECK_FALSE(recovery::is_listed_address(members, named(9, "d", "d")));
+}
+
 TEST_CASE("join step: a member is replaced only by its namesake, if it is unresponsive and there is room for a learner") {
   const std::map<NodeId, cluster::Member> members{
       {NodeId(1), named(1, "a", "a")}, {NodeId(2), named(2, "b", "b")}, {NodeId(3), named(3, "c", "c", true)}};
