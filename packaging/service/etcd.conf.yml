@@ -51,7 +51,7 @@
 # Type of bbolt's freelist (array or map). Accepted for compatibility; it has no effect.
 #backend-bbolt-freelist-type: map
 
-# Maximum time between commits to the store (default 100ms, or 5s while little is written).
+# Maximum time between commits to the store (default 100ms; with other voters, 5s while little is written).
 #backend-batch-interval: 100ms
 
 # Maximum number of operations in one commit to the store (default 10000).

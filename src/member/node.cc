@@ -531,6 +531,8 @@ void Node::after_turn() {
   leases_->on_applied();
   std::string context = reads_.take_request(environment_.loop.clock().now());
   if (!context.empty()) driver_->request_read_index(std::move(context));
+  // No peer has a sole voter's entries, and a zeroed end of the WAL looks like a torn write. Only the store can tell.
+  if (driver_->alone()) backend_.hurry();
   commits_.schedule();
   if (stopping_ && driver_->idle() && !backend_.commit_running() && !installing()) continue_shutdown();
 }

@@ -36,7 +36,7 @@ namespace member {
 namespace {
 
 constexpr size_t kCommitsPerPendingBatch = 4;  // so that applying goes on while a commit is written
-// A commit costs the disk several times as much as a small write to the WAL, so a lightly used member makes few.
+// A commit costs the disk several times as much as a small write to the WAL, so a lightly used member with peers makes few.
 constexpr auto kSmallCommitInterval = std::chrono::seconds(5);
 
 storage::BackendOptions backend_options(const cluster::Config& config) {

@@ -411,7 +411,7 @@ constexpr ServerFlag kMember[] = {
      "Type of bbolt's freelist (array or map). Accepted for compatibility; it has no effect.",
      text_field<&C::backend_freelist_type>()},
     {"backend-batch-interval", "backend-batch-interval", " ''",
-     "Maximum time between commits to the store (default 100ms, or 5s while little is written).",
+     "Maximum time between commits to the store (default 100ms; with other voters, 5s while little is written).",
      duration_field<&C::backend_batch_interval>()},
     {"backend-batch-limit", "backend-batch-limit", " '0'",
      "Maximum number of operations in one commit to the store (default 10000).", signed_field<&C::backend_batch_limit>()},

@@ -15,10 +15,15 @@ def stamps(member):
     return {path: path.stat().st_mtime_ns for path in member.data_dir.glob("member/*/*")}
 
 
+def is_in_store(member, value):
+    return any(value in path.read_bytes() for path in member.data_dir.glob("member/store/*.recent"))
+
+
 class QuietDisk(unittest.TestCase):
     def test_small_writes_share_a_commit_and_survive_a_kill_before_it(self):
         data = {b"key%d" % i: b"value" for i in range(12)}
-        with Member() as member:
+        with harness.Cluster(size=2) as cluster:
+            member = cluster.leader()
             wait_until_idle(member)
             began, before = time.monotonic(), metric(member, COMMITS)
             for key, value in data.items():
@@ -29,12 +34,20 @@ class QuietDisk(unittest.TestCase):
             member.kill()
             self.assertEqual(contents(member.start()), data)
 
-    def test_a_single_write_is_committed_in_the_end(self):
+    def test_a_sole_voter_does_not_delay_small_commits(self):
         with Member() as member:
+            began, writes = time.monotonic(), 12
+            for number in range(writes):
+                value = b"value number %02d" % number
+                self.assertTrue(put(member, b"key", value))
+                wait_until("the value in the store", lambda value=value: is_in_store(member, value))
+            self.assertLess(time.monotonic() - began, writes * SMALL_COMMIT_SECONDS / 2)
+
+    def test_a_single_write_is_committed_in_the_end(self):
+        with harness.Cluster(size=2) as cluster:
+            member = cluster.leader()
             self.assertTrue(put(member, b"key", b"the only value"))
-            logs = (member.data_dir / "member/store").glob
-            wait_until("the value in the store",
-                       lambda: any(b"the only value" in path.read_bytes() for path in logs("*.recent")))
+            wait_until("the value in the store", lambda: is_in_store(member, b"the only value"))
 
     def test_liveness_probes_write_nothing(self):
         with Member() as member:

@@ -295,10 +295,10 @@ TEST_CASE("rules: a forwarded proposal that cannot be applied never enters the l
   CHECK(group.cluster.failure() == "");
 }
 
-TEST_CASE("recovery: a small write is only in the WAL for 5 s, or for --backend-batch-interval") {
+TEST_CASE("recovery: a small write is only in the WAL of a sole voter for 100 ms, or for --backend-batch-interval") {
   using std::chrono::milliseconds;
   for (const auto& [interval, window] :
-       {std::pair(milliseconds(0), milliseconds(5000)), {milliseconds(100), milliseconds(100)}}) {
+       {std::pair(milliseconds(0), milliseconds(100)), {milliseconds(2000), milliseconds(2000)}}) {
     CAPTURE(interval.count());
     Three one(7, 1);
     Machine& member = one.cluster.machine(0);
