@@ -8,12 +8,12 @@
 namespace backup {
 namespace {
 
-base::Status apply_rest_of_log(datadir::StoppedMember& member, const std::string& wal_dir) {
+base::Status apply_rest_of_log(datadir::StoppedMember& member) {
   const auto entries = member.entries_not_applied();
-  if (entries.status().code() == base::Code::kNotFound && wal_dir.empty()) {
-    base::log::warn("the last writes are missing unless the member stopped cleanly; --wal-dir names a separate log",
-                    {{"error", entries.status()}});
-    return {};
+  if (entries.status().code() == base::Code::kNotFound) {
+    return {base::Code::kNotFound, std::string(entries.status().text()) +
+                                       ", and the store may lack the last writes; --wal-dir names a separate log, and "
+                                       "--without-log reads only the store"};
   }
   if (!entries.ok() || entries->empty()) return entries.status();
   for (const storage::WalEntry& entry : *entries) {
@@ -32,7 +32,7 @@ base::Result<std::unique_ptr<datadir::StoppedMember>> read_member(io::Disk& disk
                                                                   const datadir::WaitForLock& wait) {
   auto member = datadir::StoppedMember::open_read_only(disk, files.data_dir, wait, files.wal_dir);
   if (!member.ok() || files.without_log) return member;
-  const base::Status applied = apply_rest_of_log(**member, files.wal_dir);
+  const base::Status applied = apply_rest_of_log(**member);
   if (applied.ok()) return member;
   if (applied.code() != base::Code::kDataLoss) return applied;
   return base::Status(applied.code(), std::string(storage::without_recovery_advice(applied.text())) +

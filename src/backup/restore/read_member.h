@@ -14,7 +14,7 @@ namespace backup {
 
 struct MemberFiles {
   std::string data_dir;
-  std::string wal_dir;  // empty: member/wal; if that has no log, a warning is logged and only the store is read
+  std::string wal_dir;  // empty: member/wal
   bool without_log = false;
 };
 

@@ -210,7 +210,13 @@ class StoppedMember(unittest.TestCase):
         self.assertFalse((self.dir / "out.db").exists())
         self.utl(*save, "--without-log")
         shutil.rmtree(self.data / "member/wal")
-        self.assertIn("the last writes are missing", self.utl(*save).stderr)
+        (self.dir / "out.db").unlink()
+        for command in save, ("hashkv", "data"):
+            self.assertRegex(self.utl(*command, code=1).stderr, "there is no log in data/member/wal.*--wal-dir")
+        self.assertFalse((self.dir / "out.db").exists())
+        self.utl("check", "data", code=1)
+        self.utl("salvage", "--data-dir", "data", "salvaged.db", code=2)
+        self.utl(*save, "--without-log")
 
     def test_bbolt(self):
         path = str(self.root / "saved.db")
