@@ -44,10 +44,10 @@ inline Status diverged() {
 inline Status other_history() {
   return Status(Code::kUnavailable, "etcdserver: the majority of the members has another history; see this member's log");
 }
-// The error of an applied write whose response could not begin. Its code is none that clients or proxies retry.
+// The error of an applied write whose response could not begin. For its code, see rpc/call_home.cc.
 inline Status unanswered_write(int64_t revision, const Status& cause) {
-  return Status(Code::kUnknown, "etcdserver: the request was applied at revision " + std::to_string(revision) +
-                                    ", but its response could not be completed: " + std::string(cause.text()));
+  return Status(Code::kDataLoss, "etcdserver: the request was applied at revision " + std::to_string(revision) +
+                                     ", but its response could not be completed: " + std::string(cause.text()));
 }
 inline Status cluster_id_mismatch() { return Status(Code::kFailedPrecondition, "etcdserver: cluster ID mismatch"); }
 inline Status not_capable() { return Status(Code::kFailedPrecondition, "etcdserver: not capable"); }

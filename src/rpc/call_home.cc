@@ -24,8 +24,10 @@ Status too_large_to_send(uint64_t size) {
                 "grpc: trying to send message larger than max (" + std::to_string(size) + " vs. 4294967295)");
 }
 
+// No common client retries this code. Node's etcd3 repeats a write after Unknown, Internal, Unavailable, Cancelled, Aborted,
+// DeadlineExceeded and ResourceExhausted, and dotnet-etcd after Unavailable. The other codes say that nothing was done.
 Status incomplete_response(const Status& cause) {
-  return Status(Code::kUnknown,
+  return Status(Code::kDataLoss,
                 "the request may have been applied, but its response could not be completed: " + std::string(cause.text()));
 }
 

@@ -38,7 +38,7 @@ class Source {
   virtual std::string_view outline() const { return {}; }
 
   // Whether a unary call has changed nothing, so that its client may repeat it if next() fails. Otherwise the client gets
-  // kUnknown for any such error, because clients and proxies repeat calls that end with some other codes.
+  // kDataLoss for any such error, because clients and proxies repeat calls that end with most other codes.
   bool is_safe_to_retry() const { return is_safe_to_retry_; }
   void set_safe_to_retry(bool is_safe) { is_safe_to_retry_ = is_safe; }
 

@@ -30,7 +30,7 @@ from harness.store_damage import (
 from harness.watch_client import Watch, create
 
 CLOSES = "restarting for a repair"
-UNKNOWN, UNAVAILABLE, DATA_LOSS = 2, 14, 15
+UNAVAILABLE, DATA_LOSS = 14, 15
 
 
 def call(member, path, **request):
@@ -116,7 +116,7 @@ class OneMember(unittest.TestCase):
         self.assertEqual([self.member.get(path)[0] for path in ("/livez", "/readyz", "/health")], [200] * 3)
 
     def test_a_deleted_key_survives_a_restart_and_a_compaction_cures_it(self):
-        self.check_error(call(self.member, "kv/deleterange", key=text(b"key5"), prev_kv=True), UNKNOWN)
+        self.check_error(call(self.member, "kv/deleterange", key=text(b"key5"), prev_kv=True), DATA_LOSS)
         del self.data[b"key5"]
         self.member.stop()
         wait_for_line(self.member.start(), "a value is damaged")
@@ -142,7 +142,7 @@ class OneMember(unittest.TestCase):
     def test_a_write_whose_response_needs_the_old_value_is_applied(self):
         put = {"key": text(b"key5"), "value": text(b"new"), "prev_kv": True}
         result = call(self.member, "kv/txn", success=[{"request_put": put}, {"request_put": {"key": text(b"key1")}}])
-        self.check_error(result, UNKNOWN)
+        self.check_error(result, DATA_LOSS)
         self.assertIn("the request was applied at revision", result[1])
         self.assertEqual(read(self.member, b"key5")[1]["kvs"][0]["value"], text(b"new"))
         self.assertNotIn("value", read(self.member, b"key1")[1]["kvs"][0])

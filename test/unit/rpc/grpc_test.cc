@@ -473,7 +473,7 @@ TEST_CASE("rpc: a failed source invites a retry only if it is marked as safe to 
       const Reply& reply = client->finish("/t.T/Big", framed("x"));
       const bool is_reset = is_safe && fail_at > 0;
       CHECK((reply.error == http2::ErrorCode::kRefusedStream) == is_reset);
-      CHECK(reply.field("grpc-status") == std::string(is_reset ? "(none)" : is_safe ? "14" : "2"));
+      CHECK(reply.field("grpc-status") == std::string(is_reset ? "(none)" : is_safe ? "14" : "15"));
     }
   }
 }
