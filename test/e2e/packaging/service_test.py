@@ -18,6 +18,9 @@ from harness.initialized import InitializedCluster, InitializedMember
 UNIT = (harness.TOP / "packaging/service/etcd.service").read_text()
 BIN = "/var/lib/bin"  # the build folder may be closed to other users
 USER_ID = 4711
+needs_mounts = unittest.skipUnless(
+    os.geteuid() == 0 and subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode == 0,
+    "needs root and a mount namespace")
 
 
 def settings(name):
@@ -64,9 +67,25 @@ class Unit(unittest.TestCase):
             done = subprocess.run(["systemd-analyze", "verify", "--man=no", unit], capture_output=True, text=True)
         self.assertEqual((done.returncode, [line for line in done.stderr.splitlines() if "etcd" in line]), (0, []), done.stderr)
 
-    @unittest.skipUnless(os.geteuid() == 0
-                         and subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode == 0,
-                         "needs root and a mount namespace")
+    @needs_mounts
+    def test_the_package_closes_the_settings_to_other_users(self):
+        service = Service()
+        self.addCleanup(service.remove)
+        file = service.root / "etc/default/etcd"
+        for folder in "run", "var/log", "usr/share/etcd", "tools":
+            (service.root / folder).mkdir(parents=True)
+        shutil.copy(file, service.root / "usr/share/etcd/etcd.default")
+        shutil.copy(harness.TOP / "packaging/debian/postinst", service.root)
+        (service.root / "tools/deb-systemd-helper").symlink_to(shutil.which("true"))
+        script = "".join(f"mount --bind {folder} /{folder}\n" for folder in ("run", "var/log", "usr/share"))
+        script += "PATH=$PWD/tools:$PATH sh postinst configure"
+        for before, expected in (0o644, (0o640, USER_ID)), (0o600, (0o600, 0)), (None, (0o640, USER_ID)):
+            os.chown(file, 0, 0)
+            file.chmod(before) if before else file.unlink()
+            subprocess.run(service.inside(script), cwd=service.root, check=True)
+            self.assertEqual((file.stat().st_mode & 0o777, file.stat().st_gid), expected)
+
+    @needs_mounts
     def test_it_runs_the_folder_that_root_has_copied_and_is_restored_without_flags(self):
         cluster, planned, service = InitializedCluster(), InitializedMember("m1", "127.0.0.1"), Service()
         cluster.members = [planned, service]
