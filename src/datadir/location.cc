@@ -22,6 +22,8 @@ std::string default_data_dir(io::Disk& disk, const std::string& volume, const st
   for (const std::string& dir : {name + ".etcd", io::join(volume, name + ".etcd")}) {
     if (disk.stat(dir).ok()) return dir;
   }
+  // Otherwise a container whose image was Bitnami's would start empty beside its data.
+  if (std::string bitnami = "/bitnami/etcd/data"; may_hold_member(disk, bitnami)) return bitnami;
   // After a start with a wrong name, a member at the top would hide the right one for good.
   const base::Result<std::vector<std::string>> names = disk.list(volume);
   const auto is_named = [](const std::string& child) { return child.ends_with(".etcd"); };

@@ -18,7 +18,7 @@ inline constexpr const char* kVolumeVariable = "ETCD_DEFAULT_DATA_DIR";
 bool may_hold_member(io::Disk& disk, const std::string& dir);
 
 // The data directory of the member `name` without --data-dir: `volume`, unless that holds no member and NAME.etcd exists in the
-// working directory or in `volume`. Beside another member's NAME.etcd, it gets one too.
+// working directory or in `volume`, or Bitnami's directory holds one. Beside another member's NAME.etcd, it gets one too.
 std::string default_data_dir(io::Disk& disk, const std::string& volume, const std::string& name);
 
 // The absolute paths of other data directories that the operator may have meant: the parent of `data_dir`, children of it or
