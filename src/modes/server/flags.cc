@@ -328,6 +328,11 @@ CommandLine read_command_line(std::span<const std::string> arguments, std::span<
   if (line.config.warning_unary_request_duration.count() == 0) {
     line.config.warning_unary_request_duration = std::chrono::milliseconds(300);
   }
+  // In Go etcd, a separate HTTP port without the gateway serves no keys, so it may be open to more hosts than the gRPC port.
+  if (cluster::Config& config = line.config; !config.enable_grpc_gateway && !config.listen_client_http_urls.empty()) {
+    config.enable_rest = config.enable_rest && config.set_explicitly.contains("enable-rest");
+    config.enable_console = config.enable_console && config.set_explicitly.contains("enable-console");
+  }
   for (const auto& [name, value] : to_map(environment)) {
     if (cluster::is_root_password(name) && !value.empty()) line.config.ignored_settings.push_back(name);
   }

@@ -270,6 +270,14 @@ class WhoMayAsk(unittest.TestCase):
             self.assertEqual(harness.http_request(url, "/version")[0], 200)
             self.assertIn("a", member.ctl("get", "a").stdout)
 
+    def test_a_port_of_its_own_without_the_gateway_serves_no_keys_unless_asked(self):
+        url = f"http://127.0.0.1:{harness.free_port()}"
+        with harness.Member(f"--listen-client-http-urls={url}", "--enable-grpc-gateway=false") as member:
+            self.assertEqual([harness.http_request(url, path)[0] for path in ("/kv/", "/ui/", "/health")], [404, 404, 200])
+            member.flags.append("--enable-rest")
+            member.restart()
+            self.assertEqual([harness.http_request(url, path)[0] for path in ("/kv/", "/ui/")], [200, 404])
+
 
 if __name__ == "__main__":
     harness.main()
