@@ -18,6 +18,7 @@
 #include "datadir/force_new_cluster.h"
 #include "lifecycle/probes.h"
 #include "lifecycle/ready_notice.h"
+#include "lifecycle/root_login.h"
 #include "lifecycle/tracing.h"
 #include "lifecycle/wiring.h"
 #include "member/access/access.h"
@@ -305,8 +306,12 @@ void Service::start() {
   recorder_->start();
   node_->set_on_removed([this] { on_removed(); });
   if (config_.db_file_interval.count() > 0) database_mirror_ = std::make_unique<DatabaseMirror>(database_mirror_parts(*node_));
-  node_->start(
-      [this] { database_mirror_ != nullptr ? database_mirror_->on_caught_up([this] { become_ready(); }) : become_ready(); });
+  node_->start([this] {
+    set_up_root_login(node_->components(), [this](const Status& status) {
+      if (!status.ok()) return runtime_.loop().post([this, status] { hand_over_and_close(Failure{status}); });
+      database_mirror_ != nullptr ? database_mirror_->on_caught_up([this] { become_ready(); }) : become_ready();
+    });
+  });
   if (!config_.client_tls.crl_file.empty() || !config_.peer_tls.crl_file.empty()) watch_revocations();
   report_catching_up();
   if (backup_ != nullptr) backup_->start();

@@ -458,6 +458,17 @@ class Secure(Release):
         self.assertEqual(self.wait_for_cluster(1)[0], cluster)
         self.assertEqual(self.ctl("get", "key", "--print-value-only"), "value\n")
 
+    def test_all_volumes_lost_without_a_backup_leave_the_cluster_closed(self):
+        self.create_secret("root", {"password": b"secret\n"})
+        self.deploy(tls=self.issue_certificates(), auth={"existingSecret": "root"})
+        self.wait_for_cluster(3)
+        self.lose_volumes(*self.members())
+        self.wait_for_cluster(3)
+        for pod in self.members():
+            _, output = pod.execute("etcdctl", "put", "key", "value", variables={"ETCDCTL_USER": ""})
+            self.assertIn("permission denied", output)
+        self.ctl("put", "key", "value")
+
     def test_a_survivor_is_saved_with_the_password_of_root(self):
         self.create_secret("root", {"password": b"secret"})
         self.deploy(tls=self.issue_certificates(), auth={"existingSecret": "root"})

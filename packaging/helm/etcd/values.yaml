@@ -47,7 +47,7 @@ tls:
     allowedName: ""
 
 auth:
-  # A Secret with the password of the user root. If set, a Job creates that user and enables authentication. Needs tls.peer.
+  # A Secret with the password of the user root. If set, that user is created and authentication is enabled. Needs tls.peer.
   existingSecret: ""
   passwordKey: password
   # Allows that without tls.peer, for volumes whose peer URLs are already http. The peer port then gives all data without a login.

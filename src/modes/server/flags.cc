@@ -246,7 +246,7 @@ class CommandLineReader {
     std::vector<std::string> entries(environment_.begin(), environment_.end());
     std::erase_if(entries, [](std::string_view entry) {
       const std::string_view name = entry.substr(0, entry.find('='));
-      return name == "ETCD_VERSION" || name == datadir::kVolumeVariable;
+      return name == "ETCD_VERSION" || name == datadir::kVolumeVariable || cluster::is_root_password(name);
     });
     std::map<std::string, bool> on_command_line;
     for (const auto& [name, flag] : flags_.all()) on_command_line[name] = flags_.is_set(name);

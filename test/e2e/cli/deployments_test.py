@@ -8,7 +8,6 @@ from pathlib import Path
 
 import harness
 from harness.certificates import Authority
-from harness.health_reports import doctor, findings
 
 
 class Deployed(harness.Member):
@@ -117,17 +116,30 @@ class Deployments(unittest.TestCase):
                               "ETCD_INITIAL_CLUSTER_STATE"])
 
     @harness.only_ours("Values of unknown variables, and passwords in known ones")
-    def test_secrets_in_variables_are_not_logged_and_doctor_reports_a_root_password(self):
+    def test_secrets_in_variables_are_not_logged(self):
         variables = {"ETCD_ROOT_PASSWORD": "zq-j", "ETCD_ADMIN": "root:zq-j", "ETCD_DISCOVERY_PASSWORD": "zq-j",
                      "ETCD_DISCOVERY_USER": "me", "ETCD_DISCOVERY_PROXY": "http://me:zq-j@127.0.0.1:1", "ETCD_ON_K8S": "no"}
         with harness.Member("--bcrypt-cost=4", environment=variables) as member:
-            log = member.log.text() + member.ctl("get", "k", environment={"ETCDCTL_PASS": "zq-j"}).stderr
+            log = member.log.text() + member.ctl("get", "k", environment={"ETCDCTL_PASS": "zq-j"}, check=False).stderr
             self.assertNotIn("zq-j", log)
             for shown in (*variables, "ETCDCTL_PASS", "ETCD_ON_K8S=no"):
                 self.assertIn(shown, log)
-            before = findings(doctor(member))
-            member.ctl("--user=root:zq-j", "auth", "enable", "--create-root")
-            self.assertEqual(before ^ findings(doctor(member, "--user=root:zq-j")), {("root_password_ignored", "default")})
+
+    def test_leftover_variables_discard_nothing_and_open_nothing(self):
+        leftovers = {"ETCD_AUTO_COMPACTION": "1", "ETCD_DEBUG": "true", "ETCD_ENABLE_V2": "true"}
+        with harness.Member(environment=leftovers) as member:
+            (start,) = [line for line in member.log_objects() if line["msg"] == "starting an etcd server"]
+            self.assertEqual(start["auto-compaction-retention"], "0s")
+            for path in "/debug/pprof/cmdline", "/debug/requests", "/v2/keys/", "/v2/members":
+                self.assertEqual(member.get(path)[0], 404, path)
+
+    @harness.only_ours("Removed features")
+    def test_the_variable_keeps_v2_keys_available(self):
+        with harness.Member("--enable-v2") as member:
+            self.assertEqual(member.get("/v2/keys/k", "PUT")[0], 201)
+            self.assertEqual(member.get("/v2/keys/k", "DELETE")[0], 200)
+            member.flags, member.environment = [], {"ETCD_ENABLE_V2": "true"}
+            self.assertEqual(member.restart().get("/v2/keys/k", "PUT")[0], 201)
 
 
 if __name__ == "__main__":

@@ -80,6 +80,7 @@ has no shell for that condition, so the running release supplies an argument (gu
 {{ include "etcd.job" (dict "root" . "name" "if-larger" "hooks" $blindHooks "weight" 1 "command" $command "sizeKey" $key) }}
 {{- end }}
 
+{{- /* The members enable authentication only in a new cluster. This Job does it in one that has data. */}}
 {{- if .Values.auth.existingSecret }}
 {{- $command := list "etcdctl" "auth" "enable" "--create-root" }}
 ---

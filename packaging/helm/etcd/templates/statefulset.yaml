@@ -114,6 +114,12 @@ spec:
             - name: ETCD_FORCE_NEW_CLUSTER
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}-recover, key: force-new-cluster, optional: true}
+            {{- with .Values.auth.existingSecret }}
+            # A new cluster serves no client without a login, also if it is founded again after all volumes are lost.
+            - name: ETCD_ROOT_PASSWORD
+              valueFrom:
+                secretKeyRef: {name: {{ quote . }}, key: {{ quote $.Values.auth.passwordKey }}}
+            {{- end }}
             {{- if not $hasTmpdir }}
             # Not an emptyDir, which would make `kubectl drain` refuse the pod.
             - {name: TMPDIR, value: /var/lib/etcd}
