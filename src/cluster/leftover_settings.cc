@@ -28,9 +28,7 @@ std::vector<LeftoverSetting> leftover_settings(const Config& config, std::string
   };
   variable("ca-file", since(4) && client.client_cert_auth, "refuses clients without a certificate of this CA");
   variable("peer-ca-file", since(4) && peer.client_cert_auth, "refuses peers without a certificate of this CA");
-  variable("debug", since(5) && config.log.level == "debug", "serves /debug/pprof and logs at debug level");
-  variable("enable-v2", since(6) && config.enable_v2, "serves the v2 keys API");
-  variable("auto-compaction", config.auto_compaction_retention_text != "0", "discards old revisions");
+  key("enable-v2", since(6) && config.enable_v2 && !config.set_explicitly.contains(kV2Variable), "serves the v2 keys API");
   if (has_tls_from_file) {
     key("client-transport-security.crl-file", !client.crl_file.empty(), "refuses clients with a revoked certificate");
     key("peer-transport-security.crl-file", !peer.crl_file.empty(), "refuses peers with a revoked certificate");
@@ -38,10 +36,7 @@ std::vector<LeftoverSetting> leftover_settings(const Config& config, std::string
     key("experimental-peer-skip-client-san-verification", minor != 6 && skips_san, kSkipsSan);
   } else {
     variable("client-cert-allowed-cn", !client.allowed_cns.empty(), "refuses clients with another common name");
-    // An environment that sets both names works with every release.
-    const std::string flag = "peer-skip-client-san-verification", old_flag = "experimental-" + flag;
-    variable(flag, minor < 6 && skips_san && !config.set_explicitly.contains(old_flag), kSkipsSan);
-    variable(old_flag, since(7) && skips_san && !config.set_explicitly.contains(flag), kSkipsSan);
+    variable("peer-skip-client-san-verification", minor < 6 && skips_san, kSkipsSan);
   }
   return found;
 }

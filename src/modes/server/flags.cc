@@ -66,10 +66,25 @@ std::vector<std::string> flags_that_go_lacks() {
   return names;
 }
 
+// Old flags whose variables never count. A leftover one would discard history, serve profiles, admit more peers or send keys to
+// a collector, where Go etcd did none of that.
+struct RetiredVariable {
+  std::string_view flag, advice;
+};
+constexpr RetiredVariable kRetiredVariables[] = {
+    {"auto-compaction", "use ETCD_AUTO_COMPACTION_RETENTION"},
+    {"debug", "use ETCD_LOG_LEVEL"},
+    {"experimental-enable-distributed-tracing", "use ETCD_ENABLE_DISTRIBUTED_TRACING"},
+    {"experimental-peer-skip-client-san-verification", "use ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION"},
+};
+
 bool is_backup_setting(std::string_view flag) { return flag == "backup-keep" || flag == "backup-key-file"; }
 
 // Why the variable of such a flag does not fit this member; empty: it does, if its value parses.
 std::string_view misfit(std::string_view flag, std::string_view value, const cluster::Config& config, const GoFlagSet& flags) {
+  for (const RetiredVariable& retired : kRetiredVariables) {
+    if (retired.flag == flag) return retired.advice;
+  }
   if (flag == "backup-url" && !value.starts_with("file://") && !value.starts_with("s3://")) {
     return "a backup URL starts with file:// or s3://";
   }
@@ -84,10 +99,6 @@ std::string_view misfit(std::string_view flag, std::string_view value, const clu
   if (flag == "net-threads") {
     const base::Result<uint64_t> count = base::flags::parse_uint(value);
     if (count.ok() && *count > cluster::kNetThreadsMax) return "too many threads";
-  }
-  if (flag == "auto-compaction") {
-    if (flags.is_set("auto-compaction-retention")) return "--auto-compaction-retention is set";
-    if (!base::flags::parse_uint(value).ok() && !base::flags::parse_duration(value).ok()) return "not a number or a duration";
   }
   if (flag == "log-output" && flags.is_set("log-outputs")) return "--log-outputs is set";
   if (flag == "ca-file" || flag == "peer-ca-file") {
@@ -280,6 +291,7 @@ class CommandLineReader {
     std::string reason(misfit(variable.flag, variable.value, out_.config, flags_));
     if (reason.empty()) {
       Status status = use(variable);
+      if (status.ok() && variable.name == cluster::kV2Variable) out_.config.set_explicitly.insert(variable.name);
       if (status.ok() || is_backup_setting(variable.flag)) return status;
       reason = status.text();
     }

@@ -168,7 +168,8 @@ class Rehearsal(unittest.TestCase):
 
     def test_variables_that_go_ignored_are_obstacles(self):
         report = self.report("--", "ETCD_CA_FILE=/ca.pem", "ETCD_DEBUG=true", "etcd", "--auto-tls", code=2)
-        self.assertRegex("\n".join(report["obstacles"]), r"^.*ETCD_CA_FILE.*refuses clients.*\n.*ETCD_DEBUG.*pprof.*$")
+        self.assertRegex("\n".join(report["obstacles"]), r"^.*ETCD_CA_FILE.*refuses clients.*$")
+        self.assertIn("ETCD_DEBUG", "".join(report["flagsWithoutEffect"]))
         self.assertTrue(self.report("--", "ETCD_CA_FILE=/without-tls.pem", "etcd", "--debug")["safe"])
 
     def test_the_report_asks_about_the_database_file_and_has_no_password(self):

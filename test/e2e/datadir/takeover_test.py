@@ -70,8 +70,8 @@ class Takeover(unittest.TestCase):
     def test_only_a_takeover_names_the_variables_that_go_ignored(self):
         with harness.Member() as member:
             self.leave_as_go_directory(member, "3.7")
-            member.environment = {"ETCD_DEBUG": "true"}
-            self.assertRegex(member.start().log.text(), "Go etcd ignored.*ETCD_DEBUG.*pprof")
+            member.environment = {"ETCD_CLIENT_CERT_ALLOWED_CN": "app"}
+            self.assertRegex(member.start().log.text(), "Go etcd ignored.*ETCD_CLIENT_CERT_ALLOWED_CN.*refuses clients")
             member.stop()
             self.assertNotIn("Go etcd ignored", member.start().log.text())
 

@@ -536,7 +536,8 @@ TEST_CASE("flags: a variable that Go etcd ignores does not stop a member") {
        {"ETCD_BACKUP_KEEP=7", "ETCD_BACKUP_URL=https://user:secret@example.com/b", "ETCD_BACKUP_KEY_FILE=/k",
         "ETCD_PROXY=http://proxy:3128", "ETCD_DISCOVERY=https://example.com/token", "ETCD_DEBUG=yes", "ETCD_ENABLE_V2=no",
         "ETCD_NET_THREADS=1000", "ETCD_AUTO_COMPACTION=true", "ETCD_CA_FILE=/ca.pem", "ETCD_LEADER_PRIORITY=high",
-        "ETCD_EXPERIMENTAL_MAX_LEARNERS=many"}) {
+        "ETCD_EXPERIMENTAL_MAX_LEARNERS=many", "ETCD_AUTO_COMPACTION=1", "ETCD_DEBUG=true",
+        "ETCD_EXPERIMENTAL_ENABLE_DISTRIBUTED_TRACING=true", "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true"}) {
     CAPTURE(variable);
     const CommandLine line = read({"--initial-cluster=default=http://localhost:2380"}, {variable});
     CHECK(line.outcome == Outcome::kRun);
