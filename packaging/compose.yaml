@@ -13,6 +13,8 @@ x-member: &member
     - ETCD_INITIAL_CLUSTER_STATE=auto
     - ETCD_INITIAL_CLUSTER=etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380
     - ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380
+    # Against DNS rebinding: a website could otherwise reach the published ports through a browser.
+    - ETCD_HOST_WHITELIST=localhost,127.0.0.1,etcd1,etcd2,etcd3
 
 services:
   etcd1:

@@ -179,11 +179,12 @@
 # List of TLS cipher suites, named as in Go (empty: OpenSSL's defaults).
 #cipher-suites: []
 
-# Comma-separated origins that are allowed to make cross-origin requests (empty or *: all).
-#cors: '*'
+# Comma-separated origins that may make cross-origin requests (*: all; default: none while authentication is off).
+#cors: ''
 
-# Comma-separated Host header values that are allowed in HTTP requests without TLS (empty or *: all).
-#host-whitelist: '*'
+# Comma-separated Host header values that are allowed in HTTP requests without TLS (*: all). By default, a member that
+# listens only on loopback and has no authentication refuses browsers that use a foreign name.
+#host-whitelist: ''
 
 # Minimum TLS version: TLS1.2 or TLS1.3.
 #tls-min-version: TLS1.2

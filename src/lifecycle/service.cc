@@ -31,6 +31,7 @@
 #include "net/tls/tls_policy.h"
 #include "net/turn_meter.h"
 #include "recovery/removal.h"
+#include "web/browser_guard.h"
 
 namespace lifecycle {
 namespace {
@@ -379,6 +380,8 @@ void Service::add_http_handler(Frontend& frontend) {
 }
 
 void Service::serve_peer(const web::ClientSite& site, const std::shared_ptr<rpc::HttpCall>& call) {
+  std::optional<rpc::HttpResponse> website = web::refuse_websites(call->request(), config_.listen_peer_urls);
+  if (website) return call->finish(std::move(*website));
   if (peer_port_->serve(call) || web::serve_proof(*proofs_, *call)) return;
   const auto admit_member = std::bind_front(&web::PeerGuard::admit_member, peer_guard_.get());
   if (serve_repair_snapshot(runtime_.home(), *node_, admit_member, call)) return;

@@ -27,6 +27,7 @@
 #include "member/replication/raft_texts.h"
 #include "mvcc/store.h"
 #include "rpc/gzip_response.h"
+#include "web/browser_guard.h"
 #include "web/can_stop_page.h"
 #include "web/gateway.h"
 #include "web/health_monitor.h"
@@ -134,14 +135,33 @@ HttpResponse answer_during_outage(const cluster::Config& config, const Outage& o
 bool Pages::admit_host(const HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
   if (request.secure || config_.host_whitelist.contains("*")) return true;
-  const std::string host = host_name(request.headers.find("host"));
-  if (host_allowed(config_.host_whitelist, host)) return true;
-  base::log::warn("rejecting HTTP request to prevent DNS rebinding attacks", {{"host", host}});
-  exchange.finish(plain_error(421, refused_host_text(host)));
+  if (host_allowed(config_.host_whitelist, host_name(request.headers.find("host")))) return true;
+  exchange.finish(host_refusal(request));
   return false;
 }
 
-// By default --cors allows every origin, as in etcd. That default applies only to etcd's own routes.
+bool Pages::admit_browser(Port port, const HttpExchange& exchange) const {
+  const rpc::HttpRequest& request = exchange.call->request();
+  const std::string& path = exchange.target.path;
+  if (parts_.access.enabled() || is_probe(path)) return true;
+  const PageContent content = port == Port::kMetrics || path == "/metrics" || path == "/version" || path == kCanStopPage
+                                  ? PageContent::kStatus
+                                  : PageContent::kData;
+  const bool is_local = port == Port::kMetrics
+                            ? is_local_only(config_.listen_metrics_urls)
+                            : is_local_only(config_.listen_client_urls) && is_local_only(config_.listen_client_http_urls);
+  if (is_local && !config_.set_explicitly.contains("host-whitelist") &&
+      may_be_rebound(request, content, config_.advertise_client_urls)) {
+    exchange.finish(host_refusal(request));
+    return false;
+  }
+  // Missing CORS headers only hide the response: a form could still write and delete.
+  if (is_trusted(request)) return true;
+  exchange.finish(origin_refusal());
+  return false;
+}
+
+// Without --cors, only etcd's own routes answer other origins, and only while authentication is on.
 bool Pages::is_trusted(const rpc::HttpRequest& request) const {
   const rpc::Metadata& headers = request.headers;
   const bool has_token = !request.upgrade && !headers.find("authorization").empty();
@@ -165,7 +185,7 @@ bool Pages::admit_cors(HttpExchange& exchange) const {
 bool Pages::admit_origin(HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
   if (!is_trusted(request)) {
-    exchange.finish(plain_error(403, "cross-origin requests are allowed only if --cors lists the origin"));
+    exchange.finish(origin_refusal());
     return false;
   }
   if (is_cross_origin(request.headers)) exchange.cors = named_origin_headers(request.headers.find("origin"));
@@ -228,6 +248,7 @@ void Pages::serve(Port port, const ClientSite& site, std::shared_ptr<HttpCall> c
     return exchange.finish(std::move(response));
   }
   const std::string& path = exchange.target.path;
+  if (port != Port::kPeer && !admit_browser(port, exchange)) return;
   if (port == Port::kClient) return serve_client(site, std::move(exchange));
   if (port == Port::kMetrics) return serve_monitoring_pages(exchange);
   if (redirect_to_clean_path(exchange, path == "/members/promote" || path == "/raft/stream")) return;

@@ -72,6 +72,8 @@ class Pages {
     bool is_get() const { return call->request().method == "GET"; }
   };
   // The admit functions respond to a request that they reject, and return false.
+  // The defaults that protect a member without authentication from websites (browser_guard.h).
+  bool admit_browser(Port port, const HttpExchange& exchange) const;
   bool admit_host(const HttpExchange& exchange) const;
   bool admit_http(const ClientSite& site, HttpExchange& exchange) const;
   // The origin policy of etcd's routes, which only adds headers and answers preflights.

@@ -23,6 +23,7 @@
 #include "rpc/memory_budget.h"
 #include "rpc/response_queue.h"
 #include "rpc/server.h"
+#include "web/browser_guard.h"
 #include "web/debug/profiles.h"
 #include "web/http_access.h"
 
@@ -62,6 +63,7 @@ class Process {
   std::shared_ptr<net::TlsPolicy> tls_;  // for clients; null without TLS
   std::string metrics_url_;              // of a member; empty if none is available
   peer::DialOptions dial_options_;       // for metrics_url_
+  net::Urls listen_urls_;
   std::unique_ptr<proxy::grpc::Proxy> proxy_;
   std::unique_ptr<rpc::Server> server_;
   // The proxy relays long responses, so it needs little room for whole ones.
@@ -183,6 +185,7 @@ rpc::ServerOptions Process::server_options() const {
 }
 
 void Process::serve_page(std::shared_ptr<rpc::HttpCall> call) {
+  if (auto refusal = web::refuse_websites(call->request(), listen_urls_)) return call->finish(std::move(*refusal));
   if (proxy_->serve_page(call)) return;
   constexpr std::string_view kProfiles = "/debug/pprof/";
   const web::Target target = web::parse_target(call->request().target);
@@ -200,6 +203,7 @@ Status Process::listen_for_metrics() {
   }
   const Result<uint16_t> port = url->port_number();
   if (!port.ok()) return port.status();
+  listen_urls_.push_back(*url);
   rpc::ServerOptions options = server_options();
   options.serve_grpc = false;
   if (!url->is_tls()) options.tls = nullptr;
@@ -221,6 +225,7 @@ Status Process::open() {
   if (!port.ok()) return port.status();
   Result<std::unique_ptr<net::Listener>> listener = net::Listener::tcp(loop_, address->host, *port);
   if (!listener.ok()) return listener.status();
+  listen_urls_.push_back(*url);
   base::log::info("listening for gRPC proxy client requests", {{"address", options_.listen_addr}});
 
   proxy::grpc::Config config;

@@ -164,8 +164,12 @@ class ConfigReader {
     }
     const ServerFlag* flag = find_key(path);
     if (flag == nullptr) return tell_unknown(prefix, key, value);
-    config_.set_explicitly.emplace(flag->name);
-    config_.set_explicitly.emplace(path);
+    // Go etcd's sample file has an empty `cors:`, which must not count as a choice to allow every origin.
+    const bool is_blank = value.kind == Kind::kNull || (value.kind == Kind::kString && value.text.empty());
+    if (!is_blank || (path != "cors" && path != "host-whitelist")) {
+      config_.set_explicitly.emplace(flag->name);
+      config_.set_explicitly.emplace(path);
+    }
     const FileProblem problem = flag->binding.from_file(config_, value);
     switch (problem.kind) {
       case FileProblem::Kind::kNone: return check_unit(*flag, value);

@@ -108,7 +108,7 @@ class Logins(unittest.TestCase):
                 self.assertEqual(request(member, method, path, origin), (403, None), path)
             for headers in ({}, {"Origin": member.client_url}):
                 self.assertEqual(request(member, "POST", "/v3/browse/list", headers)[0], 200)
-            self.assertEqual(request(member, "POST", "/v3/cluster/member/list", origin), (200, "*"))
+            self.assertEqual(request(member, "POST", "/v3/cluster/member/list", origin), (403, None))
         with Member(f"--cors={origin['Origin']}") as member:
             for method, path in ours:
                 status = 204 if method == "OPTIONS" else 200

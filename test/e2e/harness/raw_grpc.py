@@ -77,7 +77,7 @@ def literal(name, value):
 
 def http_headers(method, path, extra=()):
     twins.on_request(path)
-    fields = ((b":method", method), (b":scheme", b"http"), (b":path", path.encode()), (b":authority", b"etcd"), *extra)
+    fields = ((b":method", method), (b":scheme", b"http"), (b":path", path.encode()), (b":authority", b"localhost"), *extra)
     return b"".join(literal(name, value) for name, value in fields)
 
 

@@ -17,7 +17,7 @@ RECORDED = harness.TOP / "test/e2e/web/gateway_answers.txt"
 
 def answers(server, cases):
     harness.SERVER = server
-    with harness.Member("--enable-pprof") as member:
+    with harness.Member("--enable-pprof", "--cors=*") as member:
         return [gateway_cases.ask(member.client_url, case) for case in cases]
 
 

@@ -281,7 +281,8 @@ def v2_cases(client):
 
 def transcripts(cases, reference, flags, context):
     """{case: transcript} of Go etcd and of this program."""
-    member = harness.Member(*flags, client_url=f"{'https' if context else 'http'}://127.0.0.1:{harness.free_port()}")
+    member = harness.Member("--cors=*", "--host-whitelist=*", *flags,
+                            client_url=f"{'https' if context else 'http'}://127.0.0.1:{harness.free_port()}")
     try:
         for member.program in REFERENCE / reference, harness.SERVER:
             yield dict(cases(Client(member.start(), context)))

@@ -132,7 +132,7 @@ class WebSocketReaders(Http1Readers):
 
 def http_request(method, path, document=None, headers=""):
     body = json.dumps(document).encode() if document else b""
-    return f"{method} {path} HTTP/1.1\r\nHost: x\r\n{headers}Content-Length: {len(body)}\r\n\r\n".encode() + body
+    return f"{method} {path} HTTP/1.1\r\nHost: [::1]\r\n{headers}Content-Length: {len(body)}\r\n\r\n".encode() + body
 
 
 def websocket_request(path, document):

@@ -222,7 +222,7 @@ class WithoutThreads(unittest.TestCase):
 
     def half_close_with(self, target, method, body=b"", client=None):
         client = client or self.http()
-        client.sendall(f"{method} {target} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
+        client.sendall(f"{method} {target} HTTP/1.1\r\nHost: [::1]\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
         client.add_close_notify()
         client.send()
         return client

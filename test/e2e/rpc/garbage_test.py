@@ -152,7 +152,7 @@ class Noise:
         for _ in range(self.random.randrange(1, 4)):
             body = self.some(bodies)()
             method = self.some(["GET", "POST", "PUT", "HEAD", "OPTIONS", "DELETE", "BREW"])
-            head = [f"{method} {self.some(PAGES)} HTTP/1.1", "Host: etcd"]
+            head = [f"{method} {self.some(PAGES)} HTTP/1.1", "Host: localhost"]
             how = self.random.randrange(6)
             if how == 0:
                 head.append("Transfer-Encoding: chunked")

@@ -42,7 +42,7 @@ class Recorded(unittest.TestCase):
     def test_answers_are_etcds(self):
         with open(RECORDED) as lines:
             expected = [json.loads(line) for line in lines]
-        with harness.Member("--enable-pprof") as member:
+        with harness.Member("--enable-pprof", "--cors=*") as member:
             for want, case in zip(expected, gateway_cases.cases(), strict=True):
                 with self.subTest(want["case"]):
                     answer = gateway_cases.ask(member.client_url, case, lines=want["body"].count("\n"))

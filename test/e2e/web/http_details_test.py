@@ -95,7 +95,7 @@ class Tls(unittest.TestCase):
 class V2(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.member = cls.enterClassContext(harness.Member("--enable-v2", program=harness.server_with_v2()))
+        cls.member = cls.enterClassContext(harness.Member("--enable-v2", "--cors=*", program=harness.server_with_v2()))
 
     def test_pages_of_all_origins_may_use_it(self):
         for method, expected in (("OPTIONS", 200), ("PUT", 201), ("GET", 200)):
@@ -104,7 +104,8 @@ class V2(unittest.TestCase):
 
     @harness.only_ours("Removed features")
     def test_other_origins_get_no_discovery_token(self):
-        self.assertEqual(self.member.get("/new", headers=FOREIGN)[0], 403)
+        with harness.Member("--enable-v2") as member:
+            self.assertEqual(member.get("/new", headers=FOREIGN)[0], 403)
 
     def test_media_types_in_capitals(self):
         _, _, body = self.member.get("/v2/keys/capitals", "PUT", "value=v",

@@ -235,7 +235,7 @@ class Rest(unittest.TestCase):
 
     def test_an_unread_watch_does_not_block_other_clients(self):
         with socket.create_connection(("127.0.0.1", int(self.member.client_url.rsplit(":", 1)[1]))) as idle:
-            idle.sendall(b"GET /kv/busy/?watch HTTP/1.1\r\nHost: x\r\n\r\n")
+            idle.sendall(b"GET /kv/busy/?watch HTTP/1.1\r\nHost: localhost\r\n\r\n")
             self.assertIn(b"200 OK", idle.recv(4096))
             for number in range(100):
                 self.client.put(f"/kv/busy/{number % 5}", "v" * 100_000)
