@@ -46,4 +46,10 @@ bool is_token_refusal(const base::Status& failure) {
          errors::kUserEmpty.matches(failure);
 }
 
+bool exceeds_request_limits(const base::Status& failure) {
+  namespace errors = wire::etcd_errors;
+  return errors::kRequestTooLarge.matches(failure) || errors::kMessageTooLarge.matches(failure) ||
+         errors::kTooManyOperations.matches(failure);
+}
+
 }  // namespace client

@@ -20,5 +20,7 @@ Recovery recovery_after(Operation operation, const base::Status& failure, Altern
 
 // Whether the server refused a request because its token is missing, invalid or outdated.
 bool is_token_refusal(const base::Status& failure);
+// Whether a request was refused for its size, or for the number of its operations.
+bool exceeds_request_limits(const base::Status& failure);
 
 }  // namespace client

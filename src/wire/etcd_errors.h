@@ -28,6 +28,7 @@ inline constexpr EtcdError kNotForLearner{"etcdserver: rpc not supported for lea
 inline constexpr EtcdError kTooManyRequests{"etcdserver: too many requests"};
 inline constexpr EtcdError kCompacted{"etcdserver: mvcc: required revision has been compacted"};
 inline constexpr EtcdError kFutureRevision{"etcdserver: mvcc: required revision is a future revision"};
+inline constexpr EtcdError kNoSpace{"etcdserver: mvcc: database space exceeded"};
 inline constexpr EtcdError kLeaseExists{"etcdserver: lease already exists"};
 inline constexpr EtcdError kLeaseNotFound{"etcdserver: requested lease not found"};
 inline constexpr EtcdError kAuthNotEnabled{"etcdserver: authentication is not enabled"};
@@ -50,6 +51,9 @@ inline constexpr EtcdError kAuthFailed{"invalid user ID or password", EtcdError:
 inline constexpr EtcdError kTooManyOperations{"too many operations", EtcdError::Match::kAnywhere};
 inline constexpr EtcdError kRequestTooLarge{"request is too large", EtcdError::Match::kAnywhere};
 inline constexpr EtcdError kMessageTooLarge{"message larger than max", EtcdError::Match::kAnywhere};
+// Of a prefix quota: any limit, and its write rate.
+inline constexpr EtcdError kPrefixQuotaExceeded{"etcdserver: quota exceeded for prefix", EtcdError::Match::kAnywhere};
+inline constexpr EtcdError kWriteRateExceeded{" bytes per second", EtcdError::Match::kEnd};
 
 }  // namespace etcd_errors
 

@@ -7,6 +7,7 @@
 #include "base/json/writer.h"
 #include "base/text/quote.h"
 #include "cli/progress_line.h"
+#include "client/retry.h"
 #include "modes/ctl/commands/mirror.h"
 #include "modes/ctl/commands/write_fence.h"
 #include "modes/ctl/extra/changes.h"
@@ -17,7 +18,6 @@
 #include "modes/ctl/interrupts.h"
 #include "net/run_until.h"
 #include "rpc/client/client_response.h"
-#include "wire/etcd_errors.h"
 
 namespace ctl {
 namespace {
@@ -29,6 +29,7 @@ using cli::kExitBadArguments;
 using cli::kExitIo;
 using cli::kExitOk;
 using cli::ProgressLine;
+using client::exceeds_request_limits;
 
 constexpr const char* kImportDetails = R"(Puts the keys that `etcdctl export` wrote, from a file or from standard input, or
 the keys of a snapshot file from `etcdctl snapshot save`. --prefix selects some of them.
@@ -76,11 +77,6 @@ struct ImportWrites {
 };
 
 size_t pair_bytes(const mvccpb::KeyValue& pair) { return pair.key().size() + pair.value().size(); }
-
-bool exceeds_request_limits(const Status& status) {
-  using namespace wire::etcd_errors;
-  return kRequestTooLarge.matches(status) || kMessageTooLarge.matches(status) || kTooManyOperations.matches(status);
-}
 
 bool is_worth_retrying(const Status& status) {
   return status.code() == base::Code::kUnavailable || rpc::is_stream_reset(status);

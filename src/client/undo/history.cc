@@ -1,0 +1,218 @@
+#include "client/undo/history.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "base/text/prefix.h"
+#include "client/key_requests.h"
+#include "client/retry.h"
+#include "client/watch_client.h"
+#include "net/spawn.h"
+#include "net/timer_wait.h"
+#include "net/wake.h"
+#include "wire/etcd_errors.h"
+
+namespace client {
+
+using base::Code;
+using base::Result;
+using base::Status;
+using etcdserverpb::TxnRequest;
+using etcdserverpb::TxnResponse;
+
+namespace {
+
+constexpr base::Duration kProgressPauseMin = std::chrono::milliseconds(2), kProgressPauseMax = std::chrono::milliseconds(100);
+constexpr size_t kReadBytes = 1 << 20;
+// The sizes of values are unknown until they are read, so reads start small and grow by this factor.
+constexpr int kReadGrowth = 4;
+constexpr int64_t kSpanPageKeysFirst = 8, kSpanPageKeysMax = 10'000;
+
+Status wrong_result_count() { return Status(Code::kInternal, "the response to a transaction has the wrong number of results"); }
+
+// A request that reads nothing but the revision in the header, and fails if `revision` is compacted.
+TxnRequest probe_request(const KeySpan& readable, int64_t revision) {
+  TxnRequest request;
+  etcdserverpb::RangeRequest& range = *request.add_success()->mutable_request_range();
+  range.set_key(readable.key());
+  range.set_revision(revision);
+  range.set_count_only(true);
+  return request;
+}
+
+KeyEvent key_event_of(const mvccpb::Event& event) {
+  const mvccpb::KeyValue& pair = event.kv();
+  return KeyEvent::of(pair.key(), pair.mod_revision(), event.type() == mvccpb::Event::DELETE, pair.version());
+}
+
+Status cancel_status(const etcdserverpb::WatchResponse& response) {
+  if (response.compact_revision() != 0) return Status(Code::kOutOfRange, cancel_text(response));
+  return wire::parse_rpc_error(response.cancel_reason()).value_or(Status(Code::kAborted, cancel_text(response)));
+}
+
+}  // namespace
+
+KeySpan KeySpan::of_prefix(const std::string& prefix) { return {prefix, base::end_of_prefix(prefix)}; }
+
+// --- the cluster's history ---
+
+struct LiveHistory::Watch {
+  Watch(const asio::any_io_executor& executor, ClusterApi::WatchStream stream)
+      : opened(std::move(stream)), timer(executor), poller_ended(executor) {}
+
+  const ClusterApi::WatchStream opened;
+  asio::steady_timer timer;
+  net::Wake poller_ended;
+  base::Duration silence{0};
+  bool is_created = false, has_ended = false, has_timed_out = false;
+};
+
+asio::awaitable<Result<TxnResponse>> LiveHistory::read(TxnRequest ranges) { return cluster_.read(std::move(ranges)); }
+
+asio::awaitable<Status> LiveHistory::events(EventQuery query, Visit visit) {
+  if (query.first > query.last) co_return Status();
+  Result<ClusterApi::WatchStream> opened = co_await cluster_.open_watch();
+  if (!opened.ok()) co_return opened.status();
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  Watch watch(executor, std::move(*opened));
+  etcdserverpb::WatchRequest request;
+  etcdserverpb::WatchCreateRequest& create = *request.mutable_create_request();
+  create.set_key(query.keys.key());
+  create.set_range_end(query.keys.range_end());
+  create.set_start_revision(query.first);
+  create.set_fragment(watch.opened.wants_fragments);
+  if (query.only_deletes) create.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
+  net::spawn(executor, "progress requests", poll_progress(watch));
+  (void)co_await watch.opened.stream->write(request.SerializeAsString());  // The next read fails too, and has the reason.
+  const Status status = co_await receive(watch, query.last, visit);
+  watch.has_ended = true;
+  watch.timer.cancel();
+  watch.opened.stream->cancel();
+  co_await watch.poller_ended.wait();
+  if (!watch.has_timed_out) co_return status;
+  co_return Status(Code::kDeadlineExceeded,
+                   "a watch of the history reported no progress in time; allow more time, or connect "
+                   "to a member if this is a proxy");
+}
+
+// A watch does not end by itself. A member answers a progress request only once the watch has caught up, and else ignores it.
+asio::awaitable<void> LiveHistory::poll_progress(Watch& watch) {
+  etcdserverpb::WatchRequest request;
+  (void)request.mutable_progress_request();
+  for (base::Duration pause = kProgressPauseMin; !watch.has_ended; pause = std::min(2 * pause, kProgressPauseMax)) {
+    watch.timer.expires_after(pause);
+    co_await net::await_expiry(watch.timer);
+    watch.silence += pause;
+    if (watch.has_ended) break;
+    if (watch.silence > watch.opened.silence_max) {
+      watch.has_timed_out = true;
+      watch.opened.stream->cancel();
+      break;
+    }
+    // An earlier answer would not be about this watch.
+    if (watch.is_created) (void)co_await watch.opened.stream->write(request.SerializeAsString());
+  }
+  watch.poller_ended.notify();
+}
+
+asio::awaitable<Status> LiveHistory::receive(Watch& watch, int64_t last, const Visit& visit) {
+  etcdserverpb::WatchResponse response;
+  for (;;) {
+    Result<std::optional<std::string>> message = co_await watch.opened.stream->read();
+    if (!message.ok()) co_return message.status();
+    if (!message->has_value()) co_return Status(Code::kUnavailable, "the member has ended the watch of the history");
+    if (!response.ParseFromString(**message)) co_return Status(Code::kInternal, "malformed watch response");
+    watch.silence = base::Duration(0);
+    watch.is_created = true;
+    if (response.canceled() || response.compact_revision() != 0) {
+      compacted_ = std::max(compacted_, response.compact_revision());
+      co_return cancel_status(response);
+    }
+    int64_t reached = is_progress(response) ? response.header().revision() : 0;
+    for (const mvccpb::Event& event : response.events()) {
+      reached = event.kv().mod_revision();
+      if (reached > last) co_return Status();
+      if (Status visited = visit(key_event_of(event)); !visited.ok()) co_return visited;
+    }
+    // Only fragments divide a revision.
+    if (reached >= last && !response.fragment()) co_return Status();
+  }
+}
+
+asio::awaitable<Result<int64_t>> LiveHistory::current_revision(KeySpan readable) {
+  const Result<TxnResponse> response = co_await cluster_.read(probe_request(readable, 0));
+  if (!response.ok()) co_return response.status();
+  co_return response->header().revision();
+}
+
+asio::awaitable<Result<LiveHistory::Bounds>> LiveHistory::bounds(KeySpan readable) {
+  const Result<TxnResponse> first = co_await cluster_.read(probe_request(readable, 1));
+  Status status = first.status();
+  if (wire::etcd_errors::kCompacted.matches(status)) {
+    // Only a refused watch tells the revision of the compaction.
+    EventQuery query{readable, 1, 1};
+    Visit ignore = [](const KeyEvent&) { return Status(); };
+    status = co_await events(std::move(query), std::move(ignore));
+  }
+  if (!status.ok() && !wire::etcd_errors::kCompacted.matches(status)) co_return status;
+  const Result<int64_t> current = co_await current_revision(std::move(readable));
+  if (!current.ok()) co_return current.status();
+  co_return Bounds{compacted_, *current};
+}
+
+// --- values ---
+
+asio::awaitable<Result<KeyReader::Pairs>> KeyReader::read_some(std::span<const std::string_view> keys, int64_t revision) {
+  for (;;) {
+    const size_t count = std::min({keys.size(), keys_next_, keys_max_});
+    TxnRequest request;
+    for (const std::string_view key : keys.first(count)) {
+      etcdserverpb::RangeRequest& range = *request.add_success()->mutable_request_range();
+      range.set_key(key.data(), key.size());
+      range.set_revision(revision);
+    }
+    Result<TxnResponse> response = co_await history_.read(std::move(request));
+    if (count > 1 && exceeds_request_limits(response.status())) {
+      keys_max_ = count / 2;
+      continue;
+    }
+    if (!response.ok()) co_return response.status();
+    if (std::cmp_not_equal(response->responses_size(), count)) co_return wrong_result_count();
+    Pairs pairs(count);
+    size_t bytes = 1;
+    for (size_t i = 0; i < count; ++i) {
+      auto& found = *response->mutable_responses(static_cast<int>(i))->mutable_response_range()->mutable_kvs();
+      if (found.empty()) continue;
+      bytes += found[0].key().size() + found[0].value().size();
+      pairs[i] = std::move(found[0]);
+    }
+    keys_next_ = std::clamp<size_t>(count * kReadBytes / bytes, 1, std::min(keys_next_ * kReadGrowth, keys_max_));
+    co_return pairs;
+  }
+}
+
+SpanReader::SpanReader(History& history, const KeySpan& keys, int64_t revision, Values values) : history_(history) {
+  request_.set_key(keys.key());
+  request_.set_range_end(keys.range_end());
+  request_.set_revision(revision);
+  request_.set_keys_only(values == Values::kOmit);
+  request_.set_limit(kSpanPageKeysFirst);
+}
+
+asio::awaitable<Status> SpanReader::read_page() {
+  TxnRequest request;
+  *request.add_success()->mutable_request_range() = request_;
+  Result<TxnResponse> response = co_await history_.read(std::move(request));
+  if (!response.ok()) co_return response.status();
+  if (response->responses_size() != 1) co_return wrong_result_count();
+  page_ = std::move(*response->mutable_responses(0)->mutable_response_range());
+  at_ = 0;
+  has_more_ = page_.more() && !page_.kvs().empty();
+  if (!has_more_) co_return Status();
+  request_.set_key(page_.kvs().rbegin()->key() + '\0');
+  request_.set_limit(keys_per_page(page_, std::min(request_.limit() * kReadGrowth, kSpanPageKeysMax)));
+  co_return Status();
+}
+
+}  // namespace client

@@ -1,0 +1,118 @@
+// Reads the past of a cluster: the values at a revision, and which keys the revisions touched. The source is the cluster's own
+// history, or a backup. Owner: the loop of the caller.
+#pragma once
+
+#include <asio.hpp>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/status.h"
+#include "client/undo/cluster_api.h"
+#include "rpc.pb.h"
+
+namespace client {
+
+// The keys in [begin, end). An empty `end` is the end of all keys.
+struct KeySpan {
+  std::string begin, end;
+
+  static KeySpan of_prefix(const std::string& prefix);
+  static KeySpan of_key(const std::string& key) { return {key, key + '\0'}; }
+  // As requests encode them.
+  std::string key() const { return begin.empty() ? std::string(1, '\0') : begin; }
+  std::string range_end() const { return end.empty() ? std::string(1, '\0') : end; }
+};
+
+struct KeyEvent {
+  enum class Kind : uint8_t { kCreated, kChanged, kDeleted };
+  std::string_view key;  // valid during the visit
+  int64_t revision = 0;
+  Kind kind = Kind::kCreated;
+
+  static KeyEvent of(std::string_view key, int64_t revision, bool is_delete, int64_t version) {
+    return {key, revision, is_delete ? Kind::kDeleted : version == 1 ? Kind::kCreated : Kind::kChanged};
+  }
+};
+
+struct EventQuery {
+  KeySpan keys;
+  int64_t first = 0, last = 0;  // revisions, both included; `last` is not in the future
+  bool only_deletes = false;
+};
+
+class History {
+ public:
+  virtual ~History() = default;
+
+  // As ClusterApi::read().
+  virtual asio::awaitable<base::Result<etcdserverpb::TxnResponse>> read(etcdserverpb::TxnRequest ranges) = 0;
+  // Visits the events in revision order, until `visit` returns an error.
+  using Visit = std::function<base::Status(const KeyEvent&)>;
+  virtual asio::awaitable<base::Status> events(EventQuery query, Visit visit) = 0;
+};
+
+// What the cluster has not compacted. For anything older, the calls fail with wire::etcd_errors::kCompacted.
+class LiveHistory final : public History {
+ public:
+  explicit LiveHistory(ClusterApi& cluster) : cluster_(cluster) {}
+
+  asio::awaitable<base::Result<etcdserverpb::TxnResponse>> read(etcdserverpb::TxnRequest ranges) override;
+  asio::awaitable<base::Status> events(EventQuery query, Visit visit) override;
+
+  // The revisions that can be read. `readable` is any span that the user may read.
+  struct Bounds {
+    int64_t oldest = 1, current = 1;
+  };
+  asio::awaitable<base::Result<Bounds>> bounds(KeySpan readable);
+  asio::awaitable<base::Result<int64_t>> current_revision(KeySpan readable);
+
+ private:
+  struct Watch;
+  static asio::awaitable<void> poll_progress(Watch& watch);
+  asio::awaitable<base::Status> receive(Watch& watch, int64_t last, const Visit& visit);
+
+  ClusterApi& cluster_;
+  int64_t compacted_ = 1;  // as the last cancelled watch reported it
+};
+
+// Reads single keys, many in one request. Their number follows the sizes of the values and the limits of the cluster.
+class KeyReader {
+ public:
+  KeyReader(History& history, size_t keys_max) : history_(history), keys_max_(keys_max) {}
+
+  // The pairs of the first few of `keys`, at least one, at `revision` (0: now). REQUIRES: `keys` is not empty.
+  using Pairs = std::vector<std::optional<mvccpb::KeyValue>>;
+  asio::awaitable<base::Result<Pairs>> read_some(std::span<const std::string_view> keys, int64_t revision);
+
+ private:
+  History& history_;
+  size_t keys_max_;
+  size_t keys_next_ = 4;
+};
+
+// Reads a span in key order, one page at a time. With `revision` 0, each page is of the revision at which it is read.
+class SpanReader {
+ public:
+  enum class Values : uint8_t { kRead, kOmit };
+  SpanReader(History& history, const KeySpan& keys, int64_t revision, Values values = Values::kRead);
+
+  bool needs_page() const { return at_ == page_.kvs_size() && has_more_; }
+  asio::awaitable<base::Status> read_page();
+  // The next pair, which the caller may move from; null at the end. REQUIRES: !needs_page().
+  mvccpb::KeyValue* front() { return at_ < page_.kvs_size() ? page_.mutable_kvs(at_) : nullptr; }
+  void pop() { ++at_; }
+
+ private:
+  History& history_;
+  etcdserverpb::RangeRequest request_;
+  etcdserverpb::RangeResponse page_;
+  int at_ = 0;
+  bool has_more_ = true;
+};
+
+}  // namespace client

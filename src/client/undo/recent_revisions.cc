@@ -1,0 +1,76 @@
+#include "client/undo/recent_revisions.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <utility>
+
+#include "wire/etcd_errors.h"
+
+namespace client {
+
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr int64_t kSearchGrowth = 8;
+
+using Summaries = std::map<int64_t, RevisionSummary>;
+
+// Keeps only the `limit` newest revisions.
+Status summarize(Summaries& summaries, size_t limit, const KeyEvent& event) {
+  const auto [at, is_new] = summaries.try_emplace(event.revision);
+  RevisionSummary& summary = at->second;
+  summary.revision = event.revision;
+  std::string& prefix = summary.common_prefix;
+  if (is_new) prefix = event.key;
+  if (!event.key.starts_with(prefix)) prefix.erase(std::ranges::mismatch(prefix, event.key).in1, prefix.end());
+  using enum KeyEvent::Kind;
+  ++(event.kind == kDeleted ? summary.deleted : event.kind == kChanged ? summary.changed : summary.created);
+  if (summaries.size() > limit) summaries.erase(summaries.begin());
+  return {};
+}
+
+asio::awaitable<Result<Summaries>> summarize_revisions(History& history, const RevisionQuery& query, int64_t first,
+                                                       int64_t last, size_t limit) {
+  Summaries summaries;
+  const History::Visit visit = std::bind_front(summarize, std::ref(summaries), limit);
+  for (const KeySpan& keys : query.keys) {
+    EventQuery events{keys, first, last, query.only_deletes};
+    const Status status = co_await history.events(std::move(events), visit);
+    if (!status.ok()) co_return status;
+  }
+  co_return summaries;
+}
+
+}  // namespace
+
+// A watch only runs forwards, so this searches ever larger runs of revisions, each ending where the previous one began.
+asio::awaitable<Result<RecentRevisions>> recent_revisions(ClusterApi& cluster, RevisionQuery query) {
+  LiveHistory history(cluster);
+  Result<LiveHistory::Bounds> bounds = co_await history.bounds(query.keys.front());
+  if (!bounds.ok()) co_return bounds.status();
+  RecentRevisions recent;
+  int64_t last = query.before > 0 ? std::min(query.before - 1, bounds->current) : bounds->current;
+  const int64_t too_old = last - kRevisionsSearchedMax;
+  auto run = static_cast<int64_t>(std::min<size_t>(query.limit, kRevisionsSearchedMax));
+  while (recent.revisions.size() < query.limit && last > std::max(bounds->oldest, too_old)) {
+    const int64_t first = std::max({last - run, bounds->oldest, too_old}) + 1;
+    Result<Summaries> found = co_await summarize_revisions(history, query, first, last, query.limit - recent.revisions.size());
+    if (wire::etcd_errors::kCompacted.matches(found.status())) {
+      bounds = co_await history.bounds(query.keys.front());
+      if (!bounds.ok()) co_return bounds.status();
+      continue;
+    }
+    if (!found.ok()) co_return found.status();
+    for (auto at = found->rbegin(); at != found->rend(); ++at) recent.revisions.push_back(std::move(at->second));
+    last = (recent.revisions.size() == query.limit ? recent.revisions.back().revision : first) - 1;
+    run *= kSearchGrowth;
+  }
+  if (last > bounds->oldest) recent.continue_before = last + 1;
+  if (bounds->oldest > 1) recent.compacted = bounds->oldest;
+  co_return recent;
+}
+
+}  // namespace client

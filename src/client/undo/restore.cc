@@ -1,0 +1,65 @@
+// A restore merges the old keys of a span with the present ones, both in key order.
+#include <optional>
+#include <utility>
+
+#include "client/undo/undo.h"
+
+namespace client {
+
+using base::Status;
+
+namespace {
+
+// What makes `now` equal to `old`, if anything is to be written. At most one of the two is null.
+std::optional<KeyRevert> plan_restore(const mvccpb::KeyValue* now, mvccpb::KeyValue* old, const RestoreRequest& request,
+                                      RevertObserver& observer) {
+  const std::string& key = now != nullptr ? now->key() : old->key();
+  if (now != nullptr && old != nullptr && now->value() == old->value()) {
+    ++observer.counts.unchanged;
+    return std::nullopt;
+  }
+  // Unlike an undo, this also meets the locks and sessions that their holders have taken or released on purpose.
+  if (!request.includes_leased && ((now != nullptr && now->lease() != 0) || (old != nullptr && old->lease() != 0))) {
+    observer.skip(key, SkipReason::kLeased);
+    return std::nullopt;
+  }
+  observer.on_planned(key, now != nullptr ? &now->value() : nullptr, old != nullptr ? &old->value() : nullptr);
+  KeyRevert revert{key, now != nullptr ? now->mod_revision() : 0, std::nullopt};
+  if (old != nullptr) revert.value = std::move(*old->mutable_value());
+  return revert;
+}
+
+asio::awaitable<Status> merge_spans(SpanReader& present, SpanReader& past, const RestoreRequest& request, GuardedWriter& writer,
+                                    RevertObserver& observer) {
+  for (;;) {
+    Status status = observer.on_progress();
+    if (status.ok() && past.needs_page()) status = co_await past.read_page();
+    if (status.ok() && present.needs_page()) status = co_await present.read_page();
+    if (!status.ok()) co_return status;
+    const mvccpb::KeyValue* now = present.front();
+    mvccpb::KeyValue* old = past.front();
+    if (now == nullptr && old == nullptr) co_return co_await writer.finish();
+    const int order = now == nullptr ? 1 : old == nullptr ? -1 : now->key().compare(old->key());
+    std::optional<KeyRevert> revert = plan_restore(order <= 0 ? now : nullptr, order >= 0 ? old : nullptr, request, observer);
+    if (order <= 0) present.pop();
+    if (order >= 0) past.pop();
+    if (!revert) continue;
+    if (writer.is_full_for(*revert)) status = co_await writer.flush();
+    if (!status.ok()) co_return status;
+    writer.add(std::move(*revert));
+  }
+}
+
+}  // namespace
+
+asio::awaitable<Status> restore(ClusterApi& cluster, History& history, RestoreRequest request, RevertObserver& observer) {
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  LiveHistory live(cluster);
+  SpanReader present(live, request.keys, 0), past(history, request.keys, request.revision);
+  GuardedWriter writer(executor, cluster, request.write, observer);
+  const Status merged = co_await merge_spans(present, past, request, writer, observer);
+  const Status drained = co_await writer.drain();
+  co_return merged.ok() ? drained : merged;
+}
+
+}  // namespace client

@@ -1,0 +1,251 @@
+// An undo works on one window of keys at a time: the lowest touched keys that fit in kWindowBytesMax.
+//
+//   revision   first-1 | first ... last | ... checked | ... our transactions
+//              old       1. which keys    2. deletes    3. writes that compare; 4. deletes again
+//
+// A comparison detects any later write to a key, except one that leaves an absent key absent: a put followed by a delete. So
+// step 2 looks for deletes in the history. Step 4 finds those that raced with step 3, and deletes such a key again.
+#include "client/undo/undo.h"
+
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <span>
+#include <string>
+#include <utility>
+
+namespace client {
+
+using base::Result;
+using base::Status;
+
+namespace {
+
+constexpr size_t kWindowBytesMax = 32 << 20;
+constexpr size_t kWindowEntryBytes = 128;  // besides the key
+constexpr size_t kKnownLeasesMax = 10'000;
+
+class UndoWindow {
+ public:
+  UndoWindow(const asio::any_io_executor& executor, ClusterApi& cluster, History& history, const UndoRequest& request,
+             RevertObserver& observer, KeySpan keys)
+      : executor_(executor),
+        cluster_(cluster),
+        history_(history),
+        live_(cluster),
+        request_(request),
+        observer_(observer),
+        keys_(std::move(keys)),
+        old_values_(history, request.write.txn_ops_max),
+        writer_(executor, cluster, request.write, observer, std::bind_front(&UndoWindow::on_applied, this)) {}
+
+  asio::awaitable<Status> run() {
+    Status status = co_await find_keys();
+    if (status.ok()) status = co_await find_later_deletes();
+    if (status.ok()) status = co_await revert_all();
+    const Status drained = co_await writer_.drain();
+    const Status withdrawn = co_await withdraw_raced_puts();
+    co_return !status.ok() ? status : !drained.ok() ? drained : withdrawn;
+  }
+
+  // Where the window has ended. It is lower than the end that was asked for if keys are left.
+  const std::string& end() const { return keys_.end; }
+
+ private:
+  struct Touched {
+    int64_t expected_revision = 0;  // as in KeyRevert
+    int64_t recreated_at = 0;       // by this undo
+    bool existed_before = false;
+  };
+
+  // --- 1 ---
+
+  asio::awaitable<Status> find_keys() {
+    EventQuery query{keys_, request_.first, request_.last};
+    History::Visit visit = std::bind_front(&UndoWindow::on_event, this);
+    const Status status = co_await history_.events(std::move(query), std::move(visit));
+    std::erase_if(touched_, [this](const auto& entry) {
+      return entry.second.expected_revision == 0 ? !entry.second.existed_before : request_.only_deleted;
+    });
+    co_return status;
+  }
+
+  Status on_event(const KeyEvent& event) {
+    if (!keys_.end.empty() && event.key >= keys_.end) return observer_.on_progress();
+    const size_t known = touched_.size();
+    Touched& touched = touched_.try_emplace(touched_.end(), std::string(event.key))->second;
+    touched.expected_revision = event.kind == KeyEvent::Kind::kDeleted ? 0 : event.revision;
+    if (touched_.size() > known) {
+      touched.existed_before = event.kind != KeyEvent::Kind::kCreated;
+      bytes_ += event.key.size() + kWindowEntryBytes;
+    }
+    while (bytes_ > kWindowBytesMax && touched_.size() > 1) {
+      keys_.end = std::move(touched_.extract(std::prev(touched_.end())).key());
+      bytes_ -= keys_.end.size() + kWindowEntryBytes;
+    }
+    return observer_.on_progress();
+  }
+
+  // --- 2 ---
+
+  asio::awaitable<Status> find_later_deletes() {
+    const auto is_deleted = [](const auto& entry) { return entry.second.expected_revision == 0; };
+    const auto lowest = std::find_if(touched_.begin(), touched_.end(), is_deleted);
+    if (lowest == touched_.end()) co_return Status();
+    deleted_ = {lowest->first, std::find_if(touched_.rbegin(), touched_.rend(), is_deleted)->first + '\0'};
+    const Result<int64_t> current = co_await live_.current_revision(deleted_);
+    if (!current.ok()) co_return current.status();
+    checked_revision_ = *current;
+    EventQuery query{deleted_, request_.last + 1, checked_revision_, true};
+    History::Visit visit = [this](const KeyEvent& event) {
+      if (const auto found = touched_.find(event.key); found != touched_.end()) {
+        found->second.expected_revision = KeyRevert::kDeletedSince;
+      }
+      return observer_.on_progress();
+    };
+    co_return co_await history_.events(std::move(query), std::move(visit));
+  }
+
+  // --- 3 ---
+
+  // Created keys are deleted first, because the others may need their room in a quota.
+  asio::awaitable<Status> revert_all() {
+    std::vector<std::string_view> created, existing;
+    for (const auto& [key, touched] : touched_) (touched.existed_before ? existing : created).emplace_back(key);
+    Status status = co_await revert(created);
+    if (status.ok()) status = co_await writer_.drain();
+    if (status.ok()) status = co_await revert(existing);
+    if (status.ok()) status = co_await writer_.finish();
+    co_return status;
+  }
+
+  asio::awaitable<Status> revert(std::span<const std::string_view> keys) {
+    while (!keys.empty()) {
+      Result<KeyReader::Pairs> old = co_await old_values_.read_some(keys, request_.first - 1);
+      if (!old.ok()) co_return old.status();
+      GuardedWriter::Batch batch = reverts_of(keys, *old);
+      keys = keys.subspan(batch.size());
+      Status status = co_await check(batch);
+      for (KeyRevert& next : batch) {
+        if (status.ok() && writer_.is_full_for(next)) status = co_await writer_.flush();
+        if (status.ok()) writer_.add(std::move(next));
+      }
+      if (status.ok()) status = observer_.on_progress();
+      if (!status.ok()) co_return status;
+    }
+    co_return Status();
+  }
+
+  GuardedWriter::Batch reverts_of(std::span<const std::string_view> keys, KeyReader::Pairs& old) const {
+    GuardedWriter::Batch batch(old.size());
+    auto touched = touched_.find(keys[0]);
+    for (size_t i = 0; i < batch.size(); ++i) {
+      while (touched->first != keys[i]) ++touched;
+      batch[i].key = touched->first;
+      batch[i].expected_revision = touched->second.expected_revision;
+      std::optional<mvccpb::KeyValue>& pair = old[i];
+      if (!pair) continue;
+      batch[i].value = std::move(*pair->mutable_value());
+      batch[i].lease = pair->lease();
+    }
+    return batch;
+  }
+
+  // Drops the keys that need no write or must not get one. Deleted keys without a lease, the usual case, are not read first:
+  // the writer does that if their transaction fails.
+  asio::awaitable<Status> check(GuardedWriter::Batch& batch) {
+    const bool announces = request_.announces || request_.write.dry_run;
+    bool must_compare = announces;
+    if (lease_lives_.size() > kKnownLeasesMax) lease_lives_.clear();
+    for (KeyRevert& next : batch) {
+      must_compare = must_compare || next.expected_revision != 0 || next.lease != 0;
+      if (next.lease == 0) continue;
+      if (!lease_lives_.contains(next.lease)) {
+        const Result<etcdserverpb::LeaseTimeToLiveResponse> lease = co_await cluster_.time_to_live(next.lease);
+        if (!lease.ok()) co_return lease.status();
+        lease_lives_[next.lease] = lease->ttl() >= 0;
+      }
+      if (lease_lives_[next.lease]) continue;
+      next.has_lease_ended = !request_.drops_ended_leases;
+      if (request_.drops_ended_leases) next.lease = 0;
+    }
+    if (!must_compare) co_return Status();
+    const auto announce = announces ? GuardedWriter::Announce::kYes : GuardedWriter::Announce::kNo;
+    co_return co_await writer_.compare(batch, announce);
+  }
+
+  void on_applied(const GuardedWriter::Batch& batch, int64_t revision) {
+    ++transactions_;
+    written_revision_ = std::max(written_revision_, revision);
+    auto touched = touched_.end();
+    for (const KeyRevert& applied : batch) {
+      if (touched == touched_.end() || touched->first != applied.key) touched = touched_.find(applied.key);
+      if (applied.expected_revision == 0) touched->second.recreated_at = revision;
+      ++touched;
+    }
+  }
+
+  // --- 4 ---
+
+  asio::awaitable<Status> withdraw_raced_puts() {
+    const bool have_others_written = checked_revision_ > 0 && written_revision_ - checked_revision_ > transactions_;
+    if (!have_others_written) co_return Status();
+    EventQuery query{deleted_, checked_revision_ + 1, written_revision_, true};
+    History::Visit visit = [this](const KeyEvent& event) {
+      const auto found = touched_.find(event.key);
+      if (found != touched_.end() && event.revision < found->second.recreated_at) {
+        found->second.expected_revision = KeyRevert::kDeletedSince;
+      }
+      return Status();
+    };
+    // An interrupted undo must get through this step too, so the observer is not asked.
+    const Result<int64_t> logged_in = co_await live_.current_revision(deleted_);  // A watch cannot renew an expired token.
+    Status status = logged_in.status();
+    if (status.ok()) status = co_await live_.events(std::move(query), std::move(visit));
+    RevertObserver unobserved;
+    GuardedWriter writer(executor_, cluster_, request_.write, unobserved);
+    for (const auto& [key, touched] : touched_) {
+      if (touched.recreated_at == 0 || touched.expected_revision != KeyRevert::kDeletedSince) continue;
+      KeyRevert withdrawal{key, touched.recreated_at, std::nullopt};
+      if (writer.is_full_for(withdrawal)) (void)co_await writer.flush();
+      writer.add(std::move(withdrawal));
+      --observer_.counts.restored;
+      observer_.skip(key, SkipReason::kWrittenSince);
+    }
+    const Status written = co_await writer.finish();
+    co_return status.ok() ? written : status;
+  }
+
+  const asio::any_io_executor executor_;
+  ClusterApi& cluster_;
+  History& history_;
+  LiveHistory live_;
+  const UndoRequest& request_;
+  RevertObserver& observer_;
+  KeySpan keys_;
+  std::map<std::string, Touched, std::less<>> touched_;
+  size_t bytes_ = 0;
+  KeySpan deleted_;  // covers the keys that are absent at the last revision
+  int64_t checked_revision_ = 0, written_revision_ = 0, transactions_ = 0;
+  std::map<int64_t, bool> lease_lives_;
+  KeyReader old_values_;
+  GuardedWriter writer_;
+};
+
+}  // namespace
+
+asio::awaitable<Status> undo(ClusterApi& cluster, History& history, UndoRequest request, RevertObserver& observer) {
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  for (KeySpan& rest : request.keys) {
+    for (;;) {
+      UndoWindow window(executor, cluster, history, request, observer, rest);
+      const Status status = co_await window.run();
+      if (!status.ok()) co_return status;
+      if (window.end() == rest.end) break;
+      rest.begin = window.end();
+    }
+  }
+  co_return Status();
+}
+
+}  // namespace client
