@@ -492,6 +492,7 @@ class Secure(Release):
             "etcdutl", "backup", "verify", "file:///backup/etcd", "--backup-key-file=/etc/etcd/backup/keys")
         self.assertEqual(code, 0, output)
         self.ctl("put", "key", "mistake")
+        self.ctl("compact", str(revision + 1))  # so that the restore needs the backup
         code, output = self.members()[0].execute("etcdctl", "restore", f"--revision={revision}", "--prefix=key")
         self.assertIn("changed 1 keys", output)
         # Without the chart's TMPDIR, the read-only root has no room for the replay.
@@ -499,7 +500,8 @@ class Secure(Release):
                                                  variables={"TMPDIR": "/tmp"})
         self.assertIn("set TMPDIR", output)
         self.wait("the backup has the restored key", lambda: self.members()[0].execute(
-            "etcdctl", "restore", f"--revision={revision + 2}", "--prefix=key", "--dry-run")[0] == 0)
+            "etcdctl", "restore", "--from=file:///backup/etcd", "--backup-key-file=/etc/etcd/backup/keys",
+            f"--revision={revision + 2}", "--prefix=key", "--dry-run")[0] == 0)
 
         self.lose_volumes(*self.members())
         self.wait_until_waiting(["etcd-0", "etcd-1", "etcd-2"])

@@ -151,14 +151,15 @@ Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster
 }
 
 Status await_coverage(Archive& archive, const Moment& moment, const base::Clock& clock, Cluster* cluster) {
-  if (!moment.unix_ms || *moment.unix_ms > unix_ms(clock) + kClockSkewMs) return {};
+  if (!moment.history_from && (!moment.unix_ms || *moment.unix_ms > unix_ms(clock) + kClockSkewMs)) return {};
   asio::io_context loop;
   for (const base::Instant deadline = clock.now() + kAbandonedAfter; clock.now() < deadline;) {
     const Timeline* timeline = moment.timeline ? cluster->find(*moment.timeline) : &cluster->timelines.back();
     if (timeline == nullptr) return {};
     const Result<Span> span = read_span(archive, *timeline);
     if (!span.ok()) return span.status();
-    if (span->end_ms >= *moment.unix_ms || has_ended(*span, unix_ms(clock))) return {};
+    const bool is_covered = moment.unix_ms ? span->end_ms >= *moment.unix_ms : span->last_revision >= moment.revision;
+    if (is_covered || has_ended(*span, unix_ms(clock))) return {};
     asio::steady_timer(loop, kCoveragePoll).wait();
     Result<Cluster> listed = archive.list_cluster(cluster->id);
     if (!listed.ok()) return listed.status();

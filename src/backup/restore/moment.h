@@ -24,6 +24,8 @@ struct Moment {
   std::optional<int64_t> unix_ms = {};    // the last state that certainly existed by then
   std::optional<base::Index> index = {};  // the state after this entry; leases and users change without a new revision
   std::optional<TimelineId> timeline = {};
+  // With a `revision` that the cluster is known to have reached: the store also keeps its history since this earlier one.
+  std::optional<int64_t> history_from = {};
 
   // Errors: kInvalidArgument, naming the flag.
   static base::Result<Moment> parse(const MomentFlags& flags, int64_t now_ms);
@@ -40,8 +42,9 @@ base::Result<Cluster> choose_cluster(Archive& archive, const std::string& id, co
 // clusters wrote the backup at that moment, if several histories have that revision, or if the moment is after a rewind.
 base::Result<const Timeline*> choose_timeline(Archive& archive, const Cluster& cluster, const Moment& moment);
 
-// A backup that is being written covers a very recent time only with its next chunk or heartbeat. Waits for that, at most
-// kAbandonedAfter, and updates `cluster`. Returns at once for any other moment. Errors: the store's.
+// A backup that is being written covers a very recent time, or the revision of a moment with `history_from`, only with its
+// next chunk or heartbeat. Waits for that, at most kAbandonedAfter, and updates `cluster`. Returns at once for any other
+// moment. Errors: the store's.
 base::Status await_coverage(Archive& archive, const Moment& moment, const base::Clock& clock, Cluster* cluster);
 
 }  // namespace backup

@@ -48,7 +48,7 @@ Result<Header> choose_copy(Archive& archive, const Timeline& timeline, const Mom
       if (std::ranges::count(*skipped, header.status().text()) == 0) skipped->emplace_back(header.status().text());
       continue;
     }
-    const bool is_later = (moment.revision && header->revision > *moment.revision) ||
+    const bool is_later = (moment.revision && header->revision > moment.history_from.value_or(*moment.revision)) ||
                           (moment.unix_ms && header->unix_ms > *moment.unix_ms) || header->last >= bounds.too_late ||
                           (moment.index && header->last > *moment.index);
     if (!is_later) return header;
@@ -175,6 +175,7 @@ class Replay {
     if (replay_member.status().code() == Code::kUnimplemented) replay_member = open_by_file();
     if (!replay_member.ok()) return exclude_copy_if_unreadable(replay_member.status());
     member_ = std::move(*replay_member);
+    if (moment_.history_from) member_->keep_history_from(*moment_.history_from);
     return {};
   }
 

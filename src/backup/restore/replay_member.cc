@@ -58,6 +58,7 @@ struct ReplayMember::Runtime {
   io::UnsyncedDisk disk{*inner_disk};
   member::Metrics metrics;
   std::unique_ptr<member::Node> node;
+  std::optional<mvcc::Store::Hold> kept_history;
   raft::ConfState conf_state;
   int entries_since_poll = 0;
   net::WorkerThread disk_worker{io_context, "replay-disk"}, helper_worker{io_context, "replay-helper"};
@@ -137,12 +138,14 @@ void ReplayMember::apply(const raft::Entry& entry) {
   net::run_until(runtime.io_context, [&node] { return !node.components().backend.must_wait(); });
 }
 
-base::Status ReplayMember::read(const std::string& key, const std::string& range_end, const VisitPair& visit) const {
+void ReplayMember::keep_history_from(int64_t revision) {
+  runtime_->kept_history.emplace(runtime_->node->components().store, revision);
+}
+
+base::Status ReplayMember::read(const wire::RangeRequest& request, const VisitPair& visit) const {
   const mvcc::Store& store = runtime_->node->components().store;
-  wire::RangeRequest request;
-  request.key = key;
-  request.range_end = range_end;
-  mvcc::RangeReader reader(store, request, store.current_revision(), mvcc::RangeReader::Count::kPairs);
+  const int64_t at = request.revision > 0 ? request.revision : store.current_revision();
+  mvcc::RangeReader reader(store, request, at, mvcc::RangeReader::Count::kPairs);
   if (Status measured = reader.measure_all(); !measured.ok()) return measured;
   for (;;) {
     std::vector<mvcc::PairBytes> pairs;
@@ -153,6 +156,18 @@ base::Status ReplayMember::read(const std::string& key, const std::string& range
     }
     if (!*more) return {};
   }
+}
+
+Status ReplayMember::read_events(int64_t first, int64_t last, const VisitEvent& visit) const {
+  const std::unique_ptr<storage::EngineIterator> rows = runtime_->node->components().backend.view()->iterate_outlines();
+  for (rows->seek(mvcc::RowKey({first, 0}, false).view()); rows->valid(); rows->next()) {
+    const std::optional<mvcc::ParsedRowKey> row = mvcc::parse_row_key(rows->key());
+    if (!row || row->revision.main > last) break;
+    wire::KeyValue pair;
+    if (!wire::parse(rows->value(), pair)) return Status(base::Code::kDataLoss, "a pair is damaged");
+    if (Status visited = visit(row->revision.main, row->tombstone, pair); !visited.ok()) return visited;
+  }
+  return rows->status();
 }
 
 int64_t ReplayMember::revision() const { return runtime_->node->components().store.current_revision(); }

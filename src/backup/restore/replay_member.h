@@ -14,6 +14,7 @@
 #include "storage/bolt/rows.h"
 #include "storage/engine.h"
 #include "storage/raft_state.h"
+#include "wire/codec.h"
 
 namespace backup {
 
@@ -37,9 +38,16 @@ class ReplayMember {
   base::Status finish_compactions();
   // A digest of what can differ between two states with the same revision: leases, users, roles, alarms and compaction.
   base::Result<std::string> digest_unversioned_rows() const;
-  // Visits the wire-encoded pairs of a range (as in a RangeRequest) in key order, until `visit` returns an error.
+  // Keeps this and all later revisions readable, whatever compactions are applied. REQUIRES: it is not compacted yet.
+  void keep_history_from(int64_t revision);
+  // Visits the wire-encoded pairs of a range in key order, until `visit` returns an error. REQUIRES: the request's revision is
+  // 0, the current one or a kept one.
   using VisitPair = std::function<base::Status(std::string_view pair)>;
-  base::Status read(const std::string& key, const std::string& range_end, const VisitPair& visit) const;
+  base::Status read(const wire::RangeRequest& request, const VisitPair& visit) const;
+  // Visits the puts and deletes of the kept revisions from `first` to `last`, in order. `pair` may lack its value, and has only
+  // the key if that was deleted.
+  using VisitEvent = std::function<base::Status(int64_t revision, bool is_delete, const wire::KeyValue& pair)>;
+  base::Status read_events(int64_t first, int64_t last, const VisitEvent& visit) const;
   // Leaves `folder` like the data directory of a stopped member, but not synced. Must be the last call.
   void close();
 

@@ -511,6 +511,8 @@ class Keys(RecoveryCase):
         with Member(self.flag, "--bcrypt-cost=4") as member:
             member.ctl("put", "/app/a", "1")
             member.ctl("put", "jobs/a", "1")
+            member.ctl("put", "other", "1")
+            member.ctl("compact", "4")
             wait_until_backed_up(member)
             for prefix, advice in (("app/", '"/app/"'), ("/APP/*", '"/app/"'), ("/jobs", '"jobs"'), ("/x", "earlier moment")):
                 done = member.ctl("restore", "--revision=3", "--prefix", prefix)
@@ -518,7 +520,8 @@ class Keys(RecoveryCase):
                 self.assertRegex(done.stderr, f"warning: no key starts with .*{advice}")
             self.assertNotIn("warning", member.ctl("restore", "--revision=3", "--prefix=/app/").stderr)
             self.assertIn("choose that or a later moment", member.ctl("restore", "--at=-1h", "--prefix=/", check=False).stderr)
-            for command in ("user add root:pw", "user add app:pw", "auth enable"):
+            for command in ("user add root:pw", "user add app:pw", "role add app", "user grant-role app app",
+                            "role grant-permission app readwrite / --prefix", "auth enable"):
                 member.ctl(*command.split())
             self.assertIn(self.url, member.ctl("--user=root:pw", "restore", "--revision=3", "--prefix=/").stderr)
             refused = member.ctl("--user=app:pw", "restore", "--revision=3", "--prefix=/", check=False).stderr

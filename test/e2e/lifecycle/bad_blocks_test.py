@@ -265,7 +265,8 @@ class ThreeMembers(unittest.TestCase):
 class Backup(unittest.TestCase):
     def test_it_restores_every_revision_after_a_repair(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
-        with Member(f"--backup-url=file://{folder}/backup") as member:
+        self.url = f"file://{folder}/backup"
+        with Member(f"--backup-url={self.url}") as member:
             for number in range(2, 12):
                 self.assertTrue(put(member, b"key", b"<value %d>" % number))
                 if number == 2:
@@ -275,9 +276,9 @@ class Backup(unittest.TestCase):
             for revision in range(2, 12):
                 wait_until("the revision", lambda revision=revision: self.restores(member, revision))
 
-    @staticmethod
-    def restores(member, revision):
-        return member.ctl("restore", f"--revision={revision}", "--prefix", "key", "--dry-run", check=False).returncode == 0
+    def restores(self, member, revision):
+        return member.ctl("restore", f"--from={self.url}", f"--revision={revision}", "--prefix", "key", "--dry-run",
+                          check=False).returncode == 0
 
 
 if __name__ == "__main__":

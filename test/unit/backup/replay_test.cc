@@ -211,7 +211,7 @@ TEST_CASE("replay: the keys of a moment can be read") {
   std::vector<std::string> keys;
   REQUIRE((*restored)
               ->store()
-              .read("key1", "key2",
+              .read({.key = "key1", .range_end = "key2"},
                     [&keys](std::string_view bytes) {
                       mvccpb::KeyValue pair;
                       REQUIRE(pair.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));

@@ -15,8 +15,6 @@ class KeyPages {
  public:
   // `revision` 0 means the revision at which the first page is read. `connection` must outlive this object.
   KeyPages(Connection& connection, base::Duration page_timeout, const std::string& prefix, int64_t revision);
-  // Reads only the key that equals the prefix. REQUIRES: next() has not been called.
-  void exclude_longer_keys() { request_.clear_range_end(); }
   // Replaces `page` with the next one. An empty page marks the end.
   base::Status next(etcdserverpb::RangeResponse& page);
   // The revision of the pages, or 0 before the first.

@@ -1,0 +1,37 @@
+// The history of a cluster as its backup has it, for `undo` and `restore`. The backup is replayed in a scratch folder.
+// Blocking.
+#pragma once
+
+#include <memory>
+#include <ostream>
+#include <string>
+
+#include "backup/restore/replay.h"
+#include "cli/scratch_folder.h"
+#include "client/undo/history.h"
+
+namespace ctl {
+
+class BackupHistory final : public client::History {
+ public:
+  // `later` has the events after the moment.
+  explicit BackupHistory(client::History& later) : later_(later) {}
+
+  // Call once, before anything else. `err` gets the progress line and warnings.
+  base::Status replay(backup::Archive& archive, backup::Cluster cluster, const backup::Moment& moment, std::ostream& err);
+  const backup::ReplayResult& reached() const { return restored_->reached(); }
+
+  // Both reach back to the moment's `history_from`.
+  asio::awaitable<base::Result<etcdserverpb::TxnResponse>> read(etcdserverpb::TxnRequest ranges) override;
+  asio::awaitable<base::Status> events(client::EventQuery query, Visit visit) override;
+
+ private:
+  base::Status read_range(const etcdserverpb::RangeRequest& range, etcdserverpb::RangeResponse& response) const;
+  base::Status read_events(const client::EventQuery& query, const Visit& visit) const;
+
+  client::History& later_;
+  cli::ScratchFolder scratch_;
+  std::unique_ptr<backup::RestoredStore> restored_;
+};
+
+}  // namespace ctl
