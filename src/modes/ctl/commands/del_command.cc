@@ -1,3 +1,10 @@
+#include <unistd.h>
+
+#include <ostream>
+
+#include "base/text/plural.h"
+#include "base/text/shell_word.h"
+#include "cli/invocation.h"
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/requests.h"
 #include "modes/ctl/session.h"
@@ -7,14 +14,71 @@ namespace {
 
 using cli::kExitOk;
 
-Exit run_del(const Invocation& invocation, const DelOptions& options) {
+struct DelCommandOptions {
+  DelOptions del;
+  bool dry_run = false;
+};
+
+// The flags of this command line that select the cluster and the user, without secrets. The same revision number in another
+// cluster is another change. REQUIRES: the environment has not been read yet.
+std::string connection_flags(const Command& command) {
+  const GlobalFlags& values = global_flags(command);
+  const cli::FlagSets sets = command.inherited_flags();
+  const auto given = [&sets](const char* name) { return cli::find_flag(sets, name)->changed; };
+  std::string endpoints, text;
+  for (const std::string& endpoint : values.endpoints) endpoints += (endpoints.empty() ? "" : ",") + endpoint;
+  if (given("endpoints")) text += " --endpoints=" + base::shell_word(endpoints);
+  for (const char* name : {"discovery-srv", "discovery-srv-name", "insecure-discovery", "insecure-transport",
+                           "insecure-skip-tls-verify", "cacert", "cert", "key"}) {
+    if (given(name)) text += std::string(" --") + name + "=" + base::shell_word(cli::find_flag(sets, name)->text());
+  }
+  if (given("user")) {
+    text += " --user=" + base::shell_word(given("password") ? values.user : values.user.substr(0, values.user.find(':')));
+  }
+  return text;
+}
+
+// Answers as the delete would, by reading its range.
+Exit preview_delete(const Invocation& invocation, const etcdserverpb::DeleteRangeRequest& request, Setup& setup,
+                    etcdserverpb::DeleteRangeResponse& response) {
+  etcdserverpb::RangeRequest range;
+  range.set_key(request.key());
+  range.set_range_end(request.range_end());
+  range.set_count_only(!request.prev_kv());
+  etcdserverpb::RangeResponse found;
+  Exit exit = send(invocation, "/etcdserverpb.KV/Range", range, client::Retry::kRead, setup, found);
+  *response.mutable_header() = found.header();
+  response.set_deleted(found.count());
+  response.mutable_prev_kvs()->Swap(found.mutable_kvs());
+  return exit;
+}
+
+Exit run_del(const Invocation& invocation, DelCommandOptions options) {
+  options.del.range = options.del.range || options.dry_run;  // There is nothing to warn of.
   etcdserverpb::DeleteRangeRequest request;
-  Exit exit = make_delete_request(options, invocation.arguments, invocation.terminal, request);
+  Exit exit = make_delete_request(options.del, invocation.arguments, invocation.terminal, request);
   if (exit.code != kExitOk) return exit;
+  const bool is_for_person = is_for_reading(invocation.command, STDOUT_FILENO);
+  const std::string flags = connection_flags(invocation.command);
   Setup setup;
   etcdserverpb::DeleteRangeResponse response;
-  exit = send(invocation, "/etcdserverpb.KV/DeleteRange", request, client::Retry::kWrite, setup, response);
-  return exit.code == kExitOk ? setup.printer->delete_range(response) : exit;
+  exit = options.dry_run ? preview_delete(invocation, request, setup, response)
+                         : send(invocation, "/etcdserverpb.KV/DeleteRange", request, client::Retry::kWrite, setup, response);
+  if (exit.code != kExitOk) return exit;
+  if (!is_for_person) return setup.printer->delete_range(response);
+
+  std::ostream& out = invocation.terminal.out;
+  etcdserverpb::RangeResponse previous;
+  previous.mutable_kvs()->Swap(response.mutable_prev_kvs());
+  exit = setup.printer->range(previous);
+  out << (options.dry_run ? "Would delete " : "Deleted ") << base::pluralize(response.deleted(), "key");
+  if (options.dry_run || response.deleted() == 0) {
+    out << ".\n";
+  } else {
+    const int64_t revision = response.header().revision();
+    out << " at revision " << revision << cli::as_typed(". To take that back: etcdctl undo ") << revision << flags << "\n";
+  }
+  return exit;
 }
 
 }  // namespace
@@ -22,8 +86,9 @@ Exit run_del(const Invocation& invocation, const DelOptions& options) {
 std::unique_ptr<Command> make_del_command() {
   auto command =
       std::make_unique<Command>("del [options] <key> [range_end]", "Deletes a key or the range of keys [key, range_end)");
-  DelOptions& options = command->run_with(run_del);
-  add_del_flags(command->flags(), options);
+  DelCommandOptions& options = command->run_with(run_del);
+  add_del_flags(command->flags(), options.del);
+  command->flags().add("dry-run", &options.dry_run, "delete nothing; count the keys that would be deleted");
   return command;
 }
 
