@@ -444,6 +444,82 @@ class KubernetesTest(ControlPlaneCase):
         self.assertEqual(self.informer.lists, 1)
 
 
+class UndoTest(ControlPlaneCase):
+    """What man/recovery.md says about `etcdctl undo` under an API server. No scheduler runs, so deleted pods go at once."""
+
+    CORE, APPS = "/api/v1/namespaces/work", "/apis/apps/v1/namespaces/work"
+    KINDS = (MAPS, f"{CORE}/secrets", f"{CORE}/services", f"{CORE}/serviceaccounts", f"{CORE}/persistentvolumeclaims",
+             f"{APPS}/deployments", f"{APPS}/replicasets")
+
+    def create_application(self):
+        pod = {"containers": [{"name": "c", "image": "none"}], "volumes": [{"name": "v", "configMap": {"name": "web"}}]}
+        template = {"metadata": {"labels": {"app": "web"}}, "spec": pod}
+        for path, body in (
+                (MAPS, {"data": {"colour": "blue"}}),
+                (f"{self.CORE}/secrets", {"stringData": {"password": "hush"}}),
+                (f"{self.CORE}/services", {"spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}),
+                (f"{self.CORE}/persistentvolumeclaims",
+                 {"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}),
+                (f"{self.APPS}/deployments",
+                 {"spec": {"replicas": 2, "selector": {"matchLabels": {"app": "web"}}, "template": template}})):
+            status, answer = self.api.ask("POST", path, {"metadata": {"name": "web"}, **body})
+            self.assertEqual(status, 201, answer)
+        wait_until("two pods", lambda: len(self.api.items(f"{self.CORE}/pods")) == 2, 180)
+        wait_until("the map of the CA", lambda: len(self.api.items(MAPS)) == 2, 60)
+
+    def objects(self):
+        return {(path, item["metadata"]["name"]): (item["metadata"]["uid"], item["metadata"].get("deletionTimestamp"),
+                                                   item.get("data"), item.get("spec"))
+                for path in self.KINDS for item in self.api.items(path)}
+
+    def listed(self, prefix, *flags):
+        lines = self.etcd.ctl("undo", "--prefix", prefix, *flags, "-w", "json").stdout.splitlines()
+        return [json.loads(line)["revision"] for line in lines]
+
+    def test_a_config_map_and_a_namespace_come_back(self):
+        self.etcd = self.member().start()
+        self.start_api()
+        self.part("kube-controller-manager", *LONG_LEADERSHIP)
+        self.create_application()
+        informer, before = Informer(self.api), self.objects()
+        self.addCleanup(informer.over.set)
+        wait_until("the informer has the map", lambda: "web" in informer.known)
+
+        self.assertEqual(self.api.ask("DELETE", f"{MAPS}/web")[0], 200)
+        wait_until("the informer has lost the map", lambda: "web" not in informer.known)
+        (deleted,) = self.listed("/registry/configmaps/work/", "--deleted")
+        self.assertEqual(self.etcd.ctl("undo", str(deleted)).stdout, "Restored 1 key.\n")
+        wait_until("the informer has the map again", lambda: informer.known.get("web") == {"colour": "blue"})
+        self.assertEqual(self.objects(), before)
+
+        events = {event["metadata"]["uid"] for event in self.api.items(f"{self.CORE}/events")}
+        self.assertEqual(self.api.ask("DELETE", self.CORE)[0], 200)
+        wait_until("the namespace is gone", lambda: self.api.ask("GET", self.CORE)[0] == 404, 180)
+        self.assertEqual(self.objects(), {})
+        last, *_, first, _created = self.listed("/registry/namespaces/work")
+        command = "undo", f"{first}-{last}", "--deleted"
+        self.assertEqual(self.etcd.ctl(*command, "--dry-run").stdout.count("+ /registry/pods/work/"), 2)
+        self.assertNotIn("Skipped", self.etcd.ctl(*command).stdout)
+        self.assertEqual(self.api.ask("GET", self.CORE)[1]["status"]["phase"], "Active")
+        self.assertEqual(self.objects(), before)
+        self.assertLessEqual(events, {event["metadata"]["uid"] for event in self.api.items(f"{self.CORE}/events")})
+        address = before[f"{self.CORE}/services", "web"][3]["clusterIP"]
+        self.assertEqual(self.api.ask("GET", f"/apis/networking.k8s.io/v1/ipaddresses/{address}")[0], 200)
+
+        # The ReplicaSet may start pods before it sees its old ones. It then deletes the surplus.
+        self.assertEqual(self.api.ask("PATCH", f"{self.APPS}/deployments/web", {"spec": {"replicas": 5}}, MERGE)[0], 200)
+        wait_until("five pods", lambda: len(self.api.items(f"{self.CORE}/pods")) == 5, 60)
+        self.assertEqual(self.api.ask("PATCH", f"{self.APPS}/deployments/web", {"spec": {"replicas": 2}}, MERGE)[0], 200)
+        wait_until("all is as before", lambda: self.objects() == before and len(self.api.items(f"{self.CORE}/pods")) == 2, 60)
+        self.assertEqual((informer.lists, informer.wrong), (1, []))
+
+        # The last revision alone brings back a namespace that is marked for deletion.
+        self.assertEqual(self.api.ask("DELETE", self.CORE)[0], 200)
+        wait_until("the namespace is gone", lambda: self.api.ask("GET", self.CORE)[0] == 404, 180)
+        self.assertEqual(self.etcd.ctl("undo", str(self.listed("/registry/namespaces/work")[0])).stdout, "Restored 1 key.\n")
+        wait_until("it is deleted again", lambda: self.api.ask("GET", self.CORE)[0] == 404, 180)
+
+
 def setUpModule():
     if not (PROGRAMS / "kube-apiserver").exists() and "KUBERNETES" not in os.environ:
         downloads.from_conda_forge(PROGRAMS.parent, "kubernetes-server", "kubernetes-client")
