@@ -16,6 +16,7 @@ from pathlib import Path
 import harness
 from harness import wait_until
 from harness.health_reports import findings
+from harness.raw_grpc import Connection, field
 from harness.store_damage import overwrite
 
 EXAMPLE_TIME = "2026-12-18T03:00:00Z"
@@ -152,7 +153,7 @@ class Manual(unittest.TestCase):
 
     def wait_for_backup(self):
         revision = json.loads(self.shell("etcdctl get any -w json"))["header"]["revision"]
-        self.once_accepted(f"etcdctl restore --revision {revision} --prefix / --dry-run")
+        self.once_accepted(f"etcdctl restore --from file:///backups/etcd --revision {revision} --prefix / --dry-run")
 
     def check_status(self, commands, members=3):
         (table,) = self.run_all(commands)
@@ -342,10 +343,10 @@ class Manual(unittest.TestCase):
         start += " --initial-cluster-state auto --max-learners 2"
         self.start((1, 2, 3), start, block("backup-settings"))
         self.put("key", "good")
-        self.once_accepted("etcdctl restore --revision 2 --prefix key --dry-run")
+        self.wait_for_backup()
         self.set_example_time()
         self.put("key", "bad")
-        self.once_accepted("etcdctl restore --revision 3 --prefix key --dry-run")
+        self.wait_for_backup()
         service = self.scratch / "default"
         settings = [*block("backup-settings"), f'DAEMON_ARGS="{start.removeprefix("etcd")}"']
         service.write_text(self.localize("\n".join(settings)))
@@ -360,28 +361,32 @@ class Manual(unittest.TestCase):
             self.launch(number, start, block("backup-settings"))
         wait_until("all members have the old value", lambda: all(map(has_value, (1, 2, 3))), 90)
 
-    def test_undo_the_deletion_of_a_kubernetes_object(self):
-        def exported():
-            return self.shell("etcdctl export /registry/")
+    def write_revisions_until(self, revision):
+        with Connection(f"http://{self.hosts[1].local}") as connection:
+            while (left := revision - json.loads(self.shell("etcdctl get any -w json"))["header"]["revision"]) > 0:
+                for _ in range(left):
+                    connection.call("/etcdserverpb.KV/Put", field(1, b"/jobs/17"))
 
-        key = "/registry/configmaps/default/web"
-        # A ConfigMap as the API server encodes it, whose binaryData is not valid UTF-8.
-        (self.scratch / "object").write_bytes(b"k8s\0\n\x0f\n\x02v1\x12\tConfigMap\x12\x18\n\x0e\n\x03web\x1a\x07default"
-                                              b"\x1a\x06\n\x01a\x12\x01\xff")
-        self.start_alone(block("backup-settings"))
-        self.put(f"{key}-2", "old")
-        self.shell(f"etcdctl put {key} < object")
-        self.wait_for_backup()
-        self.set_example_time()
+    def test_undo_a_mistake(self):
+        self.start_alone()
+        self.run_all(f"etcdctl put /app/{name} old" for name in ("a", "b", "status"))
+        self.write_revisions_until(34)
+        self.shell("etcdctl del /app/ --prefix")
+        self.put("/app/status", "new")
+        self.run_shown("undo")
+        self.assertEqual([self.get(f"/app/{name}") for name in ("a", "b", "status")], ["old", "old", "new"])
 
-        # Objects with longer names keep their later changes.
-        self.put(f"{key}-2", "new")
-        self.put(f"{key}-3", "new")
-        expected = exported()
-        self.shell(f"etcdctl del {key}")
-        self.wait_for_backup()
-        self.run_shown("undelete")
-        self.assertEqual(exported(), expected)
+    def test_undo_the_deletion_of_a_kubernetes_namespace(self):
+        """interop_kubernetes.py does this with an API server."""
+        namespace, config_map = "/registry/namespaces/shop", "/registry/configmaps/shop/web"
+        self.start_alone()
+        self.run_all([f"etcdctl put {namespace} active", f"etcdctl put {config_map} data"])
+        self.write_revisions_until(85)
+        self.run_all([f"etcdctl put {namespace} terminating", f"etcdctl del {config_map}"])
+        self.write_revisions_until(121)
+        self.run_all([f"etcdctl put {namespace} empty", f"etcdctl del {namespace}"])
+        self.run_shown("undo-namespace")
+        self.assertEqual((self.get(namespace), self.get(config_map)), ("active", "data"))
 
     def test_keep_a_standby_and_fail_over(self):
         def mirror_until(key):
