@@ -4,6 +4,7 @@
 
 #include "lifecycle/file_watch.h"
 #include "net/spawn.h"
+#include "web/browser_guard.h"
 
 namespace lifecycle {
 
@@ -20,7 +21,10 @@ rpc::ServerOptions standby_options(const Ports::Group& group) {
 base::Status Standby::serve_peers(rpc::HttpHandler handler, std::function<void()> on_close) {
   serves_peers_ = true;
   on_close_ = std::move(on_close);
-  peer_server_.set_http_handler(std::move(handler));
+  peer_server_.set_http_handler([this, serve = std::move(handler)](std::shared_ptr<rpc::HttpCall> call) {
+    std::optional<rpc::HttpResponse> website = web::refuse_websites(call->request(), context_.config.listen_peer_urls);
+    website ? call->finish(std::move(*website)) : serve(std::move(call));
+  });
   for (const Ports::Group& group : context_.ports.groups()) {
     if (group.kind != web::Port::kPeer) continue;
     for (const Ports::Port& port : group.ports) {

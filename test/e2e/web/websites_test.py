@@ -89,6 +89,17 @@ class Defaults(unittest.TestCase):
             self.assertEqual(self.member.get(path, headers={**REBOUND_GET, "Origin": SITE})[0], 200, path)
 
 
+class Waiting(unittest.TestCase):
+    def test_the_peer_port_of_a_member_that_waits_refuses_both(self):
+        cluster = harness.Cluster("--initial-cluster-state=auto")
+        self.addCleanup(cluster.__exit__)
+        member = cluster.members[0].launch()
+        self.assertTrue(member.log.wait_for("waiting to start", harness.START_SECONDS_MAX))
+        statuses = [harness.http_request(member.peer_url, "/members/auto", headers=headers)[0]
+                    for headers in (CROSS_SITE, REBOUND_GET, {})]
+        self.assertEqual(statuses, [403, 421, 200])
+
+
 class Choices(unittest.TestCase):
     def test_cors_admits_the_origins_that_it_names(self):
         with Member(f"--cors={SITE}") as member:
