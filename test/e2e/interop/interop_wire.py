@@ -49,6 +49,8 @@ V2_INDEX = re.compile(r'(Index: |[iI]ndex":|/queue/)(\d+)')
 # and of this program. The row is "Malformed HTTP requests" in man/differences.md.
 MALFORMED = {("gRPC with TLS", "get with {'te': 'Trailers'}"): ("400", "200"),
              ("gRPC with TLS", "get with {'grpc-timeout': '5s'}"): ("400", "400")}
+# Go etcd serves an origin that --cors does not list. The row is "Requests of browsers while authentication is off".
+UNLISTED_ORIGIN = ("gateway with CORS", "get with {'Origin': 'HTTP://Example.com'}")
 # Go's Raft index grows with time while a v2 key has a TTL.
 TIMES = re.compile(r'(Date: |X-Raft-Index: |"expiration":"|"startTime":"|"uptime":")[^\r"]*')
 
@@ -300,6 +302,8 @@ def difference(theirs, ours):
 def is_as_expected(case, theirs, ours):
     if case in MALFORMED:
         return tuple(dict(frames[0][2])[":status"] for frames in (theirs, ours)) == MALFORMED[case]
+    if case == UNLISTED_ORIGIN:
+        return "200 OK" in str(theirs) and "403 Forbidden" in str(ours)
     return ours == theirs
 
 
