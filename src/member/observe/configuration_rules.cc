@@ -81,7 +81,7 @@ void check_key_files(const MemberState& state, std::vector<Observation>& out) {
     const std::string files = failure.use() == "jwt" ? "JWT key files" : side_text(failure.use()) + " TLS files";
     out.push_back({"reload_failed", name,
                    "failed to reload its " + files + ", and still uses the previous ones: " + failure.error(),
-                   "correct the files before the member restarts: it cannot start with them"});
+                   "correct the files before the member restarts: it cannot serve with them"});
   }
 }
 

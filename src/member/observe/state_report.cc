@@ -117,7 +117,7 @@ void fill_tls(const std::string& side, net::TlsPolicy* policy, MemberState& stat
   add(side, material->certificates().served);
   if (options.client_cert_file != options.cert_file) add(side + " (dialing)", material->certificates().dialing);
   add(side + " (authority)", material->certificates().authorities);
-  // An empty CA file loads without an error, and trusts no certificate.
+  // A CA file that is empty from the start loads without an error, and trusts no certificate.
   if (!options.trusted_ca_file.empty() && material->certificates().authorities.empty()) {
     state.add_unreadable_certificates(side + " (authority)");
   }

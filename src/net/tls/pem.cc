@@ -54,4 +54,12 @@ std::vector<PemBlock> pem_blocks(std::string_view text) {
   return blocks;
 }
 
+bool ends_inside_pem_block(std::string_view text) {
+  const std::string lines = "\n" + std::string(text), boundary = "\n" + std::string(kPemBegin);
+  const std::string_view last_line = std::string_view(lines).substr(lines.rfind('\n'));
+  if (last_line.size() > 1 && boundary.starts_with(last_line)) return true;
+  const size_t begin = lines.rfind(boundary);
+  return begin != std::string::npos && pem_blocks(std::string_view(lines).substr(begin)).empty();
+}
+
 }  // namespace net

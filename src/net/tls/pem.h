@@ -18,5 +18,7 @@ struct PemBlock {
 
 // Skips malformed blocks and all other text.
 std::vector<PemBlock> pem_blocks(std::string_view text);
+// Whether the last block that the text begins is incomplete.
+bool ends_inside_pem_block(std::string_view text);
 
 }  // namespace net

@@ -16,8 +16,10 @@
 #include <vector>
 
 #include "base/key_file.h"
+#include "base/log.h"
 #include "net/tls/openssl_types.h"
 #include "net/tls/pem.h"
+#include "net/tls/reloaded_file.h"
 
 namespace net {
 namespace {
@@ -29,10 +31,21 @@ const char* location_from(const char* variable, const char* otherwise) {
   return value != nullptr && *value != '\0' ? value : otherwise;
 }
 
-void collect_plain_certificates(const std::string& path, std::set<std::string>& out) {
-  const base::Result<std::string> pem = base::read_key_bytes(path);
-  if (!pem.ok()) return;
-  for (PemBlock& block : pem_blocks(base::decode_key_text(*pem))) {
+std::string bundle_path() { return location_from("SSL_CERT_FILE", X509_get_default_cert_file()); }
+
+// Leaves `bundle` as it is while the file is missing, empty or cut off.
+void read_bundle(std::string& bundle) {
+  base::Result<std::string> fresh = base::read_key_file(bundle_path());
+  const base::Status whole = fresh.ok() ? check_not_cut_off(bundle_path(), bundle, *fresh) : fresh.status();
+  if (!whole.ok() && !bundle.empty()) {
+    base::log::warn("failed to reload the system's CAs; keeping the previous ones", {{"error", whole}});
+  } else if (fresh.ok()) {
+    bundle = std::move(*fresh);
+  }
+}
+
+void collect_plain_certificates(std::string_view pem, std::set<std::string>& out) {
+  for (PemBlock& block : pem_blocks(pem)) {
     if (block.label == "CERTIFICATE" && !block.has_headers) out.insert(std::move(block.bytes));
   }
 }
@@ -53,7 +66,7 @@ SystemFiles find_system_files() {
     facts += fmt::format("{} {} {} {}.{} {}.{}\n", path, info.st_ino, info.st_size, info.st_mtim.tv_sec, info.st_mtim.tv_nsec,
                          info.st_ctim.tv_sec, info.st_ctim.tv_nsec);
   };
-  add(location_from("SSL_CERT_FILE", X509_get_default_cert_file()), /*may_be_pipe=*/true);
+  add(bundle_path(), /*may_be_pipe=*/true);
   std::istringstream folders(location_from("SSL_CERT_DIR", kFolders));
   for (std::string folder; std::getline(folders, folder, ':');) {
     std::error_code failed;
@@ -66,9 +79,13 @@ SystemFiles find_system_files() {
   return files;
 }
 
-std::vector<Certificate> read_authorities(const std::vector<std::string>& paths) {
+std::vector<Certificate> read_authorities(std::string_view bundle, const std::vector<std::string>& paths) {
   std::set<std::string> encoded;  // Most are found several times, and parsing costs much more than reading.
-  for (const std::string& path : paths) collect_plain_certificates(path, encoded);
+  collect_plain_certificates(bundle, encoded);
+  for (const std::string& path : paths) {
+    if (path == bundle_path()) continue;
+    if (const base::Result<std::string> pem = base::read_key_file(path); pem.ok()) collect_plain_certificates(*pem, encoded);
+  }
   std::vector<Certificate> authorities;
   for (const std::string& der : encoded) {
     const auto* at = reinterpret_cast<const unsigned char*>(der.data());
@@ -82,6 +99,7 @@ std::vector<Certificate> read_authorities(const std::vector<std::string>& paths)
 struct Authorities {
   std::mutex mutex;
   uint64_t mark = 0;
+  std::string bundle;
   std::vector<Certificate> certificates;
 };
 
@@ -93,7 +111,10 @@ uint64_t trust_system(asio::ssl::context& context) {
   static auto* const kRead = new Authorities;  // Never destroyed: threads may dial while the process exits.
   const std::lock_guard lock(kRead->mutex);
   const SystemFiles files = find_system_files();
-  if (std::exchange(kRead->mark, files.mark) != files.mark) kRead->certificates = read_authorities(files.paths);
+  if (std::exchange(kRead->mark, files.mark) != files.mark) {
+    read_bundle(kRead->bundle);
+    kRead->certificates = read_authorities(kRead->bundle, files.paths);
+  }
   for (const Certificate& certificate : kRead->certificates) {
     (void)X509_STORE_add_cert(SSL_CTX_get_cert_store(context.native_handle()), certificate.get());
   }

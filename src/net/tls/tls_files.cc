@@ -136,17 +136,10 @@ Result<Key> parse_pem_key(std::string_view pem) {
   return parse_key(*block);
 }
 
-Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file) {
-  if (cert_file.empty() || key_file.empty()) {
-    return unusable("KeyFile and CertFile must both be present[key: " + key_file + ", cert: " + cert_file + "]");
-  }
-  const Result<std::string> certificate_text = base::read_key_file(cert_file);
-  if (!certificate_text.ok()) return certificate_text.status();
-  const Result<std::string> key_text = base::read_key_file(key_file);
-  if (!key_text.ok()) return key_text.status();
-  const Result<std::vector<PemBlock>> blocks = certificate_blocks(*certificate_text);
+Status load_key_pair(asio::ssl::context& context, std::string_view certificate_text, std::string_view key_text) {
+  const Result<std::vector<PemBlock>> blocks = certificate_blocks(certificate_text);
   if (!blocks.ok()) return blocks.status();
-  const Result<PemBlock> key_pem = key_block(*key_text);
+  const Result<PemBlock> key_pem = key_block(key_text);
   if (!key_pem.ok()) return key_pem.status();
   const Result<Certificate> leaf = parse_certificate(blocks->front().bytes);
   if (!leaf.ok()) return leaf.status();
@@ -172,11 +165,9 @@ Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, 
   return loaded ? Status() : unusable("tls: " + std::string(reason != nullptr ? reason : "unusable certificate"));
 }
 
-Status load_trusted(asio::ssl::context& context, const std::string& ca_file) {
-  const Result<std::string> bundle = base::read_key_file(ca_file);
-  if (!bundle.ok()) return bundle.status();
+Status load_trusted(asio::ssl::context& context, std::string_view bundle) {
   SSL_CTX* native = context.native_handle();
-  for (const PemBlock& block : pem_blocks(*bundle)) {
+  for (const PemBlock& block : pem_blocks(bundle)) {
     const Result<Certificate> certificate = parse_certificate(block.bytes);
     if (!certificate.ok()) return certificate.status();
     (void)X509_STORE_add_cert(SSL_CTX_get_cert_store(native), certificate->get());

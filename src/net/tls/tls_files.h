@@ -18,13 +18,13 @@ namespace net {
 base::Result<Certificate> parse_pem_certificate(std::string_view pem);
 base::Result<Key> parse_pem_key(std::string_view pem);
 
-// Loads a certificate chain and its key into `context`. Fails if a file holds neither, or if the key does not match, is
+// Loads a certificate chain and its key into `context`. Fails if a text holds neither, or if the key does not match, is
 // encrypted, or is of a type that no handshake can use.
-base::Status load_key_pair(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file);
+base::Status load_key_pair(asio::ssl::context& context, std::string_view certificate_text, std::string_view key_text);
 
 // Loads the CAs that `context` trusts. As in Go, every PEM block must hold a certificate, other text and malformed blocks are
-// skipped, and a file without certificates trusts nothing. Errors: `x509: malformed certificate`, `open ...`.
-base::Status load_trusted(asio::ssl::context& context, const std::string& ca_file);
+// skipped, and a file without certificates trusts nothing. Errors: `x509: malformed certificate`.
+base::Status load_trusted(asio::ssl::context& context, std::string_view bundle);
 
 // If the certificate file has no chain, adds the intermediates that lead to a CA which `context` trusts. Go looks up their
 // serial numbers in any CA's revocation list, where short ones can collide. A client omits such a chain if the server names the

@@ -1,8 +1,8 @@
 #include "net/tls/tls_policy.h"
 
 #include <openssl/ssl.h>
-#include <sys/stat.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "base/brief_log.h"
@@ -43,6 +43,16 @@ bool requires_client_certificate(const TlsOptions& options) {
   return options.require_client_cert || !options.trusted_ca_file.empty();
 }
 
+Status check_file_pairs(const TlsOptions& options) {
+  if (options.client_cert_file.empty() != options.client_key_file.empty()) {
+    return Status(base::Code::kInvalidArgument, "ClientKeyFile and ClientCertFile must both be present or both absent: key: " +
+                                                    options.client_key_file + ", cert: " + options.client_cert_file + "]");
+  }
+  if (options.cert_file.empty() == options.key_file.empty()) return Status();
+  return Status(base::Code::kInvalidArgument,
+                "KeyFile and CertFile must both be present[key: " + options.key_file + ", cert: " + options.cert_file + "]");
+}
+
 }  // namespace
 
 // --- TlsMaterial ------------------------------------------------------------------------------------------------------------
@@ -52,7 +62,8 @@ TlsMaterial::TlsMaterial(const TlsOptions& options, std::shared_ptr<const Revoca
   if (!options.only_dials) server_.emplace(asio::ssl::context::tls_server);
 }
 
-Status TlsMaterial::load_common(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file) {
+Status TlsMaterial::load_common(asio::ssl::context& context, const PemFiles& files, const std::string& cert_file,
+                                const std::string& key_file) {
   SSL_CTX* native = context.native_handle();
   set_go_algorithms(context, options_.cipher_suites);
   if (options_.version_min == kTls13) SSL_CTX_set_min_proto_version(native, TLS1_3_VERSION);
@@ -60,26 +71,23 @@ Status TlsMaterial::load_common(asio::ssl::context& context, const std::string& 
     SSL_CTX_set_max_proto_version(native, options_.version_max == kTls13 ? TLS1_3_VERSION : TLS1_2_VERSION);
   }
   set_go_verification(context, *this);
-  if (!cert_file.empty() || !key_file.empty()) {
-    if (Status loaded = load_key_pair(context, cert_file, key_file); !loaded.ok()) return loaded;
+  const auto text_of = [&files](const std::string& path) { return std::string_view(files.at(path).text().value()); };
+  if (!cert_file.empty()) {
+    if (Status loaded = load_key_pair(context, text_of(cert_file), text_of(key_file)); !loaded.ok()) return loaded;
   }
   if (options_.trusted_ca_file.empty()) return Status();
-  if (Status loaded = load_trusted(context, options_.trusted_ca_file); !loaded.ok()) return loaded;
+  if (Status loaded = load_trusted(context, text_of(options_.trusted_ca_file)); !loaded.ok()) return loaded;
   complete_chain(context);
   return Status();
 }
 
-Status TlsMaterial::load() {
-  if (options_.client_cert_file.empty() != options_.client_key_file.empty()) {
-    return Status(base::Code::kInvalidArgument, "ClientKeyFile and ClientCertFile must both be present or both absent: key: " +
-                                                    options_.client_key_file + ", cert: " + options_.client_cert_file + "]");
-  }
+Status TlsMaterial::load(const PemFiles& files) {
   if (server_) {
-    if (Status loaded = load_server(); !loaded.ok()) return loaded;
+    if (Status loaded = load_server(files); !loaded.ok()) return loaded;
   }
   const bool has_client_cert = !options_.client_cert_file.empty();
   const std::string& client_cert_file = has_client_cert ? options_.client_cert_file : options_.cert_file;
-  Status loaded = load_common(client_, client_cert_file, has_client_cert ? options_.client_key_file : options_.key_file);
+  Status loaded = load_common(client_, files, client_cert_file, has_client_cert ? options_.client_key_file : options_.key_file);
   if (!loaded.ok()) return loaded;
   SSL_CTX* const native = client_.native_handle();
   if (options_.no_common_name && !client_cert_file.empty()) {
@@ -97,8 +105,8 @@ Status TlsMaterial::load() {
   return Status();
 }
 
-Status TlsMaterial::load_server() {
-  if (Status loaded = load_common(*server_, options_.cert_file, options_.key_file); !loaded.ok()) return loaded;
+Status TlsMaterial::load_server(const PemFiles& files) {
+  if (Status loaded = load_common(*server_, files, options_.cert_file, options_.key_file); !loaded.ok()) return loaded;
   const bool require = requires_client_certificate(options_);
   SSL_CTX* const native = server_->native_handle();
   warn_of_suites(options_, native);
@@ -137,26 +145,38 @@ std::shared_ptr<const Revocations> TlsMaterial::revocations() const {
 // --- TlsPolicy --------------------------------------------------------------------------------------------------------------
 
 Result<std::shared_ptr<TlsPolicy>> TlsPolicy::open(const TlsOptions& options) {
+  if (Status paired = check_file_pairs(options); !paired.ok()) return paired;
   std::shared_ptr<TlsPolicy> policy(new TlsPolicy(options));
   policy->marks_ = policy->look();
   if (Status loaded = policy->load(); !loaded.ok()) return loaded;
   return policy;
 }
 
-// A broken certificate file does not delay a revocation, nor a broken list the removal of a CA.
+// A broken certificate file does not delay a revocation, nor a broken list the removal of a CA, nor an empty CA file the
+// renewal of a certificate.
 Status TlsPolicy::load() {
-  Status listed = load_revocations();
+  Status problem = load_revocations();
+  for (const std::string& path :
+       {options_.cert_file, options_.key_file, options_.client_cert_file, options_.client_key_file, options_.trusted_ca_file}) {
+    if (path.empty()) continue;
+    ReloadedPem& file = files_[path];
+    Status read = file.read(path);
+    if (!file.text()) return read;
+    if (!read.ok()) problem = std::move(read);
+  }
   auto fresh = std::make_shared<TlsMaterial>(options_, revocations_);
-  if (Status loaded = fresh->load(); !loaded.ok()) return loaded;
+  if (Status loaded = fresh->load(files_); !loaded.ok()) return loaded;
   material_ = std::move(fresh);
-  return listed;
+  return problem;
 }
 
 Status TlsPolicy::load_revocations() {
   // The file may be missing if no client certificate is required.
   if (options_.crl_file.empty() || options_.only_dials || !requires_client_certificate(options_)) return Status();
+  lists_guard_.cancel();
   Result<std::vector<RevocationList>> lists = read_revocation_lists(options_.crl_file);
   if (!lists.ok()) return lists.status();
+  if (!lists_guard_.admit(options_.crl_file, lists->size())) return Status();
   auto fresh = std::make_shared<Revocations>(std::move(*lists));
   if (revocations_ != nullptr) {
     if (revocations_->has_same_lists(*fresh)) return Status();
@@ -167,19 +187,12 @@ Status TlsPolicy::load_revocations() {
 }
 
 TlsPolicy::Marks TlsPolicy::look() const {
-  Marks marks{};
-  size_t i = 0;
-  for (const std::string* path : {&options_.cert_file, &options_.key_file, &options_.client_cert_file,
-                                  &options_.client_key_file, &options_.trusted_ca_file, &options_.crl_file}) {
-    FileMark& mark = marks[i++];
-    struct stat found{};
-    if (path->empty() || stat(path->c_str(), &found) != 0) continue;
-    mark.modified_ns = static_cast<int64_t>(found.st_mtim.tv_sec) * 1'000'000'000 + found.st_mtim.tv_nsec;
-    mark.changed_ns = static_cast<int64_t>(found.st_ctim.tv_sec) * 1'000'000'000 + found.st_ctim.tv_nsec;
-    mark.size = found.st_size;
-    mark.inode = found.st_ino;
-  }
-  return marks;
+  return {file_mark(options_.cert_file),       file_mark(options_.key_file),        file_mark(options_.client_cert_file),
+          file_mark(options_.client_key_file), file_mark(options_.trusted_ca_file), file_mark(options_.crl_file)};
+}
+
+bool TlsPolicy::has_settled_file() const {
+  return lists_guard_.is_due() || std::ranges::any_of(files_, [](const auto& file) { return file.second.guard().is_due(); });
 }
 
 // True once for each change, so that a reload which fails is not repeated.
@@ -194,7 +207,7 @@ bool TlsPolicy::have_system_cas_changed() {
 
 std::shared_ptr<const TlsMaterial> TlsPolicy::current() {
   const Marks now = look();
-  if (now == marks_ && !have_system_cas_changed()) return material_;
+  if (now == marks_ && !has_settled_file() && !have_system_cas_changed()) return material_;
   marks_ = now;
   reload_error_ = load();
   if (!reload_error_.ok()) {

@@ -1,5 +1,5 @@
 // What one kind of endpoint (clients, peers, a tool) demands of TLS and shows for itself, from files that may change at any
-// time: what has changed is read again when the next connection begins. Files that are there and broken leave the last good
+// time: what has changed is read again when the next connection begins. Files that are missing or broken leave the last good
 // ones in use. Owner: one loop. What current() gives is immutable and may go to any thread. Source: etcd client/pkg/transport
 // (TLSInfo, tlsListener); names and texts are those of Go's crypto/tls.
 #pragma once
@@ -7,6 +7,7 @@
 #include <array>
 #include <asio/ssl/context.hpp>
 #include <atomic>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -18,6 +19,7 @@
 #include "base/status.h"
 #include "net/tls/certificate.h"
 #include "net/tls/recent_refusals.h"
+#include "net/tls/reloaded_file.h"
 #include "net/tls/revocations.h"
 
 namespace net {
@@ -39,12 +41,15 @@ struct TlsOptions {
   int version_min = 2, version_max = 0;                     // of TLS 1.x; 0: no bound
 };
 
+// The last whole version of each file, by path.
+using PemFiles = std::map<std::string, ReloadedPem>;
+
 // Files read at one moment.
 class TlsMaterial {
  public:
   TlsMaterial(const TlsOptions& options, std::shared_ptr<const Revocations> revocations);
-  // Reads everything; errors name the file, in Go's words.
-  base::Status load();
+  // Errors are in Go's words. REQUIRES: `files` has a text for each certificate, key and CA file of the options.
+  base::Status load(const PemFiles& files);
 
   const TlsOptions& options() const { return options_; }
   // REQUIRES: not only_dials.
@@ -63,8 +68,9 @@ class TlsMaterial {
   const Certificates& certificates() const { return certificates_; }
 
  private:
-  base::Status load_common(asio::ssl::context& context, const std::string& cert_file, const std::string& key_file);
-  base::Status load_server();
+  base::Status load_common(asio::ssl::context& context, const PemFiles& files, const std::string& cert_file,
+                           const std::string& key_file);
+  base::Status load_server(const PemFiles& files);
 
   const TlsOptions options_;
   mutable std::optional<asio::ssl::context> server_;
@@ -88,23 +94,20 @@ class TlsPolicy {
   RecentRefusals& refusals() { return refusals_; }
 
  private:
-  struct FileMark {
-    int64_t modified_ns = 0, size = -1;
-    int64_t changed_ns = 0;  // also of the owner or mode, which may be why the last reload failed
-    uint64_t inode = 0;
-    friend bool operator==(const FileMark&, const FileMark&) = default;
-  };
   using Marks = std::array<FileMark, 6>;
 
   explicit TlsPolicy(const TlsOptions& options) : options_(options) {}
   Marks look() const;
   bool have_system_cas_changed();
+  bool has_settled_file() const;
   base::Status load();
   base::Status load_revocations();
 
   const TlsOptions options_;
   std::shared_ptr<const TlsMaterial> material_;
   std::shared_ptr<Revocations> revocations_;
+  PemFiles files_;
+  ShrinkGuard lists_guard_;
   Marks marks_{};  // of the files that material_, or the last failure, came from
   uint64_t system_mark_ = 0;  // at the last look
   base::Instant next_system_look_{};

@@ -85,7 +85,7 @@ class Certificates(WithFolder):
         crl = authority.revoke()
         with self.peer_member(authority, authority.sign("peer", names="IP:127.0.0.1"), f"--peer-crl-file={crl}") as member:
             for file, content, check in ((crl, b"garbage", "reload_failed"), (authority.file, None, "reload_failed"),
-                                         (authority.file, b"", "certificate_unreadable")):
+                                         (authority.file, b"", "reload_failed")):
                 good = file.read_bytes()
                 file.unlink() if content is None else file.write_bytes(content)
                 self.expect(lambda: doctor(member), {(check, "default")}, 0)

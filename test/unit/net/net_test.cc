@@ -19,7 +19,7 @@
 #include "net/tls/certificate.h"
 #include "net/tls/openssl_types.h"
 #include "net/tls/tls.h"
-#include "net/tls/tls_files.h"
+#include "net/tls/tls_policy.h"
 #include "net/turn.h"
 #include "net/wake.h"
 #include "sim/harness/sim_loop.h"
@@ -239,8 +239,8 @@ TEST_CASE("net: the common name is the last one, whole, and as text") {
 }
 
 TEST_CASE("net: a certificate file that never ends is refused at the limit") {
-  asio::ssl::context context(asio::ssl::context::tls_server);
-  CHECK(net::load_key_pair(context, "/dev/zero", "/dev/zero").text() == "read /dev/zero: file too large");
+  const net::TlsOptions options{.cert_file = "/dev/zero", .key_file = "/dev/zero"};
+  CHECK(net::TlsPolicy::open(options).status().text() == "read /dev/zero: file too large");
 }
 
 TEST_CASE("net: a name that ends in a dot is found where it stands without") {

@@ -42,6 +42,17 @@ TEST_CASE("pem: which blocks are read and which are skipped") {
   }
 }
 
+TEST_CASE("pem: a text that is cut off anywhere but between blocks ends inside one") {
+  const std::string block = armored("A", "cmFmdA==\n"), text = block + block;
+  for (size_t size = 0; size <= text.size(); ++size) {
+    CAPTURE(size);
+    const bool is_between = size % block.size() == 0 || size % block.size() == block.size() - 1;
+    CHECK(net::ends_inside_pem_block(text.substr(0, size)) != is_between);
+  }
+  for (const char* rest : {"a note", "---\n", "# -----BEGIN A-----\n# cmFm\n"})
+    CHECK(!net::ends_inside_pem_block(block + rest));
+}
+
 TEST_CASE("pem: the error for a wrong file says what it holds") {
   CHECK(net::parse_pem_key("secret").status().text() == "tls: failed to find any PEM data in key input");
   CHECK(net::parse_pem_key(armored("PUBLIC KEY", "")).status().text() == R"(tls: no key among the PEM blocks ["PUBLIC KEY"])");
