@@ -257,7 +257,7 @@ void LeaderPlacement::make_offer(FitnessCheck::Done done) {
     for (size_t i = 0; i < others.size(); ++i) {
       if (links[i] == Link::kWorks) continue;
       offer.add_unreached_peers(others[i].value());
-      if (links[i] == Link::kTimedOut || !parts_.environment.peers->reaches(others[i]))
+      if (links[i] != Link::kLossy || !parts_.environment.peers->reaches(others[i]))
         offer.add_disconnected_peers(others[i].value());
     }
     done(std::move(offer));

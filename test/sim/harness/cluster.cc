@@ -174,7 +174,7 @@ class Machine::Members final : public cluster::MemberClient {
     const Status late = connects ? Status(base::Code::kDeadlineExceeded, "context deadline exceeded")
                                  : Status(base::Code::kUnavailable, "dial tcp: i/o timeout", base::Cause::kTimedOut);
     machine_.loop().after(timeout, [answer, late] { answer(late); });
-    if (other == nullptr || !other->up()) {
+    if (other == nullptr || !other->up() || cluster.network().rejects(machine_.id(), other->id())) {
       return machine_.loop().post([answer] { answer(Status(base::Code::kUnavailable, "connection refused")); });
     }
     if (!connects) return;

@@ -40,6 +40,9 @@ class Network {
   // Raft's messages still pass in both directions, over the connections that `to` opens.
   void block_dials(base::NodeId from, base::NodeId to) { blocked_dials_.emplace(from, to); }
   bool may_dial(base::NodeId from, base::NodeId to) const { return !blocked_dials_.contains({from, to}); }
+  // A dial over a cut link fails at once, as behind a firewall that rejects packets.
+  void set_cuts_reject() { cuts_reject_ = true; }
+  bool rejects(base::NodeId from, base::NodeId to) const { return cuts_reject_ && !open(from, to); }
   void heal() { cuts_.clear(); }
   bool any_cut() const { return !cuts_.empty(); }
   bool open(base::NodeId from, base::NodeId to) const { return !cuts_.contains({from, to}); }
@@ -99,7 +102,7 @@ class Network {
   std::set<std::pair<base::NodeId, base::NodeId>> cuts_, blocked_dials_;
   std::function<bool(const raft::Message&)> is_lost_;
   std::map<base::NodeId, uint64_t> packet_loss_;
-  bool has_dead_first_urls_ = false;
+  bool has_dead_first_urls_ = false, cuts_reject_ = false;
   BeforeSending before_sending_;
   OnSent on_sent_;
   SnapshotHooks snapshot_hooks_;
