@@ -319,14 +319,22 @@ void Leases::renew(LeaseId id, Renewed done, std::optional<std::string> user) {
   try_renewal({id, std::move(user), loop_.clock().now() + parts_.consensus.request_timeout(), std::move(done)});
 }
 
+bool Leases::needs_confirmation(LeaseId id) const { return may_work() && leadership_in_doubt() && lessor_.exists(id); }
+
+// A barrier would not do, because it cannot pass while the store is blocked.
+void Leases::confirm_leadership(LeaseId kept, Continuation resume) {
+  lessor_.keep(kept, lessor_now());
+  parts_.confirm_leader([this, resume = std::move(resume), asked = loop_.clock().now()](const Status& confirmed) {
+    if (!confirmed.ok() || !parts_.leads()) return resume(errors::not_primary());
+    if (stalled_at_ <= asked) stalled_ = false;
+    resume(Status());
+  });
+}
+
 void Leases::try_renewal(const Renewal& renewal, bool is_confirmed) {
-  // A barrier would not do, because it cannot pass while the store is blocked.
-  if (!is_confirmed && may_work() && leadership_in_doubt() && lessor_.exists(renewal.id)) {
-    lessor_.keep(renewal.id, lessor_now());
-    return parts_.confirm_leader([this, renewal, asked = loop_.clock().now()](const Status& confirmed) {
-      if (!confirmed.ok() || !parts_.leads()) return retry_renewal(renewal);
-      if (stalled_at_ <= asked) stalled_ = false;
-      try_renewal(renewal, /*is_confirmed=*/true);
+  if (!is_confirmed && needs_confirmation(renewal.id)) {
+    return confirm_leadership(renewal.id, [this, renewal](const Status& leads) {
+      leads.ok() ? try_renewal(renewal, /*is_confirmed=*/true) : retry_renewal(renewal);
     });
   }
   if (std::optional<Result<int64_t>> now = renew_as_leader(renewal.id)) return renewal.done(std::move(*now));
@@ -382,6 +390,15 @@ void Leases::ask_leader(std::string_view path, peer::Question question, std::fun
     if (answer->status == 403 && answer->body.starts_with("permission denied")) return done(auth::errors::denied());
     done(Status(Code::kUnavailable, "the leader answered " + std::to_string(answer->status)));
   });
+}
+
+void Leases::renew_ahead(LeaseId id, Renewed on_renewed) {
+  const auto resume = [this, id, done = std::move(on_renewed)](const Status& leads) {
+    if (!leads.ok()) return done(leads);
+    std::optional<Result<int64_t>> ttl = renew_as_leader(id);
+    ttl ? done(std::move(*ttl)) : renew_here(id, done);
+  };
+  needs_confirmation(id) ? confirm_leadership(id, resume) : resume(Status());
 }
 
 // A renewal may wait for as long as the store blocks applying. Its lease must not expire meanwhile, but all others must.

@@ -125,6 +125,8 @@ class Leases final : public mvcc::LeaseRegistry {
 
   // --- requests forwarded by another member: kFailedPrecondition unless we lead ---
   void renew_here(base::LeaseId id, Renewed on_renewed);
+  // The same, but it does not wait for this member's backlog of entries if the lease is known.
+  void renew_ahead(base::LeaseId id, Renewed on_renewed);
   void find_here(base::LeaseId id, bool with_keys, FoundDone done);
 
   // Called while the revoke that this member proposed for an expired lease is applied: once for each batch of deleted keys, or
@@ -153,6 +155,8 @@ class Leases final : public mvcc::LeaseRegistry {
   base::Instant lessor_now();
   std::optional<base::Result<int64_t>> renew_as_leader(base::LeaseId id);
   // `is_confirmed`: a quorum has confirmed this leader since the renewal arrived.
+  bool needs_confirmation(base::LeaseId id) const;
+  void confirm_leadership(base::LeaseId kept, Continuation resume);
   void try_renewal(const Renewal& renewal, bool is_confirmed = false);
   void forward_renewal(const Renewal& renewal);
   void retry_renewal(const Renewal& renewal);

@@ -354,8 +354,7 @@ void Pages::serve_leases(std::shared_ptr<HttpCall> call, bool renew) {
     }
     // A renewal need not wait for our backlog of entries, unless the sender may have applied a revoke that is among them.
     const bool may_overtake = !request.headers.find(member::Leases::kLeaseExistsField).empty();
-    const std::optional<base::Result<int64_t>> ttl = may_overtake ? parts_.leases.renew_now(id) : std::nullopt;
-    return ttl ? respond(*ttl) : parts_.leases.renew_here(id, respond);
+    return may_overtake ? parts_.leases.renew_ahead(id, respond) : parts_.leases.renew_here(id, respond);
   }
   leasepb::LeaseInternalRequest asked;
   if (!asked.ParseFromString(request.body)) return call->finish(plain_error(400, "error unmarshalling request"));

@@ -199,6 +199,10 @@ TEST_CASE("partial failure: a stuck leader without a successor keeps serving rea
     (void)group.cluster.world().after(1700ms, [&group] { group.stall_log(2); });
   }
   SUBCASE("the followers have just lost their connection") { group.cut(1, 2); }
+  SUBCASE("the followers reject each other's packets") {
+    group.cluster.network().set_cuts_reject();
+    group.cut(1, 2);
+  }
   group.stall_log(0);
   group.run_for(12s);
   CHECK(group.longest_gap(1, wire::Op::kRange) < 1s);
@@ -289,6 +293,30 @@ TEST_CASE("partial failure: a leader whose store is blocked expires only the lea
   CHECK(group.has_lease(0));
   CHECK(group.has_lease(1));
   CHECK_FALSE(group.has_orphan(1));
+  CHECK(group.terms() == 0);
+}
+
+TEST_CASE("partial failure: a leader whose store is blocked answers forwarded renewals after a pause") {
+  ServingGroup group(1);
+  etcdserverpb::LeaseGrantRequest grant;
+  grant.set_id(99);
+  grant.set_ttl(60);
+  REQUIRE(group.propose(wire::Op::kLeaseGrant, grant).empty());
+  group[2].kill();
+  group.stall_store(0);
+  group.write_bulk(1);
+  group.run_for(3s);
+  REQUIRE(group[0].node().applied_index() < group[0].node().committed_index());
+  group[0].pause();
+  group.run_for(600ms);
+  group[0].resume();
+  const auto is_renewed = std::make_shared<bool>(false);
+  group.at(group[1], [is_renewed](member::Node& node) {
+    node.components().leases.renew(base::LeaseId(99),
+                                   [is_renewed](const base::Result<int64_t>& ttl) { *is_renewed = ttl.ok(); });
+  });
+  group.run_for(1s);
+  CHECK(*is_renewed);
   CHECK(group.terms() == 0);
 }
 
