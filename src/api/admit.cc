@@ -18,10 +18,16 @@
 
 namespace api {
 
+bool refuses_as_learner(const cluster::Config& config, const member::Consensus& consensus) {
+  return consensus.is_learner() && !config.is_auto();
+}
+
 base::Status admit(std::string_view kind, const Components& parts, const rpc::CallContext& context, OnLearner on_learner) {
   if (parts.consensus.stopping()) return member::errors::stopped();
   if (parts.membership.cluster_version().empty()) return member::errors::not_capable();
-  if (on_learner == OnLearner::kRefused && parts.consensus.is_learner()) return member::errors::learner_unsupported();
+  if (on_learner == OnLearner::kRefused && refuses_as_learner(parts.config, parts.consensus)) {
+    return member::errors::learner_unsupported();
+  }
   const std::string_view version =
       context.metadata == nullptr ? std::string_view() : context.metadata->find("client-api-version");
   if (!version.empty() && !base::valid_utf8(version)) return member::errors::invalid_client_api_version();

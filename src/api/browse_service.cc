@@ -462,7 +462,7 @@ void serve_read(const Components& parts, member::Caller caller, rpc::UnaryCall c
   Request request;
   if (!read_request(call, &request)) return;
   if (request.serializable()) return answer(parts, caller, request, call);
-  if (parts.consensus.is_learner()) return call.finish(member::errors::learner_unsupported());
+  if (refuses_as_learner(parts.config, parts.consensus)) return call.finish(member::errors::learner_unsupported());
   const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   parts.consensus.linearizable_barrier([&parts, caller, shared, request = std::move(request)](const Status& barrier) mutable {
     if (!barrier.ok()) return shared->finish(barrier);

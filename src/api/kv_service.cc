@@ -190,7 +190,7 @@ void range(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   if (!request.status.ok()) return call.finish(request.status);
   trace_read(call.context(), Op::kRange, call.request());
   if (request.checked.serializable) return answer_range(parts, std::move(caller), std::move(call), std::nullopt);
-  if (parts.consensus.is_learner()) return call.finish(member::errors::learner_unsupported());
+  if (refuses_as_learner(parts.config, parts.consensus)) return call.finish(member::errors::learner_unsupported());
   parts.consensus.linearizable_read(std::make_unique<KvReader>(parts, Op::kRange, std::move(caller), std::move(call)));
 }
 

@@ -35,6 +35,7 @@ void Raft::tick_election_timer() {
   if (holdoff_ticks_ > 0) {
     --holdoff_ticks_;
   } else if (idle_ticks_ >= timeout_ticks_) {
+    if (options_.learner_forgets_leader && !is_voter(members_, id())) forget_leader();
     campaign();
   }
 }

@@ -18,6 +18,8 @@ struct Options {
   // The election timeout. Heartbeats go out at every tick.
   uint32_t election_ticks = 10;
   bool pre_vote = true;
+  // Whether a learner notices a silent leader, as a voter does by campaigning. In etcd it does not.
+  bool learner_forgets_leader = false;
   // The same seed and inputs give the same outputs.
   uint64_t seed = 0;
   // Limits the payload sent to one follower and not acknowledged. The append that crosses the limit still goes.

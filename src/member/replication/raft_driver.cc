@@ -103,6 +103,8 @@ raft::Options RaftDriver::raft_options() {
   options.election_ticks = config_.election_ticks();
   options.in_flight_bytes_max = memory_.in_flight;  // This must stay below the transport's queue limit.
   options.pre_vote = config_.pre_vote;
+  // It serves clients, whose watches must end when it is cut off.
+  options.learner_forgets_leader = config_.is_auto();
   options.archive = &catch_up_;
   if (environment_.peers != nullptr && !config_.plain_raft) {
     // A promise saves a write one round trip, but reads may then wait for a follower's sync. So slow disks get none.

@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 
 import harness
-from harness import Cluster, Member, certificates, wait_until
+from harness import Cluster, Member, certificates, wait_until, watch_client
 from harness.lineages import TWO_HISTORIES, restore, wipe
 from harness.store_damage import damage_end_of_log
 
@@ -75,6 +75,28 @@ class AutoStart(unittest.TestCase):
         cluster.start()
         self.wait_for_key(second)
         self.assertEqual({name: listed["ID"] for name, listed in cluster.listed().items()}, ids)
+
+    def test_a_member_that_lost_its_volume_serves_clients_before_it_votes(self):
+        with Cluster(AUTO) as cluster:
+            lost = cluster.members[0]
+            wipe(lost)
+            self.wait_for_log(lost.launch(), harness.READY)
+            with watch_client.Watch(lost.client_url, watch_client.create(b"key")) as watch:
+                self.assertTrue(watch.next().created)
+                lease = lost.ctl("lease", "grant", "600").stdout.split()[1]
+                lost.ctl("put", "key", "value", f"--lease={lease}")
+                lost.ctl("lease", "keep-alive", "--once", lease)
+                self.assertEqual(lost.ctl("get", "key", "--print-value-only").stdout, "value\n")
+                self.assertEqual(len(watch.next().events), 1)
+            # A rolling update must not take the next member yet.
+            is_ready = lost.get("/readyz")[0] == 200
+            self.assertFalse(is_ready and lost.status().get("isLearner"))
+            # Like a follower, it sends clients away when it hears no leader.
+            with watch_client.Watch(lost.client_url, watch_client.create(b"key"), extra=((b"hasleader", b"true"),)) as watch:
+                self.assertTrue(watch.next().created)
+                for other in cluster.members[1:]:
+                    other.pause()
+                self.assertIsNotNone(watch.end(SECONDS_MAX))
 
     def test_lost_volume_with_tls_and_auth(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
