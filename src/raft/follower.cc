@@ -30,7 +30,9 @@ void Raft::on_heartbeat(const Follower& follower, Message heartbeat) {
   // A disk that went back in time may hold other entries than we acknowledged. We commit only those known to be this leader's.
   const Index known = log_.last().term == term() ? log_.last_index() : follower.matched;
   commit(std::min(heartbeat.commit, known));
-  send({.type = MessageType::kHeartbeatResp, .to = heartbeat.from, .context = std::move(heartbeat.context)});
+  // A leader that gives promises learns how far they can have taken effect here (reads.cc).
+  const Index saved = follower.promised != Index{} ? saved_ : Index{};
+  send({.type = MessageType::kHeartbeatResp, .to = heartbeat.from, .index = saved, .context = std::move(heartbeat.context)});
 }
 
 // --- appends ---

@@ -1,6 +1,7 @@
 // Commit promises (wire-and-disk 4.12). If the leader and a follower are a quorum, an entry of the current term is committed
 // once both have saved it. The leader says how far it has saved, so the follower sees the commit a round trip sooner.
-// Reads must wait for promised entries, so the leader promises only what a voter's clients wait for and what will commit soon.
+// Reads wait for promised entries unless all voters report that they lack them (reads.cc). One may fail to report, so the
+// leader promises only what a voter's clients wait for and what will commit soon.
 #include <algorithm>
 #include <iterator>
 
@@ -44,7 +45,8 @@ void Raft::send_promises(Leader& leader) {
 
 bool Raft::may_promise_to(NodeId member) const {
   if (member == id() || options_.takes_promises == nullptr) return false;
-  // An unapplied change might mean that the two of us are no quorum any more.
+  // An unapplied change might mean that the two of us are no quorum any more. Reads also rely on the voters staying the
+  // same while a promise is open.
   if (awaits_change()) return false;
   return is_quorum_with(member) && options_.takes_promises(member);
 }

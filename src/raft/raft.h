@@ -39,8 +39,8 @@ class Raft {
   // lost. It refuses all of them if there is no leader, if this leader is removed or is transferring its leadership, or if
   // `entries` is empty or holds an undecodable change or a kConfChangeV2.
   bool propose(std::vector<Entry> entries);
-  // Starts a linearizable read, which is answered in Output::reads or never. The context must identify the read, also across
-  // restarts. At most 65,536 reads wait; more are dropped.
+  // Starts a linearizable read, which is answered in Output::reads: once, twice or never. The context must identify the read,
+  // also across restarts. At most 65,536 reads wait; more are dropped.
   void read(std::string context);
   // Campaigns now, if wire-and-disk 4.4 allows it. A candidate or pre-candidate starts over, and a leader does nothing.
   void campaign();
@@ -203,6 +203,7 @@ class Raft {
   bool is_confirmed(Leader& leader, const roles::Read& request) const;
   void on_read_confirmed(Leader& leader, roles::Read request);
   void on_read_response(const Message& response);
+  void release_unaffected_reads(Leader& leader);
   void release_committed_reads(std::vector<roles::Read>& reads);
   void answer_read(roles::Read request, Index promise);
 

@@ -1,6 +1,8 @@
 // Linearizable reads (thesis 6.4, wire-and-disk 4.8 and 4.12). A read gets an index that covers every completed write. It is
 // released once the leader is known to have still led after the read began, and that index is committed.
+// If the index is only promised, a heartbeat round runs meanwhile, which may show that the read need not wait for it.
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "raft/membership.h"
@@ -10,7 +12,8 @@ namespace raft {
 namespace {
 
 void insert_by_index(std::vector<roles::Read>& reads, roles::Read request) {
-  const auto position = std::ranges::upper_bound(reads, request.index, {}, &roles::Read::index);
+  const auto order = [](const roles::Read& one) { return std::tuple(one.index, one.round); };
+  const auto position = std::ranges::upper_bound(reads, order(request), {}, order);
   reads.insert(position, std::move(request));
 }
 
@@ -38,6 +41,7 @@ void Raft::serve_reads(Leader& leader) {
     on_read_confirmed(leader, std::move(*oldest));
   }
   reads.unconfirmed.erase(reads.unconfirmed.begin(), oldest);
+  release_unaffected_reads(leader);
 
   for (roles::Read& request : reads.arrived) {
     // A follower may have committed a promised entry and answered its client.
@@ -59,15 +63,31 @@ bool Raft::is_confirmed(Leader& leader, const roles::Read& request) const {
   return is_quorum(members_, [&](NodeId voter) { return voter == id() || leader.peer(voter)->echoed_round >= request.round; });
 }
 
-// A promised entry can still be lost, so either the asker or the leader waits for its commit.
+// A promised entry can still be lost, so the leader waits for its commit. An asker that takes promises also waits itself, which
+// is usually faster, and takes whichever ends first.
 void Raft::on_read_confirmed(Leader& leader, roles::Read request) {
-  if (request.index <= committed_) {
-    answer_read(std::move(request), Index{});
-  } else if (may_promise_to(request.asker)) {
-    answer_read(std::move(request), leader.promises.given);
-  } else {
-    insert_by_index(leader.reads.uncommitted, std::move(request));
+  if (request.index <= committed_) return answer_read(std::move(request), Index{});
+  request.is_answered = may_promise_to(request.asker);
+  if (request.is_answered) answer_read(request, leader.promises.given);
+  insert_by_index(leader.reads.uncommitted, std::move(request));
+}
+
+// A follower commits only what it has saved. If no voter had saved more than our commit index after a read began, no promise
+// had taken effect beyond it. So a read does not wait for entries that are still on their way over a slow link, or to a disk.
+// The voters are those that got the promises: a later change cannot be applied while a promised entry is uncommitted.
+void Raft::release_unaffected_reads(Leader& leader) {
+  std::vector<roles::Read>& reads = leader.reads.uncommitted;
+  if (reads.empty()) return;
+  uint64_t round = leader.reads.round;
+  for (const Peer& peer : leader.peers) {
+    if (is_voter(members_, peer.id)) round = std::min(round, peer.level_round);
   }
+  auto oldest = reads.begin();
+  for (; oldest != reads.end() && oldest->round <= round; ++oldest) {
+    oldest->index = committed_;
+    answer_read(std::move(*oldest), Index{});
+  }
+  reads.erase(reads.begin(), oldest);
 }
 
 void Raft::on_read_response(const Message& response) {
@@ -83,7 +103,9 @@ void Raft::on_read_response(const Message& response) {
 
 void Raft::release_committed_reads(std::vector<roles::Read>& reads) {
   auto lowest = reads.begin();
-  for (; lowest != reads.end() && lowest->index <= committed_; ++lowest) answer_read(std::move(*lowest), Index{});
+  for (; lowest != reads.end() && lowest->index <= committed_; ++lowest) {
+    if (!lowest->is_answered) answer_read(std::move(*lowest), Index{});
+  }
   reads.erase(reads.begin(), lowest);
 }
 

@@ -30,12 +30,14 @@ std::optional<uint64_t> decode_round(std::string_view context, uint64_t last_rou
 void Raft::send_heartbeats(Leader& leader) {
   roles::LeaderReads& reads = leader.reads;
   const bool has_ticked = std::exchange(leader.is_heartbeat_due, false);
-  const bool is_new_round = !reads.unconfirmed.empty() && reads.unconfirmed.back().round > reads.round;
+  const auto newest_round = [](const std::vector<roles::Read>& queue) { return queue.empty() ? 0 : queue.back().round; };
+  const uint64_t awaited_round = std::max(newest_round(reads.unconfirmed), newest_round(reads.uncommitted));
+  const bool is_new_round = awaited_round > reads.round;
   if (!has_ticked && !is_new_round) return;
   if (is_new_round) ++reads.round;
 
   std::string context;
-  if (!reads.unconfirmed.empty()) base::append_le64(context, reads.round);
+  if (awaited_round != 0) base::append_le64(context, reads.round);
   for (const Peer& peer : leader.peers) {
     if (!has_ticked && !is_voter(members_, peer.id)) continue;
     // A heartbeat has no consistency check, so it may commit only what the follower has acknowledged.
@@ -90,6 +92,7 @@ void Raft::on_follower_response(const Message& response) {
     const std::optional<uint64_t> round = decode_round(response.context, leader->reads.round);
     if (!round.has_value()) return;
     peer->echoed_round = std::max(peer->echoed_round, *round);
+    if (response.index != Index{} && response.index <= committed_) peer->level_round = std::max(peer->level_round, *round);
     peer->cursor.on_heartbeat_response(log_.last_index());
   }
   peer->silent_ticks = 0;

@@ -19,7 +19,8 @@ struct Read {
   NodeId asker;
   std::string context;
   Index index;
-  uint64_t round = 0;  // the leader's first heartbeat round after the read's arrival
+  uint64_t round = 0;        // the leader's first heartbeat round after the read's arrival
+  bool is_answered = false;  // The asker has a response with a promise, and waits for that commit itself.
 };
 
 struct Follower {
@@ -48,6 +49,7 @@ struct Peer {
   NodeId id;
   Cursor cursor;
   uint64_t echoed_round = 0;
+  uint64_t level_round = 0;  // When it echoed this round, it had saved nothing beyond the leader's commit index.
   uint64_t silent_ticks = kNoLimit;
   bool passes_quorum_check = false;
   bool has_fresh_response = false;  // It has responded since the last turn that served it.
@@ -63,7 +65,7 @@ struct Transfer {
 struct LeaderReads {
   std::vector<Read> arrived;      // They have no index yet.
   std::vector<Read> unconfirmed;  // by round
-  std::vector<Read> uncommitted;  // by index
+  std::vector<Read> uncommitted;  // by index, and also by round
   uint64_t round = 0;             // the last heartbeat round sent
 
   size_t count() const { return arrived.size() + unconfirmed.size() + uncommitted.size(); }

@@ -12,6 +12,7 @@
 #define READ_BEFORE_FIRST_COMMIT 7  /* mistake */
 #define LEADER_COUNTS_UNSYNCED 8  /* mistake */
 #define PROMISE_TO_LEARNER 9  /* mistake in FOURTH_VOTER */
+#define ONE_VOTER_RELEASES_READ 10  /* mistake */
 
 /* CHANGE selects the one membership change. A new voter is the last member. Until then it may receive the log, as a learner
  * does, or nothing, as one that is added as a voter. */
@@ -58,6 +59,7 @@ byte memory[MEMBERS], disk[MEMBERS];  /* the log, and the part of it that surviv
 bool leads[MEMBERS];
 byte commit[MEMBERS], highest_promise[MEMBERS];  /* of a leader */
 bool commits_in_term[MEMBERS];  /* a leader has committed an entry of its term */
+bool promised_in_change[MEMBERS];  /* a leader has given a promise while the change was pending */
 bool has_changed[MEMBERS];      /* the member has applied the membership change */
 
 /* The network holds everything that was ever sent. Each message may arrive at any later time, repeatedly, or never. */
@@ -99,6 +101,7 @@ inline follow(member, new_term) {
   :: else
   fi;
   leads[member] = false; commit[member] = 0; highest_promise[member] = 0; commits_in_term[member] = false;
+  promised_in_change[member] = false;
   term[member] = new_term
 }
 
@@ -156,6 +159,7 @@ inline sync(member) {
 #define PROMISE(i) \
   :: d_step { leads[me] && i > highest_promise[me] && i > commit[me] && IS_OWN(i) && \
               (HAS_SYNCED(i) || MISTAKE == PROMISE_BEFORE_SYNC) && (MAY_PROMISE_TO(A) || MAY_PROMISE_TO(B)) -> \
+       promised_in_change[me] = promised_in_change[me] || (HOLDS_CHANGE && !has_changed[me]); \
        highest_promise[me] = i; SEND_PROMISE(A, i); SEND_PROMISE(B, i); SEND_PROMISE(C, i) }
 
 #define PROMISE_HELD (MISTAKE == PROMISE_OUTLIVES_TERM -> \
@@ -173,6 +177,12 @@ inline sync(member) {
 #define CONFIRM(voter) \
   :: d_step { read_state == indexed && reader == me && leads[me] && term[me] == reader_term && \
               term[voter] <= term[me] && IS_QUORUM_WITH(voter, voter) -> CHECK_READ(read_index) }
+
+/* A voter that has saved a committed entry keeps it, so its report may come from any moment after the read began. */
+#define IS_LEVEL(voter) (!(BIT(voter) & VOTERS) || (term[voter] == term[me] && LENGTH(disk[voter]) <= commit[me]))
+#define RELEASE_UNAFFECTED \
+  :: d_step { read_state == asked && MAY_READ && highest_promise[me] > commit[me] && !promised_in_change[me] && \
+              IS_LEVEL(A) && (IS_LEVEL(B) || MISTAKE == ONE_VOTER_RELEASES_READ) -> CHECK_READ(commit[me]) }
 
 proctype actions(byte me) {
 end:
@@ -206,6 +216,7 @@ end:
   :: d_step { read_state == asked && MAY_READ ->
        read_state = indexed; reader = me; reader_term = term[me]; read_index = INDEX_FOR_READS }
   CONFIRM(A) CONFIRM(B)
+  RELEASE_UNAFFECTED
 #endif
   od
 }

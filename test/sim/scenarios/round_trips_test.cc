@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "member/replication/raft_driver.h"
 #include "net/spawn.h"
 #include "sim/harness/three.h"
 #include "sim/harness/users.h"
@@ -338,6 +339,41 @@ TEST_CASE("round trips: a follower acknowledges nothing that only one member has
     group.rest();
     CHECK(responses->size() == 1);
   }
+}
+
+TEST_CASE("round trips: a read waits for no entry that is promised, unless a follower has it") {
+  ZoneGroup group;
+  Machine &leader = *group.cluster.leader(), &writer = group.follower();
+  bool holds_back_entries = true;
+  group.cluster.network().set_before_sending([&](std::vector<raft::Message>& messages) {
+    std::erase_if(messages, [&](const raft::Message& message) {
+      if (message.type == raft::MessageType::kApp) return holds_back_entries || message.to != writer.id();
+      return message.type == raft::MessageType::kAppResp && !message.reject && !holds_back_entries;
+    });
+  });
+  etcdserverpb::PutRequest put;
+  put.set_key("k");
+  etcdserverpb::RangeRequest get;
+  get.set_key("k");
+  SUBCASE("the entry is on a slow link") {
+    (void)group.start(writer, "/etcdserverpb.KV/Put", put);
+    group.run_for(kRoundTrip);
+    REQUIRE(leader.node().components().driver.raft().promised() > leader.node().committed_index());
+    for (const auto& machine : group.cluster.machines()) {
+      const base::Instant began = group.cluster.world().now();
+      CHECK(group.cost(began, group.start(*machine, "/etcdserverpb.KV/Range", get)) ==
+            (machine.get() == &leader ? "1 R + 0 S" : "2 R + 0 S"));
+    }
+  }
+  SUBCASE("only the writer has it, and the leader does not know") {
+    holds_back_entries = false;
+    (void)group.cost(writer, "/etcdserverpb.KV/Put", put);
+    const ZoneGroup::Responses responses = group.start(leader, "/etcdserverpb.KV/Range", get);
+    group.rest();
+    CHECK(responses->empty());
+  }
+  group.cluster.network().set_before_sending(nullptr);
+  group.run_for(2s);  // The open calls succeed.
 }
 
 TEST_CASE("round trips: the keep-alives of nine leases on one stream") {

@@ -102,7 +102,7 @@ TEST_CASE("raft: a read response carries the promise, or waits for the commit") 
   bool takes = true;
   Leader node(with_promises({.learners = {4}, .options = {.takes_promises = [&](NodeId) { return takes; }}}));
   node.answer(From(2).propose());
-  CHECK(node.step(From(3).read("a")) == "to 3: read t3 a at 5 promise 5");
+  CHECK(node.step(From(3).read("a"), kReadIndexResp) == "to 3: read t3 a at 5 promise 5");
   uint64_t asker = 3;
   SUBCASE("if the asker takes no promises") { takes = false; }
   SUBCASE("if the asker is no quorum with the leader") { asker = 4; }
@@ -115,7 +115,64 @@ TEST_CASE("raft: a read response carries the promise, or waits for the commit") 
   CHECK(node.step(From(2, 3).ack(5), kReadIndexResp) == fmt::format("to {}: read t3 b at 5", asker));
 }
 
+// Returns the context of the heartbeats that a read at member `asker` causes.
+std::string begin_read(Leader& node, uint64_t asker, const std::string& name) {
+  asker == 1 ? node->read(name) : node->receive(From(asker).read(name));
+  const std::vector<Message> sent = node.take();
+  REQUIRE(sent.back().type == kHeartbeat);
+  return sent.back().context;
+}
+
+TEST_CASE("raft: a read does not wait for a promised entry that no voter has saved") {
+  struct Row {
+    std::string rule;
+    uint64_t saved_by_2, saved_by_3;
+    bool is_released;
+  };
+  for (const Row& row : {Row{"neither has it", 4, 3, true}, Row{"the proposer has it", 5, 4, false},
+                         Row{"the other has it", 4, 5, false}, Row{"one does not say", 4, 0, false}}) {
+    CAPTURE(row.rule);
+    Leader node(with_promises({.learners = {4}}));
+    node.answer(From(2).propose());
+    (void)begin_read(node, 1, "own");
+    const std::string round = begin_read(node, 3, "forwarded");
+    CHECK(node.step(From(2, 3).echo(round, row.saved_by_2), kReadIndexResp) == kNothing);
+    CHECK(node.reads() == kNothing);
+    CHECK(node.step(From(3, 3).echo(round, row.saved_by_3), kReadIndexResp) ==
+          (row.is_released ? "to 3: read t3 forwarded at 4" : kNothing));
+    CHECK(node.reads() == (row.is_released ? "own at 4" : kNothing));
+    CHECK(node.step(From(2, 3).ack(5), kReadIndexResp) == kNothing);
+    CHECK(node.reads() == (row.is_released ? kNothing : "own at 5"));
+  }
+}
+
+TEST_CASE("raft: what a voter had saved before a read began does not release it") {
+  Leader node(with_promises());
+  node.answer(From(2).propose());
+  const std::string first = begin_read(node, 1, "a"), second = begin_read(node, 3, "b");
+  node.step(From(2, 3).echo(first, 4));
+  CHECK(node.step(From(3, 3).echo(second, 4), kReadIndexResp) == kNothing);
+  CHECK(node.reads() == "a at 4");
+  node->tick();
+  CHECK(node.take().at(0).context == second);  // The round is repeated, in case it was lost.
+  CHECK(node.step(From(2, 3).echo(second, 4), kReadIndexResp) == "to 3: read t3 b at 4");
+}
+
 // --- the follower ---
+
+TEST_CASE("raft: a follower with a promise reports what it has saved") {
+  Follower node(with_promises());
+  const auto reported = [&node] {
+    node->receive(From(2, 2).heartbeat());
+    return node.take().at(0).index.value();
+  };
+  CHECK(reported() == 0);
+  node.step(From(2, 2).append(at(3, 2), {2}));
+  node.step(From(2, 2).promise(4));
+  CHECK(reported() == 3);
+  node.save();
+  CHECK(reported() == 4);
+}
 
 TEST_CASE("raft: what a follower commits by a promise") {
   const From leader(2, 3);

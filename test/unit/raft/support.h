@@ -74,7 +74,9 @@ class From {
   Message heartbeat(uint64_t commit = 0, const std::string& context = "") const {
     return send({.type = kHeartbeat, .commit = Index(commit), .context = context});
   }
-  Message echo(const std::string& context = "") const { return send({.type = kHeartbeatResp, .context = context}); }
+  Message echo(const std::string& context = "", uint64_t saved = 0) const {
+    return send({.type = kHeartbeatResp, .index = Index(saved), .context = context});
+  }
   Message append(EntryId prev, const Numbers& terms = {}, uint64_t commit = 0) const {
     Message m = send({.type = kApp, .log_term = prev.term, .index = prev.index, .commit = Index(commit)});
     m.entries = entries_after(prev.index, terms);
