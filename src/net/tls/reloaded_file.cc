@@ -52,6 +52,8 @@ base::Status ReloadedPem::read(const std::string& path) {
   base::Result<std::string> fresh = base::read_key_file(path);
   if (!fresh.ok()) return fresh.status();
   if (base::Status whole = check_not_cut_off(path, text_.value_or(""), *fresh); text_ && !whole.ok()) return whole;
+  // Any other change than the loss of its end counts at once, such as the removal of the old CA after a rotation.
+  if (text_ && !text_->starts_with(*fresh)) guard_ = ShrinkGuard();
   if (guard_.admit(path, pem_blocks(*fresh).size())) text_ = std::move(*fresh);
   return {};
 }

@@ -2,8 +2,8 @@
 // version is taken as it is, as in Go. Blocks; one thread at a time.
 //
 // A file that is cut off between two blocks looks like one from which a block was removed, and that must take effect. So a file
-// that is overwritten in place with fewer blocks counts once it has been unchanged for kSettleTime. One that is renamed into
-// place is complete, and counts at once.
+// that has lost its last blocks in place counts once it has been unchanged for kSettleTime. For revocations, that applies to
+// any version with fewer lists. A file that is renamed into place is complete, and counts at once.
 #pragma once
 
 #include <cstddef>

@@ -310,7 +310,7 @@ class Trust(unittest.TestCase):
     def test_no_resumption_after_a_ca_was_removed(self):
         member = self.member(self.both)
         sessions = self.resumed_sessions(member, self.server)
-        self.join("new", self.middle.file).rename(self.both)
+        shutil.copy(self.middle.file, self.both)
         self.assertEqual([visit(member, *session)[0] for session in sessions], ["refused"] * 2)
 
 
