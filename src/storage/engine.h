@@ -123,6 +123,18 @@ class Engine {
   // Does one step of garbage collection, a few megabytes. False: there is nothing to do, or the disk is too full. From
   // the thread that writes. Errors as with write().
   virtual base::Result<bool> collect_value_garbage(GcLevel /*level*/) { return false; }
+  // Whether the last such step has found the disk too full.
+  virtual bool lacks_room_for_values() const { return false; }
+
+  // --- leaving no erased byte in any file; from the thread that writes ---
+  // The order: mark_value_garbage(), compact() for all slices, collect_value_garbage() to its end, remove_old_files().
+  // Makes each value file that has garbage now due for collection, however little that is.
+  virtual void mark_value_garbage() {}
+  // Whether an iterator or a snapshot still keeps files that those steps have replaced.
+  virtual bool has_old_readers() const { return false; }
+  // Deletes the replaced files that nobody reads, and what recycled files still hold of their past. Errors as with write().
+  virtual base::Status remove_old_files() { return {}; }
+
   // For damage that only the reader of a row can see. The engine treats it like a failed checksum. Any thread.
   virtual void report_damage(const base::Status& /*damage*/) const {}
 };

@@ -1,5 +1,7 @@
 #include "storage/slices.h"
 
+#include <utility>
+
 namespace storage {
 namespace {
 
@@ -27,7 +29,16 @@ std::optional<Slices::Range> Slices::next() {
     const uint64_t bytes = engine_.range_bytes(range.begin, range.limit);
     if (bytes == 0) continue;
     const Number middle = part.begin + (part.limit - part.begin) / 2;
-    if (bytes <= bytes_max_ || middle == part.begin) return range;
+    if (bytes <= bytes_max_ || middle == part.begin) {
+      // Sizes are counted in whole blocks, so a part without bytes may have rows. It goes with a neighbour.
+      const std::string end = to_key(Number{1} << kPrefixBits);
+      if (engine_.range_bytes(range.limit, end) == 0) {
+        range.limit = end;
+        parts_.clear();
+      }
+      range.begin = std::exchange(covered_to_, range.limit);
+      return range;
+    }
     parts_.push_back({middle, part.limit});
     parts_.push_back({part.begin, middle});
   }

@@ -37,6 +37,7 @@ class Slices {
   const Engine& engine_;
   const uint64_t bytes_max_;
   std::vector<Part> parts_;  // what is left, the last part first
+  std::string covered_to_ = to_key(0);  // the limit of the last range
 };
 
 }  // namespace storage

@@ -398,6 +398,7 @@ struct LevelDbEngine::Impl {
   uint64_t long_bytes = 0;          // written since maintain() last began a log
   uint64_t unmerged_bytes = 0;      // written since maintain() last looked at the free space
   bool logged_disk_full = false;    // GC found the disk full and has logged it
+  bool lacks_room = false;          // the same, in its last step
   bool is_sealed = false;           // see seal.h
   bool is_unfinished = false;       // the row kUnfinishedKey exists
   bool is_writing_ahead = false;    // between write_ahead() and the next write
@@ -749,6 +750,7 @@ Status LevelDbEngine::commit(leveldb::WriteBatch& batch) {
 Result<bool> LevelDbEngine::collect_value_garbage(GcLevel level) {
   if (!impl_->failure.ok()) return impl_->failure;
   ValueFiles& values = impl_->values;
+  impl_->lacks_room = false;
   if (Status done = values.reuse_or_remove(); !done.ok()) return done;
   if (level != GcLevel::kBusy) {
     const Result<bool> removed = level == GcLevel::kFull ? values.remove_spare() : values.shrink_spare();
@@ -779,6 +781,7 @@ Result<bool> LevelDbEngine::run_gc_step() {
     impl_->mover.reset();
     if (impl_->values.is_passed_over(file)) return true;
     if (more.status().code() != Code::kResourceExhausted) return more;
+    impl_->lacks_room = true;
     if (!std::exchange(impl_->logged_disk_full, true)) {
       base::log::warn("no disk space to move values; their space will be reclaimed later",
                       {{"error", more.status()}, base::log::shown()});
@@ -813,6 +816,22 @@ Result<bool> LevelDbEngine::copy_step(leveldb::WriteBatch& batch) {
   if (!more.ok()) return more;
   if (Status synced = values.sync(); !synced.ok()) return synced;
   return more;
+}
+
+bool LevelDbEngine::lacks_room_for_values() const { return impl_->lacks_room; }
+
+void LevelDbEngine::mark_value_garbage() { impl_->values.mark_garbage(); }
+
+bool LevelDbEngine::has_old_readers() const { return impl_->db.has_old_readers() || impl_->values.has_old_readers(); }
+
+Status LevelDbEngine::remove_old_files() {
+  if (!impl_->failure.ok()) return impl_->failure;
+  impl_->env.let_go();
+  impl_->db.compact_range("", "");  // LevelDB looks for files to delete only after a flush or a merge.
+  while (impl_->env.remove_left_over()) {
+  }
+  const Status removed = impl_->values.remove_unused_bytes();
+  return removed.ok() ? impl_->disk.sync_dir(impl_->dir) : removed;
 }
 
 std::vector<std::string> LevelDbEngine::check_value_files() { return impl_->values.check_records(); }
@@ -910,6 +929,9 @@ Status LevelDbEngine::compact_tables(std::string_view begin, std::string_view li
   marks.Delete(to_slice(*last));
   if (Status done = commit(marks); !done.ok()) return done;
   impl_->db.compact_range(begin, limit);
+  // LevelDB notes the deepest level first, and may then move a table below it. Otherwise this finds nothing to merge.
+  impl_->db.compact_range(begin, limit);
+  impl_->db.retire_readers();
   return {};
 }
 

@@ -68,6 +68,10 @@ class LevelDbEngine final : public Engine {
   bool has_replaced_revisions() const override;
   uint64_t apart_bytes() const override;
   base::Result<bool> collect_value_garbage(GcLevel level) override;
+  bool lacks_room_for_values() const override;
+  void mark_value_garbage() override;
+  bool has_old_readers() const override;
+  base::Status remove_old_files() override;
   void report_damage(const base::Status& damage) const override;
 
   // Reads every record of every value file, live or dead, and describes the first damage in each file. collect_value_garbage()

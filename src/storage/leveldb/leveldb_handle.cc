@@ -1,5 +1,6 @@
 #include "storage/leveldb/leveldb_handle.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/no_wait.h"
@@ -66,12 +67,18 @@ leveldb::Status LevelDbHandle::get(std::string_view key, std::string* value) con
 }
 
 std::unique_ptr<leveldb::Iterator> LevelDbHandle::iterate() const {
-  using SharedDb = std::shared_ptr<leveldb::DB>;
-  SharedDb db = acquire();
-  if (db == nullptr) return std::unique_ptr<leveldb::Iterator>(leveldb::NewErrorIterator(closed_error()));
-  std::unique_ptr<leveldb::Iterator> rows(db->NewIterator(read_options(/*fill_cache=*/false)));
-  rows->RegisterCleanup([](void* reference, void*) { delete static_cast<SharedDb*>(reference); }, new SharedDb(std::move(db)),
-                        nullptr);
+  struct Held {
+    std::shared_ptr<leveldb::DB> db;
+    std::shared_ptr<const int> readers;
+  };
+  auto held = std::make_unique<Held>();
+  {
+    const std::lock_guard hold(mutex_);
+    *held = {db_, readers_};
+  }
+  if (held->db == nullptr) return std::unique_ptr<leveldb::Iterator>(leveldb::NewErrorIterator(closed_error()));
+  std::unique_ptr<leveldb::Iterator> rows(held->db->NewIterator(read_options(/*fill_cache=*/false)));
+  rows->RegisterCleanup([](void* reference, void*) { delete static_cast<Held*>(reference); }, held.release(), nullptr);
   return rows;
 }
 
@@ -101,6 +108,16 @@ leveldb::Status LevelDbHandle::write(leveldb::WriteBatch& batch, bool sync) {
 void LevelDbHandle::compact_range(std::string_view begin, std::string_view end) {
   const leveldb::Slice from = to_slice(begin), to = to_slice(end);
   if (const std::shared_ptr<leveldb::DB> db = acquire()) db->CompactRange(&from, &to);
+}
+
+void LevelDbHandle::retire_readers() {
+  std::erase_if(old_readers_, [](const std::weak_ptr<const int>& readers) { return readers.expired(); });
+  const std::lock_guard hold(mutex_);
+  old_readers_.emplace_back(std::exchange(readers_, std::make_shared<const int>()));
+}
+
+bool LevelDbHandle::has_old_readers() const {
+  return !std::ranges::all_of(old_readers_, [](const std::weak_ptr<const int>& readers) { return readers.expired(); });
 }
 
 // --- views ---

@@ -24,6 +24,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "storage/leveldb/leveldb_env.h"
 
@@ -62,6 +63,9 @@ class LevelDbHandle {
   leveldb::Status write(leveldb::WriteBatch& batch, bool sync);
   // Flushes the memtable and compacts [begin, end] down to the deepest level that it overlaps. The next write reports errors.
   void compact_range(std::string_view begin, std::string_view end);
+  // The iterators that exist now count as old from here on. Each keeps the tables of its moment on disk.
+  void retire_readers();
+  bool has_old_readers() const;
 
  private:
   // Null after a failed reopen. While the pointer is held, the database stays open.
@@ -71,8 +75,10 @@ class LevelDbHandle {
   LevelDbEnv& env_;
   const std::string dir_;
   leveldb::Options options_;
-  mutable std::mutex mutex_;  // guards db_
+  mutable std::mutex mutex_;  // guards the next two
   std::shared_ptr<leveldb::DB> db_;
+  std::shared_ptr<const int> readers_ = std::make_shared<const int>();  // each iterator holds the one of its moment
+  std::vector<std::weak_ptr<const int>> old_readers_;
   std::atomic<uint64_t> write_edges_{0};  // counts the starts and ends of writes, so it is odd during one
 };
 

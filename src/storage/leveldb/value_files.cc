@@ -169,7 +169,7 @@ Status ValueFiles::open(const std::function<Status(uint32_t file)>& verify_live,
     // If the file is missing, an empty one lets GC treat it like any other.
     if (Status created = disk_.open(path_of(number), io::OpenMode::kCreate).status(); !created.ok()) return created;
     base::log::warn("a value file is damaged, but all its live values are intact", {{"error", mismatch}});
-    damaged_.insert(number);
+    due_.insert(number);
   }
   uint64_t removed = 0;
   for (const std::string& name : *names) {
@@ -189,7 +189,7 @@ Status ValueFiles::open(const std::function<Status(uint32_t file)>& verify_live,
   // The newest intact files with room continue to take records.
   size_t next_target = 0;
   for (auto file = files_.rbegin(); file != files_.rend() && next_target < std::size(targets_); ++file) {
-    if (file->second.size < options_.value_file_bytes / 2 && !damaged_.contains(file->first))
+    if (file->second.size < options_.value_file_bytes / 2 && !due_.contains(file->first))
       targets_[next_target++].number = file->first;
   }
   for (Target& target : targets_) target.is_name_durable = target.number != 0;
@@ -219,7 +219,7 @@ std::vector<std::string> ValueFiles::check_records() {
     const Status checked = check_records_of(number);
     if (checked.ok()) continue;
     damage.emplace_back(checked.text());
-    damaged_.insert(number);
+    due_.insert(number);
   }
   return damage;
 }
@@ -264,6 +264,12 @@ ValueFiles::State& ValueFiles::change(uint32_t file) {
 
 bool ValueFiles::takes_records(uint32_t file) const {
   return std::any_of(std::begin(targets_), std::end(targets_), [file](const Target& target) { return target.number == file; });
+}
+
+void ValueFiles::stop_appending_to(uint32_t file) {
+  for (Target& target : targets_) {
+    if (target.number == file) target = Target();
+  }
 }
 
 Status ValueFiles::open_target(Target& target) {
@@ -425,10 +431,8 @@ void ValueFiles::committed() {
   for (const uint32_t number : dropped_) {
     VERIFY(files_.at(number).live == 0);  // invariant 2
     files_.erase(number);
-    damaged_.erase(number);
-    for (Target& target : targets_) {
-      if (target.number == number) target = Target();
-    }
+    due_.erase(number);
+    stop_appending_to(number);
   }
   dropped_.clear();
   if (files_.empty()) std::erase_if(last_keys_, [](const auto& last) { return last.first != kLedgerByte; });
@@ -506,7 +510,33 @@ Result<bool> ValueFiles::shrink_spare() {
   return true;
 }
 
+bool ValueFiles::has_old_readers() const {
+  return std::ranges::any_of(unused_, [](const Unused& file) { return file.number.use_count() > 1; });
+}
+
+Status ValueFiles::remove_unused_bytes() {
+  Status done = reuse_or_remove();
+  while (done.ok() && !spares_.empty()) done = remove_spare().status();
+  for (auto entry = files_.begin(); done.ok() && entry != files_.end(); ++entry) {
+    const auto& [number, state] = *entry;
+    const Result<io::FileInfo> info = disk_.stat(path_of(number));
+    if (!info.ok() || info->size_bytes <= state.size) continue;  // A missing file is for its readers to report.
+    const Result<std::unique_ptr<io::File>> file = disk_.open(path_of(number), io::OpenMode::kReadWrite);
+    done = file.ok() ? (*file)->truncate(state.size) : file.status();
+    if (done.ok()) done = (*file)->sync();
+  }
+  return done;
+}
+
 // --- garbage collection ---
+
+void ValueFiles::mark_garbage() {
+  for (const auto& [number, state] : files_) {
+    if (state.live == state.size) continue;
+    due_.insert(number);
+    stop_appending_to(number);
+  }
+}
 
 std::optional<uint32_t> ValueFiles::choose_gc_victim(uint64_t dead_max, uint64_t live_divisor) {
   uint64_t size = 0, live = 0;
@@ -522,15 +552,17 @@ std::optional<uint32_t> ValueFiles::choose_gc_victim(uint64_t dead_max, uint64_t
       least = &file;
     }
   }
-  const auto damaged = std::ranges::find_if(damaged_, [this](uint32_t file) { return !is_passed_over(file); });
-  if (damaged == damaged_.end() && (least == nullptr || size - live <= std::max(dead_max, live / live_divisor))) {
+  // The one with the fewest live bytes needs the least room, and makes room for the others.
+  std::optional<uint32_t> due;
+  for (const uint32_t file : due_) {
+    if (!is_passed_over(file) && (!due || live_bytes_of(file) < live_bytes_of(*due))) due = file;
+  }
+  if (!due && (least == nullptr || size - live <= std::max(dead_max, live / live_divisor))) {
     passed_over_.clear();  // for the next collection
     return std::nullopt;
   }
-  const uint32_t chosen = damaged == damaged_.end() ? least->first : *damaged;
-  for (Target& target : targets_) {
-    if (target.number == chosen) target = Target();
-  }
+  const uint32_t chosen = due ? *due : least->first;
+  stop_appending_to(chosen);
   return chosen;
 }
 

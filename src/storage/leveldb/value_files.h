@@ -100,10 +100,16 @@ class ValueFiles {
   base::Result<bool> remove_spare();
   // The same for one slice of a spare. With the mount option `discard`, syncs of the WAL wait for what is freed.
   base::Result<bool> shrink_spare();
+  // Whether a view keeps a file that has left the ledger.
+  bool has_old_readers() const;
+  // Deletes all spares, and cuts each file to its size in the ledger: a recycled one has old records behind that.
+  base::Status remove_unused_bytes();
 
   // --- garbage collection ---
-  // Picks the file to collect and stops appending to it. Damaged files come first. Otherwise it is the file with the smallest
-  // live fraction, once the dead bytes exceed both `dead_max` and the live bytes divided by `live_divisor`.
+  // Makes each file with a dead record due, and stops appending to it.
+  void mark_garbage();
+  // Picks the file to collect and stops appending to it. Damaged and marked files come first. Otherwise it is the file with the
+  // smallest live fraction, once the dead bytes exceed both `dead_max` and the live bytes divided by `live_divisor`.
   std::optional<uint32_t> choose_gc_victim(uint64_t dead_max, uint64_t live_divisor);
   // A live value of the file cannot be read. It is not chosen again until no other file is left to collect.
   void pass_over(uint32_t file) { passed_over_.insert(file); }
@@ -138,6 +144,7 @@ class ValueFiles {
 
   base::Status open_target(Target& target);
   static base::Status flush(Target& target);
+  void stop_appending_to(uint32_t file);
   State& change(uint32_t file);
   void publish(const std::function<void(Set&)>& change);
   base::Status check(uint32_t file, const State& state) const;
@@ -151,7 +158,8 @@ class ValueFiles {
   std::map<uint32_t, std::optional<State>> changed_;  // the states before the round; nullopt: a new file
   std::vector<uint32_t> dropped_;                     // in this round
   std::map<char, std::string> last_keys_;             // by first byte; under kLedgerByte, the next file number
-  std::set<uint32_t> damaged_, passed_over_;
+  std::set<uint32_t> due_;                            // damaged or marked
+  std::set<uint32_t> passed_over_;
   bool last_keys_changed_ = false;
   Target targets_[2];  // by Source
   uint32_t next_number_ = 1;
