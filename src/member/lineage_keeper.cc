@@ -1,6 +1,7 @@
 #include "member/lineage_keeper.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "base/brief_log.h"
@@ -8,6 +9,7 @@
 #include "base/gather.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
+#include "peer/transport.h"
 
 namespace member {
 namespace {
@@ -18,7 +20,8 @@ using datadir::Lineage;
 constexpr base::Duration kLineagePauseMin = std::chrono::milliseconds(100), kLineagePauseMax = std::chrono::seconds(4);
 constexpr base::Duration kLineageTimeout = std::chrono::seconds(2);
 constexpr base::Duration kLineageLogInterval = std::chrono::seconds(10);
-constexpr size_t kAnnouncedMax = 256;  // beyond it, only members are recorded
+constexpr uint64_t kComparedEntries = 1024;  // at a connection; any request among them shows another history
+constexpr size_t kAnnouncedMax = 256;        // beyond it, only members are recorded
 
 }  // namespace
 
@@ -92,8 +95,74 @@ void LineageKeeper::on_store_replaced() {
   schedule_round();
 }
 
-std::string LineageKeeper::page() const {
-  return base::hex(static_cast<uint64_t>(parts_.revision())) + " " + datadir::to_text(lineage_);
+void LineageKeeper::page(std::string_view target, std::function<void(const std::string&)> done) const {
+  const std::string page = base::hex(static_cast<uint64_t>(parts_.revision())) + " " + datadir::to_text(lineage_);
+  const size_t query = target.find(kEntriesQuery), dash = target.find('-', query);
+  if (dash == std::string_view::npos) return done(page);
+  const size_t range = query + kEntriesQuery.size();
+  const base::Index first(base::parse_hex(target.substr(range, dash - range)).value_or(0));
+  const base::Index last =
+      std::min(base::Index(base::parse_hex(target.substr(dash + 1)).value_or(0)), parts_.consensus.committed_index());
+  if (last >= parts_.log().first_index()) return done(page + "\n" + marks_in_memory(parts_.log(), first, last));
+  // That member is so far behind that a snapshot would replace its store. The helper thread also purges the files.
+  const auto marks = std::make_shared<std::string>();
+  environment_.helper.submit([marks, first, last, &disk = environment_.files,
+                              dir = parts_.config.effective_wal_dir()] { *marks = marks_in_files(disk, dir, first, last); },
+                             [marks, page, done = std::move(done)] { done(page + "\n" + *marks); });
+}
+
+std::string LineageKeeper::entries_query(base::Index first) const {
+  return std::string(kEntriesQuery) + base::hex(std::max(first, parts_.log().first_index()).value()) + "-" +
+         base::hex(parts_.consensus.committed_index().value());
+}
+
+std::optional<LineageKeeper::Answer> LineageKeeper::parse_answer(const base::Result<peer::Answer>& response) const {
+  if (!response.ok() || response->status != 200) return std::nullopt;
+  const std::string_view body = response->body, line = body.substr(0, body.find('\n'));
+  const size_t blank = line.find(' ');
+  const std::optional<uint64_t> revision = base::parse_hex(line.substr(0, blank));
+  if (!revision || blank == std::string_view::npos) return std::nullopt;
+  const std::string_view marks = body.substr(std::min(line.size() + 1, body.size()));
+  return Answer{static_cast<int64_t>(*revision), datadir::parse_lineage(line.substr(blank + 1)),
+                first_different_entry(parts_.log(), parts_.consensus.committed_index(), marks)};
+}
+
+void LineageKeeper::compare_logs(const cluster::Member& member) {
+  if (environment_.members == nullptr || environment_.peers == nullptr || environment_.peers->active_since(member.id) ||
+      !comparing_.insert(member.id).second)
+    return;
+  const base::Index committed = parts_.consensus.committed_index();
+  peer::Question question;
+  question.target = std::string(kLineagePage) + entries_query(committed - std::min(committed.value(), kComparedEntries));
+  const auto on_answer = [this, id = member.id](const base::Result<peer::Answer>& response) {
+    comparing_.erase(id);
+    const std::optional<Answer> answer = parts_.consensus.stopping() ? std::nullopt : parse_answer(response);
+    if (!answer || datadir::are_in_conflict(lineage_, answer->lineage)) return;
+    other_logs_.erase(id);
+    if (!answer->differs_at) return;
+    other_logs_[id] = *answer->differs_at;
+    base::log::error("another member has committed other log entries; neither changes the other's data",
+                     {{"remote-peer-id", base::hex(id.value())}, {"index", answer->differs_at->value()}});
+    const auto is_voter = [this](const auto& other) {
+      return membership_.find(other.first) != nullptr && !membership_.is_learner(other.first);
+    };
+    if (2 * static_cast<size_t>(std::ranges::count_if(other_logs_, is_voter)) > membership_.voter_count())
+      leave_history(*answer->differs_at);
+  };
+  environment_.members->ask(member, std::move(question), kLineageTimeout, on_answer);
+}
+
+// A leader repeats what is dropped here. One that this member follows already is not held up, except for a snapshot.
+bool LineageKeeper::may_have_other_log(const raft::Message& message) const {
+  using raft::MessageType;
+  if (other_logs_.contains(message.from)) return true;
+  if (comparing_.contains(message.from)) {
+    const bool is_of_leader = message.type == MessageType::kApp || message.type == MessageType::kHeartbeat;
+    if (message.type == MessageType::kSnap || (is_of_leader && parts_.consensus.leader() == base::kNoNode)) return true;
+  }
+  // Open connections were admitted under the old lineage.
+  const auto other = has_left_history_ ? announced_.find(message.from) : announced_.end();
+  return other != announced_.end() && datadir::are_in_conflict(lineage_, other->second);
 }
 
 bool LineageKeeper::may_log() {
@@ -110,6 +179,8 @@ bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
   if (!datadir::are_in_conflict(lineage_, other)) {
     const std::string id = base::hex(from.value());
     if (other.is_known()) base::log::notice_end("history of " + id, "member " + id + " has this member's history now");
+    if (!other.has_begun()) other_logs_.erase(from);  // It has begun anew.
+    if (is_member && lineage_.has_begun() && other.has_begun()) compare_logs(*membership_.find(from));
     return true;
   }
   log_other_history(from, other);
@@ -135,6 +206,7 @@ bool LineageKeeper::may_bring_back_old_log(const raft::Message& message) const {
 }
 
 bool LineageKeeper::accepts(const raft::Message& message) {
+  if (may_have_other_log(message)) return false;
   if (!lineage_.is_pending || !guard_) return !may_bring_back_old_log(message);
   const auto other = announced_.find(message.from);
   if (other == announced_.end() || (other->second.is_known() && !datadir::are_in_conflict(lineage_, other->second)))
@@ -156,6 +228,8 @@ uint64_t LineageKeeper::entry_digest(base::Index index) const {
 void LineageKeeper::adopt_if_logs_match(base::NodeId id, const Lineage& other) {
   const base::Instant now = environment_.loop.clock().now();
   if (!lineage_.has_begun() || !other.has_begun() || parts_.consensus.leader() != base::kNoNode) return;
+  // A diverged member may have appended their entries to different ones, because the terms were equal.
+  if (replace_ != nullptr) return;
   // Older data does not know its origin. But members that began one log from different states have different data.
   if (lineage_.founding == other.founding || now < next_comparison_at_[id]) return;
   next_comparison_at_[id] = now + kLineageTimeout;
@@ -214,22 +288,20 @@ void LineageKeeper::ask_members() {
   const auto ask = [this](const cluster::Member& member, const base::Reply<Response>& reply) {
     peer::Question question;
     question.target = kLineagePage;
+    if (replace_ != nullptr) question.target += entries_query(base::Index(0));
     environment_.members->ask(member, std::move(question), kLineageTimeout, reply);
   };
-  base::gather<Response>(others, ask, [this, others, own_revision = parts_.revision()](const std::vector<Response>& responses) {
+  const bool asks_for_entries = replace_ != nullptr;
+  const int64_t own_revision = parts_.revision();
+  base::gather<Response>(others, ask, [this, others, own_revision, asks_for_entries](const std::vector<Response>& responses) {
     if (parts_.consensus.stopping()) return;
     Answers answers;
     for (size_t i = 0; i < others.size(); ++i) {
-      if (!responses[i].ok() || responses[i]->status != 200) continue;
-      const std::string_view body = responses[i]->body;
-      const size_t blank = body.find(' ');
-      const std::optional<uint64_t> revision = base::parse_hex(body.substr(0, blank));
-      if (!revision || blank == std::string_view::npos) continue;
-      answers[others[i].id] = {static_cast<int64_t>(*revision), datadir::parse_lineage(body.substr(blank + 1))};
+      if (std::optional<Answer> answer = parse_answer(responses[i])) answers[others[i].id] = std::move(*answer);
     }
     if (!parts_.consensus.is_mid_entry() && !parts_.consensus.installing()) {
       if (!lineage_.is_known()) adopt_or_create(answers);
-      if (replace_) judge_replacement(answers, own_revision);
+      if (replace_ && asks_for_entries) judge_replacement(answers, own_revision);
     }
     is_round_due_ = false;
     schedule_round();
@@ -255,14 +327,32 @@ void LineageKeeper::adopt_or_create(const Answers& answers) {
   if (is_current && last_publication_ != 0 && std::ranges::all_of(membership_.members(), leaves_it_to_us)) create();
 }
 
+// The entries that show the difference leave the memory in time, so the finding is stored, as a lineage.
+void LineageKeeper::leave_history(base::Index differs_at) {
+  base::log::error("the majority has other log entries, and so another history; it was probably put back to earlier copies",
+                   {{"index", differs_at.value()}, base::log::shown()});
+  // Members that have stayed on one history find together again, by adopt_if_logs_match().
+  const uint64_t founding = rng_.next() | 1;
+  has_left_history_ = true;
+  set({founding, false, lineage_.origin, lineage_.source, {founding}, lineage_.forced_after});
+  other_logs_.clear();
+  if (is_outvoted()) parts_.on_outvoted();
+}
+
 void LineageKeeper::judge_replacement(const Answers& answers, int64_t own_revision) {
   size_t sharing = 0;
+  std::vector<base::Index> differences;
   const Answer* furthest = nullptr;
   for (const auto& [id, answer] : answers) {
     if (membership_.is_learner(id) || !datadir::may_be_replaced(lineage_, answer.lineage)) continue;
+    if (answer.differs_at) {
+      differences.push_back(*answer.differs_at);
+      continue;
+    }
     ++sharing;
     if (furthest == nullptr || answer.revision > furthest->revision) furthest = &answer;
   }
+  if (2 * differences.size() > membership_.voter_count()) leave_history(std::ranges::min(differences));
   const bool is_shared = furthest != nullptr && 2 * sharing > membership_.voter_count();
   keeps_store_ = !is_shared || furthest->revision < own_revision;
   if (!keeps_store_) {

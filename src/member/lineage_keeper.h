@@ -4,6 +4,10 @@
 // a publication in the log becomes one: the first for founders and restored members, and for older data the latest, on one
 // member.
 //
+// A majority that was put back to earlier copies keeps its lineage, and may reach the same indexes and terms with other
+// entries. So the logs are compared when a member connects, and again before a diverged store is replaced. A member whose
+// entries differ from a majority's takes a lineage of its own.
+//
 // Invariant: two members of one history do not stay in conflict. So a member that cannot be sure has no lineage, and older data
 // gets one only when every member has answered that it has none. Owner: core loop.
 #pragma once
@@ -11,6 +15,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -22,14 +27,18 @@
 #include "datadir/markers.h"
 #include "member/consensus.h"
 #include "member/environment.h"
+#include "member/log_marks.h"
 #include "member/restore_guard.h"
+#include "peer/fetch.h"
 #include "raft/log.h"
 
 namespace member {
 
 // GET on the peer port: the store's revision in hex, a blank and the lineage's text.
 inline constexpr std::string_view kLineagePage = "/members/lineage";
-// The same, followed by an index in hex: the digest of that committed entry in hex, or 0 if it is not at hand.
+// With this query and FIRST-LAST in hex, a newline and the marks of those committed entries follow (log_marks.h).
+inline constexpr std::string_view kEntriesQuery = "?entries=";
+// GET, followed by an index in hex: the digest of that committed entry in hex, or 0 if it is not at hand.
 inline constexpr std::string_view kEntryDigestPage = "/members/entry/";
 
 class LineageKeeper {
@@ -78,7 +87,8 @@ class LineageKeeper {
   const datadir::Lineage& lineage() const { return lineage_; }
   // A majority of the voters named another history when they last connected.
   bool is_outvoted() const;
-  std::string page() const;
+  // `target`: of the request.
+  void page(std::string_view target, std::function<void(const std::string&)> done) const;
   uint64_t entry_digest(base::Index index) const;
   // when_replaceable() has found no such majority so far.
   bool keeps_store() const { return keeps_store_; }
@@ -87,6 +97,7 @@ class LineageKeeper {
   struct Answer {
     int64_t revision;
     datadir::Lineage lineage;
+    std::optional<base::Index> differs_at;  // the first committed entry that is known to differ from ours
   };
   using Answers = std::map<base::NodeId, Answer>;
 
@@ -101,6 +112,11 @@ class LineageKeeper {
   void ask_members();
   void adopt_or_create(const Answers& answers);
   void judge_replacement(const Answers& answers, int64_t own_revision);
+  std::string entries_query(base::Index first) const;
+  std::optional<Answer> parse_answer(const base::Result<peer::Answer>& response) const;
+  void compare_logs(const cluster::Member& member);
+  bool may_have_other_log(const raft::Message& message) const;
+  void leave_history(base::Index differs_at);
   bool may_log();
 
   const Parts parts_;
@@ -115,6 +131,9 @@ class LineageKeeper {
   std::function<void()> replace_;      // null: not asked for
   bool is_round_due_ = false;          // scheduled or running
   bool keeps_store_ = false;
+  bool has_left_history_ = false;                       // in this run
+  std::set<base::NodeId> comparing_;                    // their logs, with ours
+  std::map<base::NodeId, base::Index> other_logs_;      // where they differed when they last connected
   std::map<base::NodeId, datadir::Lineage> announced_;  // by each member, when it last connected
   OtherHistories other_histories_;
   base::Duration pause_{0};

@@ -240,7 +240,10 @@ bool serve_member_page(const member::Components& parts, const Call& call, const 
   } else if (path.starts_with(member::kChecksumsPageV1)) {
     serve_checksums(parts, call, member::ChecksumsVersion::kV1, std::string_view(path).substr(member::kChecksumsPageV1.size()));
   } else if (path == member::kLineagePage) {
-    if (require_method(*call, "GET")) send_response(parts, *call, 200, "text/plain", parts.lineage.page());
+    if (require_method(*call, "GET")) {
+      parts.lineage.page(call->request().target,
+                         [&parts, call](const std::string& page) { send_response(parts, *call, 200, "text/plain", page); });
+    }
   } else if (path.starts_with(member::kEntryDigestPage)) {
     const base::Index index(base::parse_hex(path.substr(member::kEntryDigestPage.size())).value_or(0));
     const std::string digest = base::hex(parts.lineage.entry_digest(index));

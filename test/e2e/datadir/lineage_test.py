@@ -2,6 +2,7 @@
 """Members with the same ids but different histories leave each other's data alone, and those of one history find together."""
 
 import json
+import shutil
 import subprocess
 import tempfile
 import unittest
@@ -11,7 +12,7 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import config_file_flag, utl
 from harness.lineages import TWO_HISTORIES, findings_at, lineage_of, restore, start_together, wait_for_one_lineage, wipe
-from harness.store_damage import contents, fill, put, stop, wait_for_line, wait_until_repaired
+from harness.store_damage import SMALL_LOG, contents, copy_over, fill, put, stop, wait_for_line, wait_until_repaired
 from harness.zones import Relay
 
 AUTO = "--initial-cluster-state=auto"
@@ -61,6 +62,54 @@ class PlainFlags(LineageCase):
             wait_until("doctor to name the histories", names_only_the_histories, 60)
             self.assertEqual(contents(empty[0]), {b"new": b"history"})
             self.check_data_is_in_place(old, data)
+
+    def roll_back_two(self, cluster):
+        """Returns the writes that only the first member has now. All are stopped."""
+        cluster.put("early", "write")
+        for member in cluster.members:
+            stop(member)
+        for member in cluster.members[1:]:
+            copy_over(member.data_dir, member.root / "copy")
+        cluster.start()
+        data = fill(cluster, 20)
+        for member in cluster.members:
+            stop(member)
+        for member in cluster.members[1:]:
+            shutil.rmtree(member.data_dir)
+            (member.root / "copy").rename(member.data_dir)
+        return data
+
+    def check_third_waits(self, cluster, data):
+        third, other, _ = cluster.members
+        wait_for_line(third, "the majority has other log entries")
+        wait_until("doctor to name the histories", lambda: "other_history" in dict(findings_at(other)), 60)
+        third.kill()
+        wait_for_line(third.launch(), OTHER_HISTORY)
+        self.assertTrue(put(other, b"still", b"served"))
+        self.check_data_is_in_place(third, data)
+
+    def test_a_majority_on_earlier_copies_leaves_the_third_member_alone(self):
+        for flags in [], SMALL_LOG:  # It would get entries, or a snapshot.
+            with self.subTest(flags=flags), Cluster() as cluster:
+                data = self.roll_back_two(cluster)
+                third, *rolled_back = cluster.members
+                for member in rolled_back:
+                    member.flags += flags
+                start_together(*rolled_back)
+                for i in range(60):
+                    wait_until("a put", lambda: put(rolled_back[0], b"new%d" % i, b"history"))
+                third.launch()
+                self.check_third_waits(cluster, data)
+
+    def test_a_majority_on_earlier_copies_passes_the_third_member_while_it_runs(self):
+        with Cluster() as cluster:
+            data = self.roll_back_two(cluster)
+            third, *rolled_back = cluster.members
+            start_together(*rolled_back)
+            third.launch()
+            for i in range(60):
+                wait_until("a put", lambda: put(rolled_back[0], b"new%d" % i, b"history"))
+            self.check_third_waits(cluster, data)
 
     def test_empty_founders_do_not_replace_the_only_restored_member(self):
         for is_first in (True, False):

@@ -127,7 +127,8 @@ void Host::answer(const peer::Question& question, const std::function<void(peer:
     return done({200, {}, recovery::to_json(running != nullptr ? running->report() : starter().report())});
   }
   if (running == nullptr) return done({503, {}, "not started"});
-  if (question.target == member::kLineagePage) return done({200, {}, node()->components().lineage.page()});
+  if (question.target.starts_with(member::kLineagePage))
+    return node()->components().lineage.page(question.target, [done](const std::string& page) { done({200, {}, page}); });
   if (question.target == member::hash_question(0, 0).target) {  // Only a member that looks for a donor asks.
     return done({200, {}, R"({"header":{"revision":)" + std::to_string(node()->components().store.current_revision()) + "}}"});
   }
