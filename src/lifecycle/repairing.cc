@@ -14,6 +14,7 @@
 #include "lifecycle/standby.h"
 #include "lifecycle/steps.h"
 #include "member/metrics.h"
+#include "recovery/donor_witness.h"
 #include "recovery/snapshot_fetch.h"
 #include "storage/recovery_advice.h"
 #include "web/http_access.h"
@@ -118,7 +119,10 @@ void Repair::attempt() {
     const LeaderSnapshot::Received received = *leader_->snapshot.received();
     const auto known = std::ranges::find(plan_.peers, received.leader, &cluster::Member::id);
     plan.peers = {known != plan_.peers.end() ? *known : cluster::Member{received.leader, {}, {}, {}, false}};
-    fetch = [&disk = runtime_.disk(), received](const recovery::SnapshotRequest& request) {
+    fetch = [&disk = runtime_.disk(), dial = context_.ports.dial_options(),
+             received](const recovery::SnapshotRequest& request) {
+      if (base::Status confirmed = recovery::find_witness(dial, request.plan, request.peer); !confirmed.ok())
+        return RepairResult(RepairResult::Outcome::kUnconfirmed, confirmed);
       const base::Status moved = disk.rename(received.path, request.path);
       return moved.ok() ? RepairResult(received.term) : RepairResult(moved);
     };

@@ -14,6 +14,7 @@
 #include "net/run_until.h"
 #include "peer/handshake.h"
 #include "peer/http_client.h"
+#include "recovery/donor_witness.h"
 #include "rpc.pb.h"
 #include "wire/etcd_errors.h"
 
@@ -214,6 +215,8 @@ RepairResult fetch_through_client_urls(const cluster::Config& config, io::Disk& 
   std::string why = "it has no client URL";
   for (const cluster::Member& member : listed->members) {
     if (member.id != request.peer.id && std::ranges::count(member.peer_urls, peer_url) == 0) continue;
+    if (Status confirmed = find_witness(dial_options, request.plan, member); !confirmed.ok())
+      return {Outcome::kUnconfirmed, confirmed};
     for (const std::string& client_url : member.client_urls) {
       for (client::TlsFiles& tls : datadir::client_identities(config, client_url)) {
         Result<Term> fetched = fetch_from_client_port(disk, client_url, std::move(tls), request);

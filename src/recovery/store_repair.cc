@@ -242,20 +242,23 @@ RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const b
                           const FetchSnapshot& fetch, size_t attempt) {
   const Index applied_min = oldest_usable_index(config, disk, plan, attempt);
   std::string reasons;
-  bool has_running_peer = false, has_other_cluster = false;
+  bool has_running_peer = false, has_unconfirmed_peer = false, has_other_cluster = false;
   for (const cluster::Member& peer : plan.peers) {
     const std::string name = peer.name.empty() ? base::hex(peer.id.value()) : peer.name;
     RepairResult done = StoreReplacement(config, disk, clock, plan).from_peer(peer, name, applied_min, fetch);
     if (done.ok() || done.outcome == Outcome::kRemoved) return done;
     has_running_peer = has_running_peer || done.outcome == Outcome::kNoSnapshot;
+    // The first attempt may only have met a compaction.
+    has_unconfirmed_peer = has_unconfirmed_peer || (done.outcome == Outcome::kUnconfirmed && attempt > 0);
     has_other_cluster = has_other_cluster || done.outcome == Outcome::kOtherCluster;
     reasons += (reasons.empty() ? "" : "; ") + name + ": " + std::string(done.error.text());
   }
   // Go members may have applied an entry differently than we do, and a replay would repeat that divergence.
-  if ((has_running_peer || plan.may_use_own_log) && !plan.has_diverged) {
+  const bool will_be_compared = has_running_peer || has_unconfirmed_peer;
+  if ((will_be_compared || plan.may_use_own_log) && !plan.has_diverged) {
     Status done = StoreReplacement(config, disk, clock, plan).in_place();
     if (!done.ok()) {
-      done = has_running_peer ? Status() : datadir::check_whole_log_replay(config, disk, plan.last_index);
+      done = will_be_compared ? Status() : datadir::check_whole_log_replay(config, disk, plan.last_index);
       if (done.ok()) done = StoreReplacement(config, disk, clock, plan).from_own_log();
     }
     if (done.ok()) return done;

@@ -45,6 +45,7 @@ struct RepairResult {
     kDone,
     kFailed,        // a later attempt may succeed
     kNoSnapshot,    // a peer belongs to the cluster and runs, but has no way to give this member a snapshot
+    kUnconfirmed,   // the same, but it has a snapshot for which no other voter vouches (donor_witness.h)
     kOtherCluster,  // a member of another cluster answers at the address of a peer
     kRemoved,       // this member was removed from the cluster
   };

@@ -54,6 +54,17 @@ Result<HashAnswer> parse_hash_answer(const Result<peer::Answer>& response) {
   return out;
 }
 
+int64_t revision_to_compare(const HashAnswer& latest) {
+  // etcd 3.5 does not report the revision that it hashed.
+  const int64_t revision = latest.revision != 0 ? latest.revision : latest.current_revision;
+  // For the compacted revision itself a member may answer with a cached hash from before that compaction; for 0 it never does.
+  return revision > latest.compact_revision ? revision : 0;
+}
+
+bool is_same_hash(const HashAnswer& latest, const HashAnswer& other) {
+  return latest.hash == other.hash && latest.compact_revision == other.compact_revision;
+}
+
 void fetch_hash(cluster::MemberClient& client, uint64_t cluster_id, const cluster::Member& member, int64_t revision,
                 base::Duration timeout, base::Reply<Result<HashAnswer>> done) {
   client.ask(member, hash_question(cluster_id, revision), timeout,

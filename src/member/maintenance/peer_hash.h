@@ -18,6 +18,11 @@ peer::Question hash_question(uint64_t cluster_id, int64_t revision);
 // get; otherwise the member's own text, or the error of the request.
 base::Result<HashAnswer> parse_hash_answer(const base::Result<peer::Answer>& response);
 
+// The revision at which to ask another member, for a comparison with `latest`, the answer for revision 0.
+int64_t revision_to_compare(const HashAnswer& latest);
+// Whether the answer to that shows the same data.
+bool is_same_hash(const HashAnswer& latest, const HashAnswer& other);
+
 // Sends that request and parses the response.
 void fetch_hash(cluster::MemberClient& client, uint64_t cluster_id, const cluster::Member& member, int64_t revision,
                 base::Duration timeout, base::Reply<base::Result<HashAnswer>> done);

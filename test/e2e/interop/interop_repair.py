@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """A member with a damaged store repairs it among Go members, by each of the three ways that they allow."""
 
+import json
 import os
 import unittest
 from pathlib import Path
 
 import harness
 from harness import Cluster
-from harness.store_damage import DAMAGES, SMALL_LOG, fill, stop, wait_until_repaired
+from harness.store_damage import DAMAGES, REPAIRED, SMALL_LOG, contents, fill, stop, wait_for_line, wait_until_repaired
 
 GO = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference")) / "etcd"
 ROOT = "--user=root:secret"
@@ -29,16 +30,41 @@ class AmongGoMembers(unittest.TestCase):
         for command in ("user add root:secret", "user grant-role root root", "auth enable"):
             cluster.ctl(*command.split())
 
-    def test_two_of_three_are_repaired_from_the_client_port(self):
+    def test_from_the_client_port(self):
+        with Cluster(*SMALL_LOG, programs=[GO, GO, None]) as cluster:
+            self.assertIn(self.repair(cluster, cluster.members[2], fill(cluster)), ("member m0", "member m1"))
+
+    def test_two_of_three_use_their_logs_because_nobody_vouches_for_the_third(self):
         with Cluster(*SMALL_LOG, programs=[GO, None, None]) as cluster:
             fill(cluster)
             for member in cluster.members[1:]:
                 member.kill()
                 DAMAGES["no CURRENT"](member)
             cluster.start()
-            self.assertEqual([wait_until_repaired(member)["source"] for member in cluster.members[1:]], ["member m0"] * 2)
+            self.assertIn("its own log", [wait_until_repaired(member)["source"] for member in cluster.members[1:]])
             cluster.put("after", "the repair")
             cluster.wait_for_equal_hashes()
+
+    def test_a_rotten_value_of_a_go_member_is_not_copied(self):
+        for second in GO, None:
+            with self.subTest(second=second), Cluster(*SMALL_LOG, programs=[GO, second, None]) as cluster:
+                rotten, sound, member = cluster.members
+                cluster.put("key", "a sound value")
+                fill(cluster)
+                rotten.stop()
+                database = rotten.data_dir / "member/snap/db"
+                database.write_bytes(database.read_bytes().replace(b"a sound value", b"a wrong value"))
+                rotten.start()
+                sound.stop()
+                stop(member)
+                DAMAGES["no CURRENT"](member)
+                self.assertEqual(json.loads(wait_for_line(member.launch(), REPAIRED))["source"], "its own log")
+                wait_for_line(member, harness.READY)
+                sound.start()
+                self.assertEqual([contents(one)[b"key"] for one in cluster.members], [b"a wrong value"] + [b"a sound value"] * 2)
+                report = json.loads(member.ctl("doctor", "-w", "json", check=False).stdout)
+                to_replace = {one["where"] for one in report["findings"] if "replace the member" in one["advice"]}
+                self.assertLessEqual(to_replace, {"m0"})
 
     def test_with_authentication_from_its_own_log(self):
         with Cluster(*SMALL_LOG, "--bcrypt-cost=4", programs=[GO, GO, None]) as cluster:
