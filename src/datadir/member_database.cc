@@ -21,6 +21,8 @@ Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path) {
 
 Result<StoreHead> MemberDatabase::head() const { return head_of_database(disk_, path_); }
 
+Result<StoreHead> MemberDatabase::outdated_head() const { return head_of_database(disk_, outdated_path()); }
+
 bool MemberDatabase::is_snapshot_file() const {
   const Result<io::FileInfo> info = disk_.stat(path_);
   return info.ok() && has_digest(info->size_bytes);
@@ -51,7 +53,7 @@ bool MemberDatabase::set_aside() const {
 }
 
 bool MemberDatabase::log_reaches_outdated(const std::string& wal_dir) const {
-  const Result<StoreHead> outdated = head_of_database(disk_, outdated_path());
+  const Result<StoreHead> outdated = outdated_head();
   if (!outdated.ok()) return false;
   const Result<storage::WalSnapshot> snapshot = storage::Wal::newest_snapshot(disk_, wal_dir);
   return snapshot.ok() && snapshot->index <= outdated->index;

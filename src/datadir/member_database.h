@@ -29,13 +29,13 @@ class MemberDatabase {
   // Renames the file to db.outdated, replacing an earlier one, and returns whether there was one. An empty database, which a
   // failed start of Go etcd leaves, is removed instead. Failures are logged.
   bool set_aside() const;
+  base::Result<StoreHead> outdated_head() const;
   bool has_outdated() const { return disk_.stat(outdated_path()).ok(); }
   // Whether Go etcd could still have resumed from db.outdated, because the log has no later snapshot.
   bool log_reaches_outdated(const std::string& wal_dir) const;
-
- private:
   std::string outdated_path() const { return path_ + ".outdated"; }
 
+ private:
   io::Disk& disk_;
   std::string path_;
 };

@@ -9,9 +9,11 @@
 #include "base/text/size_text.h"
 #include "base/verify.h"
 #include "datadir/directory_state.h"
+#include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/damage_mark.h"
+#include "datadir/repair/old_data.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/downgrade_snapshot.h"
 #include "io/overlay_disk.h"
@@ -226,6 +228,7 @@ Status StoppedMember::defragment(const Progress& progress) {
   const uint64_t before = store_bytes();
   base::log::info("defragmenting", {{"path", path}, {"current-db-size-bytes", before}});
   Status done = engine_ != nullptr ? rewrite_store(progress) : rewrite_database(unchanged, progress);
+  if (done.ok() && engine_ != nullptr) done = erase_copies();
   if (!done.ok()) return done;
   const uint64_t after = store_bytes();
   base::log::info("finished defragmenting directory",
@@ -244,6 +247,7 @@ uint64_t StoppedMember::store_bytes() const {
 
 Status StoppedMember::rewrite_store(const Progress& progress) {
   const uint64_t total = engine_->size_bytes();
+  engine_->mark_value_garbage();
   Status done = engine_->compact("", "");
   storage::Slices slices(*engine_, kSliceBytes);
   for (uint64_t seen = 0; done.ok(); seen += kSliceBytes) {
@@ -262,7 +266,40 @@ Status StoppedMember::rewrite_store(const Progress& progress) {
     more = collected.ok() && *collected;
   }
   engine_->set_damage_handler(nullptr);
+  if (done.ok()) done = engine_->remove_old_files();
+  if (done.ok() && engine_->lacks_room_for_values())
+    done = Status(Code::kResourceExhausted, "no space left on device for the live part of a value file");
   return done.ok() ? unreadable : done;
+}
+
+// The files beside the store that may hold compacted keys and values. REQUIRES: all of the store could be read.
+Status StoppedMember::erase_copies() {
+  const cluster::Config config = config_of_directory(data_dir_, wal_dir_);
+  const Result<StoreHead> head = read_store_head(*engine_);
+  if (!head.ok()) return head.status();
+  // A write without the seal ends the chain of the saved index. The next start reads the keys from the store.
+  Status done = engine_->write(storage::WriteBatch(), /*sync=*/true);
+  const Result<std::vector<std::string>> names = disk_.list(config.member_dir());
+  if (!names.ok()) return names.status();
+  for (const std::string& name : *names) {
+    if (done.ok() && name.starts_with(kIndexFilePrefix)) done = disk_.unlink(io::join(config.member_dir(), name));
+  }
+  if (done.ok()) done = disk_.sync_dir(config.member_dir());
+  // No peer can be asked, so what the member last knew of them decides.
+  const auto has_verdict = [&](std::string_view file) {
+    return read_verdict(disk_, io::join(config.member_dir() + "/store", file)).has_value();
+  };
+  const bool is_trusted = !has_verdict(kCopyVerdictFile) && !has_verdict(kDivergenceVerdictFile) &&
+                          !read_damage_mark(disk_, config.member_dir()) && entries_not_applied().ok();
+  if (done.ok() && is_trusted && is_earlier_state(member_database().head(), *head))
+    done = save(member_database().replacement(), nullptr);
+  if (done.ok() && is_trusted) done = remove_copies(disk_, find_own_copies(config, disk_, *head));
+  for (const OldData& kept : find_old_data(config, disk_)) {
+    const std::string size = base::size_text(kept.bytes);
+    base::log::warn("keeping old data, which may hold deleted values",
+                    {{"path", kept.path}, {"size", size}, base::log::shown()});
+  }
+  return done;
 }
 
 Status StoppedMember::save_snapshot(const std::string& path, const Progress& progress) {

@@ -46,7 +46,8 @@ class StoppedMember {
   base::Result<mvcc::KeyHash> hash(int64_t revision) const;
   // Empty: removes the row.
   base::Status set_storage_version(const std::string& version, const Progress& progress = nullptr);
-  // Rewrites everything, so that what was erased takes no space.
+  // Rewrites everything, so that only the log holds what was erased. Old data that may be needed (repair/old_data.h) stays, and
+  // is logged.
   base::Status defragment(const Progress& progress = nullptr);
   // Atomically writes a snapshot file like that of a running member: all rows as a database, followed by a digest. It holds
   // only the applied entries. kFailedPrecondition: a snapshot installation is unfinished.
@@ -76,6 +77,7 @@ class StoppedMember {
   using Change = std::function<std::unique_ptr<storage::bolt::Rows>(std::unique_ptr<storage::bolt::Reader>)>;
   base::Status save(const DatabaseFile& file, const Progress& progress);
   base::Status rewrite_store(const Progress& progress);
+  base::Status erase_copies();
   // Call it at most once: the lock stays on the old file.
   base::Status rewrite_database(const Change& change, const Progress& progress);
   base::Status copy_database(const Change& change, const DatabaseFile& file, const Progress& progress);

@@ -45,7 +45,19 @@ Status sync_below(Disk& disk, const std::string& dir, size_t depth) {
   return disk.sync_dir(dir);
 }
 
+uint64_t bytes_below(Disk& disk, const std::string& path, size_t depth) {
+  const Result<FileInfo> info = disk.stat(path);
+  if (!info.ok() || !info->is_dir) return info.ok() ? info->size_bytes : 0;
+  const Result<std::vector<std::string>> names = disk.list(path);
+  if (!names.ok() || depth >= kTreeDepthMax) return 0;
+  uint64_t bytes = 0;
+  for (const std::string& name : *names) bytes += bytes_below(disk, join(path, name), depth + 1);
+  return bytes;
+}
+
 }  // namespace
+
+uint64_t tree_bytes(Disk& disk, const std::string& path) { return bytes_below(disk, path, 0); }
 
 Status sync_tree(Disk& disk, const std::string& dir) { return sync_below(disk, dir, 0); }
 

@@ -63,6 +63,12 @@ void DatabaseMirror::on_caught_up(std::function<void()> done) {
   on_present_ = std::move(done);
 }
 
+void DatabaseMirror::renew(std::function<void()> done) {
+  is_due_ = true;
+  on_renewed_ = std::move(done);
+  if (timer_ != base::kNoTimer) schedule(base::Duration(0));
+}
+
 void DatabaseMirror::schedule(base::Duration pause) {
   parts_.environment.loop.cancel(timer_);
   timer_ = parts_.environment.loop.after(pause, [this] { begin(); });
@@ -86,6 +92,7 @@ void DatabaseMirror::begin() {
   if (!source.ok()) return finish(source.status());
   (*source)->skip_digest();
   if (parts_.commits.durable_index() < index) parts_.commits.request_commit();
+  if (on_renewed_ != nullptr) parts_.maintainer.when_compacted([](const base::Status&) {});  // begins that commit at once
   step(std::make_shared<Job>(Job{parts_.environment.files, database_.replacement(), *source, index}));
 }
 
@@ -117,6 +124,7 @@ void DatabaseMirror::finish(const base::Status& status) {
   parts_.health.set_db_file_status(status);
   schedule(is_due_ ? base::Duration(0) : parts_.config.db_file_interval);
   if (on_present_ != nullptr) std::exchange(on_present_, nullptr)();
+  if (on_renewed_ != nullptr && !is_due_) std::exchange(on_renewed_, nullptr)();
 }
 
 }  // namespace lifecycle

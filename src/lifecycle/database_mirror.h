@@ -31,6 +31,8 @@ class DatabaseMirror {
   explicit DatabaseMirror(Parts parts);
   // Renews the file. Runs `done` once there is a readable one, or an attempt to write it has failed.
   void on_caught_up(std::function<void()> done);
+  // Runs `done` once a copy that begins from now on is written, or has failed. One call at a time.
+  void renew(std::function<void()> done);
 
  private:
   struct Job;
@@ -44,7 +46,7 @@ class DatabaseMirror {
   base::Index written_;
   bool is_due_ = false;                   // the next copy does not wait for the interval
   base::TimerId timer_ = base::kNoTimer;  // none while a copy is written
-  std::function<void()> on_present_;
+  std::function<void()> on_present_, on_renewed_;
 };
 
 }  // namespace lifecycle

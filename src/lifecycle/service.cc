@@ -24,6 +24,7 @@
 #include "member/access/access.h"
 #include "member/errors.h"
 #include "member/maintenance/corruption_checker.h"
+#include "member/maintenance/defragmenter.h"
 #include "member/node_wiring.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
@@ -306,7 +307,10 @@ void Service::start() {
   }
   recorder_->start();
   node_->set_on_removed([this] { on_removed(); });
-  if (config_.db_file_interval.count() > 0) database_mirror_ = std::make_unique<DatabaseMirror>(database_mirror_parts(*node_));
+  if (config_.db_file_interval.count() > 0) {
+    database_mirror_ = std::make_unique<DatabaseMirror>(database_mirror_parts(*node_));
+    node_->components().defragmenter.set_renew_database(std::bind_front(&DatabaseMirror::renew, database_mirror_.get()));
+  }
   node_->start([this] {
     set_up_root_login(node_->components(), [this](const Status& status) {
       if (!status.ok()) return runtime_.loop().post([this, status] { hand_over_and_close(Failure{status}); });

@@ -38,6 +38,7 @@
 #include "member/operations/leader_placement.h"
 #include "member/quota/quota_check.h"
 #include "member/quota/quota_report.h"
+#include "member/repair/copy_remover.h"
 #include "member/repair/disk_liveness.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"

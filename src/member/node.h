@@ -47,6 +47,7 @@ namespace member {
 
 struct AccessParts;
 class AutoCompactor;
+class CopyRemover;
 class GoComparison;
 class IndexKeeper;
 
@@ -200,6 +201,7 @@ class Node final : public Consensus {
   std::unique_ptr<IndexKeeper> index_;
   std::unique_ptr<Maintainer> maintainer_;
   std::unique_ptr<Defragmenter> defragmenter_;
+  std::unique_ptr<CopyRemover> copy_remover_;
   ValueLogGc value_log_gc_{environment_, *engine_, [this] { return store_->statistics().put_bytes; }};
   Health health_;
   std::unique_ptr<SelfRepair> repair_;

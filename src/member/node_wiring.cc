@@ -23,6 +23,7 @@
 #include "member/operations/fitness_check.h"
 #include "member/operations/leader_placement.h"
 #include "member/quota/quota_table.h"
+#include "member/repair/copy_remover.h"
 #include "member/repair/disk_liveness.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
@@ -100,7 +101,11 @@ EngineCommits::Parts Node::commit_parts() {
           .environment = environment_,
           .may_commit = [this] { return !installing() && !is_mid_entry(); },
           .may_write_ahead = [this] { return !installing() && is_mid_entry(); },
-          .awaits_commit = [this] { return maintainer_->awaits_commit() || (driver_ != nullptr && driver_->awaits_commit()); },
+          .awaits_commit =
+              [this] {
+                return maintainer_->awaits_commit() || index_->is_starting_over() ||
+                       (driver_ != nullptr && driver_->awaits_commit());
+              },
           .saved_index = [this] { return driver_->saved(); },
           .on_committed = std::bind_front(&Node::on_committed, this),
           .on_written_ahead = [this] { on_written_ahead(); }};
@@ -202,6 +207,20 @@ void Node::create_maintenance() {
       .size_bytes = size_bytes,
       .in_use_bytes = in_use_bytes,
       .when_compacted = std::bind_front(&Maintainer::when_compacted, maintainer_.get()),
+      .erase_copies =
+          [this](const std::function<void()>& done) { index_->start_over([this, done] { copy_remover_->run(done); }); },
+  });
+  copy_remover_ = std::make_unique<CopyRemover>(CopyRemover::Parts{
+      .config = config_,
+      .environment = environment_,
+      .membership = membership_,
+      .store = *store_,
+      .consensus = *this,
+      .maintainer = *maintainer_,
+      .is_sound =
+          [this] {
+            return divergence_->check_verdict().ok() && repair_->store_damage().empty() && repair_->log_damage().empty();
+          },
   });
   auto_compactor_ = std::make_unique<AutoCompactor>(config_, environment_.loop, *store_, *this);
   corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);

@@ -34,19 +34,6 @@ bool has_request_id(const storage::WalEntry& entry) {
   return entry.type == storage::kEntryNormal && wire::parse(data_of(entry), request) && request.id() != 0;
 }
 
-// The files may also hold an entry of that index which a later leader replaced.
-Result<RequestInLog> find_in_files(io::Disk& disk, const std::string& wal_dir, const LastRequest& request) {
-  RequestInLog found = RequestInLog::kNoProof;
-  const auto on_entry = [&](const storage::WalEntry& entry) -> Result<bool> {
-    if (entry.index != request.index) return false;
-    found = compare_with_entry(request, entry);
-    return found != RequestInLog::kOther;
-  };
-  const Status read = storage::Wal::scan(disk, wal_dir, request.index, {on_entry, [](const storage::WalSnapshot&) {}});
-  if (read.ok() || read.code() == base::Code::kNotFound || storage::is_damage(read)) return found;
-  return read;
-}
-
 // REQUIRES: `buckets` is in ascending order, because a database is best read forward.
 Result<bool> has_rows(const storage::Engine& engine, std::initializer_list<Bucket> buckets) {
   const std::unique_ptr<storage::EngineIterator> row = engine.iterate_outlines();
@@ -101,13 +88,26 @@ RequestInLog compare_with_entry(const LastRequest& request, const storage::WalEn
   return has_request_id(entry) ? RequestInLog::kFound : RequestInLog::kNoProof;
 }
 
+// The files may also hold an entry of that index which a later leader replaced.
+Result<RequestInLog> find_request_in_files(io::Disk& disk, const std::string& wal_dir, const LastRequest& request) {
+  RequestInLog found = RequestInLog::kNoProof;
+  const auto on_entry = [&](const storage::WalEntry& entry) -> Result<bool> {
+    if (entry.index != request.index) return false;
+    found = compare_with_entry(request, entry);
+    return found != RequestInLog::kOther;
+  };
+  const Status read = storage::Wal::scan(disk, wal_dir, request.index, {on_entry, [](const storage::WalSnapshot&) {}});
+  if (read.ok() || read.code() == base::Code::kNotFound || storage::is_damage(read)) return found;
+  return read;
+}
+
 Result<RequestInLog> find_request(io::Disk& disk, const std::string& wal_dir, const storage::WalContents& log,
                                   const LastRequest& request, Index applied) {
   const auto entries = std::span(log.entries).first(applied - log.start.index);
   const auto last = std::find_if(entries.rbegin(), entries.rend(), [](const auto& entry) { return !data_of(entry).empty(); });
   if (last != entries.rend()) return compare_with_entry(request, *last);
   if (request.index > log.start.index) return RequestInLog::kOther;
-  return find_in_files(disk, wal_dir, request);
+  return find_request_in_files(disk, wal_dir, request);
 }
 
 Result<bool> can_follow(const storage::Engine& older, std::span<const storage::WalEntry> entries,

@@ -21,6 +21,8 @@ enum class RequestInLog {
 };
 
 RequestInLog compare_with_entry(const LastRequest& request, const storage::WalEntry& entry);
+// Looks `request` up in the files of `wal_dir`. Errors: those of reading that do not show damage.
+base::Result<RequestInLog> find_request_in_files(io::Disk& disk, const std::string& wal_dir, const LastRequest& request);
 // Compares `request` with the log's last request up to the entry `applied`. If that precedes the log's snapshot, it is looked
 // up in the files of `wal_dir`. Errors: those of reading that do not show damage. REQUIRES: `applied` is in `log`, or is its
 // snapshot.

@@ -1,5 +1,6 @@
 // Moves data that a member no longer trusts out of its way. The data is renamed, never deleted. Only of the stores that a
-// repair has replaced within one history, all but the newest kSetAsideCopiesMax are removed. Blocking.
+// repair has replaced within one history, all but the newest kSetAsideCopiesMax are removed, and the rest by a
+// defragmentation (old_data.h). Blocking.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,7 @@
 #include "member/maintenance/defragmenter.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
@@ -28,10 +29,15 @@ void Defragmenter::run(Done done) {
   if (stopped_) return done(errors::stopped());
   if (waiting_.size() >= kDefragmentsWaitingMax) return done(errors::too_many_requests());
   waiting_.push_back(std::move(done));
-  if (running_) return;
+  if (!running_) start();
+}
+
+void Defragmenter::start() {
   running_ = true;
+  served_ = std::exchange(waiting_, {});
   environment_.metrics.defrag_inflight.set(1);
-  parts_.when_compacted([this](const Status&) {
+  parts_.when_compacted([this](const Status& compacted) {
+    compacted_ = compacted;
     if (!stopped_) begin();
   });
 }
@@ -46,8 +52,7 @@ uint64_t Defragmenter::dead_bytes() const {
 void Defragmenter::run_if_worthwhile(bool is_disk_short) {
   const uint64_t in_use = parts_.in_use_bytes();
   const uint64_t worthwhile = is_disk_short ? kDeadBytesMin + in_use / 16 : std::max(kDeadBytesMax, in_use);
-  if (running_ || dead_bytes() < worthwhile + unreclaimed_bytes_) return;
-  run([](const Status&) {});
+  if (!running_ && !stopped_ && dead_bytes() >= worthwhile + unreclaimed_bytes_) start();
 }
 
 void Defragmenter::run_at_start() {
@@ -63,7 +68,7 @@ void Defragmenter::run_at_start() {
                                                  {"bootstrap-defrag-threshold", base::size_text(threshold)}});
     return;
   }
-  run([](const Status&) {});
+  if (!running_) start();
 }
 
 void Defragmenter::begin() {
@@ -79,17 +84,11 @@ void Defragmenter::begin() {
                                     {"current-db-size-in-use", base::size_text(in_use_before_)}});
   slices_ = std::make_unique<storage::Slices>(engine_, kDefragmentSliceBytes);
   more_ = lacks_space_ = false;
-  if (size_before_ - in_use_before_ < kDeadBytesMin + in_use_before_ / 16 && !engine_.has_replaced_revisions()) {
-    // There is nothing to gain. The pause lets health watchers see both the start and the end.
-    environment_.loop.after(kDefragmentPause, [this] {
-      if (!stopped_) on_copied();
-    });
-    return;
-  }
   // Flush the memtable first, because range sizes count only rows in tables.
   environment_.engine_writer().submit(
-      [this] {
+      [this, is_requested = !served_.empty()] {
         more_ = true;
+        if (is_requested) engine_.mark_value_garbage();
         compact({});
       },
       [this] { on_copied(); });
@@ -117,6 +116,7 @@ void Defragmenter::next() {
         const base::Result<bool> collected = engine_.collect_value_garbage(storage::Engine::GcLevel::kFull);
         status_ = collected.status();
         more_ = collected.ok() && *collected;
+        lacks_space_ = lacks_space_ || engine_.lacks_room_for_values();
       },
       [this] { on_slice(); });
 }
@@ -126,12 +126,55 @@ void Defragmenter::on_slice() {
   if (stopped_) return;
   if (!more_ && lacks_space_) {
     const Status error(base::Code::kResourceExhausted, "no space left on device: defragmentation needs " +
-                                                           base::size_text(kDefragmentFreeBytesMin) + " of free space");
+                                                           base::size_text(kDefragmentFreeBytesMin) +
+                                                           " of free space, and room for the live part of one value file");
     base::log::warn("cannot defragment", {{"path", path_of(config_)}, {"error", error}});
     return fail(error);
   }
-  if (!more_) return finish();
+  if (!more_ && served_.empty()) return finish();
+  if (!more_) return remove_old_files(environment_.loop.clock().now() + kOldReadersPatience, [this] { erase_copies(); });
   environment_.loop.after(kDefragmentPause, [this] { next(); });
+}
+
+// Calls `done`, if any, by `patience_until`, and goes on until the last old reader has ended.
+void Defragmenter::remove_old_files(base::Instant patience_until, std::function<void()> done) {
+  static constexpr base::Duration kLatePause = std::chrono::seconds(1);
+  struct Outcome {
+    bool is_read = false;
+    Status status;
+  };
+  const auto outcome = std::make_shared<Outcome>();
+  const bool is_due = done != nullptr && environment_.loop.clock().now() >= patience_until;
+  environment_.engine_writer().submit(
+      [this, outcome, is_due] {
+        outcome->is_read = engine_.has_old_readers();
+        if (!outcome->is_read || is_due) outcome->status = engine_.remove_old_files();
+      },
+      [this, outcome, is_due, patience_until, done = std::move(done)] {
+        if (!outcome->status.ok()) base::fatal("store: cannot delete old files: " + outcome->status.to_string());
+        if (stopped_) return;
+        if (done != nullptr && outcome->is_read && !is_due) {
+          environment_.loop.after(kDefragmentPause, [this, patience_until, done] {
+            if (!stopped_) remove_old_files(patience_until, done);
+          });
+          return;
+        }
+        if (outcome->is_read) {
+          if (is_due) base::log::warn("a long read keeps files with compacted values; they are deleted when it ends");
+          environment_.loop.cancel(readers_timer_);
+          readers_timer_ = environment_.loop.after(kLatePause, [this] { remove_old_files({}, nullptr); });
+        }
+        if (done != nullptr) done();
+      });
+}
+
+void Defragmenter::erase_copies() {
+  parts_.erase_copies([this] {
+    if (stopped_) return;
+    renew_database_([this] {
+      if (!stopped_) finish();
+    });
+  });
 }
 
 void Defragmenter::finish() {
@@ -150,7 +193,7 @@ void Defragmenter::finish() {
                    {"current-db-size-in-use-bytes", in_use},
                    {"current-db-size-in-use", base::size_text(in_use)},
                    base::log::Field::duration("took", took.count())});
-  notify_waiters(Status());
+  notify_waiters(compacted_);
 }
 
 void Defragmenter::fail(const Status& error) {
@@ -161,16 +204,15 @@ void Defragmenter::fail(const Status& error) {
 void Defragmenter::notify_waiters(const Status& status) {
   slices_.reset();
   running_ = false;
-  std::vector<Done> waiting;
-  waiting.swap(waiting_);
-  for (auto& done : waiting) done(status);
+  for (const Done& done : std::exchange(served_, {})) done(status);
+  if (!running_ && !waiting_.empty()) start();
 }
 
 void Defragmenter::stop() {
   stopped_ = true;
-  std::vector<Done> waiting;
-  waiting.swap(waiting_);
-  for (auto& done : waiting) done(errors::stopped());
+  environment_.loop.cancel(readers_timer_);
+  for (const Done& done : std::exchange(served_, {})) done(errors::stopped());
+  for (const Done& done : std::exchange(waiting_, {})) done(errors::stopped());
 }
 
 }  // namespace member

@@ -1,5 +1,10 @@
 // Online defragmentation: rewrites the engine range by range on the commit thread while requests continue. A commit waits for
 // at most one range (kDefragmentSliceBytes), and requests do not wait for commits. Log lines and metrics are etcd's.
+//
+// A requested one also leaves no compacted value in any file outside the WAL, however little space that frees:
+//   1. it rewrites all tables, and each value file that has a dead record
+//   2. it deletes the old files; those that a long read still needs go when that ends
+//   3. it has the saved index, the member's old copies and member/snap/db erased or renewed
 // Owner: core loop. Source: etcd storage/backend defrag, v3rpc/maintenance.go.
 #pragma once
 
@@ -16,7 +21,7 @@
 namespace member {
 
 inline constexpr uint64_t kDefragmentSliceBytes = 8u << 20;
-// Less dead space than this plus a sixteenth of the space in use is not worth a rewrite.
+// On a short disk, this plus a sixteenth of the space in use is reclaimed automatically.
 inline constexpr uint64_t kDeadBytesMin = 1u << 20;
 // Dead space above both this and the space in use is reclaimed automatically.
 inline constexpr uint64_t kDeadBytesMax = 64u << 20;
@@ -24,12 +29,15 @@ inline constexpr uint64_t kDeadBytesMax = 64u << 20;
 inline constexpr uint64_t kDefragmentFreeBytesMin = 32u << 20;
 // The pause between two ranges, for LevelDB's own compactions and for commits.
 inline constexpr base::Duration kDefragmentPause = std::chrono::milliseconds(10);
+// A request waits this long for reads that keep old files, because no client may hold up maintenance.
+inline constexpr base::Duration kOldReadersPatience = std::chrono::seconds(2);
 // Requests that may wait for the running defragmentation; more are refused.
 inline constexpr size_t kDefragmentsWaitingMax = 10'000;
 
 class Defragmenter {
  public:
   using Done = std::function<void(const base::Status&)>;
+  using Step = std::function<void(std::function<void()> done)>;
   struct Parts {
     const cluster::Config& config;
     const Environment& environment;
@@ -38,6 +46,8 @@ class Defragmenter {
     std::function<uint64_t()> in_use_bytes;  // likewise
     // Calls its argument once all compactions applied so far are durable.
     std::function<void(Done)> when_compacted;
+    // Step 3, without member/snap/db.
+    Step erase_copies = [](const std::function<void()>& done) { done(); };
   };
 
   explicit Defragmenter(Parts parts);
@@ -45,9 +55,11 @@ class Defragmenter {
   Defragmenter(const Defragmenter&) = delete;
   Defragmenter& operator=(const Defragmenter&) = delete;
 
-  // Starts a defragmentation or joins the running one. It first waits for pending compactions, so that their space is
-  // reclaimed too. Errors: too many requests, server stopped, no disk space.
+  // Starts a defragmentation, after the running one, which may have passed rows that were compacted since. It first waits for
+  // pending compactions. Errors: too many requests, server stopped, no disk space, and those of a compaction.
   void run(Done done);
+  // For a member that keeps member/snap/db.
+  void set_renew_database(Step renew) { renew_database_ = std::move(renew); }
   // Starts one if more than half of the store is dead space, which LevelDB reclaims only when it happens to rewrite those
   // files. On a short disk, much less is enough. Call it after a compaction.
   void run_if_worthwhile(bool is_disk_short);
@@ -56,12 +68,15 @@ class Defragmenter {
   void stop();
 
  private:
+  void start();
   void begin();
   uint64_t dead_bytes() const;
   void compact(const storage::Slices::Range& range);
   void on_copied();
   void next();
   void on_slice();
+  void remove_old_files(base::Instant patience_until, std::function<void()> done);
+  void erase_copies();
   void finish();
   void fail(const base::Status& error);  // the engine's contents are unchanged
   void notify_waiters(const base::Status& status);
@@ -70,7 +85,11 @@ class Defragmenter {
   const Environment& environment_ = parts_.environment;
   const cluster::Config& config_ = parts_.config;
   storage::Engine& engine_ = parts_.engine;
-  std::vector<Done> waiting_;
+  Step renew_database_ = [](const std::function<void()>& done) { done(); };
+  std::vector<Done> served_;   // by the running one; none if that is automatic
+  std::vector<Done> waiting_;  // for the next one
+  base::Status compacted_;     // the result of the compactions before the running one
+  base::TimerId readers_timer_ = base::kNoTimer;
   std::unique_ptr<storage::Slices> slices_;  // not null while ranges are being rewritten
   base::Instant began_{};
   uint64_t size_before_ = 0, in_use_before_ = 0;

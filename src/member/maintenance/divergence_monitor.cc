@@ -24,8 +24,7 @@ using base::Result;
 using base::Status;
 using Divergence = DivergenceState::Kind;
 
-// One line: "diverged INDEX", or "disputed INDEX OPPONENT...", with the numbers in hex.
-constexpr std::string_view kDivergenceFile = "DIFFERS";
+// The verdict is one line: "diverged INDEX", or "disputed INDEX OPPONENT...", with the numbers in hex.
 constexpr std::string_view kDivergedWord = "diverged", kDisputedWord = "disputed";
 
 }  // namespace
@@ -47,7 +46,8 @@ std::string DivergenceState::text() const {
 
 DivergenceMonitor::DivergenceMonitor(Parts parts)
     : parts_(std::move(parts)),
-      verdict_(environment_.files, environment_.loop, io::join(config_.member_dir() + "/store", kDivergenceFile)),
+      verdict_(environment_.files, environment_.loop,
+               io::join(config_.member_dir() + "/store", datadir::kDivergenceVerdictFile)),
       copy_(environment_.files, environment_.loop, io::join(config_.member_dir() + "/store", datadir::kCopyVerdictFile)) {}
 
 void DivergenceMonitor::start() {
@@ -146,7 +146,8 @@ bool DivergenceMonitor::lacks_comparison() const {
 
 bool DivergenceMonitor::wants_hashes() const {
   const auto agrees = [](const auto& peer) { return peer.second.checksums == Agreement::kAgrees; };
-  const bool may_confirm_copy = is_copy() && !checksums_incomplete_ && std::ranges::all_of(peers_, agrees);
+  const bool may_confirm_copy =
+      is_copy() && !checksums_incomplete_ && go_voters_.empty() && std::ranges::all_of(peers_, agrees);
   return hash_needed_ || state_.kind == Divergence::kDisputed || may_confirm_copy;
 }
 
@@ -407,7 +408,7 @@ bool DivergenceMonitor::accept_agreement(const std::set<NodeId>& agreeing) {
     return agreeing.contains(id) && peer != peers_.end() && peer->second.checksums == Agreement::kAgrees;
   };
   Votes votes(membership_.voter_count(), has_vote());
-  bool all_agree = !checksums_incomplete_;
+  bool all_agree = !checksums_incomplete_ && go_voters_.empty();
   for (const auto& [id, peer] : peers_) {
     if (agrees(id)) votes.add(peer.standing, 0, 0);
     all_agree = all_agree && agrees(id);

@@ -8,7 +8,8 @@
 //   - A member is declared diverged only if a majority of the voters, and at least two, agree with each other and differ from
 //     it. That lasts until the store is replaced (repair/self_repair.h). Any other difference is a dispute.
 //   - A dispute ends only if a majority agrees with this member, or if each opponent agrees, has diverged or was removed.
-//   - A store that came from another member has no vote until it has agreed with all other voters.
+//   - A store that came from another member has no vote until it has agreed with all other voters, which Go members cannot
+//   show.
 //   - The store is sent to no other member while it is diverged, disputed, or not yet compared after a start.
 //   - All three verdicts are files in the store's directory (datadir/verdict.h), written before they are reported.
 // Owner: core loop.

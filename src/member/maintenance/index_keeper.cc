@@ -26,7 +26,7 @@ void set_index_options_for_test(const IndexOptions& options) { g_options = optio
 
 class IndexKeeper::Task final : public mvcc::Task {
  public:
-  // kRows leaves out the merge, because a compaction is waiting. kRemoval also discards a chain with a reported file.
+  // kRows leaves out the merge, because a compaction is waiting. kRemoval also discards a chain that has to go.
   enum class Kind : uint8_t { kRows, kRowsAndMerge, kRemoval };
   Task(IndexKeeper& keeper, Kind kind) : keeper_(keeper), kind_(kind) { ++keeper_.tasks_; }
   ~Task() override { --keeper_.tasks_; }
@@ -36,6 +36,7 @@ class IndexKeeper::Task final : public mvcc::Task {
     IndexFiles& files = keeper_.files_;
     files.remove_unused();
     if (damaged_) files.discard_damaged(damaged_->number, damaged_->damage);
+    if (discards_) files.discard();
     more_ = files.step() || (kind_ == Kind::kRowsAndMerge && files.begin_merge());
   }
   bool step() override {
@@ -47,6 +48,7 @@ class IndexKeeper::Task final : public mvcc::Task {
       keeper_.has_saved_ = true;
       keeper_.rows_ = rows_;
     }
+    if (discards_) keeper_.has_saved_ = false;
     const bool has_rebuilt = kind_ != Kind::kRemoval && !keeper_.rebuild_cause_.ok() && !keeper_.files_.empty();
     if (has_rebuilt) keeper_.parts_.on_rebuilt(keeper_.rebuild_cause_);
     // A rebuild that cannot write its files is not retried: the index is only a cache.
@@ -57,7 +59,9 @@ class IndexKeeper::Task final : public mvcc::Task {
     }
     // The commit writes the seal, and schedule_work() follows it.
     const bool has_more_to_do = keeper_.reported_damage_ || !keeper_.rebuild_cause_.ok() || keeper_.files_.has_unused();
-    if (has_rebuilt || has_more_to_do) keeper_.parts_.request_commit();
+    if (has_rebuilt || has_more_to_do || keeper_.is_starting_over()) keeper_.parts_.request_commit();
+    if (keeper_.is_starting_over() && !keeper_.must_discard_ && !keeper_.files_.has_unused())
+      keeper_.loop_.post(std::exchange(keeper_.on_started_over_, nullptr));
     return true;
   }
   const base::Status& status() const override { return status_; }
@@ -69,6 +73,7 @@ class IndexKeeper::Task final : public mvcc::Task {
     rows_ = keeper_.store_.statistics().rows;
     if (kind_ == Kind::kRemoval) {
       damaged_ = std::exchange(keeper_.reported_damage_, std::nullopt);
+      discards_ = std::exchange(keeper_.must_discard_, false);
     } else {
       keeper_.begin_rows();
     }
@@ -80,7 +85,7 @@ class IndexKeeper::Task final : public mvcc::Task {
   std::optional<DamagedFile> damaged_;
   int64_t compact_revision_ = -1;
   uint64_t rows_ = 0;
-  bool started_ = false, more_ = true;
+  bool started_ = false, more_ = true, discards_ = false;
   const base::Status status_;
 };
 
@@ -109,7 +114,7 @@ void IndexKeeper::begin_rows() {
 void IndexKeeper::schedule_work() {
   if (!load_damage_.ok()) parts_.on_rebuilt(std::exchange(load_damage_, {}));
   if (tasks_ > 0 || parts_.consensus.stopping()) return;
-  if (reported_damage_) return parts_.run_task(std::make_unique<Task>(*this, Task::Kind::kRemoval));
+  if (reported_damage_ || is_starting_over()) return parts_.run_task(std::make_unique<Task>(*this, Task::Kind::kRemoval));
   const bool writes = !rebuild_cause_.ok() || files_.needs_urgent_merge() ||
                       (store_.versions() >= options_.rows_min && unsaved_rows() >= options_.run_rows);
   if (!writes && !files_.has_unused()) return;
@@ -129,6 +134,13 @@ void IndexKeeper::schedule_work() {
 
 void IndexKeeper::rebuild(uint32_t number, const base::Status& damage) {
   reported_damage_ = DamagedFile{number, damage};
+  schedule_work();
+}
+
+void IndexKeeper::start_over(std::function<void()> done) {
+  VERIFY(!is_starting_over());
+  on_started_over_ = std::move(done);
+  must_discard_ = true;
   schedule_work();
 }
 

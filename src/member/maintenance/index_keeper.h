@@ -47,6 +47,9 @@ class IndexKeeper {
   void schedule_work();
   // Replaces the chain, unless the damaged file `number` is no longer part of it.
   void rebuild(uint32_t number, const base::Status& damage);
+  // The files name deleted keys too. Calls `done` once they are deleted; a new chain follows. REQUIRES: not is_starting_over().
+  void start_over(std::function<void()> done);
+  bool is_starting_over() const { return on_started_over_ != nullptr; }
   // Returns the task that must finish before a compaction erases rows, or null. REQUIRES: no task is running.
   std::unique_ptr<mvcc::Task> prepare_compaction();
   // A snapshot has replaced the store. REQUIRES: no task is running.
@@ -74,13 +77,15 @@ class IndexKeeper {
   const IndexOptions options_;
   IndexFiles files_;
   std::optional<DamagedFile> reported_damage_;  // by rebuild(), until a task takes it
-  base::Status rebuild_cause_;                  // the damage for which the chain was discarded, until it is written again
-  base::Status load_damage_;                    // until schedule_work() reports it
-  bool has_saved_ = false;                      // rows were saved since load() or discard()
-  uint64_t rows_ = 0;                           // the store's count of written rows at that time
-  base::TimerId timer_ = base::kNoTimer;        // ends a postponement
-  int postponements_ = 0;                       // postponements in a row
-  int tasks_ = 0;                               // and a replacement; they may be using files_ on the helper thread
+  std::function<void()> on_started_over_;
+  bool must_discard_ = false;             // by start_over(), until a task takes it
+  base::Status rebuild_cause_;            // the damage for which the chain was discarded, until it is written again
+  base::Status load_damage_;              // until schedule_work() reports it
+  bool has_saved_ = false;                // rows were saved since load() or discard()
+  uint64_t rows_ = 0;                     // the store's count of written rows at that time
+  base::TimerId timer_ = base::kNoTimer;  // ends a postponement
+  int postponements_ = 0;                 // postponements in a row
+  int tasks_ = 0;                         // and a replacement; they may be using files_ on the helper thread
 };
 
 // Applies to members that are opened from now on.

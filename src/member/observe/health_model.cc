@@ -78,6 +78,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"advertised_url", Severity::kNote},
     {"learner", Severity::kNote},
     {"repaired", Severity::kNote},
+    {"old_data", Severity::kNote},
     {"mixed_patch_versions", Severity::kNote},
     {"version_held", Severity::kNote},
     {"no_fsync", Severity::kNote},
@@ -117,6 +118,9 @@ constexpr const char* kHistoriesAdvice =
 constexpr const char* kOnlyCopyAdvice =
     "it may hold the only copy of some writes, so stop it and keep its data directory; replace the member only if the majority "
     "is right: see recovery.md#two-histories in the manual";
+constexpr const char* kOldDataAdvice =
+    "it may hold deleted values. `etcdctl defrag` removes the member's own copies, but nothing that may be of another history: "
+    "see security.md#erase-a-value in the manual";
 constexpr const char* kDisputeAdvice =
     "no majority agrees: start any member that is down; otherwise see recovery.md#no-majority-agrees in the manual";
 
@@ -513,10 +517,15 @@ class Assessment {
     if (votes.size() < 2) return;
     size_t total = 0;
     for (const auto& [value, states] : votes) total += states.size();
-    const bool has_majority = std::ranges::any_of(votes, [total](const auto& vote) { return 2 * vote.second.size() > total; });
-    for (const auto& [value, states] : votes) {
-      if (2 * states.size() > total) continue;
-      for (const MemberState* state : states) report_mismatch(*state, has_majority, evidence);
+    // A store that was copied from another member only repeats that member's word.
+    const auto is_majority = [total](const Votes::value_type& vote) {
+      const auto is_witness = [](const MemberState* state) { return !state->repair().is_copy(); };
+      return 2 * static_cast<size_t>(std::ranges::count_if(vote.second, is_witness)) > total;
+    };
+    const bool has_majority = std::ranges::any_of(votes, is_majority);
+    for (const Votes::value_type& vote : votes) {
+      if (is_majority(vote)) continue;
+      for (const MemberState* state : vote.second) report_mismatch(*state, has_majority, evidence);
     }
   }
 
@@ -755,6 +764,10 @@ class Assessment {
           std::string("it may be unable to restart: save a snapshot, check its disk, and ") +
               (is_alone ? "restore that snapshot" : "replace the member"));
     }
+    for (const browsepb::OldData& old : repair.old_data()) {
+      add("old_data", name, "keeps " + size_text(static_cast<int64_t>(old.bytes())) + " of old data in " + old.path(),
+          kOldDataAdvice);
+    }
     if (repair.total() == 0 || repair.last_age_ms() / 1000 > kRepairShownDays * kSecondsPerDay) return;
     const std::string last = base::pluralize(repair.last_age_ms() / 60'000, "minute") + " ago from " + repair.last_source() +
                              " (" + base::pluralize(static_cast<int64_t>(repair.total()), "repair") +
@@ -762,8 +775,7 @@ class Assessment {
     if (repair.in_last_day() < kRepeatedRepairsMin && repair.last_source() == datadir::kOwnStoreSource) {
       add("repaired", name, "replaced a damaged file " + last, "read the kernel log for disk errors");
     } else if (repair.in_last_day() < kRepeatedRepairsMin) {
-      add("repaired", name, "repaired its store " + last,
-          "read the kernel log for disk errors; the old store is in member/store.set-aside-N and may be deleted");
+      add("repaired", name, "repaired its store " + last, "read the kernel log for disk errors");
     } else {
       add("repeated_repairs", name,
           "was repaired at least " + std::to_string(repair.in_last_day()) + " times in a day, last " + last,

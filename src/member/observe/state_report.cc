@@ -19,6 +19,7 @@
 #include "cluster/memory_plan.h"
 #include "cluster/version.h"
 #include "datadir/location.h"
+#include "datadir/repair/old_data.h"
 #include "member/access/access.h"
 #include "member/alarms.h"
 #include "member/backup_service.h"
@@ -200,6 +201,7 @@ MemberState state_in_memory(const Components& parts) {
   fill_repairs(parts.repair, state.unix_ms(), *state.mutable_repair());
   state.mutable_repair()->set_automatic(parts.config.self_repair && !parts.lineage.keeps_store());
   state.mutable_repair()->set_keeps_store(parts.lineage.keeps_store());
+  state.mutable_repair()->set_is_copy(parts.divergence.is_copy());
   state.set_lineage(datadir::to_text(parts.lineage.lineage()));
   for (const auto& [url, other] : parts.lineage.other_histories()) {
     browsepb::OtherIncarnation& added = *state.add_other_incarnations();
@@ -233,7 +235,7 @@ MemberState state_in_memory(const Components& parts) {
 }
 
 // Blocks. Reads only what never changes while the member runs, so any thread may call it.
-MemberState state_on_disk(const cluster::Config& config, const Environment& environment) {
+MemberState state_on_disk(const cluster::Config& config, const Environment& environment, const datadir::StoreHead& store) {
   MemberState state;
   const auto check_certificate_files = [&state](const std::string& side, const net::TlsPolicy* policy) {
     if (policy == nullptr) return;
@@ -248,6 +250,11 @@ MemberState state_on_disk(const cluster::Config& config, const Environment& envi
   check_certificate_files("members", environment.peer_tls);
   for (const std::string& other : datadir::find_other_data(environment.files, config.data_dir, config.name)) {
     state.add_other_data_dirs(printable(other));
+  }
+  for (const datadir::OldData& old : datadir::find_old_data(config, environment.files, &store)) {
+    browsepb::OldData& added = *state.mutable_repair()->add_old_data();
+    added.set_path(printable(old.path));
+    added.set_bytes(old.bytes);
   }
   for (const std::string& dir : {config.member_dir(), config.effective_wal_dir()}) {
     const base::Result<uint64_t> bytes = environment.files.free_bytes(dir);
@@ -277,8 +284,11 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
     const auto self = shared_from_this();
     const auto files = std::make_shared<MemberState>();
     state_.set_files_unchecked(true);
+    const datadir::StoreHead store = datadir::head_of_member(parts_.membership.self(), parts_.consensus.applied_index());
     parts_.environment.helper.submit(
-        [files, &config = parts_.config, &environment = parts_.environment] { *files = state_on_disk(config, environment); },
+        [files, store, &config = parts_.config, &environment = parts_.environment] {
+          *files = state_on_disk(config, environment, store);
+        },
         [self, files] {
           self->state_.MergeFrom(*files);
           self->state_.set_files_unchecked(false);

@@ -182,6 +182,9 @@ class Divergence(unittest.TestCase):
             wait_for_dispute(right, wrong, repaired)
             self.assertEqual(value_at(right, "key"), "value")
             self.assertNotIn(DIVERGED, right.log.text())
+            report = json.loads(right.ctl("doctor", "-w", "json", check=False).stdout)
+            advice = {one["advice"].split(":")[0] for one in report["findings"] if one["check"] == "data_mismatch"}
+            self.assertEqual(advice, {"no majority agrees"})
 
     def test_a_lower_max_learners_does_not_change_what_the_log_means(self):
         with Cluster("--max-learners=2", "--strict-reconfig-check=false") as cluster:

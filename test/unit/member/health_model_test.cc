@@ -277,6 +277,17 @@ TEST_CASE("health model: without a majority of equal hashes, no member is truste
   CHECK(report.members_compared() == 2);
 }
 
+TEST_CASE("health model: a store that was copied from another member has no vote") {
+  ClusterFacts facts = healthy(3);
+  facts.members[2].mutable_hash()->set_hash(8);
+  facts.members[2].mutable_repair()->set_is_copy(true);
+  CHECK(member::assess_health(facts).findings(0).advice().starts_with("replace the member"));
+  facts.members[1].mutable_hash()->set_hash(8);
+  const browsepb::HealthReport report = member::assess_health(facts);
+  REQUIRE(report.findings_size() == 3);
+  for (const browsepb::Finding& finding : report.findings()) CHECK(finding.advice().starts_with("no majority agrees"));
+}
+
 TEST_CASE("health model: the advice depends on the cause") {
   const auto advice_of = [](const ClusterFacts& facts) { return member::assess_health(facts).findings(0).advice(); };
   ClusterFacts facts = healthy(3);
