@@ -102,8 +102,9 @@ class Defragmentation(Maintenance):
         self.assertEqual(self.call(MAINTENANCE + "Defragment"), {})
         after = self.status()
         self.assertLess(after["dbSize"], before["dbSize"] / 2)
-        self.assertEqual(self.call(MAINTENANCE + "Defragment"), {})  # There is nothing to do.
-        self.assertEqual(self.status()["dbSize"], after["dbSize"])
+        self.assertEqual(self.call(MAINTENANCE + "Defragment"), {})  # There is nothing to gain.
+        before, after = after, self.status()
+        self.assertAlmostEqual(after["dbSize"], before["dbSize"], delta=4096)  # The manifest records the rewrite.
         self.assertLessEqual(after["dbSizeInUse"], after["dbSize"])
         self.assertEqual(self.call(MAINTENANCE + "HashKV"), hash_before)
         harness.wait_until("the last log line", lambda: self.member.log.text().count('"finished defragment"') >= 2)
