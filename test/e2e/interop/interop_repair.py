@@ -61,7 +61,8 @@ class AmongGoMembers(unittest.TestCase):
                 self.assertEqual(json.loads(wait_for_line(member.launch(), REPAIRED))["source"], "its own log")
                 wait_for_line(member, harness.READY)
                 sound.start()
-                self.assertEqual([contents(one)[b"key"] for one in cluster.members], [b"a wrong value"] + [b"a sound value"] * 2)
+                values = [contents(one)[b"key"] for one in cluster.members]
+                self.assertEqual(values, [b"a wrong value"] + [b"a sound value"] * 2)
                 report = json.loads(member.ctl("doctor", "-w", "json", check=False).stdout)
                 to_replace = {one["where"] for one in report["findings"] if "replace the member" in one["advice"]}
                 self.assertLessEqual(to_replace, {"m0"})

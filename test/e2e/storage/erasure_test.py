@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A planted secret is searched for in every file. After a compaction and a defragmentation, only the WAL has a deleted value."""
+"""A planted secret is searched for in every file. After compact and defrag, only the WAL has a deleted value."""
 
 import os
 import shutil
