@@ -45,7 +45,8 @@ bool PeerGuard::is_for_members(const rpc::HttpRequest& request) const {
   if (!parts_.access.restricts_clients()) return false;
   // An unclean path is only redirected.
   const std::string path = parse_target(request.target).path;
-  return !is_public_peer_path(path) && clean_path(path) == path;
+  const bool asks_for_entries = path == member::kLineagePage && request.target.find(member::kEntriesQuery) != std::string::npos;
+  return (asks_for_entries || !is_public_peer_path(path)) && clean_path(path) == path;
 }
 
 void PeerGuard::admit_member(const Call& call, std::function<void()> serve) {

@@ -63,15 +63,14 @@ class PlainFlags(LineageCase):
             self.assertEqual(contents(empty[0]), {b"new": b"history"})
             self.check_data_is_in_place(old, data)
 
-    def roll_back_two(self, cluster):
+    def roll_back_two(self, cluster, write=None):
         """Returns the writes that only the first member has now. All are stopped."""
-        cluster.put("early", "write")
         for member in cluster.members:
             stop(member)
         for member in cluster.members[1:]:
             copy_over(member.data_dir, member.root / "copy")
         cluster.start()
-        data = fill(cluster, 20)
+        data = write() if write else fill(cluster, 20)
         for member in cluster.members:
             stop(member)
         for member in cluster.members[1:]:
@@ -110,6 +109,23 @@ class PlainFlags(LineageCase):
             for i in range(60):
                 wait_until("a put", lambda: put(rolled_back[0], b"new%d" % i, b"history"))
             self.check_third_waits(cluster, data)
+
+    def test_with_authentication_only_members_compare_their_logs(self):
+        with Cluster("--bcrypt-cost=4") as cluster:
+            third, *rolled_back = cluster.members
+            page = "/members/lineage?entries=1-ff"
+            self.assertIn(b"\n", harness.http_request(third.peer_url, page)[2])
+            for command in ("user add root:secret", "user grant-role root root", "auth enable"):
+                third.ctl(*command.split())
+            self.assertEqual(harness.http_request(third.peer_url, page)[0], 404)
+            self.roll_back_two(cluster, lambda: third.ctl("--user=root:secret", "put", "acknowledged", "write"))
+            for member in rolled_back:
+                member.flags += SMALL_LOG
+            start_together(*rolled_back)
+            for _ in range(15):
+                rolled_back[0].ctl("--user=root:secret", "put", "new", "history")
+            wait_for_line(third.launch(), "the majority has other log entries")
+            self.assertNotIn("applied snapshot", third.log.text())
 
     def test_empty_founders_do_not_replace_the_only_restored_member(self):
         for is_first in (True, False):
