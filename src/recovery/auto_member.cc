@@ -125,7 +125,8 @@ void AutoMember::admit(std::string_view body, Done done) {
   // Already here, so that a stranger cannot make this member connect to an address.
   if (const Status allowed = check_address(*join); !allowed.ok()) return done(allowed);
   ++joins_;
-  join->done = [this, done = std::move(done)](const Status& status) {
+  join->done = [this, ended = join.get(), done = std::move(done)](const Status& status) {
+    if (replacing_ == ended) replacing_ = nullptr;
     --joins_;
     done(status);
   };
@@ -187,14 +188,19 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
                                static_cast<size_t>(std::max<int64_t>(parts_.config.max_learners, 0)),
                                is_connected ? base::kNoNode : join->unresponsive};
     const AdmissionStep step = next_admission_step(facts, join->joiner);
-    const auto log_and_answer = [join, step](const Status& changed) {
+    // One at a time, so that no joiner waits for a learner's seat after its address has left the list.
+    if (replacing_ != nullptr && replacing_ != join.get()) {
+      return join->done(Status(Code::kUnavailable, "another member is being replaced"));
+    }
+    const auto log_and_answer = [this, join, step](const Status& changed) {
+      const bool removed = step.kind == AdmissionStep::Kind::kRemove;
       if (changed.ok()) {
-        const bool removed = step.kind == AdmissionStep::Kind::kRemove;
         base::log::info(removed ? "removed a member that has come back without its data" : "admitted a member as a learner",
                         {{"name", join->joiner.name},
                          {"member-id", base::hex((removed ? step.predecessor : join->joiner.id).value())},
                          base::log::shown()});
       }
+      if (changed.ok() && removed) return change_membership(join);
       join->done(changed.ok() ? changed : retryable_error("the membership change failed", changed));
     };
     switch (step.kind) {
@@ -204,6 +210,7 @@ void AutoMember::change_membership(const std::shared_ptr<Join>& join) {
         return join->done(Status(Code::kFailedPrecondition, step.refusal));
       case AdmissionStep::Kind::kRemove:
         VERIFY(step.predecessor == join->unresponsive && !is_connected);
+        replacing_ = join.get();
         if (is_listed_address(facts.members, join->joiner)) awaited_[join->joiner.peer_urls] = join->joiner.id;
         return parts_.reconfiguration.remove(step.predecessor, log_and_answer, request_expiry());
       case AdmissionStep::Kind::kAddLearner:

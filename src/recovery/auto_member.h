@@ -59,7 +59,7 @@ class AutoMember {
   // `start_over` closes this member, so that the decision of a start (decision.h) is made again.
   void set_start_over(std::function<void()> start_over) { start_over_ = std::move(start_over); }
   Report report() const;
-  // Makes the next membership change for the member that sent `body`, a JoinRequest. Errors: kInvalidArgument,
+  // Makes the next membership changes for the member that sent `body`, a JoinRequest. Errors: kInvalidArgument,
   // kPermissionDenied; others may be retried.
   void admit(std::string_view body, Done done);
 
@@ -96,6 +96,7 @@ class AutoMember {
   net::UrlsMap founders_;             // --initial-cluster
   std::function<void()> start_over_;  // null once it has run
   size_t joins_ = 0;
+  const Join* replacing_ = nullptr;  // from the removal of its predecessor until it is answered
   // By their peer URLs, the joiners that came back at a listed address and whose predecessor this member removes.
   std::map<std::vector<std::string>, base::NodeId> awaited_;
   bool promotion_step_running_ = false;

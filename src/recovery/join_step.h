@@ -1,4 +1,4 @@
-// The next membership change for a member that asks to join. Pure. Nothing is remembered between requests: each one makes at
+// The next membership change for a member that asks to join. Pure. Nothing is remembered between steps: each one makes at
 // most one change, which follows from the member list, so the sequence resumes after any kill or leader change.
 //
 //   wait for room for a learner  ->  remove the predecessor, if there is one  ->  add the new id as a learner

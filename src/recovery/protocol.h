@@ -1,7 +1,7 @@
 // The JSON messages that members with --initial-cluster-state auto exchange on the peer port. Pure.
 //
 //   GET  /members/auto        a Report; a member that has data sends its X-PeerURLs
-//   POST /members/auto/join   a JoinRequest; 200: one step was made, or none is left; otherwise the reason as text
+//   POST /members/auto/join   a JoinRequest; 200: it was added, or is listed already; otherwise the reason as text
 //
 // Members without the flag, and Go etcd, answer both with 404.
 #pragma once
