@@ -18,6 +18,10 @@ size_t fingerprint(std::string_view password) { return StringHash()(password); }
 
 }  // namespace
 
+std::string simple_token(std::string_view prefix, Index index) {
+  return std::string(prefix) + "." + std::to_string(index.value() - 1);
+}
+
 SimpleTokens::SimpleTokens(const Store& store, std::string secret, base::Duration ttl)
     : store_(store), secret_(std::move(secret)), ttl_(ttl) {}
 
@@ -36,15 +40,13 @@ std::string SimpleTokens::make_prefix() {
   return prefix;
 }
 
-std::string SimpleTokens::issue(std::string_view user, std::string_view prefix, Index index, base::Instant now) {
-  std::string token = std::string(prefix) + "." + std::to_string(index.value() - 1);
+void SimpleTokens::record(std::string_view token, std::string_view user, base::Instant now) {
   const std::optional<Store::Credentials> credentials = store_.credentials(user);
-  if (!credentials) return token;
+  if (!credentials) return;
   if (const auto found = tokens_.find(token); found != tokens_.end()) erase(found->second);
   while (!lru_.empty() && (lru_.front().expires_at <= now || lru_.size() >= kTokensMax)) erase(lru_.begin());
-  lru_.push_back({token, std::string(user), fingerprint(credentials->password), now + ttl_});
+  lru_.push_back({std::string(token), std::string(user), fingerprint(credentials->password), now + ttl_});
   tokens_.emplace(lru_.back().token, std::prev(lru_.end()));
-  return token;
 }
 
 void SimpleTokens::erase(Uses::iterator use) {

@@ -18,6 +18,9 @@
 
 namespace auth {
 
+// The token that the `authenticate` entry at `index` issues.
+std::string simple_token(std::string_view prefix, base::Index index);
+
 class SimpleTokens {
  public:
   static constexpr size_t kTokensMax = 200'000;  // about 40 MB; beyond it, the least recently used is evicted
@@ -30,8 +33,8 @@ class SimpleTokens {
 
   // The letters of a new token, for the `authenticate` entry.
   std::string make_prefix();
-  // Records and returns the token that the entry at `index` issues. Runs on every member.
-  std::string issue(std::string_view user, std::string_view prefix, base::Index index, base::Instant now);
+  // Makes a token valid on this member.
+  void record(std::string_view token, std::string_view user, base::Instant now);
 
   enum class State { kValid, kInvalid, kNotApplied };
   struct Lookup {

@@ -134,7 +134,28 @@ Status Tokens::on_snapshot(bool was_enabled, Index index) {
   return {};
 }
 
+void Tokens::on_caught_up() {
+  has_caught_up_ = true;
+  had_leader_at_ = parts_.environment.loop.clock().now();
+}
+
+// A member that was paused or cut off for longer than the TTL may be sent logins whose tokens have expired.
+bool Tokens::is_out_of_touch(base::Instant now) const {
+  return now - had_leader_at_ > std::max<base::Duration>(ttl(), std::chrono::milliseconds(parts_.config.election_ms));
+}
+
+void Tokens::catch_up_after_outage(base::Instant now) {
+  if (!has_caught_up_ || is_catching_up_ || parts_.consensus.leader() == base::kNoNode) return;
+  if (!is_out_of_touch(now)) return on_caught_up();
+  is_catching_up_ = true;
+  parts_.consensus.linearizable_barrier([this](const Status& read) {
+    is_catching_up_ = false;
+    if (read.ok()) on_caught_up();
+  });
+}
+
 void Tokens::tick(base::Instant now) {
+  catch_up_after_outage(now);
   tick_time_ = now;
   tick_unix_s_ = unix_s();
   if (kind_ != Kind::kJwt || reloading_keys_ || now < reload_keys_at_) return;
@@ -267,8 +288,11 @@ void Tokens::issue(const std::string& user, std::string_view peer, std::function
 }
 
 std::string Tokens::on_login(std::string_view user, std::string_view token_prefix, Index index) {
-  if (kind_ != Kind::kSimple || !has_caught_up_) return {};
-  return simple_.issue(user, token_prefix, index, parts_.environment.loop.clock().now());
+  if (kind_ != Kind::kSimple) return {};
+  const base::Instant now = parts_.environment.loop.clock().now();
+  std::string token = auth::simple_token(token_prefix, index);
+  if (has_caught_up_ && !is_out_of_touch(now)) simple_.record(token, user, now);
+  return token;
 }
 
 }  // namespace member

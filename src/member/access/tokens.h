@@ -38,7 +38,7 @@ class Tokens {
   base::Status on_recover(base::Index applied);
   // Called once this member has caught up after its start. Earlier logins issue no token here: their entries have no time, so
   // a replay would give an expired token a new life.
-  void on_caught_up() { has_caught_up_ = true; }
+  void on_caught_up();
   // Called after a received snapshot, up to entry `index`, replaced the store.
   base::Status on_snapshot(bool was_enabled, base::Index index);
   // Reloads keys whose files have changed. The previous keys stay in use while the files are invalid.
@@ -72,6 +72,8 @@ class Tokens {
   IdentityResult identity_from_claims(const auth::JwtClaims& claims) const;
   void set_enabled_at(base::Index index);
   void reload_keys();
+  bool is_out_of_touch(base::Instant now) const;
+  void catch_up_after_outage(base::Instant now);
   int64_t unix_s() const;
   base::Instant deadline() const;
 
@@ -80,8 +82,9 @@ class Tokens {
   SideWork& side_work_;
   Kind kind_ = Kind::kSimple;
   auth::SimpleTokens simple_;
-  bool has_caught_up_ = false;
-  base::Index enabled_at_;  // the entry that enabled auth; 0: unknown
+  bool has_caught_up_ = false, is_catching_up_ = false;
+  base::Instant had_leader_at_{};  // as of the last tick
+  base::Index enabled_at_;         // the entry that enabled auth; 0: unknown
   // The time of the last tick, because reading the clock costs more than checking a token.
   base::Instant tick_time_{};
   int64_t tick_unix_s_ = 0;

@@ -15,6 +15,12 @@ constexpr auto kTtl = 300s;
 
 base::Instant at(int64_t seconds) { return base::Instant(std::chrono::seconds(seconds)); }
 
+std::string issue(SimpleTokens& tokens, std::string_view user, std::string_view prefix, Index index, base::Instant now) {
+  std::string token = auth::simple_token(prefix, index);
+  tokens.record(token, user, now);
+  return token;
+}
+
 // Two members of one cluster with the same rows.
 struct Members : auth_test::Fixture {
   Members() {
@@ -25,8 +31,8 @@ struct Members : auth_test::Fixture {
   // Both apply the entry.
   std::string login(std::string_view user, int64_t seconds, uint64_t index) {
     const std::string prefix = issuer.make_prefix();
-    peer.issue(user, prefix, Index(index), at(seconds));
-    return issuer.issue(user, prefix, Index(index), at(seconds));
+    issue(peer, user, prefix, Index(index), at(seconds));
+    return issue(issuer, user, prefix, Index(index), at(seconds));
   }
   State look_up(SimpleTokens& tokens, const std::string& token, int64_t seconds, uint64_t applied = 1000) {
     return tokens.find(token, Index(applied), at(seconds)).state;
@@ -48,7 +54,7 @@ TEST_CASE("auth: a simple token has etcd's format and is valid only on members t
   const std::string prefix = copy.make_prefix();
   CHECK(prefix != token.substr(0, 16));
   CHECK(prefix != copy.make_prefix());
-  CHECK(m.look_up(m.issuer, copy.issue("root", prefix, Index(40), at(2)), 3) == State::kInvalid);
+  CHECK(m.look_up(m.issuer, issue(copy, "root", prefix, Index(40), at(2)), 3) == State::kInvalid);
 }
 
 TEST_CASE("auth: a simple token expires when it is unused for the TTL") {
@@ -100,8 +106,8 @@ TEST_CASE("auth: malformed simple tokens, and tokens of entries not yet applied"
 
 TEST_CASE("auth: the table of simple tokens is bounded") {
   Members m;
-  const std::string first = m.peer.issue("bob", "abcdefghijklmnop", Index(2), at(0));
-  for (size_t i = 0; i < SimpleTokens::kTokensMax; ++i) m.peer.issue("bob", "abcdefghijklmnop", Index(i + 3), at(1));
+  const std::string first = issue(m.peer, "bob", "abcdefghijklmnop", Index(2), at(0));
+  for (size_t i = 0; i < SimpleTokens::kTokensMax; ++i) issue(m.peer, "bob", "abcdefghijklmnop", Index(i + 3), at(1));
   CHECK(m.peer.size() == SimpleTokens::kTokensMax);
   CHECK(m.look_up(m.peer, first, 1, 1'000'000) == State::kInvalid);
 }
