@@ -18,22 +18,22 @@ constexpr char kMarkType = 'm';
 constexpr size_t kEntryHeadBytes = 13, kMarkBytes = 17;
 constexpr size_t kLongFileBytes = 128u << 10;  // a block of this size justifies a read-ahead thread
 
-// The entry of a login has the secret part of a token, which no restore needs. nullopt: any other entry.
-std::optional<std::string> login_without_secrets(const raft::Entry& entry) {
-  wire::InternalRequest request;
-  if (entry.type != raft::EntryType::kNormal || !wire::parse(entry.payload(), request)) return std::nullopt;
-  etcdserverpb::InternalAuthenticateRequest login;
-  if (request.op != wire::Op::kAuthenticate || !login.ParseFromString(std::string(request.body))) return std::nullopt;
-  login.clear_simple_token();
-  login.clear_password();
-  return wire::encode_internal_request(request.header, request.op, login.SerializeAsString());
-}
-
 }  // namespace
 
+raft::Entry without_token(raft::Entry entry) {
+  wire::InternalRequest request;
+  if (entry.type != raft::EntryType::kNormal || !wire::parse(entry.payload(), request)) return entry;
+  etcdserverpb::InternalAuthenticateRequest login;
+  if (request.op != wire::Op::kAuthenticate || !login.ParseFromString(std::string(request.body))) return entry;
+  login.clear_simple_token();
+  login.clear_password();
+  entry.data =
+      std::make_shared<const std::string>(wire::encode_internal_request(request.header, request.op, login.SerializeAsString()));
+  return entry;
+}
+
 void append_entry(std::string& out, const raft::Entry& entry) {
-  const std::optional<std::string> login = login_without_secrets(entry);
-  const std::string_view data = login ? *login : entry.payload();
+  const std::string_view data = entry.payload();
   char head[kEntryHeadBytes] = {static_cast<char>(entry.type)};
   base::store_le64(head + 1, entry.term.value());
   base::store_le32(head + 9, static_cast<uint32_t>(data.size()));

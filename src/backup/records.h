@@ -30,7 +30,8 @@ struct Mark {
   bool is_late = false;  // the member was catching up: the cluster may have committed these entries much earlier
 };
 
-// A login is stored without its token.
+// The entry of a login has the secret part of a token, which no restore needs. Any other entry is returned as it is.
+raft::Entry without_token(raft::Entry entry);
 void append_entry(std::string& out, const raft::Entry& entry);
 void append_mark(std::string& out, const Mark& mark);
 

@@ -174,7 +174,9 @@ bool Repair::has_lost_patience() const {
 void Repair::serve_peers() {
   const auto handler = [this](const std::shared_ptr<rpc::HttpCall>& call) {
     if (web::serve_proof(proofs_, *call) || (leader_ != nullptr && leader_->snapshot.serve(call))) return;
-    call->finish(web::plain_error(503, "it is repairing its own store"));
+    rpc::HttpResponse refusal = web::plain_error(503, "it is repairing its own store");
+    refusal.headers.add(peer::kRepairingField, "1");
+    call->finish(std::move(refusal));
   };
   const base::Status served = standby_.serve_peers(handler, [this] {
     if (leader_ != nullptr) leader_->link.transport().stop([] {});

@@ -628,7 +628,7 @@ asio::awaitable<void> Peer::read_streams(std::shared_ptr<Peer>, Channel channel)
     rotate(used);
     set_inactive(ended);
     if (!attempt.was_open && channel == Channel::kMessage) stream_failure_ = {ended, attempt.met_other_cluster};
-    if (!attempt.was_open && ended.cause() == base::Cause::kConnectionRefused)
+    if (attempt.is_repairing || (!attempt.was_open && ended.cause() == base::Cause::kConnectionRefused))
       refused_urls_.insert(used);
     else
       refused_urls_.erase(used);
@@ -655,6 +655,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   const int answered = client.head().status;
   const std::string their_cluster(client.head().find("x-etcd-cluster-id"));
   if (answered != 200 || their_cluster != base::hex(shared_->us.cluster_id)) {
+    attempt->is_repairing = !client.head().find(kRepairingField).empty();
     const bool has_reason = answered == 410 || answered == 412;
     if (has_reason) event = co_await client.next(shared_->timeouts.read);
     const std::string_view body = event.ok() && *event == http1::Event::kBody ? client.body() : std::string_view();
@@ -669,6 +670,7 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   }
   if (!shared_->admits_lineage(id_, client.head().find(kLineageField))) co_return Status(Code::kUnavailable, kLineageMismatch);
   attempt->was_open = true;
+  is_release_8_ = !client.head().find(kLineageField).empty() && client.head().find(kProofsField).empty();
   if (channel == Channel::kMessage) stream_failure_ = {};
   record_round_trip(shared_->now() - asked);
   set_active();

@@ -99,6 +99,7 @@ rpc::Metadata PeerPort::headers() const {
 rpc::Metadata PeerPort::stream_headers() const {
   rpc::Metadata fields = headers();
   fields.append("X-Server-Version", transport_.us().version);
+  fields.append(peer::kProofsField, "1");
   if (const std::string lineage = transport_.lineage(); !lineage.empty()) fields.append(peer::kLineageField, lineage);
   return fields;
 }

@@ -11,6 +11,10 @@ namespace {
 using base::Result;
 using base::Status;
 
+LoginTokens tokens_in_fingerprint(const Tail& tail) {
+  return tail.position.last.kind == Kind::kChunk ? LoginTokens::kLeftOut : LoginTokens::kIncluded;
+}
+
 // Of a full copy only the header is read; the auditor verifies the rest.
 Status read_last_file(Archive& archive, const Timeline& timeline, Tail& tail) {
   const bool has_chunks = !timeline.chunks.empty();
@@ -23,7 +27,7 @@ Status read_last_file(Archive& archive, const Timeline& timeline, Tail& tail) {
     tail.fingerprint_entries = kFingerprintEntries;
     return {};
   }
-  Fingerprint newest;
+  Fingerprint newest(LoginTokens::kLeftOut);
   Status read = read_to_end(**reader, [&](Records::Kind kind, const Records& records) {
     if (kind == Records::Kind::kEntry && records.entry().index + kFingerprintEntries > tail.position.last.last) {
       newest.add(records.entry());
@@ -82,7 +86,7 @@ void find_in_wal(const WalLocation& wal, Tail& tail) {
   const uint64_t count = std::max<uint64_t>(std::min(tail.fingerprint_entries, last.last.value()), 1);
   const raft::EntryId end{last.last_term, last.last};
   const Result<WalRange> range = WalRange::find(wal, last.last - (count - 1), std::span(&end, 1), 0);
-  Fingerprint fingerprint;
+  Fingerprint fingerprint(tokens_in_fingerprint(tail));
   const auto add = [&fingerprint](const raft::Entry& entry) {
     fingerprint.add(entry);
     return Status();
@@ -97,7 +101,7 @@ HistoryMatch compare_with_log(const Tail& tail, const raft::Log& log, base::Inde
   const Header& last = tail.position.last;
   if (last.last > applied) return HistoryMatch::kForeign;
   const std::string unknown(kDigestBytes, '\0');
-  std::string own_fingerprint = fingerprint_of(log, last.last, tail.fingerprint_entries);
+  std::string own_fingerprint = fingerprint_of(log, last.last, tail.fingerprint_entries, tokens_in_fingerprint(tail));
   if (own_fingerprint == unknown) own_fingerprint = tail.wal_fingerprint.value_or(unknown);
   if (own_fingerprint != unknown && tail.fingerprint != unknown && own_fingerprint != tail.fingerprint)
     return HistoryMatch::kForeign;

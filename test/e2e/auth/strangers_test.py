@@ -250,6 +250,15 @@ class Copies(unittest.TestCase):
             member.start()
             wait_for_line(member, "continuing the backup")
 
+    def test_a_backup_that_ends_with_a_full_copy_after_a_login_is_continued(self):
+        backup = self.enterContext(tempfile.TemporaryDirectory())
+        with Member(FAST_BCRYPT) as member:
+            enable(member)
+            member.flags.append(f"--backup-url=file://{backup}")
+            member.restart()
+            wait_until("the first full copy", lambda: backup_lag(member) == 0)
+            wait_for_line(member.restart(), "continuing the backup")
+
     def test_a_replay_does_not_revive_an_expired_token(self):
         with Cluster(FAST_BCRYPT, "--auth-token-ttl=2") as cluster:
             replaying, lagging = cluster.followers()
@@ -261,8 +270,19 @@ class Copies(unittest.TestCase):
             cluster.start()
             for member in cluster.members:
                 self.assertEqual(expired.at(member).refusal("kv/range", key=text(KEY)), INVALID_TOKEN)
-            root = User(lagging, "root", "root")
-            self.assertEqual([root.at(member).get(KEY) for member in cluster.members], [None] * 3)
+                wait_until("a new login",
+                           lambda: User(lagging, "root", "root").at(member).refusal("kv/put", key=text(KEY)) is None)
+
+    def test_a_paused_member_does_not_revive_an_expired_token(self):
+        with Cluster(FAST_BCRYPT, "--auth-token-ttl=2") as cluster:
+            leader, paused = cluster.leader(), cluster.followers()[0]
+            enable_in(cluster)
+            paused.pause()
+            expired = User(leader, "root", "root")
+            time.sleep(2.5)
+            paused.resume()
+            self.assertEqual(expired.at(paused).refusal("kv/put", key=text(KEY)), INVALID_TOKEN)
+            wait_until("a new login", lambda: User(paused, "root", "root").refusal("kv/put", key=text(KEY)) is None)
 
 
 if __name__ == "__main__":

@@ -57,6 +57,7 @@ def ask(url, method, path, headers, body):
         response = connection.getresponse()
         given = {name.lower(): value for name, value in response.getheaders() if name.lower() not in ("date", "content-length")}
         given.pop("x-etcd-lineage", None)  # "Members with the same IDs" in man/differences.md
+        given.pop("x-etcd-member-proofs", None)
         streams = response.status == 200 and path.startswith("/raft/stream/")
         return response.status, given, "" if streams else response.read().decode(errors="replace")
     finally:

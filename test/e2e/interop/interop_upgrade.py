@@ -35,6 +35,9 @@ class Upgrade(unittest.TestCase):
         restarts = []
         for member in cluster.members:
             time.sleep(MIXED_SECONDS)
+            for asked in cluster.members:
+                report = json.loads(asked.ctl(ROOT, "doctor", "--skip-hash", "-w", "json", check=False).stdout)
+                self.assertEqual([found for found in report.get("findings") or [] if found["check"].startswith("backup")], [])
             cluster.ctl(ROOT, "member", "can-stop", member.name, "--wait=1m")
             began = time.time()
             member.stop()
@@ -42,6 +45,7 @@ class Upgrade(unittest.TestCase):
             member.start()
             restarts.append((member.client_url, began, time.time()))
         wait_until("a sound cluster and backup", lambda: cluster.ctl(ROOT, "doctor", check=False).returncode == 0, 120)
+        self.assertEqual(len(list(Path(backup).rglob("*.base"))), 1, "one timeline")
         *failures, total = map(json.loads, load.communicate()[0].splitlines())
         print(f"{total['successes']} requests succeeded, and these failed: {failures}")
 
