@@ -35,7 +35,6 @@ inline constexpr EtcdError kAuthNotEnabled{"etcdserver: authentication is not en
 inline constexpr EtcdError kPermissionDenied{"etcdserver: permission denied"};
 inline constexpr EtcdError kUserExists{"etcdserver: user name already exists"};
 inline constexpr EtcdError kRoleExists{"etcdserver: role name already exists"};
-inline constexpr EtcdError kRootRoleMissing{"etcdserver: root user does not have root role"};
 inline constexpr EtcdError kTooManyLearners{"etcdserver: too many learner members in cluster"};
 inline constexpr EtcdError kLearnerNotReady{"etcdserver: can only promote a learner member which is in sync with leader"};
 

@@ -65,7 +65,22 @@ Status create_root(const std::string& password, Connection& connection) {
   return status.ok() ? grant_root_role(connection, std::ranges::count(roles.roles(), "root") > 0) : status;
 }
 
-// Creates and grants the root role if that is all that is missing.
+// Grants the root role if that is all that is missing. It looks first, because the client would log a refused AuthEnable.
+Status complete_root(Connection& connection) {
+  using namespace etcdserverpb;
+  AuthUserListResponse users;
+  Status status = call_auth(connection, "UserList", AuthUserListRequest(), users, Retry::kRead);
+  if (!status.ok() || std::ranges::count(users.users(), "root") == 0) return status;
+  AuthUserGetRequest get;
+  get.set_name("root");
+  AuthUserGetResponse root;
+  status = call_auth(connection, "UserGet", get, root, Retry::kRead);
+  if (!status.ok() || std::ranges::count(root.roles(), "root") > 0) return status;
+  AuthRoleListResponse roles;
+  status = call_auth(connection, "RoleList", AuthRoleListRequest(), roles, Retry::kRead);
+  return status.ok() ? grant_root_role(connection, std::ranges::count(roles.roles(), "root") > 0) : status;
+}
+
 Exit run_enable(const Invocation& invocation, const EnableOptions& options) {
   if (!invocation.arguments.empty()) return fail(kExitBadArguments, "auth enable command does not accept any arguments");
   Setup setup;
@@ -78,13 +93,9 @@ Exit run_enable(const Invocation& invocation, const EnableOptions& options) {
     }
     if (const Status created = create_root(setup.config.password, connection); !created.ok()) return failed(created);
   }
-  const auto enable = [&connection] {
-    return call_auth(connection, "AuthEnable", etcdserverpb::AuthEnableRequest(), etcdserverpb::AuthEnableResponse());
-  };
-  Status status = enable();
-  if (wire::etcd_errors::kRootRoleMissing.matches(status)) {
-    status = grant_root_role(connection, /*exists=*/false);
-    if (status.ok()) status = enable();
+  Status status = complete_root(connection);
+  if (status.ok()) {
+    status = call_auth(connection, "AuthEnable", etcdserverpb::AuthEnableRequest(), etcdserverpb::AuthEnableResponse());
   }
   if (!status.ok()) return failed(status);
   invocation.terminal.out << "Authentication Enabled\n";
