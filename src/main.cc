@@ -107,7 +107,8 @@ std::string modes_help() {
     text += fmt::format("  etcd {:<30}{}{}\n", use, mode.what, alias);
   }
   text += fmt::format("  etcd {:<30}print the version and the release\n", "version");
-  return text + fmt::format("  etcd {:<30}print a script for completion in that shell\n\n", "completion SHELL");
+  return text + fmt::format("  etcd {:<30}print a script for completion in that shell\n\n", "completion SHELL") +
+         "For a new cluster with TLS, start with `etcd utl init`. To check a running one, use `etcd ctl doctor`.\n\n";
 }
 
 int run_server(int argc, char** argv) { return cli::server_main(argc, argv, modes_help()); }
@@ -168,6 +169,8 @@ std::string command_hint(const std::string& word) {
     if (mode.link == nullptr) add_commands(mode.word, base::split(mode.commands, '|'));
   }
   for (const char* own : {"help", "completion", "version"}) meanings[own] = {own};
+  meanings["status"].insert(meanings["status"].begin(), "ctl doctor");
+  meanings["health"] = {"ctl doctor"};
   meanings["proxy"] = {"grpc-proxy"};
   const auto words = std::views::keys(meanings);
   const std::string meant = cli::closest_match(word, Words(words.begin(), words.end()));

@@ -185,20 +185,6 @@ void add_flags(const FlagSets& flags, const FlagSet& global, std::string_view ty
   }
 }
 
-// Whether the usage line allows a key as the argument at `position`: "get [options] <key> [range_end]".
-bool takes_key_at(std::string_view use, size_t position) {
-  constexpr std::string_view kKeyNames[] = {"key", "prefix", "key or prefix", "range_end", "endkey"};
-  size_t required = 0, all = 0;  // arguments before this one
-  for (size_t at = use.find_first_of("<["); at != use.npos; at = use.find_first_of("<[", at + 1)) {
-    const std::string_view name = use.substr(at + 1, use.find_first_of(">]", at) - at - 1);
-    if (name == "options") continue;
-    if (std::ranges::count(kKeyNames, name) > 0 && required <= position && position <= all) return true;
-    ++all;
-    if (use[at] == '<') ++required;
-  }
-  return position == 0 && use.find("{key ") != use.npos;
-}
-
 Completions key_candidates(Command& command, const std::string& typed) {
   // cobra's scripts and those of earlier releases expand a candidate, or insert it without quotes.
   const bool is_quoted = std::getenv("COMPLETION_IS_QUOTED") != nullptr;
@@ -234,6 +220,19 @@ std::string wrong_arguments(const Command& command, const std::vector<std::strin
 }
 
 }  // namespace
+
+bool takes_key_at(std::string_view use, size_t position) {
+  constexpr std::string_view kKeyNames[] = {"key", "prefix", "key or prefix", "range_end", "endkey"};
+  size_t required = 0, all = 0;  // arguments before this one
+  for (size_t at = use.find_first_of("<["); at != use.npos; at = use.find_first_of("<[", at + 1)) {
+    const std::string_view name = use.substr(at + 1, use.find_first_of(">]", at) - at - 1);
+    if (name == "options") continue;
+    if (std::ranges::count(kKeyNames, name) > 0 && required <= position && position <= all) return true;
+    ++all;
+    if (use[at] == '<') ++required;
+  }
+  return position == 0 && use.find("{key ") != use.npos;
+}
 
 Completions complete(Command& root, const std::vector<std::string>& words) {
   Completions out;

@@ -21,6 +21,9 @@ struct Completions {
   bool continues = false;  // the shell adds no space, as after a folder
 };
 
+// Whether the usage line allows a key as the argument at `position`: "get [options] <key> [range_end]".
+bool takes_key_at(std::string_view use, size_t position);
+
 // What may stand for the last of `words`, the one being typed; those before it are finished.
 Completions complete(Command& root, const std::vector<std::string>& words);
 

@@ -9,6 +9,7 @@
 #include "cli/invocation.h"
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/commands/old_flags.h"
+#include "modes/ctl/denial.h"
 #include "modes/ctl/extra/checked_output.h"
 #include "modes/ctl/extra/own_commands.h"
 #include "modes/ctl/extra/readable.h"
@@ -29,6 +30,8 @@ std::unique_ptr<Command> make_ctl_commands(Api api) {
   for (auto& [name, flag] : root->handed_down().all()) flag.hidden = true;  // `etcdctl options` lists them
   root->state = flags;
   root->explain_failure = [flags](const Exit& failure) {
+    const std::string denial = flags->explains_errors ? denial_text(failure, *flags) : "";
+    if (!denial.empty()) return escape_lines(cli::error_line(denial));
     const std::string text = flags->explains_errors ? cli::error_line(flags->dial_advice.one_line(failure, flags->endpoints))
                                                     : cli::error_line(failure.error) + flags->dial_advice.text();
     return cli::prints_for_reading(STDERR_FILENO) ? escape_lines(text) : text;

@@ -19,6 +19,7 @@
 #include "cli/password.h"
 #include "cli/text.h"
 #include "client/srv_endpoints.h"
+#include "modes/ctl/denial.h"
 #include "modes/ctl/extra/checked_output.h"
 #include "modes/ctl/extra/readable.h"
 
@@ -180,6 +181,7 @@ Exit prepare(const Invocation& invocation, Setup& setup) {
   GlobalFlags& flags = global_flags(invocation.command);
   flags.explains_errors = is_for_reading(invocation.command, STDERR_FILENO);
   if (flags.explains_errors) base::log::use_brief_format();
+  flags.keys = keys_text(invocation);
   if (Exit exit = read_environment(invocation.command); exit.code != kExitOk) return exit;
   // This is the way to etcdctl's output for a script under `ssh -t`.
   if (flags.write_out == "simple" && inherited_flags(invocation.command).at("write-out")->changed) keep_output_raw();

@@ -41,6 +41,7 @@ struct GlobalFlags {
   std::function<cli::Exit()> as_version_3;  // with ETCDCTL_API=2: the same command line without it
   cli::DialAdvice dial_advice;              // what was found out about the endpoints
   bool explains_errors = false;             // stderr is for reading; set by prepare()
+  std::string keys;                         // what the command works on, for an error; set by prepare()
   bool may_prompt = true;                   // for a missing password
 };
 

@@ -1,5 +1,6 @@
 #include "modes/ctl/status_summary.h"
 
+#include <absl/strings/ascii.h>
 #include <absl/strings/str_join.h>
 #include <fmt/format.h>
 
@@ -93,7 +94,8 @@ std::string alarms_cell(const StatusSource& source, const StatusSources& all) {
     }
   }
   const std::optional<browsepb::BackupState> backup = member::find_backup_state(source.status);
-  if (backup && !backup->error().empty() && !backup->starting()) alarms.emplace("backup failing");
+  const bool has_leader = source.status.leader() != 0;  // The backup waits for one.
+  if (has_leader && backup && !backup->error().empty() && !backup->starting()) alarms.emplace("backup failing");
   return alarms.empty() ? "none" : escape_name(absl::StrJoin(alarms, ", "));
 }
 
@@ -133,6 +135,13 @@ Exit address_all_members(Setup& setup, etcdserverpb::MemberListResponse& list) {
 }
 
 }  // namespace
+
+void print_member_summary(const etcdserverpb::MemberListResponse& list, Terminal& terminal) {
+  Cells cells = member_cells(list);
+  for (std::string& title : cells.titles) absl::AsciiStrToUpper(&title);
+  cells.rows.insert(cells.rows.begin(), cells.titles);
+  print_columns(cells.rows, terminal.out);
+}
 
 Exit print_status_summary(Setup setup, bool cluster, Terminal& terminal) {
   etcdserverpb::MemberListResponse list;

@@ -18,6 +18,7 @@ class Mistakes(unittest.TestCase):
                                  ("put", 1, 'Did you mean "etcd ctl put"?'), ("init", 1, 'Did you mean "etcd utl init"?'),
                                  ("check", 1, 'Did you mean "etcd ctl check" or "etcd utl check"?'),
                                  ("save", 1, 'Did you mean "etcd snapshot save"?'),
+                                 ("status", 1, 'Did you mean "etcd ctl doctor" or "etcd snapshot status"?'),
                                  ("docter", 1, 'Did you mean "etcd ctl doctor"?'), ("etcdctl", 1, 'Did you mean "etcd ctl"?'),
                                  ("proxy", 1, 'Did you mean "etcd grpc-proxy"?'), ("name", 1, "Did you mean --name?")):
             with self.subTest(word):

@@ -1,3 +1,5 @@
+#include <unistd.h>
+
 #include <absl/strings/ascii.h>
 
 #include <algorithm>
@@ -14,6 +16,7 @@
 #include "modes/ctl/membership/member_operations.h"
 #include "modes/ctl/requests.h"
 #include "modes/ctl/session.h"
+#include "modes/ctl/status_summary.h"
 #include "net/url.h"
 
 namespace ctl {
@@ -43,7 +46,10 @@ Exit run_member_list(const Invocation& invocation, const ListOptions& options) {
   Setup setup;
   etcdserverpb::MemberListResponse response;
   exit = send(invocation, "/etcdserverpb.Cluster/MemberList", request, client::Retry::kRead, setup, response);
-  return exit.code == kExitOk ? setup.printer->member_list(response) : exit;
+  if (exit.code != kExitOk) return exit;
+  if (!is_for_reading(invocation.command, STDOUT_FILENO)) return setup.printer->member_list(response);
+  print_member_summary(response, invocation.terminal);
+  return exit;
 }
 
 std::unique_ptr<Command> make_list_command() {

@@ -1,3 +1,5 @@
+#include <unistd.h>
+
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/requests.h"
 #include "modes/ctl/session.h"
@@ -20,6 +22,10 @@ $ put <key> < file
 )";
 
 Exit run_put(const Invocation& invocation, const PutOptions& options) {
+  // etcdctl drops further words, and scripts may rely on that.
+  if (invocation.arguments.size() > 2 && is_for_reading(invocation.command, STDOUT_FILENO)) {
+    return cli::fail(cli::kExitBadArguments, "put takes one key and one value; quote a value that has spaces");
+  }
   etcdserverpb::PutRequest request;
   Exit exit = make_put_request(options, invocation.arguments, invocation.terminal, request);
   if (exit.code != kExitOk) return exit;
