@@ -2,9 +2,13 @@
 #include <algorithm>
 #include <memory>
 
+#include "auth/jwt.h"
 #include "backup/archive.h"
+#include "base/key_file.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
+#include "datadir/data_dir.h"
+#include "lifecycle/audit.h"
 #include "lifecycle/directory_claim.h"
 #include "lifecycle/ports.h"
 #include "lifecycle/probes.h"
@@ -49,6 +53,29 @@ BackupListing list_backup(const cluster::Config& config) {
   std::vector<BackedUpCluster> listed;
   for (const backup::Cluster& cluster : *clusters) listed.push_back(describe_backed_up(config, **archive, cluster));
   return listed;
+}
+
+Status check_token_keys(const std::string& auth_token) {
+  if (!auth_token.starts_with("jwt,")) return {};
+  const Result<auth::JwtOptions> options = auth::parse_jwt_options(auth_token);
+  if (!options.ok()) return options.status();
+  const auto read = [](const std::string& path) { return path.empty() ? std::string() : base::read_key_bytes(path); };
+  const Result<std::string> public_key = read(options->public_key_path), private_key = read(options->private_key_path);
+  if (!public_key.ok() || !private_key.ok()) return public_key.ok() ? private_key.status() : public_key.status();
+  return auth::Jwt::make(*options, *public_key, *private_key).status();
+}
+
+// What a member opens only once it has a log. One that joined and then failed on it would keep the seat of the only learner.
+Status check_files_before_joining(const cluster::Config& config, io::Disk& disk) {
+  if (const Result<bool> has_log = datadir::has_log(config, disk); has_log.ok() && *has_log) return {};
+  if (!config.backup_url.empty()) {
+    const auto archive = backup::Archive::open(config.backup_url, config.backup_key_file);
+    if (!archive.ok()) return archive.status();
+  }
+  if (const Status keys = check_token_keys(config.auth_token); !keys.ok()) return keys.with_context("--auth-token");
+  const base::RealClock clock;
+  base::metrics::Registry unexposed;
+  return Audit::open(config.audit, base::log::SideLog::kQueueBytesMax, clock, unexposed).status();
 }
 
 web::Outage waiting_outage(const std::string& reason) { return {"waiting to start: " + reason, std::nullopt}; }
@@ -108,6 +135,7 @@ rpc::HttpResponse Waiting::handle_peer_request(const rpc::HttpRequest& http) {
 Event Waiting::run() {
   members_.set_dialling(context_.ports.dial_options());
   Status status = context_.probes.answer(Probes::Clients::kRefuse, waiting_outage(starter_.reason()));
+  if (status.ok()) status = check_files_before_joining(context_.config, runtime_.disk());
   if (status.ok()) status = context_.claim.take(context_.wait_for_store());
   if (status.ok()) status = starter_.open(context_.wait_for_store());
   context_.claim.release();

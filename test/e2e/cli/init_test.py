@@ -125,7 +125,7 @@ class Files(unittest.TestCase):
         description.write_text(text + "  scrub-interval: 24\n")
         self.refused("24 nanoseconds")
         description.write_text(text + "  quota-bakend-bytes: 1\n")
-        self.assertIn("quota-bakend-bytes", self.init().stderr)
+        self.refused('"quota-bakend-bytes"; did you mean "quota-backend-bytes"?')
         description.write_text(text)
         self.assertIn("for their new settings: m1, m2, m3\n", self.init().stdout)
         self.assertEqual((self.init().stdout.count("\n"), description.read_text()), (1, text))

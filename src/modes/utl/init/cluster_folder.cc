@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <filesystem>
 
 #include "backup/object_store.h"
 #include "base/text/trimmed.h"
@@ -42,6 +43,15 @@ void add_missing(const HostList& more, HostList& hosts) {
   for (const std::string& host : more) {
     if (std::ranges::count(hosts, host) == 0) hosts.push_back(host);
   }
+}
+
+// The line number would be that of the generated file.
+std::string note_text(const Note& note) {
+  std::string text = note.msg + ": " + std::string(note.fields.front().value_json());
+  for (const base::log::Field& field : note.fields) {
+    if (field.key() == "did-you-mean") text += "; did you mean " + std::string(field.value_json()) + "?";
+  }
+  return text;
 }
 
 // One operation: open() or create(), changes to the description, and commit().
@@ -401,7 +411,8 @@ class FolderUpdate {
 
     Settings settings = settings_of(member, description_, token_);
     const std::string path = folder + "/etcd.yml", text = member_configuration(settings);
-    check_configuration(path, text);
+    const std::string key_file = check_configuration(path, text).backup_key_file;
+    if (!key_file.empty()) provide_backup_key(folder, key_file);
     if (files_.exists(path)) {
       // The list of members matters only at a start.
       Settings before = files_.take(parse_settings(files_.read(path)), path);
@@ -413,7 +424,7 @@ class FolderUpdate {
   }
 
   // A mistake in the description must show here, and not when a member restarts.
-  void check_configuration(const std::string& path, const std::string& text) {
+  cluster::Config check_configuration(const std::string& path, const std::string& text) {
     cluster::Config config = cluster::Config::defaults();
     bool is_plain = false;
     std::vector<Note> notes;
@@ -424,9 +435,29 @@ class FolderUpdate {
       if (!review.refused.empty()) valid = Status(Code::kInvalidArgument, review.refused.front());
     }
     if (valid.ok() && !config.backup_url.empty()) valid = backup::check_store_url(config.backup_url);
+    // A member only warns of these, as Go etcd does, and then runs without the setting.
+    if (valid.ok() && !notes.empty()) valid = Status(Code::kInvalidArgument, note_text(notes.front()));
     if (!valid.ok()) files_.fail(valid.code(), "cluster.yml gives an invalid " + path + ": " + std::string(valid.text()));
-    for (const Note& note : notes) {
-      add_missing({"cluster.yml: " + note.msg + ": " + std::string(note.fields.front().value_json())}, changes_.warnings);
+    return config;
+  }
+
+  // Gives a member the backup key that the others have in their folders. A key file is never overwritten.
+  void provide_backup_key(const std::string& folder, const std::string& key_file) {
+    const std::string name = io::base_name(key_file);
+    std::error_code error;
+    if (std::filesystem::weakly_canonical(files_.full(folder), error) ==
+        std::filesystem::path(key_file).lexically_normal().parent_path()) {
+      if (files_.exists(io::join(folder, name))) return;
+      std::set<std::string> keys;
+      for (const InitMember& member : description_.members) {
+        const std::string path = io::join("members/" + member.name, name);
+        if (files_.exists(path)) keys.insert(files_.read(path));
+      }
+      if (keys.size() == 1) return write_in(folder, name, *keys.begin());
+      changes_.warnings.push_back(folder + " lacks the backup key " + name + ", without which that member does not start; " +
+                                  (keys.empty() ? "put it there" : "the other members' files differ, so copy the current one"));
+    } else if (added_.contains(folder)) {
+      changes_.warnings.push_back(folder + " does not include the backup key; copy " + key_file + " to that machine too");
     }
   }
 
