@@ -316,6 +316,7 @@ Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions&
     base::log::info("marking revision compacted", {{"revision", bumped}});
     storage::put_row(backend, Bucket::kMeta, "scheduledCompactRev", revision_key(bumped));
   }
+  if (options.disables_auth) storage::put_row(backend, Bucket::kAuth, "authEnabled", std::string(1, '\0'));
   cluster::Membership membership(backend, cluster.self, cluster.id, 0);
   for (const cluster::Member& member : cluster.members) {
     membership.apply({0, raft::ConfChangeType::kAddNode, member.id, cluster::member_json(member)});

@@ -45,6 +45,7 @@ struct RestoreOptions {
   // The directory holds a member, which stays as it is: swap_in_staged_restore() then replaces it.
   bool is_staged = false;
   bool leaves_database = false;  // also writes member/snap/db, if there is room, so that Go etcd can start on the result
+  bool disables_auth = false;    // users and roles stay
   datadir::WaitForLock wait;     // the file may be the database of a running member
   datadir::Exchange exchange;    // if set, a RestorePlaceholder holds the name of the member directory meanwhile
   // If set, it receives the summary of the new store, which costs memory for each key.

@@ -217,6 +217,7 @@ std::unique_ptr<Command> make_backup_command() {
   command->add(make_backup_subcommand("list <url>", "Shows which revisions and times can be restored", list));
   command->add(
       make_backup_subcommand("verify <url>", "Replays a whole backup and reports damaged, missing or foreign files", verify));
+  command->add(make_drill_command());
   command->add(make_backup_subcommand("prune <url>", "Removes the files that are older than the retention period", prune));
   command->add(make_backup_subcommand("dismiss <url>", "Gives up the data that a cluster lost when it started over", dismiss));
   return command;

@@ -38,6 +38,7 @@ std::unique_ptr<Command> make_bbolt_command();
 std::unique_ptr<Command> make_check_command();
 std::unique_ptr<Command> make_cluster_restore_command();
 std::unique_ptr<Command> make_defrag_command();
+std::unique_ptr<Command> make_drill_command();
 std::unique_ptr<Command> make_hashkv_command();
 std::unique_ptr<Command> make_init_command();
 std::unique_ptr<Command> make_migrate_command();

@@ -229,7 +229,9 @@ Exit restore(const RestoreFlags& flags, const Terminal& terminal) {
   options.mark_compacted = flags.mark_compacted;
   options.choose_bump = flags.choose_bump;
   options.is_staged = flags.is_staged;
-  options.leaves_database = true;
+  options.disables_auth = flags.drill != nullptr;
+  options.leaves_database = flags.drill == nullptr;
+  options.summary = flags.drill;
   options.wait = wait_for_lock(flags.lock_timeout);
   io::StoppableDisk disk(real_disk);
   options.exchange = std::bind_front(&io::RealDisk::exchange, &real_disk);

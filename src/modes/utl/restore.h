@@ -8,6 +8,7 @@
 
 #include "backup/restore/moment.h"
 #include "cli/command.h"
+#include "datadir/snapshot_file.h"
 
 namespace cli::utl {
 
@@ -37,6 +38,8 @@ struct RestoreFlags {
   bool replaces_member = false;  // the data directory may hold one
   bool is_staged = false;        // these as in recovery::RestoreOptions
   std::function<uint64_t(int64_t revision)> choose_bump;
+  // --- set by `etcdutl backup drill` ---
+  datadir::StoreSummary* drill = nullptr;  // gets the summary of a copy that has authentication off
 };
 
 Exit restore(const RestoreFlags& flags, const Terminal& terminal);
