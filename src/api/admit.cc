@@ -171,14 +171,6 @@ void serve_unary(const Components& parts, const Method& method, AuditLog* audit,
 
 // --- the admission queue ---
 
-// The name under which a call is queued. A token that has not been verified yet gives none.
-std::string queue_name(const Components& parts, const rpc::CallContext& context) {
-  auth::Identity who;
-  const std::optional<Status> identified = parts.access.enabled() ? parts.access.identify(context, &who) : std::nullopt;
-  if (identified && identified->ok() && !who.user.empty()) return std::move(who.user);
-  return std::string(context.tls_common_name == rpc::kUnnamedCertificate ? std::string_view() : context.tls_common_name);
-}
-
 // All checks are made when the call starts, so that they hold for the state that it runs in.
 class QueuedCall final : public Admission::Job {
  public:
@@ -189,7 +181,7 @@ class QueuedCall final : public Admission::Job {
   }
   void refuse(Status reason) override {
     if (audit_ != nullptr)
-      attach_audit(audit_, call_, parts_.access.enabled() ? queue_name(parts_, call_.context()) : std::string());
+      attach_audit(audit_, call_, parts_.access.enabled() ? client_name(parts_, call_.context()) : std::string());
     call_.finish(std::move(reason));
   }
   bool abandoned() const override { return call_.cancelled(); }
@@ -217,7 +209,7 @@ void serve_or_enqueue(const Components& parts, const Method& method, std::option
     serve_unary(parts, method, audit, admission.attach(std::move(call), std::move(slot)));
   };
   if (admission.try_start(demand, start)) return;
-  const std::string name = queue_name(parts, call.context());
+  const std::string name = client_name(parts, call.context());
   admission.enqueue(demand, name, std::make_unique<QueuedCall>(parts, method, audit, std::move(call)));
 }
 
@@ -326,6 +318,13 @@ asio::awaitable<Status> serve_traced(std::shared_ptr<rpc::ServerStream> stream, 
 }
 
 }  // namespace
+
+std::string client_name(const Components& parts, const rpc::CallContext& context) {
+  auth::Identity who;
+  const std::optional<Status> identified = parts.access.enabled() ? parts.access.identify(context, &who) : std::nullopt;
+  if (identified && identified->ok() && !who.user.empty()) return std::move(who.user);
+  return std::string(context.tls_common_name == rpc::kUnnamedCertificate ? std::string_view() : context.tls_common_name);
+}
 
 void run_if_root(Access& access, Caller caller, rpc::UnaryCall call, const UnaryHandler& handler) {
   if (!access.enabled()) return handler(std::move(caller), std::move(call));

@@ -430,6 +430,8 @@ void answer_members(const Components& parts, member::Caller caller, rpc::UnaryCa
       for (browsepb::MemberState& state : states) {
         state.clear_settings();
         state.clear_full_quotas();
+        state.clear_open_ports();
+        state.clear_client_certificates();
       }
     }
     finish_members(parts, caller, is_root, member::make_members_response(parts, std::move(states)), *shared);

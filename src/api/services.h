@@ -97,6 +97,9 @@ class Service {
   const std::shared_ptr<const Parts> parts_;
 };
 
+// The user of a call, or else the common name of its certificate. A token that has not been verified yet gives no user.
+std::string client_name(const Components& parts, const rpc::CallContext& context);
+
 // Runs `handler` if the caller has the root role according to the cluster's current state.
 void run_if_root(member::Access& access, member::Caller caller, rpc::UnaryCall call, const UnaryHandler& handler);
 // Ends the stream as soon as `check` fails, even while it is idle, for as long as the returned object lives.

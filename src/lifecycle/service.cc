@@ -404,6 +404,8 @@ void Service::watch_revocations() {
   runtime_.loop().after(kFileCheckInterval, [this] { watch_revocations(); });
 }
 
+std::string Service::client_name(const rpc::CallContext& context) { return api::client_name(node_->components(), context); }
+
 void Service::schedule_traffic_window() {
   runtime_.loop().after(member::Traffic::kWindow, [this] {
     traffic_.end_window();

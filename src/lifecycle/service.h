@@ -72,6 +72,7 @@ class Service {
   void add_http_handler(Frontend& frontend);
   void schedule_traffic_window();
   void serve_peer(const web::ClientSite& site, const std::shared_ptr<rpc::HttpCall>& call);
+  std::string client_name(const rpc::CallContext& context);
   void watch_revocations();
   void schedule_memory_release();
 
@@ -109,7 +110,7 @@ class Service {
   member::Metrics::Histogram turn_cpu_times_{metrics_.registry, "etcd_debugging_core_loop_turn_cpu_seconds",
                                              "The same, excluding time in which the loop's thread was descheduled.",
                                              turn_bounds_};
-  member::Traffic traffic_{runtime_.clock()};
+  member::Traffic traffic_{runtime_.clock(), std::bind_front(&Service::client_name, this)};
   CallObserver calls_{config_, runtime_.clock(), metrics_, traffic_};
   std::unique_ptr<Audit> audit_;         // null: none
   std::shared_ptr<rpc::Tracer> tracer_;  // null: none

@@ -89,6 +89,13 @@ asio::awaitable<Protocol> sniff(net::Stream& stream, std::string& first) {
   co_return Protocol::kHttp2;
 }
 
+net::SeenCertificates::Use record_certificate(NetLoop& loop, const ServerOptions& options,
+                                              const std::optional<net::CertificateValidity>& certificate,
+                                              const std::string& peer) {
+  if (!certificate) return nullptr;
+  return options.tls->seen_certificates().record(*certificate, peer, loop.clock().unix_ns() / 1'000'000);
+}
+
 }  // namespace
 
 asio::awaitable<void> serve_connection(std::shared_ptr<NetLoop> loop, std::shared_ptr<ServerCore> core,
@@ -110,6 +117,10 @@ asio::awaitable<void> serve_connection(std::shared_ptr<NetLoop> loop, std::share
     opening->cancel_timeout();
     protocol = co_await sniff(*stream, first);
   }
+  const std::optional<net::CertificateValidity> certificate =
+      options->tls != nullptr ? net::verified_certificate(*stream) : std::nullopt;
+  const std::string peer = certificate ? stream->peer() : std::string();
+  const net::SeenCertificates::Use use = record_certificate(*loop, *options, certificate, peer);
   if (protocol == Protocol::kHttp2 &&
       (options->serve_grpc || (options->serve_http && options->serve_http2 && stream->is_tls()))) {
     auto connection = std::make_shared<GrpcConnection>(loop, core, options, std::move(stream));
@@ -120,6 +131,7 @@ asio::awaitable<void> serve_connection(std::shared_ptr<NetLoop> loop, std::share
   } else {
     stream->close();
   }
+  record_certificate(*loop, *options, certificate, peer);
 }
 
 }  // namespace rpc

@@ -53,9 +53,14 @@ HealthMonitor::HealthMonitor(const member::Components& parts)
                 "1 for each problem that this member sees in the cluster; etcdctl doctor explains it.",
                 {"check", "member", "severity"}),
       failures_tolerated_(parts.environment.metrics.registry, "etcd_server_failures_tolerated",
-                          "How many more voters may fail, as this member sees it; -1 if the cluster cannot commit.", {}) {}
+                          "How many more voters may fail, as this member sees it; -1 if the cluster cannot commit.", {}),
+      expiring_clients_(parts.environment.metrics.registry, "etcd_server_client_certificate_expiry_timestamp_seconds",
+                        "When a client's certificate ends that is due for renewal. With authentication on: the first one, "
+                        "without its name.",
+                        {"common_name"}) {}
 
 void HealthMonitor::on_scrape() {
+  if (has_client_names_ && parts_.access.enabled()) expiring_clients_.clear();
   if (!started_ || parts_.environment.loop.clock().now() - *started_ >= kAssessmentIntervalMin) assess();
 }
 
@@ -91,6 +96,13 @@ void HealthMonitor::publish(std::vector<browsepb::MemberState> states) {
     findings_.with({finding.check(), finding.where(), finding.severity()}).set(1);
   }
   failures_tolerated_.with({}).set(report.health().failures_tolerated());
+  expiring_clients_.clear();
+  has_client_names_ = !parts_.access.enabled();
+  for (const browsepb::Certificate& certificate : report.health().expiring_clients()) {
+    // A common name is a user's name, which Go etcd tells only root.
+    expiring_clients_.with({has_client_names_ ? certificate.name() : ""}).set(static_cast<double>(certificate.not_after()));
+    if (!has_client_names_) break;
+  }
   if (waiting.empty()) return;
   if (parts_.access.enabled()) {
     for (browsepb::MemberState& state : states) state = connectivity_of(state);

@@ -77,10 +77,13 @@ void Quota::raise_alarm() {
 void Quota::on_space_freed() { may_clear_own_ = may_clear_own_ || alarms_.any(AlarmType::kNoSpace); }
 
 // A tenth of the quota must be free, or the next writes would bring the alarm back; more if the refused write was larger.
-bool Quota::has_recovered() const {
+uint64_t Quota::recovery_bytes() const {
   const auto limit = static_cast<uint64_t>(std::max<int64_t>(limit_bytes_, 0));
-  return is_below_limit(std::clamp(refused_cost_, limit / 10, limit / 2)) &&
-         disk_.has_room_for(refused_cost_ + kDiskMarginBytes);
+  return std::clamp(refused_cost_, limit / 10, limit / 2);
+}
+
+bool Quota::has_recovered() const {
+  return is_below_limit(recovery_bytes()) && disk_.has_room_for(refused_cost_ + kDiskMarginBytes);
 }
 
 bool Quota::others_form_quorum() const {

@@ -54,6 +54,8 @@ class Quota {
   int64_t limit_bytes() const { return limit_bytes_; }  // negative: unlimited
   // Whether `bytes` more stay below the limit and fit on the disk.
   bool has_room_for(uint64_t bytes) const;
+  // How much of the limit must be free for this member to end the alarm.
+  uint64_t recovery_bytes() const;
   // Raises the alarm for a write of `cost` bytes that does not fit, then answers it, so that its client finds the alarm raised.
   void refuse(uint64_t cost, std::unique_ptr<Waiter> waiter);
   // A request was applied successfully.

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "base/text/plural.h"
 #include "cluster/leftover_settings.h"
 #include "member/operations/quorum_check.h"
 
@@ -17,6 +18,7 @@ using browsepb::MemberState;
 constexpr int64_t kDaySeconds = 86'400;
 constexpr int64_t kRenewalNoticeSecondsMax = 28 * kDaySeconds;
 constexpr int64_t kIssuerClockLeadSecondsMax = 60;
+constexpr size_t kClientsShownMax = 10;
 
 // --- certificates and keys ---
 
@@ -40,6 +42,12 @@ int64_t renewal_notice_s(const browsepb::Certificate& certificate) {
 std::string days_text(int64_t seconds) {
   const int64_t days = seconds / kDaySeconds;
   return days == 0 ? "less than a day" : std::to_string(days) + (days == 1 ? " day" : " days");
+}
+
+std::string time_left_text(int64_t seconds) {
+  if (seconds >= 2 * kDaySeconds) return days_text(seconds);
+  const int64_t minutes = (seconds + 59) / 60;
+  return minutes >= 120 ? base::pluralize(minutes / 60, "hour") : base::pluralize(minutes, "minute");
 }
 
 void check_certificates(const MemberState& state, int64_t unix_s, std::vector<Observation>& out) {
@@ -132,7 +140,105 @@ void check_settings(const std::vector<MemberState>& members, std::vector<Observa
   }
 }
 
+// --- production ---
+
+// One note for all members, because they usually share their settings.
+void check_ports(const std::vector<MemberState>& members, bool for_peers, std::vector<Observation>& out) {
+  std::vector<std::string> anonymous, plain;
+  for (const MemberState& state : members) {
+    for (const browsepb::OpenPort& port : state.open_ports()) {
+      if (port.for_peers() != for_peers) continue;
+      const std::string place = display_name(state.member()) + " at " + port.url();
+      if (!port.authenticates()) anonymous.push_back(place);
+      if (!port.has_tls()) plain.push_back(place);
+    }
+  }
+  const std::string side = for_peers ? "peer" : "client";
+  if (!anonymous.empty()) {
+    out.push_back({"no_authentication", "cluster",
+                   "whoever reaches a " + side + " port can read and change all data: " + absl::StrJoin(anonymous, ", "),
+                   for_peers ? "require peer certificates: see security.md#tls in the manual"
+                             : "enable authentication: see security.md#users-and-roles in the manual"});
+  }
+  if (!plain.empty()) {
+    out.push_back({"no_tls", "cluster", side + " traffic is not encrypted: " + absl::StrJoin(plain, ", "),
+                   "use https in the " + side + " URLs: see security.md#tls in the manual"});
+  }
+}
+
 }  // namespace
+
+std::vector<Observation> check_production(const std::vector<MemberState>& members) {
+  std::vector<Observation> out;
+  if (std::ranges::all_of(members, [](const MemberState& state) { return state.open_ports().empty(); })) return out;
+  check_ports(members, /*for_peers=*/false, out);
+  check_ports(members, /*for_peers=*/true, out);
+  if (std::ranges::none_of(members, &MemberState::backup_configured)) {
+    out.push_back({"no_backup", "cluster", "it has no continuous backup",
+                   "set --backup-url, unless you save snapshots: see backup.md#set-up-continuous-backup in the manual"});
+  }
+  if (std::ranges::none_of(members, &MemberState::is_compacted)) {
+    out.push_back({"no_compaction", "cluster", "nothing has compacted its history lately, which grows until the store is full",
+                   "set --auto-compaction-retention=24h, unless a client compacts, as Kubernetes does"});
+  }
+  if (std::ranges::count(members, false, [](const MemberState& state) { return state.member().islearner(); }) == 1) {
+    out.push_back({"single_voter", "cluster", "it has one voter, and stops when that fails",
+                   "add two members: see operations.md#grow-or-shrink-a-cluster in the manual"});
+  }
+  return out;
+}
+
+std::vector<browsepb::ClientCertificate> expiring_clients(const std::vector<MemberState>& members,
+                                                          const std::vector<browsepb::Certificate>& reported, int64_t unix_s) {
+  using browsepb::ClientCertificate;
+  std::set<std::pair<std::string, int64_t>> skipped;
+  for (const browsepb::Certificate& one : reported) skipped.emplace(one.name(), one.not_after());
+  // By name and end. A connection that is open counts as used at the same moment on all members.
+  std::map<std::string, std::map<int64_t, std::pair<int64_t, const ClientCertificate*>, std::greater<>>> uses;
+  for (const MemberState& state : members) {
+    for (const browsepb::Certificate& one : state.certificates()) skipped.emplace(one.name(), one.not_after());
+    for (const ClientCertificate& client : state.client_certificates()) {
+      const int64_t used_ms = client.used_unix_ms() == state.unix_ms() ? INT64_MAX : client.used_unix_ms();
+      auto& [latest_ms, latest] = uses[client.certificate().name()][client.certificate().not_after()];
+      if (used_ms < latest_ms) continue;
+      latest_ms = used_ms;
+      latest = &client;
+    }
+  }
+  std::vector<ClientCertificate> out;
+  for (const auto& [name, by_end] : uses) {
+    const ClientCertificate* first = nullptr;
+    int64_t successor_ms = 0;  // the last use of a certificate that ends later
+    for (const auto& [end, use] : by_end) {
+      if (use.first < successor_ms) continue;  // It was renewed.
+      successor_ms = use.first;
+      // A connection can outlast its certificate, and hide that the client has a new one. So the finding ends in time.
+      const int64_t notice_s = renewal_notice_s(use.second->certificate());
+      if (end - unix_s <= notice_s && unix_s - end < notice_s && !skipped.contains({name, end})) first = use.second;
+    }
+    if (first != nullptr) out.push_back(*first);
+  }
+  std::ranges::stable_sort(out, {}, [](const ClientCertificate& client) { return client.certificate().not_after(); });
+  return out;
+}
+
+// `where` becomes a label of a public metric, so it must not be the name, which is often a user's.
+std::vector<Observation> check_clients(const std::vector<browsepb::ClientCertificate>& expiring, int64_t unix_s) {
+  std::vector<Observation> out;
+  for (const browsepb::ClientCertificate& client : expiring) {
+    const std::string& name = client.certificate().name();
+    const int64_t left = client.certificate().not_after() - unix_s;
+    out.push_back({"client_certificate_expiring", "cluster",
+                   "the client certificate " + (name.empty() ? "without a common name" : "\"" + name + "\"") +
+                       ", last used from " + client.address() +
+                       (left <= 0 ? ", has expired" : ", ends in " + time_left_text(left)),
+                   "renew it (`etcdutl init renew` if that issued it), and let the client connect again"});
+    if (out.size() < kClientsShownMax || expiring.size() == kClientsShownMax) continue;
+    out.back().what += "; not shown: " + std::to_string(expiring.size() - kClientsShownMax) + " more that end later";
+    break;
+  }
+  return out;
+}
 
 std::vector<Observation> check_configuration(const std::vector<MemberState>& members, int64_t unix_s) {
   std::vector<Observation> out;

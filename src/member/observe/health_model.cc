@@ -66,6 +66,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"memory_limit", Severity::kWarning},
     {"clock_skew", Severity::kWarning},
     {"certificate_expiring", Severity::kWarning},
+    {"client_certificate_expiring", Severity::kWarning},
     {"certificate_unreadable", Severity::kWarning},
     {"reload_failed", Severity::kWarning},
     {"force_new_cluster", Severity::kWarning},
@@ -84,6 +85,11 @@ constexpr HealthCheck kHealthChecks[] = {
     {"no_fsync", Severity::kNote},
     {"expired_authority", Severity::kNote},
     {"unchecked", Severity::kNote},
+    {"no_authentication", Severity::kNote},
+    {"no_tls", Severity::kNote},
+    {"no_backup", Severity::kNote},
+    {"no_compaction", Severity::kNote},
+    {"single_voter", Severity::kNote},
 };
 
 constexpr int64_t kClockSkewMsMax = 2000;
@@ -108,8 +114,8 @@ constexpr int64_t kCommitSlowdown = 4;  // a backend commit writes much more tha
 
 // The remedies in the manual.
 constexpr const char* kFreeSpaceAdvice =
-    "delete what you do not need and compact the history, or raise --quota-backend-bytes on all members: see "
-    "recovery.md#free-space in the manual";
+    "`etcdctl compact now` discards the history, whose size `etcdctl du` shows; if that is not enough, delete keys and compact "
+    "again, or raise --quota-backend-bytes on all members: see recovery.md#free-space in the manual";
 constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see recovery.md#a-nearly-full-disk in the manual";
 constexpr const char* kDifferentDataSection = ": see recovery.md#a-member-has-different-data in the manual";
 constexpr const char* kHistoriesAdvice =
@@ -212,6 +218,8 @@ class Assessment {
     for (const MemberState& state : members_) check_member(state);
     check_prefix_quotas();
     for (const Observation& one : check_configuration(members_, facts_.unix_s)) add(one.check, one.where, one.what, one.advice);
+    check_client_certificates();
+    for (const Observation& one : check_production(members_)) add(one.check, one.where, one.what, one.advice);
     for (const AddressProblem& problem : facts_.addresses) check_address(problem);
     explain_broken_links();
     for (browsepb::Finding& warning : warnings_) *report_.add_findings() = std::move(warning);
@@ -451,6 +459,20 @@ class Assessment {
     }
   }
 
+  // Empty if one of them is a Go member, which never ends its alarm.
+  std::string alarm_end_text(const std::vector<uint64_t>& raisers) const {
+    int64_t needed = 0, missing = 0;
+    for (const uint64_t id : raisers) {
+      const MemberState* raiser = find_member(id);
+      if (raiser == nullptr || raiser->alarm_free_bytes() == 0) return "";
+      const auto wanted = static_cast<int64_t>(raiser->alarm_free_bytes());
+      needed = std::max(needed, wanted);
+      missing = std::max(missing, bytes_against_quota(*raiser) + wanted - raiser->status().dbsizequota());
+    }
+    return "; the alarm ends when " + size_text(needed) + " are free" +
+           (missing > 0 ? ", which is " + size_text(missing) + " more than now" : "");
+  }
+
   // All members store the same data, so a full store is one finding, however many of them report it.
   void check_store_size() {
     std::vector<uint64_t> raisers;
@@ -474,7 +496,7 @@ class Assessment {
     }
     if (!raisers.empty()) {
       add("no_space", raisers.size() == 1 ? name_by_id(raisers[0]) : "cluster",
-          "alarm NOSPACE: the cluster refuses writes" + (usage.empty() ? "" : "; the store " + usage),
+          "alarm NOSPACE: the cluster refuses writes" + (usage.empty() ? "" : "; the store " + usage + alarm_end_text(raisers)),
           is_disk ? kFreeDiskAdvice : kFreeSpaceAdvice);
     } else if (!full.empty()) {
       add("quota_nearly_full", full.size() == 1 ? name_of(*full[0]) : "cluster", usage + "; at the quota it refuses writes",
@@ -583,7 +605,8 @@ class Assessment {
       const std::string advice =
           "check that the --backup-url storage is reachable, writable and not full; read the member's log and run "
           "`etcdutl backup verify`";
-      if (leader_ == 0 && !backup.rewound()) continue;  // The backup waits for a leader too.
+      // The backup waits for a leader too.
+      if ((leader_ == 0 || lacks_leader(state)) && !backup.rewound()) continue;
       if (backup.starting()) {
         add("unchecked", name_of(state), "the backup is starting and has not been checked yet", "check again in a minute");
       } else if (backup.rewound()) {
@@ -616,6 +639,12 @@ class Assessment {
               usage(quota->used_keys(), quota->definition().keys(), " keys"),
           "delete keys and compact the history, or raise the limit with `etcdctl quota set`");
     }
+  }
+
+  void check_client_certificates() {
+    const auto expiring = expiring_clients(members_, facts_.observer_certificates, facts_.unix_s);
+    for (const browsepb::ClientCertificate& client : expiring) *report_.add_expiring_clients() = client.certificate();
+    for (const Observation& one : check_clients(expiring, facts_.unix_s)) add(one.check, one.where, one.what, one.advice);
   }
 
   // --- one member ---
@@ -725,9 +754,11 @@ class Assessment {
     } else if (!state.disk_error().empty()) {
       add("disk_stalled", name_of(state), "fails /livez: " + state.disk_error(), "check the disk and the kernel log");
     }
-    if (const uint64_t lag = lag_of(state); lag != 0 && !meets_other_history(state)) {
+    // Each of these has its own finding, and explains a lag.
+    if (state.wal_stalled() || !state.disk_error().empty() || meets_other_history(state) || lacks_leader(state)) return;
+    if (const uint64_t lag = lag_of(state); lag != 0) {
       add("lagging", name_of(state), "lags " + std::to_string(lag) + " entries behind", "check its disk, CPU and network");
-    } else if (cannot_read(state) && !meets_other_history(state)) {
+    } else if (cannot_read(state)) {
       add("lagging", name_of(state), "fails /readyz: a linearizable read has not finished for a second",
           "check its disk, and its network path to the leader, including the MTU");
     }

@@ -179,6 +179,48 @@ void fill_full_quotas(const QuotaTable& table, MemberState& state) {
   }
 }
 
+void fill_client_certificates(net::TlsPolicy* policy, MemberState& state) {
+  if (policy == nullptr) return;
+  for (const net::SeenCertificates::Seen& seen : policy->seen_certificates().list(state.unix_ms())) {
+    browsepb::ClientCertificate& client = *state.add_client_certificates();
+    client.mutable_certificate()->set_name(seen.certificate.common_name);
+    client.mutable_certificate()->set_not_before(seen.certificate.not_before);
+    client.mutable_certificate()->set_not_after(seen.certificate.not_after);
+    client.set_address(printable(seen.address));
+    client.set_used_unix_ms(seen.used_ms);
+  }
+}
+
+// A listener's host is an IP address or localhost.
+bool is_open_to_network(const net::Url& url) {
+  const std::string host = url.hostname();
+  return !url.is_unix() && host != "localhost" && host != "::1" && !host.starts_with("127.");
+}
+
+void fill_open_ports(const Components& parts, MemberState& state) {
+  const auto add = [&state](const net::Urls& urls, const cluster::TlsConfig& tls, bool for_peers, bool has_logins) {
+    for (const net::Url& url : urls) {
+      if (!is_open_to_network(url)) continue;
+      browsepb::OpenPort& port = *state.add_open_ports();
+      port.set_url(printable(url.text));
+      port.set_for_peers(for_peers);
+      port.set_has_tls(url.is_tls());
+      port.set_authenticates(has_logins || (url.is_tls() && (tls.client_cert_auth || !tls.trusted_ca_file.empty())));
+    }
+  };
+  const cluster::Config& config = parts.config;
+  add(config.listen_client_urls, config.client_tls, /*for_peers=*/false, parts.access.enabled());
+  add(config.listen_client_http_urls, config.client_tls, /*for_peers=*/false, parts.access.enabled());
+  add(config.listen_peer_urls, config.peer_tls, /*for_peers=*/true, /*has_logins=*/false);
+}
+
+bool is_compacted_regularly(const Components& parts) {
+  constexpr double kDayInSeconds = 86'400;
+  const double last_s = parts.environment.metrics.compaction_last.value();
+  return parts.config.auto_compaction_revisions != 0 || parts.config.auto_compaction_period.count() != 0 ||
+         (last_s != 0 && static_cast<double>(unix_ms_of(parts)) / 1000 - last_s < kDayInSeconds);
+}
+
 // Everything that the core loop knows.
 MemberState state_in_memory(const Components& parts) {
   MemberState state;
@@ -223,6 +265,10 @@ MemberState state_in_memory(const Components& parts) {
   fill_reload_failure("jwt", parts.access.tokens().reload_error(), state);
   fill_settings(parts, state);
   fill_full_quotas(parts.prefix_quotas, state);
+  fill_client_certificates(parts.environment.client_tls, state);
+  fill_open_ports(parts, state);
+  state.set_is_compacted(is_compacted_regularly(parts));
+  state.set_alarm_free_bytes(parts.quota.recovery_bytes());
   state.set_force_new_cluster(parts.config.was_forced);
   for (const std::string& name : parts.config.ignored_settings) {
     if (!cluster::is_root_password(name) || !parts.access.enabled()) state.add_ignored_settings(name);

@@ -92,13 +92,21 @@ void Traffic::count_folder(const rpc::FinishedUnary& call) {
   }
   KeyAccess access;
   if (!read_call(call, &access)) return;
-  Folder& folder = folder_of(access.key);
-  (access.writes ? folder.writes : folder.reads) += weight;
-  if (!call.status.ok()) folder.failures += weight;
-  folder.bytes_in += weight * call.request.size();
-  folder.bytes_out += weight * (call.source != nullptr ? call.source->size() : call.response.size());
-  const size_t bit = std::hash<std::string_view>()(call.context.peer) % (64 * folder.clients.size());
-  folder.clients[bit / 64] |= uint64_t{1} << (bit % 64);
+  std::string user = user_of(call);
+  if (current_users_.size() >= kUsersMax && !current_users_.contains(user)) user.clear();
+  for (Folder* const folder : {&folder_of(access.key), &current_users_[user]}) {
+    (access.writes ? folder->writes : folder->reads) += weight;
+    if (!call.status.ok()) folder->failures += weight;
+    folder->bytes_in += weight * call.request.size();
+    folder->bytes_out += weight * (call.source != nullptr ? call.source->size() : call.response.size());
+    const size_t bit = std::hash<std::string_view>()(call.context.peer) % (64 * folder->clients.size());
+    folder->clients[bit / 64] |= uint64_t{1} << (bit % 64);
+  }
+}
+
+// An invalid token names no user, and a second lookup would log it again.
+std::string Traffic::user_of(const rpc::FinishedUnary& call) const {
+  return call.status.code() == base::Code::kUnauthenticated ? "" : name_of_(call.context).substr(0, kNameBytesMax);
 }
 
 void Traffic::record_slow_call(const rpc::FinishedUnary& call) {
@@ -106,10 +114,10 @@ void Traffic::record_slow_call(const rpc::FinishedUnary& call) {
   if (call.context.path == "/browsepb.Browse/Traffic" || call.context.path == "/browsepb.Browse/Members") return;
   if (slow_.size() == kSlowMax) slow_.pop_back();
   KeyAccess access;
-  read_call(call, &access);
+  const bool has_key = read_call(call, &access);
   slow_.insert(std::ranges::upper_bound(slow_, call.took, std::greater<>(), &SlowCall::took),
                {std::string(call.context.path), std::string(access.key.substr(0, kNameBytesMax)),
-                std::string(call.context.peer), call.took, clock_.now()});
+                std::string(call.context.peer), has_key ? user_of(call) : "", call.took, clock_.now()});
 }
 
 void Traffic::end_window() {
@@ -118,10 +126,12 @@ void Traffic::end_window() {
   if (!polling_.active || now - polling_.began < kWindow / 2) return;
   last_window_length_ = now - std::exchange(polling_.began, now);
   last_window_.swap(current_window_);
+  last_users_ = std::exchange(current_users_, {});
   if (now - polling_.last > kIdleTimeout) {
     polling_.active = false;
     last_window_length_ = {};
     last_window_.clear();
+    last_users_.clear();
   }
   current_window_.clear();
   calls_ = 0;
@@ -141,24 +151,34 @@ void Traffic::stop() {
   for (const auto& ready : std::exchange(polling_.waiting, {})) ready();
 }
 
+void Traffic::Folder::write_to(browsepb::FolderTraffic& out) const {
+  out.set_reads(reads);
+  out.set_failures(failures);
+  out.set_writes(writes);
+  out.set_bytes_in(static_cast<int64_t>(bytes_in));
+  out.set_bytes_out(static_cast<int64_t>(bytes_out));
+  for (const uint64_t bits : clients) out.add_clients(bits);
+}
+
 void Traffic::report(browsepb::TrafficResponse& response) const {
   using std::chrono::duration_cast;
   response.set_window_ms(duration_cast<std::chrono::milliseconds>(last_window_length_).count());
   for (const auto& [name, folder] : last_window_) {
     browsepb::FolderTraffic& out = *response.add_folders();
     out.set_folder(name);
-    out.set_reads(folder.reads);
-    out.set_failures(folder.failures);
-    out.set_writes(folder.writes);
-    out.set_bytes_in(static_cast<int64_t>(folder.bytes_in));
-    out.set_bytes_out(static_cast<int64_t>(folder.bytes_out));
-    for (const uint64_t bits : folder.clients) out.add_clients(bits);
+    folder.write_to(out);
+  }
+  for (const auto& [name, load] : last_users_) {
+    browsepb::UserTraffic& out = *response.add_users();
+    out.set_user(name);
+    load.write_to(*out.mutable_load());
   }
   for (const SlowCall& call : slow_) {
     browsepb::SlowCall& out = *response.add_slowest();
     out.set_method(call.method);
     out.set_key(call.key);
     out.set_client(call.client);
+    out.set_user(call.user);
     out.set_took_us(duration_cast<std::chrono::microseconds>(call.took).count());
     out.set_ago_ms(duration_cast<std::chrono::milliseconds>(clock_.now() - call.ended).count());
   }

@@ -1,4 +1,4 @@
-// Counts client requests by folder and keeps the slowest calls, for `etcdctl top` and the console. Folders are counted only
+// Counts client requests by folder and user, and keeps the slowest calls, for `etcdctl top` and the console. It counts only
 // while a client polls, in windows of a few seconds; the last complete window is reported. Under heavy load one call in sixteen
 // is sampled. Memory is fixed: when the table fills up, new folders are counted under their parent, so totals stay correct.
 // Owner: core loop.
@@ -11,6 +11,7 @@
 #include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/clock.h"
@@ -25,14 +26,18 @@ class Traffic {
   static constexpr base::Duration kWindow = std::chrono::seconds(2);
   static constexpr base::Duration kSlowCallRetention = std::chrono::minutes(1);
   static constexpr size_t kFoldersMax = 512;
-  static constexpr size_t kDepthMax = 4;  // "/registry/pods/default/"
+  static constexpr size_t kUsersMax = 256;  // further ones count as having no name
+  static constexpr size_t kDepthMax = 4;    // "/registry/pods/default/"
   static constexpr size_t kNameBytesMax = 200;
   static constexpr size_t kSlowMax = 16;
   static constexpr base::Duration kIdleTimeout = std::chrono::seconds(15);  // counting stops this long after the last poll
   static constexpr uint64_t kUnsampledCallsMax = 2048;  // per window; beyond that, one in kSampleInterval is sampled
   static constexpr uint64_t kSampleInterval = 16;
 
-  explicit Traffic(const base::Clock& clock) : clock_(clock) {}
+  // The name of a call's client, or "". It is asked only for the calls that are recorded.
+  using NameOf = std::function<std::string(const rpc::CallContext&)>;
+
+  Traffic(const base::Clock& clock, NameOf name_of) : clock_(clock), name_of_(std::move(name_of)) {}
 
   // Records a finished call. Costs two comparisons while no client polls.
   void count(const rpc::FinishedUnary& call) {
@@ -54,9 +59,11 @@ class Traffic {
     int64_t reads = 0, writes = 0, failures = 0;
     uint64_t bytes_in = 0, bytes_out = 0;
     Clients clients{};
+
+    void write_to(browsepb::FolderTraffic& out) const;
   };
   struct SlowCall {
-    std::string method, key, client;
+    std::string method, key, client, user;
     base::Duration took;
     base::Instant ended;
   };
@@ -71,9 +78,11 @@ class Traffic {
 
   void count_folder(const rpc::FinishedUnary& call);
   Folder& folder_of(std::string_view key);
+  std::string user_of(const rpc::FinishedUnary& call) const;
   void record_slow_call(const rpc::FinishedUnary& call);
 
   const base::Clock& clock_;
+  const NameOf name_of_;
   mutable Polling polling_;
   bool stopped_ = false;
   base::Duration last_window_length_{0};  // length of the last window; 0: none
@@ -81,7 +90,8 @@ class Traffic {
   uint64_t sample_offset_ = 0;            // which of the current kSampleInterval calls is sampled
   base::Rng random_{1};
   Folders current_window_, last_window_;
-  std::vector<SlowCall> slow_;  // the slowest first
+  Folders current_users_, last_users_;  // by name
+  std::vector<SlowCall> slow_;          // the slowest first
 };
 
 }  // namespace member

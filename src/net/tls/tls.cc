@@ -401,6 +401,11 @@ class TlsStream final : public Stream {
     if (certificate == nullptr) return {};
     return common_name_of(certificate);
   }
+  std::optional<CertificateValidity> verified_validity() const {
+    const X509* const certificate = SSL_get0_peer_certificate(ssl_);
+    if (certificate == nullptr || SSL_get_verify_result(ssl_) != X509_V_OK) return std::nullopt;
+    return validity_of(certificate);
+  }
   TlsPeer tls_peer() const override {
     X509* const certificate = SSL_get0_peer_certificate(ssl_);
     TlsPeer out = certificate != nullptr ? subject_alt_names(certificate) : TlsPeer();
@@ -592,6 +597,11 @@ std::unique_ptr<Stream> make_tls_client(std::unique_ptr<Stream> below, std::shar
   auto stream = std::make_unique<TlsStream>(std::move(below), context, false, server_name, std::move(material));
   stream->accept_name(std::move(or_name));
   return stream;
+}
+
+std::optional<CertificateValidity> verified_certificate(const Stream& stream) {
+  const auto* const tls = dynamic_cast<const TlsStream*>(&stream);
+  return tls != nullptr ? tls->verified_validity() : std::nullopt;
 }
 
 void set_alpn_client(asio::ssl::context& context) {

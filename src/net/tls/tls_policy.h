@@ -21,6 +21,7 @@
 #include "net/tls/recent_refusals.h"
 #include "net/tls/reloaded_file.h"
 #include "net/tls/revocations.h"
+#include "net/tls/seen_certificates.h"
 
 namespace net {
 
@@ -92,6 +93,7 @@ class TlsPolicy {
   const TlsOptions& options() const { return options_; }
   // Of the servers that use this policy. Any thread.
   RecentRefusals& refusals() { return refusals_; }
+  SeenCertificates& seen_certificates() { return seen_certificates_; }
 
  private:
   using Marks = std::array<FileMark, 6>;
@@ -113,6 +115,7 @@ class TlsPolicy {
   base::Instant next_system_look_{};
   base::Status reload_error_;
   RecentRefusals refusals_;
+  SeenCertificates seen_certificates_;
 };
 
 }  // namespace net

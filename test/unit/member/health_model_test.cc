@@ -99,6 +99,55 @@ TEST_CASE("health model: the advice for a cut link names a leader that reaches a
   CHECK(member::assess_health(facts).findings(0).advice().find("move-leader") == std::string::npos);
 }
 
+TEST_CASE("health model: a member without a leader has one finding, whatever its lag and its backup") {
+  ClusterFacts facts = healthy(3, 0);
+  facts.members[2].mutable_status()->set_raftappliedindex(1);
+  facts.members[2].mutable_backup()->set_error("it cannot tell");
+  CHECK(member::assess_health(facts).findings_size() == 2);
+  facts.members[2].mutable_status()->set_leader(0);
+  CHECK(findings_of(facts) == "m2: is cut off from the leader, m0");
+}
+
+TEST_CASE("health model: a full store says how much must be freed") {
+  ClusterFacts facts = healthy(1, 0);
+  facts.members[0].mutable_status()->set_dbsizeinuse(1'950'000'000);
+  facts.members[0].mutable_status()->add_errors("memberID:1 alarm:NOSPACE");
+  facts.members[0].set_alarm_free_bytes(200'000'000);
+  CHECK(findings_of(facts).ends_with("the alarm ends when 200.0 MB are free, which is 150.0 MB more than now"));
+}
+
+TEST_CASE("health model: the certificates of clients") {
+  ClusterFacts facts = healthy(3, 0);
+  const auto add = [&facts](size_t at, const std::string& name, int64_t life_s, int64_t left_s, int64_t idle_s) {
+    browsepb::ClientCertificate& client = *facts.members[at].add_client_certificates();
+    client.mutable_certificate()->set_name(name);
+    client.mutable_certificate()->set_not_before(kNow + left_s - life_s);
+    client.mutable_certificate()->set_not_after(kNow + left_s);
+    client.set_address("a");
+    client.set_used_unix_ms((kNow - idle_s) * 1000);
+  };
+  add(0, "short-lived", 3600, 1800, 0);
+  add(0, "long gone", 3600, -1000, 0);
+  CHECK(findings_of(facts).empty());
+  add(0, "app", 90 * kDay, 7200, 60);
+  add(1, "app", 90 * kDay, 7200, 70);
+  const std::string finding = "cluster: the client certificate \"app\", last used from a, ends in 2 hours";
+  CHECK(findings_of(facts) == finding);
+  SUBCASE("a renewal counts at any member") {
+    add(2, "app", 90 * kDay, 89 * kDay, 50);
+    CHECK(findings_of(facts).empty());
+  }
+  SUBCASE("but not if the old one was used since") {
+    add(2, "app", 90 * kDay, 89 * kDay, 65);
+    CHECK(findings_of(facts) == finding);
+  }
+  SUBCASE("many give a bounded number of findings") {
+    for (int i = 0; i < 30; ++i) add(0, std::to_string(i), 90 * kDay, kDay, 0);
+    CHECK(findings_of(facts).starts_with(finding));
+    CHECK(findings_of(facts).ends_with("not shown: 21 more that end later"));
+  }
+}
+
 TEST_CASE("health model: the advice names no leader that the others cannot dial") {
   ClusterFacts facts = healthy(3, 0);
   for (const int index : {0, 1}) {

@@ -14,7 +14,8 @@ using namespace std::chrono_literals;
 
 struct TrafficRig {
   sim::SimClock clock{base::Instant(1000s)};
-  member::Traffic traffic{clock};
+  std::string user;
+  member::Traffic traffic{clock, [this](const rpc::CallContext&) { return user; }};
 
   TrafficRig() { start_polling(); }
   void start_polling() {
@@ -79,7 +80,7 @@ TEST_CASE("traffic: calls are counted by the folder of their first key, a window
 
 TEST_CASE("traffic: folders are counted only while a client polls") {
   sim::SimClock clock{base::Instant(1000s)};
-  member::Traffic traffic(clock);
+  member::Traffic traffic(clock, [](const rpc::CallContext&) { return std::string(); });
   const rpc::CallContext context{"/etcdserverpb.KV/Range"};
   wire::RangeRequest request;
   request.key = "a/b";
@@ -166,4 +167,23 @@ TEST_CASE("traffic: the slowest calls are kept for a minute") {
   rig.clock.advance(61s);
   rig.end_window();
   CHECK(rig.report().slowest_size() == 0);
+}
+
+TEST_CASE("traffic: users beyond the limit count as having no name") {
+  TrafficRig rig;
+  for (size_t i = 0; i < member::Traffic::kUsersMax + 10; ++i) {
+    rig.user = "user" + std::to_string(i);
+    rig.get("a");
+  }
+  rig.user = "user0";
+  rig.get("a");
+  rig.end_window();
+  const browsepb::TrafficResponse report = rig.report();
+  std::map<std::string, int64_t> reads;
+  for (const browsepb::UserTraffic& user : report.users()) reads[user.user()] = user.load().reads();
+  CHECK(reads.size() == member::Traffic::kUsersMax + 1);
+  CHECK(reads["user0"] == 2);
+  CHECK(reads[""] == 10);
+  rig.end_window();
+  CHECK(rig.report().users().empty());
 }

@@ -97,7 +97,10 @@ void print_report(const SurveyFacts& facts, const browsepb::HealthReport& report
           << cli::as_typed(finding.advice()) << "\n";
     }
   };
-  if (report.findings().empty()) out << members << (members == 1 ? " member" : " members") << ": nothing to be done\n";
+  if (report.findings().empty()) {
+    out << members << (members == 1 ? " member" : " members")
+        << (report.notes().empty() ? ": nothing to be done\n" : ": no fault, but see the notes\n");
+  }
   print_all(report.findings(), "");
   print_all(report.notes(), "note: ");
   print_releases(facts, out);

@@ -38,8 +38,9 @@ using cli::kExitOk;
 
 constexpr const char* kTopDetails =
     R"(Shows the load on the members, busiest folders first: reads, writes, request and response bytes per second, and the
-number of connections, over the last few seconds; then the slowest calls of the last minute. Kubernetes keys are grouped by
-resource. Watch traffic is not counted. On a terminal it refreshes until you press q or Ctrl-C, even while members are down.
+number of connections, over the last few seconds; then the same for the busiest users, and the slowest calls of the last minute.
+Kubernetes keys are grouped by resource. Watch traffic is not counted. On a terminal it refreshes until you press q or Ctrl-C,
+even while members are down.
 
 Members count only while a client polls them, so the first figures take up to three seconds.)";
 
@@ -75,9 +76,12 @@ struct Load {
   }
 };
 
+using Loads = std::map<std::string, Load, std::less<>>;  // by name
+
 // The result of one polling round.
 struct TrafficSample {
-  std::map<std::string, Load, std::less<>> folders;
+  Loads folders;
+  Loads users;  // on all keys, whatever the prefix
   Load total;
   std::vector<SlowCall> slowest;
   std::vector<std::pair<std::string, std::string>> unreachable;  // endpoint and error
@@ -152,6 +156,7 @@ TrafficSample gather(const Members& members, std::string_view prefix, const TopO
       out.folders[std::string(api::usage_part(folder.folder(), prefix.size(), options.depth))].add(folder, seconds);
       out.total.add(folder, seconds);
     }
+    for (const browsepb::UserTraffic& user : member->traffic->users()) out.users[user.user()].add(user.load(), seconds);
     for (const SlowCall& call : member->traffic->slowest()) {
       if (call.key().starts_with(prefix)) out.slowest.push_back(call);
     }
@@ -162,9 +167,9 @@ TrafficSample gather(const Members& members, std::string_view prefix, const TopO
 
 using Folder = std::pair<std::string_view, const Load*>;
 
-std::vector<Folder> busiest(const TrafficSample& sample, uint64_t limit) {
+std::vector<Folder> busiest(const Loads& loads, uint64_t limit) {
   std::vector<Folder> folders;
-  for (const auto& [name, load] : sample.folders) folders.emplace_back(name, &load);
+  for (const auto& [name, load] : loads) folders.emplace_back(name, &load);
   std::ranges::stable_sort(folders, [](const Folder& a, const Folder& b) { return a.second->calls() > b.second->calls(); });
   if (limit > 0 && folders.size() > limit) folders.resize(limit);
   return folders;
@@ -180,16 +185,22 @@ void write_load(const Load& load, base::JsonWriter& json) {
 
 std::string json_of(const TrafficSample& sample, const TopOptions& options) {
   base::JsonWriter json(base::kTerminalJson);
-  json.begin_object().key("folders").begin_array();
-  for (const auto& [name, load] : busiest(sample, options.limit)) {
-    write_load(*load, json.begin_object().bytes_field("name", name));
-    json.end_object();
-  }
-  write_load(sample.total, json.end_array().key("total").begin_object());
+  const auto write_loads = [&](const char* key, const Loads& loads) {
+    json.key(key).begin_array();
+    for (const auto& [name, load] : busiest(loads, options.limit)) {
+      write_load(*load, json.begin_object().bytes_field("name", name));
+      json.end_object();
+    }
+    json.end_array();
+  };
+  json.begin_object();
+  write_loads("folders", sample.folders);
+  write_loads("users", sample.users);
+  write_load(sample.total, json.key("total").begin_object());
   json.end_object().key("slowest").begin_array();
   for (const SlowCall& call : sample.slowest) {
     json.begin_object().bytes_field("method", call.method()).bytes_field("key", call.key());
-    json.bytes_field("client", call.client());
+    json.bytes_field("client", call.client()).bytes_field("user", call.user());
     json.key("ms").raw(fmt::format("{:.3f}", static_cast<double>(call.took_us()) / 1000));
     json.key("seconds_ago").raw(fmt::format("{:.1f}", static_cast<double>(call.ago_ms()) / 1000));
     json.end_object();
@@ -223,7 +234,31 @@ std::string slowest_text(const TrafficSample& sample, size_t shown_max) {
                        static_cast<double>(call.ago_ms()) / 1000);
     out += escape_name(call.method().substr(call.method().rfind('.') + 1)) + " ";
     if (!call.key().empty()) out += escape_name(call.key()) + " ";
+    if (!call.user().empty()) out += "by " + escape_name(call.user()) + " ";
     out += "from " + escape_name(call.client()) + "\n";
+  }
+  return out;
+}
+
+std::string load_titles(const std::string& last, bool narrow) {
+  return (narrow ? "  READS/S  WRITES/S  " : "  READS/S  WRITES/S      IN/S     OUT/S  CLIENTS  ") + last + "\n";
+}
+
+std::string load_line(const Load& load, const std::string& name, bool narrow) {
+  std::string out = fmt::format("{:9.1f} {:9.1f}  ", load.reads, load.writes);
+  if (!narrow) {
+    out += fmt::format("{:>8} {:>9} {:8}  ", base::size_text(static_cast<uint64_t>(load.bytes_in)),
+                       base::size_text(static_cast<uint64_t>(load.bytes_out)), load.client_count());
+  }
+  return out + name + "\n";
+}
+
+// Empty if no client has a name.
+std::string users_text(const Loads& users, uint64_t limit, bool narrow) {
+  if (users.size() == users.count("")) return "";
+  std::string out = "\n" + load_titles("USER (ALL KEYS)", narrow);
+  for (const auto& [name, load] : busiest(users, limit)) {
+    out += load_line(*load, name.empty() ? "(others)" : escape_name(name), narrow);
   }
   return out;
 }
@@ -232,27 +267,21 @@ std::string slowest_text(const TrafficSample& sample, size_t shown_max) {
 std::string top_text(const TrafficSample& sample, const TopOptions& options, TerminalSize screen) {
   constexpr size_t kSlowestShown = 10, kRowsMin = 12, kColumnsMin = 72;
   const bool narrow = screen.columns > 0 && screen.columns < kColumnsMin;
-  std::string end = slowest_text(sample, screen.rows == 0 ? kSlowestShown : std::min(kSlowestShown, screen.rows / 4));
+  std::string end = users_text(sample.users, screen.rows == 0 ? options.limit : std::max<size_t>(screen.rows / 6, 1), narrow);
+  end += slowest_text(sample, screen.rows == 0 ? kSlowestShown : std::min(kSlowestShown, screen.rows / (end.empty() ? 4 : 8)));
   for (const auto& [endpoint, error] : sample.unreachable)
     end += "\n" + escape_name(endpoint) + ": " + escape_name(error) + "\n";
-  std::string out = narrow ? "  READS/S  WRITES/S  NAME\n" : "  READS/S  WRITES/S      IN/S     OUT/S  CLIENTS  NAME\n";
-  const auto line = [&out, narrow](const Load& load, const std::string& name) {
-    out += fmt::format("{:9.1f} {:9.1f}  ", load.reads, load.writes);
-    if (!narrow) {
-      out += fmt::format("{:>8} {:>9} {:8}  ", base::size_text(static_cast<uint64_t>(load.bytes_in)),
-                         base::size_text(static_cast<uint64_t>(load.bytes_out)), load.client_count());
-    }
-    out += name + "\n";
-  };
+  std::string out = load_titles("NAME", narrow);
   uint64_t limit = options.limit;
   if (screen.rows > 0) {
     const size_t others = 3 + static_cast<size_t>(std::ranges::count(end, '\n'));  // header, total, the cursor's line
-    const size_t left = std::max(screen.rows, kRowsMin) - std::min(others, kRowsMin - 1);
+    const size_t left = std::max(screen.rows, kRowsMin) - std::min(others, std::max(screen.rows, kRowsMin) - 1);
     limit = limit == 0 ? left : std::min<uint64_t>(limit, left);
   }
-  for (const auto& [name, load] : busiest(sample, limit)) line(*load, name.empty() ? "(in no folder)" : escape_name(name));
-  line(sample.total, "(total)");
-  return out + end;
+  for (const auto& [name, load] : busiest(sample.folders, limit)) {
+    out += load_line(*load, name.empty() ? "(in no folder)" : escape_name(name), narrow);
+  }
+  return out + load_line(sample.total, "(total)", narrow) + end;
 }
 
 // Truncates the text to the terminal: wrapped lines would scroll the top off the screen.
@@ -393,13 +422,13 @@ Exit run_top(const Invocation& invocation, const TopOptions& options) {
 }  // namespace
 
 std::unique_ptr<Command> make_top_command() {
-  auto command =
-      std::make_unique<Command>("top [options] [prefix]", "Shows the load on the members by folder, and the slowest calls");
+  auto command = std::make_unique<Command>("top [options] [prefix]",
+                                           "Shows the load on the members by folder and user, and the slowest calls");
   TopOptions& options = command->run_with(run_top);
   FlagSet& flags = command->flags();
   flags.add("cluster", &options.cluster, "ask all members, not only the endpoints given");
   flags.add("depth", &options.depth, "group by this many folder levels (0: one level, or by Kubernetes resource)");
-  flags.add("limit", &options.limit, "folders shown (0: all)");
+  flags.add("limit", &options.limit, "folders and users shown (0: all)");
   flags.add("once", &options.once, "print once and exit, even on a terminal");
   accept_prefix_flag(*command);
   command->details = kTopDetails;
