@@ -1,5 +1,6 @@
 # Prometheus alert rules for a cluster. They assume that the job that scrapes the members is named etcd.
 # Aggregations keep the label namespace, if there is one: alerts are routed by it, and it tells clusters with one job name apart.
+# An alert that only follows from another is excluded by an `unless` with the condition of that one.
 # Some expressions and thresholds come from etcd's monitoring mixin (https://github.com/etcd-io/etcd/tree/main/contrib/mixin).
 # The mixin is copyright The etcd Authors, under the Apache License 2.0.
 groups:
@@ -11,10 +12,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          action: "Read its log. Replace it if its disk or machine is lost: etcdctl member remove, member add."
+          action: "Read its log, and start it. If its disk or machine is lost, see recovery.md#a-member-is-lost in the manual."
       # Members that are down or waiting to start report nothing, so no other critical alert covers them.
       - alert: EtcdInsufficientMembers
-        expr: sum by (job, namespace) (up{job="etcd"}) <= count by (job, namespace) (up{job="etcd"}) / 2
+        expr: >-
+          sum by (job, namespace) (up{job="etcd"}) <= count by (job, namespace) (up{job="etcd"}) / 2
+          unless on (job, namespace) (etcd_server_health_finding{job="etcd", check=~"no_quorum|no_leader"}
+          unless on (job, namespace) etcd_server_has_leader == 1)
         for: 3m
         labels: {severity: critical}
         annotations:
@@ -29,7 +33,10 @@ groups:
           summary: "Prometheus finds no member of {{ $labels.job }}"
           action: "Check that the members exist and are scheduled, and that the job that scrapes them has this name."
       - alert: EtcdNoLeader
-        expr: etcd_server_has_leader{job="etcd"} == 0
+        expr: >-
+          etcd_server_has_leader{job="etcd"} == 0
+          unless on (job, namespace) (etcd_server_health_finding{job="etcd", check=~"no_quorum|no_leader"}
+          unless on (job, namespace) etcd_server_has_leader == 1)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -52,24 +59,30 @@ groups:
           summary: "{{ $labels.instance }}: a write to the log waits {{ $value }} s for the disk (99th percentile)"
           action: "Give the log a disk of its own (--wal-dir), or a faster one."
       - alert: EtcdProposalsFail
-        expr: rate(etcd_server_proposals_failed_total{job="etcd"}[15m]) * 900 > 5
+        expr: >-
+          rate(etcd_server_proposals_failed_total{job="etcd"}[15m]) * 900 > 5
+          unless on (job, namespace, instance) etcd_server_has_leader == 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value }} proposals failed within 15 minutes"
-          action: "These writes timed out and their clients got an error. Check EtcdNoLeader, EtcdSlowDisk and the network between the members."
+          action: "These writes timed out and their clients got an error. Check EtcdSlowDisk and the network between the members."
       - alert: EtcdRequestsFail
         expr: >-
           100 * sum by (job, namespace, instance, grpc_method) (rate(grpc_server_handled_total{job="etcd",
           grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
           / sum by (job, namespace, instance, grpc_method) (rate(grpc_server_handled_total{job="etcd"}[5m])) > 5
+          unless on (job, namespace, instance) etcd_server_has_leader == 0
+          unless on (job, namespace) etcd_server_health_finding{job="etcd", check=~"no_space"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value }} % of {{ $labels.grpc_method }} fail"
           action: "The label grpc_code of grpc_server_handled_total says why. Unavailable: no leader, or a slow disk. ResourceExhausted: perhaps a full store, see etcdctl alarm list."
       - alert: EtcdStoreNearlyFull
-        expr: etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd"} / etcd_server_quota_backend_bytes{job="etcd"} > 0.9
+        expr: >-
+          etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd"} / etcd_server_quota_backend_bytes{job="etcd"} > 0.9
+          unless on (job, namespace) etcd_server_health_finding{job="etcd", check=~"no_space"}
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -79,11 +92,12 @@ groups:
         expr: >-
           predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd"}[4h], 4 * 3600)
           > etcd_server_quota_backend_bytes{job="etcd"}
+          unless on (job, namespace) etcd_server_health_finding{job="etcd", check=~"no_space"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: at its current growth, the store will be full within four hours"
-          action: "etcdctl du shows what fills the store, and etcdctl top --cluster shows the writes. Then compact old revisions."
+          action: "etcdctl du shows what fills the store, and etcdctl top --cluster shows the writes. etcdctl compact now frees the history."
       - alert: EtcdPrefixQuotaNearlyFull
         expr: >-
           max by (job, namespace, prefix, resource) (etcd_server_prefix_quota_used{job="etcd"}
@@ -143,7 +157,10 @@ groups:
           summary: "{{ $labels.instance }} holds different data than another member, and no majority decides"
           action: "See recovery.md#no-majority-agrees in the manual."
       - alert: EtcdBackupNotRestorable
-        expr: etcd_server_backup_healthy{job="etcd"} == 0
+        expr: >-
+          etcd_server_backup_healthy{job="etcd"} == 0
+          unless on (job, namespace, instance) etcd_server_has_leader == 0
+          unless on (job, namespace, instance) etcd_server_backup_rewound == 1
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -156,8 +173,12 @@ groups:
         annotations:
           summary: "The cluster started empty or on old volumes, without data that its backup has"
           action: "etcdctl doctor names the timeline with the data. Restore it, or give it up with etcdutl backup dismiss."
+      # A lag makes the backup unhealthy, so this fires only while EtcdClusterBehindBackup hides EtcdBackupNotRestorable.
       - alert: EtcdBackupBehind
-        expr: etcd_server_backup_behind_seconds{job="etcd"} > 30
+        expr: >-
+          etcd_server_backup_behind_seconds{job="etcd"} > 30
+          and on (job, namespace, instance) etcd_server_backup_rewound == 1
+          unless on (job, namespace, instance) etcd_server_has_leader == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -180,15 +201,22 @@ groups:
         expr: >-
           max by (job, namespace) (etcd_server_failures_tolerated{job="etcd"}) < 1
           and on (job, namespace) etcd_server_health_finding{job="etcd", check=~"member_down|member_not_started|member_isolated|disk_stalled"}
+          unless on (job, namespace) (etcd_server_health_finding{job="etcd", check=~"no_quorum|no_leader"}
+          unless on (job, namespace) etcd_server_has_leader == 1)
         for: 3m
         labels: {severity: critical}
         annotations:
           summary: "Too many members are unavailable: the cluster cannot write, or will stop after one more failure"
           action: "Bring the missing members back, or replace them, before anything else."
+      # Members and targets have different names, so only their numbers show whether EtcdMemberDown covers all that are down.
       - alert: EtcdMemberUnavailable
         expr: >-
           max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"member_down|member_not_started|member_isolated|not_serving|superseded"}
           and on (job, namespace, instance) etcd_server_has_leader == 1)
+          unless on (job, namespace, check)
+          max by (job, namespace, check) (count by (job, namespace, check, instance) (etcd_server_health_finding{job="etcd", check=~"member_down"})
+          and on (job, namespace, instance) etcd_server_has_leader == 1)
+          <= on (job, namespace) group_left count by (job, namespace) (up{job="etcd"} == 0)
         for: 3m
         labels: {severity: warning}
         annotations:
@@ -207,6 +235,8 @@ groups:
         expr: >-
           max by (job, namespace, check, member)
           (etcd_server_health_finding{job="etcd", check=~"corrupt|data_mismatch|other_history"})
+          unless on (job, namespace, check) label_replace(etcd_server_data_diverged{job="etcd"} == 1
+          or etcd_server_data_disputed{job="etcd"} == 1, "check", "data_mismatch", "", "")
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -244,6 +274,13 @@ groups:
         annotations:
           summary: "{{ $labels.member }}: a certificate or CA expires soon, or TLS or JWT files cannot be loaded ({{ $labels.check }})"
           action: "Replace or correct the files. etcdctl doctor names them."
+      - alert: EtcdClientCertificateExpiring
+        expr: min by (job, namespace, common_name) (etcd_server_client_certificate_expiry_timestamp_seconds{job="etcd"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ or $labels.common_name \"a client\" }} ends at {{ $value | humanizeTimestamp }}"
+          action: "Renew it, and let the client connect again. etcdctl doctor, run as root, gives its name and address."
       - alert: EtcdResourcesLow
         expr: >-
           max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"quota_nearly_full|disk_nearly_full|fragmented|slow_disk|file_descriptors|memory_limit"})

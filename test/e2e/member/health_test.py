@@ -215,12 +215,14 @@ class Health(HealthCase):
         alerted = {name for names in re.findall(r'check=~"([\w|]+)"', rules) for name in names.split("|")}
         self.assertGreater(len(table), 20)
         only_in_doctor = {"no_commit", "other_cluster", "wrong_address"}
-        with_own_metrics = {"audit_incomplete", "backup_failing", "behind_backup", "prefix_quota_full"}
+        with_own_metrics = {"audit_incomplete", "backup_failing", "behind_backup", "prefix_quota_full",
+                            "client_certificate_expiring"}
         self.assertEqual(set(table) - only_in_doctor - with_own_metrics, alerted)
 
     def test_every_section_that_an_advice_names_is_in_the_manual(self):
         texts = "".join((harness.TOP / name).read_text()
-                        for name in ("src/member/observe/health_model.cc", "packaging/monitoring/alerts.yml"))
+                        for name in ("src/member/observe/health_model.cc", "src/member/observe/configuration_rules.cc",
+                                     "packaging/monitoring/alerts.yml"))
         named = set(re.findall(r"([\w-]+\.md)#([\w-]+)", texts))
         self.assertGreaterEqual(len(named), 4)
         for page, anchor in named:
