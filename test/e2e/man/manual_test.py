@@ -266,12 +266,28 @@ class Manual(unittest.TestCase):
         self.start_cluster(settings=["ETCD_QUOTA_BACKEND_BYTES=2000000"])
         self.put("first")
         wait_until("a full store", lambda: "space exceeded" in self.attempt("etcdctl put big", stdin="x" * 300_000).stderr)
-        self.wait_for_advice("alarm NOSPACE", "#free-space")
+        self.wait_for_advice("alarm NOSPACE", "the alarm ends when 300.", "`etcdctl compact now`", "#free-space")
         self.run_shown("compact")
         self.check_recovered((1, 2, 3))
         self.assertEqual(len(self.get("big", 2)), 300_000)
         self.check_output("doctor", self.attempt(*block("doctor")).stdout)
         self.run_shown("defragment-and-disarm")
+
+    def test_a_lost_root_password_is_replaced(self):
+        self.start_cluster()
+        self.put("first")
+        self.shell("etcdctl --user root:lost auth enable --create-root")
+        self.values["rescue=" + self.hosts[1].local] = "rescue=" + ":".join(
+            (self.hosts[1].local, str(harness.free_port()), str(harness.free_port())))
+        self.run_all(block("rescue-files"))
+        self.hosts[1].stop()
+        self.start([1], re.sub(r"--listen-client-urls \S+", "", *block("start")), block("rescue-settings"))
+        self.shell(*block("rescue-password"), stdin="found\nfound\n")
+        self.hosts[1].stop()
+        self.start_cluster([1])
+        for number in (1, 2, 3):
+            self.assertEqual(self.shell("etcdctl --user root:found get first", number), "first\nvalue\n")
+        self.assertIn("authentication failed", self.attempt("etcdctl --user root:lost get first").stderr)
 
     def test_grow_with_a_learner(self):
         self.start_alone()
@@ -322,6 +338,7 @@ class Manual(unittest.TestCase):
         revision = json.loads(self.shell("etcdctl put /app/a bad -w json"))["header"]["revision"]
         wait_until("the backup has the put", backed_up)
         self.run_all(block("backup-check"))
+        self.assertEqual(self.shell(f"PATH={harness.BIN.absolute()}:$PATH; " + block("backup-drill")[0]), "/app/a\nbad\n")
 
         self.run_logged("restore-moment")
         preview, restore = block("restore-keys")
