@@ -58,8 +58,7 @@ class RootLogin : public std::enable_shared_from_this<RootLogin> {
     if (parts_.consensus.stopping()) return;
     const auth::Store& users = parts_.access.store();
     if (users.enabled()) return done_({});
-    if (users.role_bytes(auth::kRoot) == 0) return add_role();
-    users.credentials(auth::kRoot) ? grant_role() : add_user();
+    users.role_bytes(auth::kRoot) == 0 ? add_role() : hash_password();
   }
 
  private:
@@ -69,15 +68,27 @@ class RootLogin : public std::enable_shared_from_this<RootLogin> {
     parts_.consensus.propose_message(wire::Op::kAuthRoleAdd, request, then(&RootLogin::advance));
   }
 
-  void add_user() {
+  void hash_password() {
     parts_.access.logins().hash(auth::kRoot, password_, [self = shared_from_this()](const base::Result<std::string>& hashed) {
       if (!hashed.ok()) return self->on_error(hashed.status());
-      etcdserverpb::AuthUserAddRequest request;
-      request.set_name(std::string(auth::kRoot));
-      request.set_hashedpassword(*hashed);
-      request.mutable_options()->set_no_password(false);
-      self->parts_.consensus.propose_message(wire::Op::kAuthUserAdd, request, self->then(&RootLogin::advance));
+      self->parts_.access.store().credentials(auth::kRoot) ? self->change_password(*hashed) : self->add_user(*hashed);
     });
+  }
+
+  void add_user(const std::string& hashed) {
+    etcdserverpb::AuthUserAddRequest request;
+    request.set_name(std::string(auth::kRoot));
+    request.set_hashedpassword(hashed);
+    request.mutable_options()->set_no_password(false);
+    parts_.consensus.propose_message(wire::Op::kAuthUserAdd, request, then(&RootLogin::grant_role));
+  }
+
+  // Anyone may have created the user while the cluster was open. Once authentication is on, this entry is refused.
+  void change_password(const std::string& hashed) {
+    etcdserverpb::AuthUserChangePasswordRequest request;
+    request.set_name(std::string(auth::kRoot));
+    request.set_hashedpassword(hashed);
+    parts_.consensus.propose_message(wire::Op::kAuthUserChangePassword, request, then(&RootLogin::grant_role));
   }
 
   void grant_role() {

@@ -2,7 +2,7 @@
 // before this member serves a client. Owner: core loop.
 //
 // A cluster is new until its first key is written. One that has been used stays as it is, because its clients may have no
-// password. Each step follows from the replicated state, so all members may take them at once, and a restart continues them.
+// password. Each step can be repeated, so all members may take them at once, and again after a restart.
 #pragma once
 
 #include <functional>

@@ -67,6 +67,13 @@ class RootPassword(unittest.TestCase):
         member.ctl(ROOT, "user", "passwd", "root", "--interactive=false", stdin="new\n")
         member.restart().ctl("--user=root:new", "get", "k")
 
+    def test_a_root_from_before_the_setup_gets_the_password_of_the_variable(self):
+        member = self.member(environment={}).start()
+        member.ctl("user", "add", "root:planted")
+        member.environment = VARIABLE
+        self.assertIn("authentication failed", member.restart().ctl("--user=root:planted", "get", "k", check=False).stderr)
+        member.ctl(ROOT, "put", "k", "v")
+
     def test_a_used_cluster_stays_open_and_doctor_reports_it(self):
         for path in "/kv/k", "/v2/keys/k":
             member = self.member("--enable-v2", environment={}).start()
