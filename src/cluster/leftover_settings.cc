@@ -26,8 +26,8 @@ std::vector<LeftoverSetting> leftover_settings(const Config& config, std::string
       found.push_back({base::flags::environment_name("ETCD", flag) + " (" + flag + ")", effect});
     }
   };
-  variable("ca-file", since(4) && client.client_cert_auth, "refuses clients without a certificate of this CA");
-  variable("peer-ca-file", since(4) && peer.client_cert_auth, "refuses peers without a certificate of this CA");
+  variable("ca-file", since(4) && !client.trusted_ca_file.empty(), "refuses clients without a certificate of this CA");
+  variable("peer-ca-file", since(4) && !peer.trusted_ca_file.empty(), "refuses peers without a certificate of this CA");
   key("enable-v2", since(6) && config.enable_v2 && !config.set_explicitly.contains(kV2Variable), "serves the v2 keys API");
   if (has_tls_from_file) {
     key("client-transport-security.crl-file", !client.crl_file.empty(), "refuses clients with a revoked certificate");

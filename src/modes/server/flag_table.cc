@@ -319,14 +319,6 @@ Status set_debug(Config& config, std::string_view word) {
   return on.status();
 }
 
-// Old and short for: this authority signs clients, and they must show what it signed.
-template <TlsConfig Config::* Side>
-Status set_old_ca_file(Config& config, std::string_view word) {
-  (config.*Side).trusted_ca_file = word;
-  (config.*Side).client_cert_auth = !word.empty();
-  return {};
-}
-
 Status ignore_word(Config&, std::string_view) { return {}; }
 
 // etcd 3.5 could serve the v2 API from v3 keys. Ignoring the prefix would show its clients an empty store.
@@ -745,8 +737,9 @@ constexpr ServerFlag kLegacy[] = {
     {"log-output", "", "", "", unique_list_field<&C::log, &L::outputs>()},
     {"log-package-levels", "", "", "", only_word(ignore_word)},
     {"next-cluster-version-compatible", "", "", "", only_word(ignore_bool, true)},
-    {"ca-file", "", "", "", only_word(set_old_ca_file<&C::client_tls>)},
-    {"peer-ca-file", "", "", "", only_word(set_old_ca_file<&C::peer_tls>)},
+    // These require certificates, but do not imply --client-cert-auth: a leftover variable would turn certificates into logins.
+    {"ca-file", "", "", "", text_field<&C::client_tls, &T::trusted_ca_file>()},
+    {"peer-ca-file", "", "", "", text_field<&C::peer_tls, &T::trusted_ca_file>()},
     {"proxy-dial-timeout", "", "", "", only_word(ignore_number)},
     {"proxy-write-timeout", "", "", "", only_word(ignore_number)},
     {"proxy-read-timeout", "", "", "", only_word(ignore_number)},

@@ -133,6 +133,16 @@ class Deployments(unittest.TestCase):
             for path in "/debug/pprof/cmdline", "/debug/requests", "/v2/keys/", "/v2/members":
                 self.assertEqual(member.get(path)[0], 404, path)
 
+    def test_a_leftover_ca_file_makes_no_certificate_a_login(self):
+        with harness.Member(f"--cert-file={self.certificate}", f"--key-file={self.key}", "--bcrypt-cost=4",
+                            environment={"ETCD_CA_FILE": str(self.authority)}, credentials=self.credentials) as member:
+            for name in "root", "etcd":  # The second is the certificate's common name.
+                member.ctl("user", "add", f"{name}:secret")
+                member.ctl("user", "grant-role", name, "root")
+            member.ctl("auth", "enable")
+            self.assertIn("user name is empty", member.ctl("put", "k", "v", check=False).stderr)
+            member.ctl("--user=etcd:secret", "put", "k", "v")
+
     @harness.only_ours("Removed features")
     def test_the_variable_keeps_v2_keys_available(self):
         with harness.Member("--enable-v2") as member:

@@ -123,7 +123,7 @@ TEST_CASE("server flags: what older versions had") {
   CHECK(read({"--debug=false"}).config.log.level == "info");
   const CommandLine ca = read({"--ca-file=x", "--peer-ca-file=y"});
   CHECK(ca.config.client_tls.trusted_ca_file == "x");
-  CHECK(ca.config.client_tls.client_cert_auth);
+  CHECK_FALSE(ca.config.client_tls.client_cert_auth);
   CHECK(ca.config.peer_tls.trusted_ca_file == "y");
   CHECK(read({"--proxy=off", "--proxy-failure-wait=1", "--log-package-levels=a=DEBUG"}).outcome == Outcome::kRun);
   CHECK(read({"--next-cluster-version-compatible", "--v2-deprecation=not-yet"}).outcome == Outcome::kRun);
