@@ -149,8 +149,9 @@ rpc::Metadata cors_headers(const std::set<std::string>& allowed, std::string_vie
 
 bool is_cross_origin(const rpc::Metadata& headers) {
   const std::string_view origin = headers.find("origin");
+  const std::string_view site = headers.find("sec-fetch-site");
+  if (site == "same-origin") return false;  // No page can set this header, and a proxy may have rewritten Host.
   if (origin.data() == nullptr) {
-    const std::string_view site = headers.find("sec-fetch-site");
     return (site == "cross-site" || site == "same-site") && headers.find("sec-fetch-mode") != "navigate";
   }
   const std::optional<base::SchemeCut> url = base::cut_scheme(origin);

@@ -144,9 +144,8 @@ bool Pages::admit_browser(Port port, const HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
   const std::string& path = exchange.target.path;
   if (parts_.access.enabled() || is_probe(path)) return true;
-  const PageContent content = port == Port::kMetrics || path == "/metrics" || path == "/version" || path == kCanStopPage
-                                  ? PageContent::kStatus
-                                  : PageContent::kData;
+  const bool is_status = path == "/metrics" || path == "/version" || path == kCanStopPage || path == kHealthReportPage;
+  const PageContent content = is_status || port == Port::kMetrics ? PageContent::kStatus : PageContent::kData;
   const bool is_local = port == Port::kMetrics
                             ? is_local_only(config_.listen_metrics_urls)
                             : is_local_only(config_.listen_client_urls) && is_local_only(config_.listen_client_http_urls);

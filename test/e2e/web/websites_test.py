@@ -56,10 +56,11 @@ class Defaults(unittest.TestCase):
         self.assertEqual(delete(self.member, REBOUND), 421)
         self.assertEqual(self.member.get("/kv/k", "DELETE", headers=REBOUND)[0], 421)
         self.assertEqual(handshake(self.member, REBOUND), 421)
-        for path in "/kv/k", "/v2/keys/", "/ui/", "/debug/vars", "/health/report":
+        for path in "/kv/k", "/v2/keys/", "/ui/", "/debug/vars":
             for host in "site.example", "localhost.site.example", "127.0.0.1.site.example", "notlocalhost":
                 self.assertEqual(self.member.get(path, headers={"Host": host})[0], 421, path)
-        self.assertEqual(self.member.get("/metrics", headers=REBOUND_GET)[0], 421)
+        for path in "/metrics", "/health/report":
+            self.assertEqual(self.member.get(path, headers=REBOUND_GET)[0], 421, path)
 
     def test_the_peer_port_the_metrics_port_and_the_grpc_proxy_refuse_both(self):
         with Proxy(self.member) as proxy:
@@ -79,11 +80,17 @@ class Defaults(unittest.TestCase):
         link = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}
         self.assertEqual(self.member.get("/ui/", headers=link)[0], 200)
 
+    def test_a_page_of_the_same_origin_works_through_a_proxy_that_rewrites_the_host(self):
+        for site, status in ("same-origin", 200), ("same-site", 403), ("cross-site", 403):
+            headers = {"Origin": "https://app.example", "Sec-Fetch-Site": site}
+            self.assertEqual(self.member.get("/v3/kv/range", "POST", KEY, headers)[0], status, site)
+        self.assertEqual(delete(self.member, {**REBOUND, "Sec-Fetch-Site": "same-origin"}), 421)
+
     def test_other_clients_and_probes_may_use_any_name(self):
         alias = {"Host": "alias.example"}
         self.assertEqual(self.member.get("/v3/kv/range", "POST", KEY, alias)[0], 200)
         self.assertEqual(handshake(self.member, alias), 101)
-        for path in "/version", "/metrics":
+        for path in "/version", "/metrics", "/health/report":
             self.assertEqual(self.member.get(path, headers=alias)[0], 200, path)
         for path in "/health", "/livez", "/readyz":
             self.assertEqual(self.member.get(path, headers={**REBOUND_GET, "Origin": SITE})[0], 200, path)
