@@ -6,6 +6,7 @@ import unittest
 
 import harness
 from harness import Member, wait_until
+from harness.etcdutl import utl
 from harness.store_damage import SMALL_COMMIT_SECONDS, contents, metric, put, wait_until_idle
 
 COMMITS = "etcd_disk_backend_commit_duration_seconds_count"
@@ -42,6 +43,22 @@ class QuietDisk(unittest.TestCase):
                 self.assertTrue(put(member, b"key", value))
                 wait_until("the value in the store", lambda value=value: is_in_store(member, value))
             self.assertLess(time.monotonic() - began, writes * SMALL_COMMIT_SECONDS / 2)
+
+    def test_a_sole_voter_notices_a_zeroed_end_of_its_log_and_salvage_has_the_writes(self):
+        with Member() as member:
+            for number in range(20):
+                self.assertTrue(put(member, b"key%d" % number, b"value number %02d" % number))
+            wait_until("the last value in the store", lambda: is_in_store(member, b"value number 19"))
+            member.kill()
+            (segment,) = member.data_dir.glob("member/wal/*.wal")
+            with segment.open("r+b") as file:
+                start = file.read(65536)
+                file.seek(start.index(b"value number 00") // 512 * 512 + 512)
+                file.write(bytes(65536))
+            self.assertEqual(member.launch().wait(), 1)
+            self.assertRegex(member.log.text(), "but the log ends at.*etcdutl salvage")
+            saved = utl("salvage", f"--data-dir={member.data_dir}", member.root / "saved.db")
+            self.assertIn("Saved 20 keys", saved.stdout + saved.stderr)
 
     def test_a_single_write_is_committed_in_the_end(self):
         with harness.Cluster(size=2) as cluster:
