@@ -18,7 +18,8 @@ class ClusterApi {
  public:
   virtual ~ClusterApi() = default;
 
-  // A transaction of ranges only, which may be retried.
+  // A transaction of ranges only, which may be retried. If it asks for several keys, it may fail with
+  // wire::etcd_errors::kMessageTooLarge in order to bound the memory.
   virtual asio::awaitable<base::Result<etcdserverpb::TxnResponse>> read(etcdserverpb::TxnRequest ranges) = 0;
   // Must not be retried if its outcome is unknown.
   virtual asio::awaitable<base::Result<etcdserverpb::TxnResponse>> write(etcdserverpb::TxnRequest request) = 0;
@@ -32,6 +33,8 @@ class ClusterApi {
     bool wants_fragments = false;
   };
   virtual asio::awaitable<base::Result<WatchStream>> open_watch() = 0;
+  // Called before a watch is opened again, because a stream cannot replace its token.
+  virtual asio::awaitable<void> renew_login() { co_return; }
 };
 
 }  // namespace client

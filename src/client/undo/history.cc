@@ -24,9 +24,12 @@ using etcdserverpb::TxnResponse;
 namespace {
 
 constexpr base::Duration kProgressPauseMin = std::chrono::milliseconds(2), kProgressPauseMax = std::chrono::milliseconds(100);
+constexpr base::Duration kReopenPause = std::chrono::milliseconds(250);
+constexpr int kReopensWithoutEventMax = 40;  // outlasts an election
 constexpr size_t kReadBytes = 1 << 20;
 // The sizes of values are unknown until they are read, so reads start small and grow by this factor.
 constexpr int kReadGrowth = 4;
+constexpr int kReadShrinkage = 8;  // after a read that was too large
 constexpr int64_t kSpanPageKeysFirst = 8, kSpanPageKeysMax = 10'000;
 
 Status wrong_result_count() { return Status(Code::kInternal, "the response to a transaction has the wrong number of results"); }
@@ -72,6 +75,21 @@ asio::awaitable<Result<TxnResponse>> LiveHistory::read(TxnRequest ranges) { retu
 
 asio::awaitable<Status> LiveHistory::events(EventQuery query, Visit visit) {
   if (query.first > query.last) co_return Status();
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  Position next{query.first, 0};
+  for (int reopens = 0;; ++reopens) {
+    const Position before = next;
+    const Status status = co_await watch_once(query, next, visit);
+    if (next != before) reopens = 0;
+    const bool may_pass = is_token_refusal(status) || recovery_after(Operation::kWatchAwaitingLeader, status) != Recovery::kEnd;
+    if (!may_pass || reopens == kReopensWithoutEventMax) co_return status;
+    asio::steady_timer timer(executor, kReopenPause);
+    co_await net::await_expiry(timer);
+    co_await cluster_.renew_login();
+  }
+}
+
+asio::awaitable<Status> LiveHistory::watch_once(const EventQuery& query, Position& next, const Visit& visit) {
   Result<ClusterApi::WatchStream> opened = co_await cluster_.open_watch();
   if (!opened.ok()) co_return opened.status();
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
@@ -80,12 +98,12 @@ asio::awaitable<Status> LiveHistory::events(EventQuery query, Visit visit) {
   etcdserverpb::WatchCreateRequest& create = *request.mutable_create_request();
   create.set_key(query.keys.key());
   create.set_range_end(query.keys.range_end());
-  create.set_start_revision(query.first);
+  create.set_start_revision(next.revision);
   create.set_fragment(watch.opened.wants_fragments);
   if (query.only_deletes) create.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
   net::spawn(executor, "progress requests", poll_progress(watch));
   (void)co_await watch.opened.stream->write(request.SerializeAsString());  // The next read fails too, and has the reason.
-  const Status status = co_await receive(watch, query.last, visit);
+  const Status status = co_await receive(watch, query.last, next, visit);
   watch.has_ended = true;
   watch.timer.cancel();
   watch.opened.stream->cancel();
@@ -116,7 +134,8 @@ asio::awaitable<void> LiveHistory::poll_progress(Watch& watch) {
   watch.poller_ended.notify();
 }
 
-asio::awaitable<Status> LiveHistory::receive(Watch& watch, int64_t last, const Visit& visit) {
+asio::awaitable<Status> LiveHistory::receive(Watch& watch, int64_t last, Position& next, const Visit& visit) {
+  size_t repeated = next.visited;
   etcdserverpb::WatchResponse response;
   for (;;) {
     Result<std::optional<std::string>> message = co_await watch.opened.stream->read();
@@ -133,6 +152,14 @@ asio::awaitable<Status> LiveHistory::receive(Watch& watch, int64_t last, const V
     for (const mvccpb::Event& event : response.events()) {
       reached = event.kv().mod_revision();
       if (reached > last) co_return Status();
+      if (reached != next.revision) {
+        next = {reached, 0};
+        repeated = 0;
+      } else if (repeated > 0) {
+        --repeated;
+        continue;
+      }
+      ++next.visited;
       if (Status visited = visit(key_event_of(event)); !visited.ok()) co_return visited;
     }
     // Only fragments divide a revision.
@@ -174,7 +201,11 @@ asio::awaitable<Result<KeyReader::Pairs>> KeyReader::read_some(std::span<const s
     }
     Result<TxnResponse> response = co_await history_.read(std::move(request));
     if (count > 1 && exceeds_request_limits(response.status())) {
-      keys_max_ = count / 2;
+      if (wire::etcd_errors::kTooManyOperations.matches(response.status())) {
+        keys_max_ = count / 2;
+      } else {
+        keys_next_ = std::max<size_t>(1, count / kReadShrinkage);
+      }
       continue;
     }
     if (!response.ok()) co_return response.status();
@@ -203,7 +234,12 @@ SpanReader::SpanReader(History& history, const KeySpan& keys, int64_t revision, 
 asio::awaitable<Status> SpanReader::read_page() {
   TxnRequest request;
   *request.add_success()->mutable_request_range() = request_;
-  Result<TxnResponse> response = co_await history_.read(std::move(request));
+  Result<TxnResponse> response = co_await history_.read(request);
+  while (request_.limit() > 1 && wire::etcd_errors::kMessageTooLarge.matches(response.status())) {
+    request_.set_limit(std::max<int64_t>(1, request_.limit() / kReadShrinkage));
+    *request.mutable_success(0)->mutable_request_range() = request_;
+    response = co_await history_.read(request);
+  }
   if (!response.ok()) co_return response.status();
   if (response->responses_size() != 1) co_return wrong_result_count();
   page_ = std::move(*response->mutable_responses(0)->mutable_response_range());

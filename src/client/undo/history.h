@@ -73,8 +73,16 @@ class LiveHistory final : public History {
 
  private:
   struct Watch;
+  // The next event to visit. A stream can break between two fragments of a revision.
+  struct Position {
+    int64_t revision = 0;
+    size_t visited = 0;  // events of that revision
+
+    bool operator==(const Position&) const = default;
+  };
+  asio::awaitable<base::Status> watch_once(const EventQuery& query, Position& next, const Visit& visit);
   static asio::awaitable<void> poll_progress(Watch& watch);
-  asio::awaitable<base::Status> receive(Watch& watch, int64_t last, const Visit& visit);
+  asio::awaitable<base::Status> receive(Watch& watch, int64_t last, Position& next, const Visit& visit);
 
   ClusterApi& cluster_;
   int64_t compacted_ = 1;  // as the last cancelled watch reported it

@@ -199,9 +199,7 @@ class UndoWindow {
       return Status();
     };
     // An interrupted undo must get through this step too, so the observer is not asked.
-    const Result<int64_t> logged_in = co_await live_.current_revision(deleted_);  // A watch cannot renew an expired token.
-    Status status = logged_in.status();
-    if (status.ok()) status = co_await live_.events(std::move(query), std::move(visit));
+    const Status status = co_await live_.events(std::move(query), std::move(visit));
     RevertObserver unobserved;
     GuardedWriter writer(executor_, cluster_, request_.write, unobserved);
     for (const auto& [key, touched] : touched_) {
