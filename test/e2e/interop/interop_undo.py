@@ -5,6 +5,9 @@ import os
 from pathlib import Path
 
 import harness
+from harness.faulty_relay import FaultyRelay
+from harness.key_store import KeyStore
+from harness.raw_grpc import field
 
 GO_ETCD = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference/bin")) / "etcd"
 
@@ -18,6 +21,21 @@ class Cases(harness.cases_of("ctl/undo_test.py").AnyServer):
         self.store.put_all({f"/app/{number:020}": "" for number in range(70_000)})
         self.store.delete_prefix("/app/")
         self.assertIn("deleted 70000 keys", self.listed("--limit=1")[0])
+
+    def test_a_go_endpoint_that_connects_late_is_not_asked_for_fragments(self):
+        with harness.Cluster(programs=[None, GO_ETCD]) as cluster, FaultyRelay(cluster.members[0]) as ours, \
+                FaultyRelay(cluster.members[1], handshake_seconds=1) as go:
+            store, asked = KeyStore(cluster.leader()), {ours: [], go: []}
+            for _ in range(100):
+                store.put("key")
+
+            def record(link, stream, payload):
+                if b"\x0a\x03zzz\x12\x03zz{\x18" in payload:  # a watch of the prefix
+                    asked[link.relay].append(payload.endswith(field(8, 1)))
+                    link.relay.closed.wait(1)
+            ours.on_request_data = go.on_request_data = record
+            harness.ctl("undo", "--prefix=zzz", "--limit=1", endpoint=f"{ours.client_url},{go.client_url}")
+            self.assertEqual((set(asked[ours]), set(asked[go])), ({True}, {False}))
 
 
 class Model(harness.cases_of("ctl/undo_model_test.py").FromTheHistory):

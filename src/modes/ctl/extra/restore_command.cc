@@ -48,7 +48,7 @@ class RestorePrinter final : public RevertPrinter {
     if (!session_.is_json() || is_dry_run_) print_change(key, now, old);
   }
   void on_skipped(std::string_view key, SkipReason reason) override {
-    terminal_.err << skip_line(key, reason, "it had or has a lease");
+    err() << skip_line(key, reason, "it had or has a lease");
   }
 
  private:

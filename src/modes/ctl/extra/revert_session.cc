@@ -24,6 +24,20 @@ namespace {
 
 // Command timeouts for a transaction that queues behind others, or a watch that searches the history.
 constexpr int kSlowCallTimeoutFactor = 6;
+constexpr size_t kReadResponseBytesMax = 16 << 20;
+constexpr const char* kMembersMethod = "/browsepb.Browse/Members";
+
+browsepb::MembersRequest caller_request() {
+  browsepb::MembersRequest request;
+  request.set_caller_only(true);
+  return request;
+}
+
+bool reads_one_key(const etcdserverpb::TxnRequest& ranges) {
+  if (ranges.success_size() != 1) return false;
+  const etcdserverpb::RangeRequest& range = ranges.success(0).request_range();
+  return range.range_end().empty() || range.limit() == 1;
+}
 
 // The parts of `keys` that the permissions allow to read.
 std::vector<KeySpan> permitted_parts(const KeySpan& keys, const std::vector<authpb::Permission>& permissions) {
@@ -58,19 +72,16 @@ Exit RevertSession::open() {
   setup_.config.quiet = !global_flags(invocation_.command).debug;  // Refusals are part of the work.
   if (exit.code == cli::kExitOk) exit = connect(setup_.config, connection_);
   if (exit.code != cli::kExitOk) return exit;
-  browsepb::MembersRequest request;
-  request.set_caller_only(true);
-  // Calls take the endpoints in turn.
+  client::ClientConfig bounded = setup_.config;
+  if (bounded.receive_bytes_max == 0) bounded.receive_bytes_max = kReadResponseBytesMax;
+  Result<std::unique_ptr<client::Client>> reader = client::Client::open(connection_.loop, connection_.clock, bounded);
+  if (!reader.ok()) return cli::fail(cli::kExitBadConnection, reader.status());
+  bounded_reader_ = std::move(*reader);
+  // Calls take the endpoints in turn, and Go etcd lacks this one.
   for (size_t i = 0; i < setup_.config.endpoints.size(); ++i) {
-    browsepb::MembersResponse member;
-    const Status status = ask("/browsepb.Browse/Members", request, member);
-    if (status.ok()) {
-      member_ = std::move(member);
-    } else if (status.code() == Code::kUnimplemented) {
-      has_go_endpoint_ = true;
-    } else {
-      return failed(status);
-    }
+    const Status status = ask(kMembersMethod, caller_request(), member_);
+    if (status.ok()) break;
+    if (status.code() != Code::kUnimplemented) return failed(status);
   }
   return exit;
 }
@@ -88,11 +99,12 @@ Status RevertSession::ask(const char* method, const google::protobuf::MessageLit
 }
 
 template <class Response>
-asio::awaitable<Result<Response>> RevertSession::call(const char* method, std::string request, client::Retry retry) {
+asio::awaitable<Result<Response>> RevertSession::call(client::Client& via, const char* method, std::string request,
+                                                      client::Retry retry) {
   net::Wake answered(connection_.loop);
   Result<std::string> answer = std::string();
   const base::Instant deadline = connection_.clock.now() + kSlowCallTimeoutFactor * setup_.command_timeout;
-  connection_.client->unary(method, std::move(request), retry, deadline, [&](Result<std::string> result) {
+  via.unary(method, std::move(request), retry, deadline, [&](Result<std::string> result) {
     answer = std::move(result);
     answered.notify();
   });
@@ -104,28 +116,45 @@ asio::awaitable<Result<Response>> RevertSession::call(const char* method, std::s
 }
 
 asio::awaitable<Result<etcdserverpb::TxnResponse>> RevertSession::read(etcdserverpb::TxnRequest ranges) {
-  return call<etcdserverpb::TxnResponse>("/etcdserverpb.KV/Txn", ranges.SerializeAsString(), client::Retry::kRead);
+  client::Client& via = reads_one_key(ranges) ? *connection_.client : *bounded_reader_;
+  return call<etcdserverpb::TxnResponse>(via, "/etcdserverpb.KV/Txn", ranges.SerializeAsString(), client::Retry::kRead);
 }
 
 asio::awaitable<Result<etcdserverpb::TxnResponse>> RevertSession::write(etcdserverpb::TxnRequest request) {
-  return call<etcdserverpb::TxnResponse>("/etcdserverpb.KV/Txn", request.SerializeAsString(), client::Retry::kWrite);
+  return call<etcdserverpb::TxnResponse>(*connection_.client, "/etcdserverpb.KV/Txn", request.SerializeAsString(),
+                                         client::Retry::kWrite);
 }
 
 asio::awaitable<Result<etcdserverpb::LeaseTimeToLiveResponse>> RevertSession::time_to_live(int64_t lease) {
   etcdserverpb::LeaseTimeToLiveRequest request;
   request.set_id(lease);
-  return call<etcdserverpb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", request.SerializeAsString(),
-                                                     client::Retry::kRead);
+  return call<etcdserverpb::LeaseTimeToLiveResponse>(*connection_.client, "/etcdserverpb.Lease/LeaseTimeToLive",
+                                                     request.SerializeAsString(), client::Retry::kRead);
 }
 
 asio::awaitable<Result<client::ClusterApi::WatchStream>> RevertSession::open_watch() {
   rpc::CallOptions options = connection_.client->stream_options(true);
-  options.is_wanted = [this, deadline = connection_.deadline(setup_)] { return connection_.clock.now() < deadline; };
+  options.rotation = watch_rotation_;
+  const base::Instant deadline = connection_.clock.now() + kSlowCallTimeoutFactor * setup_.command_timeout;
+  // Each endpoint may be Go etcd. So this asks the next one, and turns the rotation back to it for the stream.
+  rpc::CallOptions probe_options = options;
+  probe_options.deadline = deadline;
+  std::string request = caller_request().SerializeAsString();
+  const Result<std::string> probe =
+      co_await connection_.client->channel().unary(kMembersMethod, std::move(request), std::move(probe_options));
+  const bool is_go = probe.status().code() == Code::kUnimplemented;
+  if (!probe.ok() && !is_go) co_return probe.status();
+  watch_rotation_->next = watch_rotation_->next.value_or(1) - 1;
+  options.is_wanted = [this, deadline] { return connection_.clock.now() < deadline; };
   Result<std::unique_ptr<rpc::ClientStream>> stream =
       co_await connection_.client->channel().stream("/etcdserverpb.Watch/Watch", std::move(options));
   if (!stream.ok()) co_return stream.status();
-  WatchStream opened{std::move(*stream), kSlowCallTimeoutFactor * setup_.command_timeout, !has_go_endpoint_};
+  WatchStream opened{std::move(*stream), kSlowCallTimeoutFactor * setup_.command_timeout, !is_go};
   co_return opened;
+}
+
+asio::awaitable<void> RevertSession::renew_login() {
+  (void)co_await connection_.client->renew_token();  // The watch reports what is wrong.
 }
 
 // A watch is refused unless its whole range is readable. Any user may read their own roles.
@@ -224,8 +253,27 @@ Exit RevertSession::failure(const Status& status, const client::RevertCounts& co
   return cli::fail(is_interrupted() ? cli::kExitInterrupted : cli::kExitError, Status(status.code(), std::move(text)));
 }
 
+RevertPrinter::RevertPrinter(const RevertSession& session, Terminal& terminal, const char* activity)
+    : session_(session),
+      terminal_(terminal),
+      activity_(activity),
+      colours_(wants_colours(terminal)),
+      is_out_terminal_(::isatty(STDOUT_FILENO) != 0),
+      line_(std::in_place, terminal.err, activity) {}
+
+std::ostream& RevertPrinter::out() {
+  if (is_out_terminal_) line_.reset();
+  return terminal_.out;
+}
+
+std::ostream& RevertPrinter::err() {
+  line_.reset();
+  return terminal_.err;
+}
+
 Status RevertPrinter::on_progress() {
-  line_.count(counts.total(), "keys");
+  if (!line_) line_.emplace(terminal_.err, activity_);
+  line_->count(counts.total(), "keys");
   return session_.is_interrupted() ? Status(Code::kCancelled, "interrupted") : Status();
 }
 
@@ -233,8 +281,8 @@ Status RevertPrinter::before_transaction() {
   return terminal_.out.flush() ? on_progress() : Status(Code::kUnknown, "cannot write to standard output");
 }
 
-void RevertPrinter::print_change(std::string_view key, const std::string* now, const std::string* old) const {
-  terminal_.out << (session_.is_json() ? change_json(key, now, old) : change_text(escape_name(key), now, old, colours_));
+void RevertPrinter::print_change(std::string_view key, const std::string* now, const std::string* old) {
+  out() << (session_.is_json() ? change_json(key, now, old) : change_text(escape_name(key), now, old, colours_));
 }
 
 std::string skip_line(std::string_view key, SkipReason reason, std::string_view leased) {

@@ -62,19 +62,22 @@ class RevertSession final : public client::ClusterApi {
   asio::awaitable<base::Result<etcdserverpb::TxnResponse>> write(etcdserverpb::TxnRequest request) override;
   asio::awaitable<base::Result<etcdserverpb::LeaseTimeToLiveResponse>> time_to_live(int64_t lease) override;
   asio::awaitable<base::Result<WatchStream>> open_watch() override;
+  asio::awaitable<void> renew_login() override;
 
  private:
   base::Status ask(const char* method, const google::protobuf::MessageLite& request, google::protobuf::MessageLite& response);
   template <class Response>
-  asio::awaitable<base::Result<Response>> call(const char* method, std::string request, client::Retry retry);
+  asio::awaitable<base::Result<Response>> call(client::Client& via, const char* method, std::string request,
+                                               client::Retry retry);
   base::Status default_to_own_backup(BackupFlags& flags) const;
   base::Result<backup::Cluster> find_cluster(const std::string& id, const backup::Moment& moment);
 
   const Invocation& invocation_;
   Setup setup_;
   Connection connection_;
+  std::unique_ptr<client::Client> bounded_reader_;  // refuses a large response before it has received it
+  const std::shared_ptr<rpc::Rotation> watch_rotation_ = std::make_shared<rpc::Rotation>();
   browsepb::MembersResponse member_;  // empty: Go etcd
-  bool has_go_endpoint_ = false;
   client::LiveHistory live_{*this};
   std::unique_ptr<backup::Archive> archive_;
   std::atomic<backup::Archive*> archive_to_abort_ = nullptr;
@@ -85,8 +88,7 @@ class RevertSession final : public client::ClusterApi {
 // Prints the planned changes, and shows the progress.
 class RevertPrinter : public client::RevertObserver {
  public:
-  RevertPrinter(const RevertSession& session, Terminal& terminal, const char* activity)
-      : session_(session), terminal_(terminal), colours_(wants_colours(terminal)), line_(terminal.err, activity) {}
+  RevertPrinter(const RevertSession& session, Terminal& terminal, const char* activity);
 
   base::Status on_progress() override;
   // A change is applied only after all that was printed has been written.
@@ -94,14 +96,18 @@ class RevertPrinter : public client::RevertObserver {
 
  protected:
   // The key, with the difference of its values.
-  void print_change(std::string_view key, const std::string* now, const std::string* old) const;
+  void print_change(std::string_view key, const std::string* now, const std::string* old);
+  // These erase the progress line, of which a shorter line would leave the end.
+  std::ostream& out();
+  std::ostream& err();
 
   const RevertSession& session_;
-  Terminal& terminal_;
 
  private:
-  const bool colours_;
-  cli::ProgressLine line_;
+  Terminal& terminal_;
+  const char* const activity_;
+  const bool colours_, is_out_terminal_;
+  std::optional<cli::ProgressLine> line_;
 };
 
 // "skipped KEY: REASON", as a line. `leased` words that reason.

@@ -98,19 +98,19 @@ class UndoPrinter final : public RevertPrinter {
   void on_planned(std::string_view key, const std::string* now, const std::string* old) override {
     if (prints_values_) return print_change(key, now, old);
     if (session_.is_json()) return print_json(key, "action", now == nullptr ? "create" : old == nullptr ? "delete" : "change");
-    terminal_.out << (now == nullptr ? "+ " : old == nullptr ? "- " : "~ ") << escape_name(key) << "\n";
+    out() << (now == nullptr ? "+ " : old == nullptr ? "- " : "~ ") << escape_name(key) << "\n";
   }
 
   void on_skipped(std::string_view key, SkipReason reason) override {
     constexpr std::array<const char*, client::kSkipReasons> kNames = {"written_since", "lease_ended", "denied", "too_large"};
     if (session_.is_json()) return print_json(key, "skipped", kNames.at(static_cast<size_t>(reason)));
-    terminal_.out << skip_line(key, reason, "its lease has ended");
+    out() << skip_line(key, reason, "its lease has ended");
   }
 
  private:
-  void print_json(std::string_view key, const char* name, const char* value) const {
+  void print_json(std::string_view key, const char* name, const char* value) {
     base::JsonWriter json(base::kTerminalJson);
-    terminal_.out << json.begin_object().bytes_field("key", key).field(name, value).end_object().take() << "\n";
+    out() << json.begin_object().bytes_field("key", key).field(name, value).end_object().take() << "\n";
   }
 
   const bool prints_values_;
