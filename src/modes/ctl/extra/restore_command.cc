@@ -5,6 +5,7 @@
 
 #include "backup/time_text.h"
 #include "base/json/writer.h"
+#include "base/text/plural.h"
 #include "base/text/trimmed.h"
 #include "modes/ctl/extra/own_commands.h"
 #include "modes/ctl/extra/readable.h"
@@ -27,9 +28,9 @@ constexpr const char* kRestoreDetails =
 back, and keys created since are deleted. To revert one mistake and keep all later writes, use `etcdctl undo` instead.
 
 A revision is read from the history. A time, or a compacted revision, needs the backup that members keep with --backup-url.
-Changes are printed and then applied in transactions; --dry-run only prints. A key that a client writes meanwhile is skipped.
-So are keys that had or have a lease, because the lease's holder is gone or still manages them. --leased includes them, and
-writes them without a lease.)";
+Changes are printed and then applied in transactions; --dry-run only prints. A key that a client writes meanwhile is skipped,
+and the command fails after it has restored the others. Keys that had or have a lease are skipped, because the lease's holder
+is gone or still manages them. --leased includes them, and writes them without a lease.)";
 
 struct RestoreOptions {
   std::string prefix;
@@ -155,6 +156,11 @@ Exit run_restore(const Invocation& invocation, RestoreOptions options) {
   if (!status.ok()) return session.failure(status, options.dry_run ? client::RevertCounts() : counts);
   report_restore(session, request, counts, invocation.terminal.out);
   if (counts.total() == 0) warn_of_no_match(session, *revision, options, invocation.terminal);
+  // Unlike an undo, a restore promises the old state of all keys.
+  if (const auto busy = static_cast<int64_t>(counts.skipped(SkipReason::kWrittenSince)); busy > 0) {
+    return fail(cli::kExitError, "a client has changed " + base::pluralize(busy, "key") +
+                                     " meanwhile; run the command again to overwrite that too");
+  }
   return check_nothing_refused(counts);
 }
 
