@@ -10,12 +10,17 @@ import unittest
 
 import harness
 from harness import auth_client
-from harness.faulty_relay import FaultyRelay
+from harness.faulty_relay import INTERNAL_ERROR, FaultyRelay
 from harness.key_store import KeyStore, delete_of, put_of
 from harness.raw_grpc import field
 from harness.terminal import Terminal, run_on_terminal
 
 APP = {f"/app/{number:03}": f"secret {number}" for number in range(300)}
+
+
+def watch_from(revision, range_end=b"\0"):
+    """Bytes of the request for such a watch."""
+    return field(2, range_end) + field(3, revision)
 
 
 class UndoCase(unittest.TestCase):
@@ -174,6 +179,34 @@ class AnyServer(UndoCase):
                 self.assertNotIn("Skipped", self.undo(mistake).stdout)
                 self.assertEqual(self.store.values(), APP)
 
+    def test_a_member_that_restarts_and_forgets_the_token_does_not_end_it(self):
+        self.start("--bcrypt-cost=4")
+        self.store.put_all(APP)
+        mistake = self.store.delete_prefix("/app/")
+        auth_client.enable(self.member)
+        relay = self.before_request(watch_from(mistake), self.member.restart)
+        self.assertEqual(self.undo(mistake, "--user=root:root", at=relay).stdout, "Restored 300 keys.\n")
+
+    def test_a_raced_put_is_withdrawn_although_the_connection_breaks(self):
+        self.start()
+        self.store.put("key", "marker")
+        mistake = self.store.delete("key")
+        relay = self.enterContext(FaultyRelay(self.member))
+        steps = [(b"marker", lambda: (self.store.put("key"), self.store.delete("key"))),
+                 (watch_from(mistake + 1, b"key\0"), lambda: (relay.cut(), relay.heal()))]
+        relay.on_request_data = lambda link, stream, payload: steps and steps[0][0] in payload and steps.pop(0)[1]()
+        self.assertIn("skipped key: it was written since", self.undo(mistake, at=relay).stdout)
+        self.assertEqual((steps, self.store.values()), ([], {}))
+
+    def test_successive_mistakes_are_undone_by_a_range_that_includes_the_earlier_undo(self):
+        self.start()
+        self.store.put("key", "good")
+        first, second = self.store.put("key", "bad"), self.store.put("key", "worse")
+        self.undo(second)
+        self.assertIn("written since", self.undo(first).stdout)
+        self.undo(f"{first}-{second + 1}")
+        self.assertEqual(self.store.values(), {"key": "good"})
+
     def test_a_revision_that_is_compacted_or_in_the_future_changes_nothing(self):
         self.start()
         self.store.put_all({"a": "1", "b": "1"})
@@ -249,12 +282,16 @@ class AnyServer(UndoCase):
         self.store.delete_prefix("/app/")
         self.store.txn(put_of("/app/new", "v"), put_of("/app/session", "v", lease), put_of("/other", "v"))
         relay = self.before_request(b"secret 0", lambda: self.store.put("/app/001", "busy"))
-        done = harness.ctl("restore", f"--revision={good}", "--prefix=/app/", endpoint=relay.client_url)
+        done = harness.ctl("restore", f"--revision={good}", "--prefix=/app/", endpoint=relay.client_url, check=False)
+        self.assertEqual(done.returncode, 1)
         self.assertEqual(done.stdout.splitlines()[-1], f"changed 300 keys to what they were at revision {good}, "
                                                        "1 with a lease left alone, 1 written meanwhile and left alone")
         self.assertCountEqual(done.stderr.splitlines(),
-                              ["skipped /app/001: it was written since", "skipped /app/session: it had or has a lease"])
+                              ["skipped /app/001: it was written since", "skipped /app/session: it had or has a lease",
+                               "Error: a client has changed 1 key meanwhile; run the command again to overwrite that too"])
         self.assertEqual(self.store.values(), APP | {"/app/001": "busy", "/app/session": "v", "/other": "v"})
+        self.member.ctl("restore", f"--revision={good}", "--prefix=/app/")
+        self.assertEqual(self.store.values("/app/0"), {key: APP[key] for key in APP if key < "/app/1"})
 
 
 class OurServer(UndoCase):
@@ -267,6 +304,44 @@ class OurServer(UndoCase):
         self.store.delete(keys[-1])
         self.assertTrue(self.undo(mistake).stdout.endswith("\nRestored 299 keys. Skipped 1 that was written since.\n"))
         self.assertEqual(self.member.ctl("del", "", "--prefix", "--dry-run").stdout, "299\n")
+
+    def test_large_values_after_small_ones_are_not_received_at_once(self):
+        self.start()
+        self.store.put_all({f"/a/{number:02}": "v" for number in range(20)})
+        good = self.store.put_all({f"/b/{number:02}": "v" * 1_400_000 for number in range(16)}, per_txn=1)
+        mistake = self.store.delete_prefix("/")
+        for command, shown in ((["restore", f"--revision={good}", "--prefix=/", "--dry-run"], "would change 36 keys"),
+                               (["undo", str(mistake)], "Restored 36 keys")):
+            with self.subTest(command[0]):
+                done = self.member.ctl(*command, "--debug")
+                self.assertIn(shown, done.stdout[-100:])
+                self.assertRegex(done.stderr, rf"larger than max \(\d+ vs. {16 << 20}\)")
+
+    def test_a_watch_that_breaks_within_a_revision_counts_each_key_once(self):
+        self.start()
+        self.store.put_all({f"{number:02}".ljust(100_000, "k"): "v" for number in range(60)}, per_txn=10)
+        mistake = self.store.delete_prefix("")
+        relay, sizes = self.enterContext(FaultyRelay(self.member)), []
+
+        def cut_after_a_fragment(link, stream, payload):
+            sizes.append(len(payload))
+            if sum(sizes) - len(payload) < 5_000_000 <= sum(sizes):
+                link.reset_stream(stream, INTERNAL_ERROR)
+        relay.on_response_data = cut_after_a_fragment
+        self.assertRegex(self.undo("--limit=1", at=relay).stdout, f"\n{mistake} +deleted 60 keys ")
+        self.assertGreater(sum(sizes), 10_000_000)
+
+    def test_the_list_searches_100000_revisions_at_a_time(self):
+        self.start()
+        self.store.put("key")
+        deleted = self.store.delete("key")
+        subprocess.run([harness.BIN / "benchmark", f"--endpoints={self.member.client_url}", "put", "--total=100000",
+                        "--clients=200"], env=harness.clean_environment(), capture_output=True, check=True)
+        self.assertEqual(self.store.revision(), deleted + 100_000)
+        done = self.undo("--prefix=key")
+        self.assertEqual((done.stdout, done.stderr),
+                         ("No such change was found.\n", f"For older revisions, use --before {deleted + 1}\n"))
+        self.assertEqual(self.listed("--prefix=key", f"--before={deleted + 1}"), ["3 deleted 1 key key", "2 created 1 key key"])
 
     def test_a_quota_of_keys_or_bytes(self):
         self.start()
@@ -296,6 +371,15 @@ class OurServer(UndoCase):
         done = run_on_terminal(harness.SERVER, "ctl", f"--endpoints={self.member.client_url}", "undo", str(mistake))
         self.assertRegex(done.stdout, r"undoing \d+ keys(?s:.*)Restored 300 keys\.\n$")
         self.assertEqual(self.store.values(), values)
+
+    def test_the_progress_line_is_erased_before_a_key_is_named(self):
+        self.start()
+        self.store.put_all(APP)
+        mistake = self.store.delete_prefix("/app/")
+        relay = self.enterContext(FaultyRelay(self.member))
+        relay.add_latency(watch_from(mistake), 1.1)  # The line appears after a second.
+        shown = run_on_terminal(harness.CTL, f"--endpoints={relay.client_url}", "undo", str(mistake), "--dry-run").stdout
+        self.assertRegex(shown, r"comparing 0 keys\r\r\x1b\[K\+ /app/000\n")
 
     def test_a_full_store_keeps_its_history(self):
         self.start("--quota-backend-bytes=2500000")
@@ -345,7 +429,7 @@ class OurServer(UndoCase):
         self.store.put("key")
         mistake = self.store.delete("key")
         relay = self.enterContext(FaultyRelay(self.member))
-        relay.delay_response(field(2, b"\0") + field(3, mistake))  # the watch's range end and start revision
+        relay.delay_response(watch_from(mistake))
         self.assertIn("no progress in time", self.undo(mistake, "--command-timeout=2s", at=relay, code=1).stderr)
         self.assertEqual(self.store.revision(), mistake)
 
