@@ -40,6 +40,16 @@ std::chrono::seconds simple_token_ttl(const cluster::Config& config) {
   return std::chrono::seconds(std::min<uint64_t>(config.auth_token_ttl_s, uint64_t{1} << 30));
 }
 
+// Unlike a PEM key, the first bytes of an HMAC secret are a valid key. Other members would refuse its tokens, and anyone could
+// guess a very short one and sign a token for root.
+Status check_secret_not_cut_off(const auth::JwtOptions& options, std::string_view in_use, std::string_view fresh) {
+  constexpr size_t kStrongSecretBytesMin = 32;  // RFC 7518, 3.2
+  if (!options.sign_method.starts_with("HS") || fresh.size() >= in_use.size()) return {};
+  if (fresh.size() >= kStrongSecretBytesMin && !in_use.starts_with(fresh)) return {};
+  return Status(base::Code::kInvalidArgument,
+                "the secret in " + options.private_key_path + " may be cut off; if it is complete, restart the member");
+}
+
 class IssueWaiter final : public Waiter {
  public:
   explicit IssueWaiter(std::function<void(Outcome)> done) : done_(std::move(done)) {}
@@ -178,8 +188,8 @@ void Tokens::reload_keys() {
         reload->status = keys.status();
         if (!keys.ok() || *keys == current) return;
         Result<std::shared_ptr<const auth::Jwt>> jwt = auth::Jwt::make(options, keys->public_key, keys->private_key);
-        reload->status = jwt.status();
-        if (!jwt.ok()) return;
+        reload->status = jwt.ok() ? check_secret_not_cut_off(options, current.private_key, keys->private_key) : jwt.status();
+        if (!reload->status.ok()) return;
         reload->keys = std::move(*keys);
         reload->jwt = std::move(*jwt);
       },

@@ -229,6 +229,27 @@ class OneMember(unittest.TestCase):
         root.log_in()
         self.assertEqual(root.get("b"), "1")
 
+    @harness.only_ours("JWT key and trusted CA files")
+    def test_a_jwt_secret_that_may_be_cut_off_is_not_loaded(self):
+        first, second = "0123456789abcdef" * 4, "fedcba9876543210" * 4
+        is_kept = {first[:40]: True, second[:1]: True, second[:31]: True, second[:32]: False}
+        roots = {}
+        for secret in is_kept:  # One member for each, so that they wait for the reload together.
+            member = Member(FAST_BCRYPT)
+            self.addCleanup(member.remove)
+            (member.root / "key").write_text(first)
+            member.flags += [f"--auth-token=jwt,sign-method=HS256,priv-key={member.root / 'key'},ttl=10m"]
+            roots[secret] = enable(member.start())
+            roots[secret].put("b", "1")
+            (member.root / "new").write_text(secret)
+            (member.root / "new").rename(member.root / "key")
+        for secret, root in roots.items():
+            with self.subTest(secret):
+                line = root.member.log.wait_for("the JWT keys", 15 * harness.PATIENCE)
+                self.assertIn("may be cut off" if is_kept[secret] else "reloaded", line or "")
+                if is_kept[secret]:
+                    self.assertEqual(root.get("b"), "1")
+
     @harness.only_ours("Client certificates at the JSON gateway")
     def test_a_name_in_a_certificate_is_a_user(self):
         with tempfile.TemporaryDirectory(prefix="etcd-auth-") as folder:
