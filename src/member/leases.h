@@ -154,9 +154,9 @@ class Leases final : public mvcc::LeaseRegistry {
   // The time, for the lessor. Detects a stall, whichever event is the first after it.
   base::Instant lessor_now();
   std::optional<base::Result<int64_t>> renew_as_leader(base::LeaseId id);
-  // `is_confirmed`: a quorum has confirmed this leader since the renewal arrived.
   bool needs_confirmation(base::LeaseId id) const;
   void confirm_leadership(base::LeaseId kept, Continuation resume);
+  // `is_confirmed`: a quorum has confirmed this leader since the renewal arrived.
   void try_renewal(const Renewal& renewal, bool is_confirmed = false);
   void forward_renewal(const Renewal& renewal);
   void retry_renewal(const Renewal& renewal);
