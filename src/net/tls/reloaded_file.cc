@@ -34,7 +34,8 @@ base::Status check_not_cut_off(const std::string& path, std::string_view in_use,
 
 bool ShrinkGuard::admit(const std::string& path, size_t count) {
   const FileMark mark = file_mark(path);
-  changed_ns_ = mark.changed_ns;
+  // Writing the shorter file again does not restart the wait, or a loop that copies it would keep a removed CA trusted.
+  if (std::exchange(last_count_, count) != count) changed_ns_ = mark.changed_ns;
   is_waiting_ = count < count_ && mark.inode == inode_ && !has_settled(changed_ns_);
   if (is_waiting_) return false;
   if (count < count_) {

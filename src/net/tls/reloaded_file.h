@@ -2,7 +2,7 @@
 // version is taken as it is, as in Go. Blocks; one thread at a time.
 //
 // A file that is cut off between two blocks looks like one from which a block was removed, and that must take effect. So a file
-// that has lost its last blocks in place counts once it has been unchanged for kSettleTime. For revocations, that applies to
+// that has lost its last blocks in place counts once it has stayed that short for kSettleTime. For revocations, that applies to
 // any version with fewer lists. A file that is renamed into place is complete, and counts at once.
 #pragma once
 
@@ -42,9 +42,10 @@ class ShrinkGuard {
   void cancel() { is_waiting_ = false; }
 
  private:
-  size_t count_ = 0;
+  size_t count_ = 0;  // of the version in use
   uint64_t inode_ = 0;
-  int64_t changed_ns_ = 0;
+  size_t last_count_ = 0;   // of the version that was read last
+  int64_t changed_ns_ = 0;  // since when the file has had that many
   bool is_waiting_ = false;
 };
 

@@ -110,6 +110,10 @@ class CutFiles(unittest.TestCase):
                     file.write_bytes(whole)
                     self.assertEqual(admits(member, pair, self.first), before)
 
+    def test_a_removed_ca_is_refused_although_the_file_is_copied_again_and_again(self):
+        with TlsMember(*self.flags) as member:
+            wait_until("the refusal", lambda: self.join("trusted", self.first.file) and not admits(member, self.client), 15)
+
     def test_a_ca_that_is_removed_by_a_rename_is_refused_at_once(self):
         with TlsMember(*self.flags) as member:
             self.join("new", self.first.file).rename(self.trusted)
