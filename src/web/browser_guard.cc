@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/log.h"
-#include "net/dns.h"
+#include "net/local_only.h"
 #include "web/http_access.h"
 
 namespace web {
@@ -37,14 +37,6 @@ bool is_foreign_name(std::string_view host_header, const net::Urls& own_urls) {
 
 }  // namespace
 
-bool is_local_only(const net::Urls& listen_urls) {
-  return std::ranges::all_of(listen_urls, [](const net::Url& url) {
-    const std::string host = url.hostname();
-    return url.is_unix() || net::is_localhost(host) || net::is_in_network(host, "127.0.0.0/8") ||
-           net::is_in_network(host, "::1/128");
-  });
-}
-
 bool may_be_rebound(const rpc::HttpRequest& request, PageContent content, const net::Urls& own_urls) {
   return !request.secure && may_be_from_browser(request, content) && is_foreign_name(request.headers.find("host"), own_urls);
 }
@@ -61,7 +53,7 @@ rpc::HttpResponse host_refusal(const rpc::HttpRequest& request) {
 
 std::optional<rpc::HttpResponse> refuse_websites(const rpc::HttpRequest& request, const net::Urls& listen_urls) {
   if (is_cross_origin(request.headers)) return plain_error(403, "this port serves no cross-origin requests");
-  if (may_be_rebound(request, PageContent::kStatus, {}) && is_local_only(listen_urls)) {
+  if (may_be_rebound(request, PageContent::kStatus, {}) && net::is_local_only(listen_urls)) {
     return plain_error(421, "this port serves browsers only at localhost or an IP address");
   }
   return std::nullopt;

@@ -19,9 +19,6 @@ enum class PageContent {
   kData,
 };
 
-// Whether only this machine can reach all of `listen_urls`. No name from a public DNS is then needed to reach them.
-bool is_local_only(const net::Urls& listen_urls);
-
 // Whether `request` may come from a page that has pointed its own name at this machine: its Host is no IP address, not
 // localhost and not in `own_urls`. Over TLS, the browser checks the name itself.
 bool may_be_rebound(const rpc::HttpRequest& request, PageContent content, const net::Urls& own_urls);

@@ -26,6 +26,7 @@
 #include "member/replication/raft_driver.h"
 #include "member/replication/raft_texts.h"
 #include "mvcc/store.h"
+#include "net/local_only.h"
 #include "rpc/gzip_response.h"
 #include "web/browser_guard.h"
 #include "web/can_stop_page.h"
@@ -146,9 +147,9 @@ bool Pages::admit_browser(Port port, const HttpExchange& exchange) const {
   if (parts_.access.enabled() || is_probe(path)) return true;
   const bool is_status = path == "/metrics" || path == "/version" || path == kCanStopPage || path == kHealthReportPage;
   const PageContent content = is_status || port == Port::kMetrics ? PageContent::kStatus : PageContent::kData;
-  const bool is_local = port == Port::kMetrics
-                            ? is_local_only(config_.listen_metrics_urls)
-                            : is_local_only(config_.listen_client_urls) && is_local_only(config_.listen_client_http_urls);
+  const bool is_local = port == Port::kMetrics ? net::is_local_only(config_.listen_metrics_urls)
+                                               : net::is_local_only(config_.listen_client_urls) &&
+                                                     net::is_local_only(config_.listen_client_http_urls);
   if (is_local && !config_.set_explicitly.contains("host-whitelist") &&
       may_be_rebound(request, content, config_.advertise_client_urls)) {
     exchange.finish(host_refusal(request));

@@ -44,6 +44,7 @@
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "mvcc/store.h"
+#include "net/local_only.h"
 #include "net/tls/certificate.h"
 #include "net/tls/tls_policy.h"
 #include "peer/transport.h"
@@ -191,16 +192,10 @@ void fill_client_certificates(net::TlsPolicy* policy, MemberState& state) {
   }
 }
 
-// A listener's host is an IP address or localhost.
-bool is_open_to_network(const net::Url& url) {
-  const std::string host = url.hostname();
-  return !url.is_unix() && host != "localhost" && host != "::1" && !host.starts_with("127.");
-}
-
 void fill_open_ports(const Components& parts, MemberState& state) {
   const auto add = [&state](const net::Urls& urls, const cluster::TlsConfig& tls, bool for_peers, bool has_logins) {
     for (const net::Url& url : urls) {
-      if (!is_open_to_network(url)) continue;
+      if (net::is_local_only({url})) continue;
       browsepb::OpenPort& port = *state.add_open_ports();
       port.set_url(printable(url.text));
       port.set_for_peers(for_peers);
