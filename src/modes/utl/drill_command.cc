@@ -2,6 +2,7 @@
 //
 // The copy has authentication off, so it listens only at Unix sockets in a folder that other users cannot enter. It is the only
 // member of a new cluster and has no backup URL, so it knows no address of the real cluster and writes nothing to the backup.
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -11,13 +12,12 @@
 
 #include "base/log.h"
 #include "base/text/plural.h"
-#include "cli/child_process.h"
+#include "cli/guarded_child.h"
 #include "cli/scratch_folder.h"
 #include "lifecycle/server.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/restore.h"
 #include "net/interruption.h"
-#include "net/spawn.h"
 
 namespace cli::utl {
 namespace {
@@ -28,6 +28,7 @@ address in ETCDCTL_ENDPOINTS, and no other ETCDCTL_ variable. The copy has authe
 has no contact with the real cluster, and only reads the backup. It needs the space of one store in TMPDIR.)";
 
 constexpr auto kDrillPollInterval = std::chrono::milliseconds(100);
+constexpr auto kDrillKillDelay = std::chrono::seconds(5);
 
 // They would lead etcdctl to the real cluster, or make it use TLS.
 void drop_client_variables() {
@@ -39,10 +40,23 @@ void drop_client_variables() {
   for (const std::string& name : names) (void)::unsetenv(name.c_str());
 }
 
-asio::awaitable<void> run_drill_child(asio::io_context& loop, std::vector<std::string> words, std::string endpoint,
-                                      std::string& failure) {
-  std::vector<std::pair<std::string, std::string>> variables{{"ETCDCTL_ENDPOINTS", std::move(endpoint)}};
-  failure = co_await run_child(loop, std::move(words), std::move(variables));
+// The member would find this out only after the restore, and not name TMPDIR.
+Exit check_socket_path(const std::string& path) {
+  const bool is_too_long = path.size() >= sizeof(sockaddr_un::sun_path);
+  if (!is_too_long && path.find_first_of(",%#?") == std::string::npos) return {};
+  return fail(kExitError, "set TMPDIR to another folder: the path of the copy's socket, " + path +
+                              (is_too_long ? ", is too long" : ", must contain none of , % # ?"));
+}
+
+// Returns why the command failed, if it did. An interruption ends it and its subprocesses.
+std::string run_drill_child(Program program, const net::Interruption& interruption) {
+  asio::io_context loop{1};
+  GuardedChild child(loop, std::move(program), {base::Instant::max(), base::Instant::max()});
+  while (!child.end() && !interruption.interrupted()) loop.run_one_for(kDrillPollInterval);
+  const base::Instant now = base::RealClock().now();
+  if (!child.end()) child.set_deadlines({now, now + kDrillKillDelay});
+  while (!child.end()) loop.run_one();
+  return child.end()->failure;
 }
 
 Exit serve_copy(const Invocation& invocation, const RestoreFlags& flags, const std::string& endpoint,
@@ -60,10 +74,9 @@ Exit serve_copy(const Invocation& invocation, const RestoreFlags& flags, const s
                           << std::flush;
   const std::vector<std::string> words(invocation.arguments.begin() + 1, invocation.arguments.end());
   if (words.empty()) return {};
-  asio::io_context loop{1};
-  std::string failure;
-  net::spawn(loop.get_executor(), "run the drill's command", run_drill_child(loop, words, endpoint, failure));
-  loop.run();
+  base::Result<Program> program = find_program(words, {{"ETCDCTL_ENDPOINTS", endpoint}});
+  if (!program.ok()) return fail(kExitError, std::string(program.status().text()));
+  const std::string failure = run_drill_child(std::move(*program), interruption);
   if (interruption.interrupted()) return fail(kExitInterrupted, "interrupted");
   return failure.empty() ? Exit() : fail(kExitError, words[0] + ": " + failure);
 }
@@ -77,12 +90,13 @@ Exit run_drill(const Invocation& invocation, const RestoreFlags& given) {
   quiet.console = true;
   quiet.level = base::log::Level::kError;
   ScratchFolder scratch;
-  const net::Interruption interruption([] {});  // The restore and the command get the signal too.
+  const net::Interruption interruption([] {});  // The restore gets the signal too.
   base::Status status = base::log::configure(quiet);
   if (status.ok()) status = scratch.make("etcd-drill");
   if (!status.ok()) return fail(kExitError, std::string(status.text()));
   std::error_code error;
   const std::string folder = std::filesystem::absolute(scratch.path(), error);
+  if (Exit usable = check_socket_path(folder + "/client"); usable.code != kExitOk) return usable;
   datadir::StoreSummary summary;
   RestoreFlags flags = given;
   flags.from = invocation.arguments[0];

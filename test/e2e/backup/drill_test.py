@@ -62,7 +62,20 @@ class EncryptedBackup(unittest.TestCase):
         line = self.drill_line("--", "sh", "-c", f"kill -{signal.SIGINT.value} 0")
         done = subprocess.run(line, capture_output=True, start_new_session=True, timeout=harness.COMMAND_SECONDS_MAX)
         self.assertGreater(done.returncode, 0)
+        # A scheduler signals only the drill. The pipe closes once the script's subprocess has ended too.
+        line = self.drill_line("--", "sh", "-c", "echo started; sleep 600; true")
+        with subprocess.Popen(line, stdout=subprocess.PIPE) as drill:
+            drill.stdout.readline()
+            drill.terminate()
+            drill.communicate(timeout=harness.COMMAND_SECONDS_MAX)
+        self.assertGreater(drill.returncode, 0)
         self.assertEqual(list(self.scratch.iterdir()), [])
+
+        parent = self.scratch
+        for name in ("long" * 30, "a,b"):
+            self.scratch = parent / name
+            self.scratch.mkdir()
+            self.assertIn("set TMPDIR to another folder", self.drill().stderr)
 
     def test_a_new_member_gets_the_key_and_joins_only_with_its_files(self):
         member = InitializedMember("m2", "127.0.0.1")
