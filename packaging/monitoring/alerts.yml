@@ -280,7 +280,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ or $labels.common_name \"a client\" }} ends at {{ $value | humanizeTimestamp }}"
-          action: "Renew it, and let the client connect again. etcdctl doctor, run as root, gives its name and address."
+          action: "Renew it, and let the client connect again. etcdctl doctor, run as root, gives its address."
       - alert: EtcdResourcesLow
         expr: >-
           max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"quota_nearly_full|disk_nearly_full|fragmented|slow_disk|file_descriptors|memory_limit"})

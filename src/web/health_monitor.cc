@@ -55,12 +55,9 @@ HealthMonitor::HealthMonitor(const member::Components& parts)
       failures_tolerated_(parts.environment.metrics.registry, "etcd_server_failures_tolerated",
                           "How many more voters may fail, as this member sees it; -1 if the cluster cannot commit.", {}),
       expiring_clients_(parts.environment.metrics.registry, "etcd_server_client_certificate_expiry_timestamp_seconds",
-                        "When a client's certificate ends that is due for renewal. With authentication on: the first one, "
-                        "without its name.",
-                        {"common_name"}) {}
+                        "When a client's certificate ends that is due for renewal.", {"common_name"}) {}
 
 void HealthMonitor::on_scrape() {
-  if (has_client_names_ && parts_.access.enabled()) expiring_clients_.clear();
   if (!started_ || parts_.environment.loop.clock().now() - *started_ >= kAssessmentIntervalMin) assess();
 }
 
@@ -97,11 +94,9 @@ void HealthMonitor::publish(std::vector<browsepb::MemberState> states) {
   }
   failures_tolerated_.with({}).set(report.health().failures_tolerated());
   expiring_clients_.clear();
-  has_client_names_ = !parts_.access.enabled();
+  // A common name is often a user's. Only those that are due are public, so that the alert can say whose certificate to renew.
   for (const browsepb::Certificate& certificate : report.health().expiring_clients()) {
-    // A common name is a user's name, which Go etcd tells only root.
-    expiring_clients_.with({has_client_names_ ? certificate.name() : ""}).set(static_cast<double>(certificate.not_after()));
-    if (!has_client_names_) break;
+    expiring_clients_.with({certificate.name()}).set(static_cast<double>(certificate.not_after()));
   }
   if (waiting.empty()) return;
   if (parts_.access.enabled()) {

@@ -40,7 +40,6 @@ class HealthMonitor : public std::enable_shared_from_this<HealthMonitor> {
   base::metrics::Family<base::metrics::Gauge> findings_, failures_tolerated_, expiring_clients_;
   std::optional<base::Instant> started_;  // the last assessment
   bool running_ = false;
-  bool has_client_names_ = false;  // in expiring_clients_
   std::vector<std::function<void(rpc::HttpResponse)>> waiting_;
 };
 

@@ -204,4 +204,4 @@ tests:
           - exp_labels: {job: etcd, common_name: app, severity: warning}
             exp_annotations:
               summary: The certificate of app ends at 1970-01-01 02:00:00 +0000 UTC
-              action: Renew it, and let the client connect again. etcdctl doctor, run as root, gives its name and address.
+              action: Renew it, and let the client connect again. etcdctl doctor, run as root, gives its address.

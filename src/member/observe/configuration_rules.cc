@@ -17,6 +17,7 @@ using browsepb::MemberState;
 
 constexpr int64_t kDaySeconds = 86'400;
 constexpr int64_t kRenewalNoticeSecondsMax = 28 * kDaySeconds;
+constexpr int64_t kClientNoticeSecondsMin = int64_t{3} * 3600;
 constexpr int64_t kIssuerClockLeadSecondsMax = 60;
 constexpr size_t kClientsShownMax = 10;
 
@@ -192,7 +193,9 @@ std::vector<browsepb::ClientCertificate> expiring_clients(const std::vector<Memb
                                                           const std::vector<browsepb::Certificate>& reported, int64_t unix_s) {
   using browsepb::ClientCertificate;
   std::set<std::pair<std::string, int64_t>> skipped;
-  for (const browsepb::Certificate& one : reported) skipped.emplace(one.name(), one.not_after());
+  for (const browsepb::Certificate& one : reported) {
+    if (one.not_after() - unix_s <= renewal_notice_s(one)) skipped.emplace(one.name(), one.not_after());
+  }
   // By name and end. A connection that is open counts as used at the same moment on all members.
   std::map<std::string, std::map<int64_t, std::pair<int64_t, const ClientCertificate*>, std::greater<>>> uses;
   for (const MemberState& state : members) {
@@ -212,9 +215,11 @@ std::vector<browsepb::ClientCertificate> expiring_clients(const std::vector<Memb
     for (const auto& [end, use] : by_end) {
       if (use.first < successor_ms) continue;  // It was renewed.
       successor_ms = use.first;
-      // A connection can outlast its certificate, and hide that the client has a new one. So the finding ends in time.
       const int64_t notice_s = renewal_notice_s(use.second->certificate());
-      if (end - unix_s <= notice_s && unix_s - end < notice_s && !skipped.contains({name, end})) first = use.second;
+      // A short life is normal for a certificate that rotates, which shows in a second one of that name.
+      const bool is_due = end - unix_s <= (by_end.size() > 1 ? notice_s : std::max(notice_s, kClientNoticeSecondsMin));
+      // A connection can outlast its certificate, and hide that the client has a new one. So the finding ends in time.
+      if (is_due && unix_s - end < notice_s && !skipped.contains({name, end})) first = use.second;
     }
     if (first != nullptr) out.push_back(*first);
   }
@@ -222,7 +227,6 @@ std::vector<browsepb::ClientCertificate> expiring_clients(const std::vector<Memb
   return out;
 }
 
-// `where` becomes a label of a public metric, so it must not be the name, which is often a user's.
 std::vector<Observation> check_clients(const std::vector<browsepb::ClientCertificate>& expiring, int64_t unix_s) {
   std::vector<Observation> out;
   for (const browsepb::ClientCertificate& client : expiring) {

@@ -69,10 +69,10 @@ class ClientCertificates(unittest.TestCase):
             "--client-cert-auth", credentials=self.credentials("root", "root")))
         self.old = self.credentials("old", "billing", hours_left=2.5)
 
-    def credentials(self, file, name, hours_left=None):
+    def credentials(self, file, name, hours_left=None, days_ago=20):
         pair = self.authority.sign(file, name)
         if hours_left:
-            self.authority.backdate(*pair, days_ago=20, days_left=hours_left / 24)
+            self.authority.backdate(*pair, days_ago=days_ago, days_left=hours_left / 24)
         return harness.Credentials(self.authority.file, pair)
 
     def connect(self, credentials):
@@ -100,14 +100,19 @@ class ClientCertificates(unittest.TestCase):
         replica.close()
         wait_until("no finding", lambda: not findings(doctor(self.member)) and not self.metric())
 
-    def test_with_authentication_only_root_learns_the_name(self):
-        self.connect(self.old)
-        wait_until("the metric", lambda: self.metric() == ["billing"])
+    def test_a_new_short_certificate_is_reported_until_it_rotates(self):
+        self.connect(self.credentials("first", "job", hours_left=2, days_ago=0)).close()
+        self.assertEqual(findings(doctor(self.member)), {EXPIRING})
+        self.connect(self.credentials("second", "job", hours_left=2.5, days_ago=0))
+        self.assertEqual(findings(doctor(self.member)), set())
+
+    def test_with_authentication_the_metric_names_only_those_that_are_due(self):
         for line in ("user add root --no-password", "user add app --no-password", "auth enable"):
             self.member.ctl(*line.split())
-        self.assertNotIn(b"billing", self.member.get("/metrics")[2])
-        wait_until("the metric without a name", lambda: self.metric() == [""])
-        self.assertNotIn(b"billing", self.member.get("/metrics")[2])
+        self.connect(self.old)
+        self.connect(self.credentials("sound", "payroll"))
+        wait_until("the metric", lambda: self.metric() == ["billing"])
+        self.assertNotIn(b"payroll", self.member.get("/metrics")[2])
         self.assertNotIn(b"billing", harness.http_request(self.member.peer_url, "/members/state")[2])
         self.assertIn("billing", str(doctor(self.member)))
         self.assertIn(b"billing", self.member.get("/v3/browse/members", "POST", "{}")[2])

@@ -126,7 +126,9 @@ TEST_CASE("health model: the certificates of clients") {
     client.set_address("a");
     client.set_used_unix_ms((kNow - idle_s) * 1000);
   };
-  add(0, "short-lived", 3600, 1800, 0);
+  add(0, "rotating", 3600, 1800, 0);
+  add(1, "rotating", 3600, -600, 700);
+  add(0, "new", 4 * 3600, 4 * 3600, 0);
   add(0, "long gone", 3600, -1000, 0);
   CHECK(findings_of(facts).empty());
   add(0, "app", 90 * kDay, 7200, 60);
@@ -140,6 +142,16 @@ TEST_CASE("health model: the certificates of clients") {
   SUBCASE("but not if the old one was used since") {
     add(2, "app", 90 * kDay, 89 * kDay, 65);
     CHECK(findings_of(facts) == finding);
+  }
+  SUBCASE("a new one with less than three hours is due, even if it is doctor's own") {
+    add(0, "job", 9000, 9000, 0);
+    facts.observer_certificates.push_back(facts.members[0].client_certificates().rbegin()->certificate());
+    CHECK(findings_of(facts).ends_with("\"job\", last used from a, ends in 2 hours"));
+  }
+  SUBCASE("one that has stopped rotating is due") {
+    add(0, "stuck", 3600, -3000, 3100);
+    add(0, "stuck", 3600, 600, 0);
+    CHECK(findings_of(facts).starts_with("cluster: the client certificate \"stuck\", last used from a, ends in 10 minutes"));
   }
   SUBCASE("many give a bounded number of findings") {
     for (int i = 0; i < 30; ++i) add(0, std::to_string(i), 90 * kDay, kDay, 0);
