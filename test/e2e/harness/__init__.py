@@ -39,7 +39,7 @@ from harness import twins
 from harness.scripts import load_script
 
 TOP = Path(__file__).resolve().parents[3]
-BIN = Path(os.environ.get("ETCD_BIN", TOP / "build/bin"))
+BIN = Path(os.environ.get("ETCD_BIN", TOP / "build/bin")).absolute()  # members start in their own folders
 SERVER = os.environ.get("ETCD_SERVER", str(BIN / "etcd"))
 CTL = os.environ.get("ETCD_CTL", str(BIN / "etcdctl"))
 PROGRAMS = Path(os.environ.get("ETCD_TEST_PROGRAMS", TOP / "build/test"))
