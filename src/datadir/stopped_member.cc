@@ -291,9 +291,15 @@ Status StoppedMember::erase_copies() {
   };
   const bool is_trusted = !has_verdict(kCopyVerdictFile) && !has_verdict(kDivergenceVerdictFile) &&
                           !read_damage_mark(disk_, config.member_dir()) && entries_not_applied().ok();
-  if (done.ok() && is_trusted && is_earlier_state(member_database().head(), *head))
-    done = save(member_database().replacement(), nullptr);
-  if (done.ok() && is_trusted) done = remove_copies(disk_, find_own_copies(config, disk_, *head));
+  if (const MemberDatabase database = member_database(); done.ok() && is_trusted && is_earlier_state(database.head(), *head)) {
+    const Result<bool> is_own = has_earlier_rows(disk_, database.path(), *engine_);
+    if (is_own.ok() && *is_own) {
+      done = save(database.replacement(), nullptr);
+    } else {
+      base::log::warn("keeping a database that may be of another history", {{"path", database.path()}, base::log::shown()});
+    }
+  }
+  if (done.ok() && is_trusted) done = remove_copies(disk_, find_own_copies(config, disk_, *head, *engine_));
   for (const OldData& kept : find_old_data(config, disk_)) {
     const std::string size = base::size_text(kept.bytes);
     base::log::warn("keeping old data, which may hold deleted values",

@@ -215,6 +215,7 @@ void Node::create_maintenance() {
       .environment = environment_,
       .membership = membership_,
       .store = *store_,
+      .engine = *engine_,
       .consensus = *this,
       .maintainer = *maintainer_,
       .is_sound =

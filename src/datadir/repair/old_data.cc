@@ -9,8 +9,13 @@
 #include "datadir/repair/set_aside.h"
 #include "io/overlay_disk.h"
 #include "io/tree.h"
+#include "mvcc/index/store_image.h"
+#include "mvcc/revision.h"
+#include "storage/backend.h"
+#include "storage/bolt/database_engine.h"
 #include "storage/leveldb/left_over.h"
 #include "storage/leveldb/leveldb_engine.h"
+#include "storage/row_pairs.h"
 
 namespace datadir {
 namespace {
@@ -60,6 +65,28 @@ bool is_earlier_state(const Result<StoreHead>& database, const StoreHead& store)
          std::ranges::any_of(store.members, [&database](base::NodeId id) { return database->members.contains(id); });
 }
 
+Result<bool> has_earlier_rows(io::Disk& disk, const std::string& database, const storage::Engine& store) {
+  const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk, database);
+  if (!file.ok()) return file.status();
+  int64_t newest_erased = 0;
+  bool has_ended = false, agrees = true;
+  const auto compare = [&](const storage::RowPair& row) {
+    const mvcc::ParsedRowKey key = mvcc::parse_row_key(row.key).value_or(mvcc::ParsedRowKey());
+    if (!row.first) {
+      has_ended = has_ended || !key.tombstone;  // Releases differ in the tombstones that a compaction keeps.
+      return true;
+    }
+    if (!row.second) newest_erased = key.revision.main;
+    return agrees = !has_ended && (!row.second || *row.first == *row.second);
+  };
+  Status read = storage::for_each_row_pair(**file, store, storage::Bucket::kKey, compare);
+  // Last, because the member may have compacted meanwhile.
+  mvcc::StoreImage image;
+  if (read.ok()) read = mvcc::read_compactions(storage::View({}, store, store.snapshot()), &image);
+  if (!read.ok()) return read;
+  return agrees && newest_erased <= std::max<int64_t>(image.compact_revision(), 0);
+}
+
 std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk, const StoreHead* store) {
   std::map<std::string, uint64_t> found;
   const auto add = [&](const std::string& dir, std::string_view part) {
@@ -73,6 +100,7 @@ std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk
   add(config.data_dir, std::string("member") + kSetAsideInfix);
   add(config.member_dir(), kSetAsideInfix);
   add(config.member_dir(), "store.purged");
+  add(config.snap_dir(), kSetAsideInfix);
   add(config.effective_wal_dir(), storage::kWalDamagedName);
   add_by_suffix(config.effective_wal_dir(), std::string(".wal") + kSetAsideInfix);
   add_by_suffix(config.member_dir() + "/store", storage::kLeftOverInfix);
@@ -85,7 +113,8 @@ std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk
   return all;
 }
 
-std::vector<std::string> find_own_copies(const cluster::Config& config, io::Disk& disk, const StoreHead& store) {
+std::vector<std::string> find_own_copies(const cluster::Config& config, io::Disk& disk, const StoreHead& store,
+                                         const storage::Engine& rows) {
   const std::string wal_dir = config.effective_wal_dir();
   std::vector<std::string> copies = paths_with(disk, config.snap_dir(), ".snap.broken");
   for (const std::string& path : paths_with(disk, config.member_dir(), "")) {
@@ -93,13 +122,25 @@ std::vector<std::string> find_own_copies(const cluster::Config& config, io::Disk
     const bool is_own = name == "store.purged" || is_numbered_copy(name, "store.purged") || is_numbered_copy(name, "store") ||
                         is_numbered_copy(name, "recent") ||
                         (is_numbered_copy(name, "store.displaced") && is_store_of_log(disk, path, wal_dir));
-    if (is_own) copies.push_back(path);
+    if (is_own && !has_diverged(disk, path)) copies.push_back(path);
   }
   for (const std::string& path : paths_with(disk, wal_dir, kSetAsideInfix)) {
     if (is_numbered_copy(io::base_name(path), storage::kWalDamagedName)) copies.push_back(path);
   }
   const MemberDatabase database(disk, config.member_dir());
-  if (is_earlier_state(database.outdated_head(), store)) copies.push_back(database.outdated_path());
+  if (!is_earlier_state(database.outdated_head(), store)) return copies;
+  const std::string outdated = database.outdated_path();
+  const Result<bool> is_own = has_earlier_rows(disk, outdated, rows);
+  if (is_own.ok() && *is_own) {
+    copies.push_back(outdated);
+    return copies;
+  }
+  // The new name records the finding, because a later compaction may erase the rows that show it.
+  const Result<std::string> aside = is_own.ok() ? set_aside(disk, outdated) : is_own.status();
+  base::log::warn("keeping a database that may be of another history",
+                  {{"path", aside.ok() ? *aside : outdated},
+                   {"reason", aside.ok() ? "its rows differ from the store's" : std::string(aside.status().text())},
+                   base::log::shown()});
   return copies;
 }
 

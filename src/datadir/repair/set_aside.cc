@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/log.h"
+#include "datadir/verdict.h"
 #include "io/tree.h"
 
 namespace datadir {
@@ -47,9 +48,17 @@ std::string newest_set_aside(io::Disk& disk, const std::string& path) {
   return numbers.ok() && !numbers->empty() ? set_aside_path(path, numbers->back()) : std::string();
 }
 
+bool has_diverged(io::Disk& disk, const std::string& store_dir) {
+  return read_verdict(disk, io::join(store_dir, kDivergenceVerdictFile)).has_value();
+}
+
 void prune_set_aside(io::Disk& disk, const std::string& path) {
-  const base::Result<std::vector<uint64_t>> numbers = set_aside_numbers(disk, path);
+  base::Result<std::vector<uint64_t>> numbers = set_aside_numbers(disk, path);
   if (!numbers.ok()) return base::log::warn("cannot list the set-aside copies", {{"error", numbers.status()}});
+  // Only the first, or a member that diverges again and again would fill its disk.
+  const auto diverged =
+      std::ranges::find_if(*numbers, [&](uint64_t number) { return has_diverged(disk, set_aside_path(path, number)); });
+  if (diverged != numbers->end()) numbers->erase(diverged);
   for (size_t i = 0; i + kSetAsideCopiesMax < numbers->size(); ++i) {
     const std::string old = set_aside_path(path, (*numbers)[i]);
     const base::Status removed = io::remove_tree(disk, old);

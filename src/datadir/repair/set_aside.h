@@ -19,7 +19,11 @@ inline constexpr const char* kSetAsideInfix = ".set-aside-";
 base::Result<std::string> set_aside(io::Disk& disk, const std::string& path, const std::string& stem = "");
 // The path of the newest copy of `path`; empty if there is none, or the directory cannot be listed.
 std::string newest_set_aside(io::Disk& disk, const std::string& path);
-// Removes the oldest copies of `path` beyond the bound. Call it once `path` has been replaced. Failures are logged.
+// Whether a store differed from another member's. It may then be of another history: release 8 replaced the store of a member
+// whose peers were put back to earlier copies, and the logs cannot always be compared.
+bool has_diverged(io::Disk& disk, const std::string& store_dir);
+// Removes the oldest copies of `path` beyond the bound, except for the first that had diverged. Call it once `path` has been
+// replaced. Failures are logged.
 void prune_set_aside(io::Disk& disk, const std::string& path);
 
 }  // namespace datadir

@@ -13,6 +13,7 @@
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/maintenance/maintainer.h"
+#include "storage/engine.h"
 
 namespace member {
 
@@ -23,6 +24,7 @@ class CopyRemover {
     const Environment& environment;
     const cluster::Membership& membership;
     const mvcc::Store& store;
+    const storage::Engine& engine;
     const Consensus& consensus;
     Maintainer& maintainer;
     // No damage and no difference from another member is known.

@@ -182,6 +182,44 @@ class OldData(ErasureCase):
             defrag_online(member)
             self.check_is_erased(member, secrets)
 
+    def test_a_store_that_had_diverged_stays(self):
+        with Cluster() as cluster:
+            member = cluster.members[0]
+            secret = new_secret()
+            cluster.put("key", "value", member)
+            member.stop()
+            subprocess.run([harness.PROGRAMS / "alter_store_client", store_of(member), "key", secret], check=True,
+                           capture_output=True)
+            wait_until_repaired(member.launch())
+            cluster.wait_for_equal_hashes()
+            copy_over(store_of(cluster.members[1]), member.data_dir / "member/store.set-aside-2")
+            defrag_online(member)
+            wait_until("the own copy to go", lambda: "store.set-aside-2" not in set_aside(member), 60)
+            self.assertIn("store.set-aside-1", doctor(member)["old_data", member.name]["what"])
+            defrag_offline(member)
+            self.assertEqual(set_aside(member), ["store.set-aside-1"])
+            self.assertNotEqual(files_with(member.data_dir, secret), [])
+
+    def test_the_database_of_an_earlier_cluster_with_the_same_ids_stays(self):
+        for writes in 0, 10:  # The store ends before its revisions, or has others.
+            with self.subTest(writes=writes), Member("--hold-cluster-version") as member:
+                secrets = plant(member)
+                member.stop()
+                database = (member.data_dir / "member/snap/db").rename(member.root / "db")
+                shutil.rmtree(member.data_dir)
+                member.flags.clear()
+                member.start()
+                for i in range(10):
+                    member.ctl(*(("put", f"key{i}", "value") if i < writes else ("del", "absent")))
+                member.stop()
+                database.rename(member.data_dir / "member/snap/db")
+                self.assertIn("another history", defrag_offline(member))
+                defrag_online(member.start())
+                delete_and_compact(member)
+                defrag_online(member)
+                self.assertEqual(files_with(member.data_dir, *secrets), ["member/snap/db.outdated.set-aside-1"])
+                self.assertIn(("old_data", "default"), doctor(member))
+
     def test_data_of_another_history_stays_and_is_listed(self):
         with Member() as member, Member("--hold-cluster-version") as other:
             secrets = plant(other)

@@ -340,6 +340,18 @@ TEST_CASE("repair: set-aside copies are bounded, and the newest stay") {
   CHECK(disk.list("/member").value() == std::vector<std::string>{"store.set-aside-10", "store.set-aside-11"});
 }
 
+TEST_CASE("repair: the first store that had diverged outlasts later repairs") {
+  io::MemDisk disk;
+  for (int i = 1; i <= 6; ++i) {
+    REQUIRE(io::make_dirs(disk, "/member/store").ok());
+    if (i > 1) REQUIRE(io::write_file_durably(disk, "/member/store/DIFFERS", "diverged 21\n").ok());
+    REQUIRE(datadir::set_aside(disk, "/member/store").ok());
+    datadir::prune_set_aside(disk, "/member/store");
+  }
+  CHECK(disk.list("/member").value() ==
+        std::vector<std::string>{"store.set-aside-2", "store.set-aside-5", "store.set-aside-6"});
+}
+
 TEST_CASE("repair: the back-off doubles, is bounded, and ends after an hour") {
   constexpr int64_t kNowMs = 1'700'000'000'000;
   datadir::RepairHistory history;
