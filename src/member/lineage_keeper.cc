@@ -20,8 +20,9 @@ using datadir::Lineage;
 constexpr base::Duration kLineagePauseMin = std::chrono::milliseconds(100), kLineagePauseMax = std::chrono::seconds(4);
 constexpr base::Duration kLineageTimeout = std::chrono::seconds(2);
 constexpr base::Duration kLineageLogInterval = std::chrono::seconds(10);
-constexpr uint64_t kComparedEntries = 1024;  // at a connection; any request among them shows another history
-constexpr size_t kAnnouncedMax = 256;        // beyond it, only members are recorded
+constexpr uint64_t kComparedEntries = 1024;    // at a connection; any request among them shows another history
+constexpr uint64_t kComparedFileEntries = 64;  // few, so that the files still have the first
+constexpr size_t kAnnouncedMax = 256;          // beyond it, only members are recorded
 
 }  // namespace
 
@@ -112,8 +113,7 @@ void LineageKeeper::page(std::string_view target, std::function<void(const std::
 }
 
 std::string LineageKeeper::entries_query(base::Index first) const {
-  return std::string(kEntriesQuery) + base::hex(std::max(first, parts_.log().first_index()).value()) + "-" +
-         base::hex(parts_.consensus.committed_index().value());
+  return std::string(kEntriesQuery) + base::hex(first.value()) + "-" + base::hex(parts_.consensus.committed_index().value());
 }
 
 std::optional<LineageKeeper::Answer> LineageKeeper::parse_answer(const base::Result<peer::Answer>& response) const {
@@ -124,7 +124,7 @@ std::optional<LineageKeeper::Answer> LineageKeeper::parse_answer(const base::Res
   if (!revision || blank == std::string_view::npos) return std::nullopt;
   const std::string_view marks = body.substr(std::min(line.size() + 1, body.size()));
   return Answer{static_cast<int64_t>(*revision), datadir::parse_lineage(line.substr(blank + 1)),
-                first_different_entry(parts_.log(), parts_.consensus.committed_index(), marks)};
+                first_different_entry(parts_.log(), parts_.consensus.committed_index(), marks), std::string(marks)};
 }
 
 void LineageKeeper::compare_logs(const cluster::Member& member) {
@@ -132,24 +132,40 @@ void LineageKeeper::compare_logs(const cluster::Member& member) {
       !comparing_.insert(member.id).second)
     return;
   const base::Index committed = parts_.consensus.committed_index();
+  // A member that stopped just after a snapshot of its log has its last request only in the files.
+  const base::Index last = last_request_index();
+  const bool needs_files = last < parts_.log().first_index();
+  const base::Index first =
+      needs_files ? last - std::min(last.value(), kComparedFileEntries)
+                  : std::max(committed - std::min(committed.value(), kComparedEntries), parts_.log().first_index());
   peer::Question question;
-  question.target = std::string(kLineagePage) + entries_query(committed - std::min(committed.value(), kComparedEntries));
-  const auto on_answer = [this, id = member.id](const base::Result<peer::Answer>& response) {
-    comparing_.erase(id);
+  question.target = std::string(kLineagePage) + entries_query(first);
+  const auto on_answer = [this, id = member.id, first, last, needs_files](const base::Result<peer::Answer>& response) {
     const std::optional<Answer> answer = parts_.consensus.stopping() ? std::nullopt : parse_answer(response);
-    if (!answer || datadir::are_in_conflict(lineage_, answer->lineage)) return;
-    other_logs_.erase(id);
-    if (!answer->differs_at) return;
-    other_logs_[id] = *answer->differs_at;
-    base::log::error("another member has committed other log entries; neither changes the other's data",
-                     {{"remote-peer-id", base::hex(id.value())}, {"index", answer->differs_at->value()}});
-    const auto is_voter = [this](const auto& other) {
-      return membership_.find(other.first) != nullptr && !membership_.is_learner(other.first);
-    };
-    if (2 * static_cast<size_t>(std::ranges::count_if(other_logs_, is_voter)) > membership_.voter_count())
-      leave_history(*answer->differs_at);
+    if (!needs_files || !answer || answer->differs_at || answer->marks.empty()) return end_comparison(id, answer);
+    const auto judged = std::make_shared<Answer>(*answer);
+    environment_.helper.submit(
+        [judged, first, last, &disk = environment_.files, dir = parts_.config.effective_wal_dir()] {
+          judged->differs_at = first_different_mark(marks_in_files(disk, dir, first, last), judged->marks);
+        },
+        [this, id, judged] { end_comparison(id, *judged); });
   };
   environment_.members->ask(member, std::move(question), kLineageTimeout, on_answer);
+}
+
+void LineageKeeper::end_comparison(base::NodeId id, const std::optional<Answer>& answer) {
+  comparing_.erase(id);
+  if (parts_.consensus.stopping() || !answer || datadir::are_in_conflict(lineage_, answer->lineage)) return;
+  other_logs_.erase(id);
+  if (!answer->differs_at) return;
+  other_logs_[id] = *answer->differs_at;
+  base::log::error("another member has committed other log entries; neither changes the other's data",
+                   {{"remote-peer-id", base::hex(id.value())}, {"index", answer->differs_at->value()}});
+  const auto is_voter = [this](const auto& other) {
+    return membership_.find(other.first) != nullptr && !membership_.is_learner(other.first);
+  };
+  if (2 * static_cast<size_t>(std::ranges::count_if(other_logs_, is_voter)) > membership_.voter_count())
+    leave_history(*answer->differs_at);
 }
 
 // A leader repeats what is dropped here. One that this member follows already is not held up, except for a snapshot.
@@ -224,6 +240,12 @@ uint64_t LineageKeeper::entry_digest(base::Index index) const {
   return entry.type == raft::EntryType::kNormal && !entry.payload().empty() ? datadir::digest_of_entry(entry.payload()) : 0;
 }
 
+base::Index LineageKeeper::last_request_index() const {
+  base::Index index = parts_.consensus.committed_index();
+  while (index >= parts_.log().first_index() && entry_digest(index) == 0) index = index - 1;
+  return index;
+}
+
 // A request has a random id, so two logs with the same request at one index are equal up to there.
 void LineageKeeper::adopt_if_logs_match(base::NodeId id, const Lineage& other) {
   const base::Instant now = environment_.loop.clock().now();
@@ -233,8 +255,7 @@ void LineageKeeper::adopt_if_logs_match(base::NodeId id, const Lineage& other) {
   // Older data does not know its origin. But members that began one log from different states have different data.
   if (lineage_.founding == other.founding || now < next_comparison_at_[id]) return;
   next_comparison_at_[id] = now + kLineageTimeout;
-  base::Index index = parts_.consensus.committed_index();
-  while (index >= parts_.log().first_index() && entry_digest(index) == 0) index = index - 1;
+  const base::Index index = last_request_index();
   const uint64_t digest = entry_digest(index);
   if (digest == 0) return;
   peer::Question question;
@@ -288,7 +309,7 @@ void LineageKeeper::ask_members() {
   const auto ask = [this](const cluster::Member& member, const base::Reply<Response>& reply) {
     peer::Question question;
     question.target = kLineagePage;
-    if (replace_ != nullptr) question.target += entries_query(base::Index(0));
+    if (replace_ != nullptr) question.target += entries_query(parts_.log().first_index());
     environment_.members->ask(member, std::move(question), kLineageTimeout, reply);
   };
   const bool asks_for_entries = replace_ != nullptr;

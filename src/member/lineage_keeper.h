@@ -98,6 +98,7 @@ class LineageKeeper {
     int64_t revision;
     datadir::Lineage lineage;
     std::optional<base::Index> differs_at;  // the first committed entry that is known to differ from ours
+    std::string marks;
   };
   using Answers = std::map<base::NodeId, Answer>;
 
@@ -115,6 +116,9 @@ class LineageKeeper {
   std::string entries_query(base::Index first) const;
   std::optional<Answer> parse_answer(const base::Result<peer::Answer>& response) const;
   void compare_logs(const cluster::Member& member);
+  void end_comparison(base::NodeId id, const std::optional<Answer>& answer);
+  // Of the last committed request in memory; below the log's first index if there is none.
+  base::Index last_request_index() const;
   bool may_have_other_log(const raft::Message& message) const;
   void leave_history(base::Index differs_at);
   bool may_log();

@@ -31,6 +31,8 @@ uint32_t mark_of(const storage::WalEntry& entry) {
   return mark_of(entry.term, entry.type == storage::kEntryNormal && entry.data != nullptr ? *entry.data : std::string_view());
 }
 
+bool are_marks(std::string_view marks) { return marks.size() >= kMarksHeaderBytes && marks.size() % kMarkBytes == 0; }
+
 base::Index first_marked(base::Index first, base::Index last) {
   return std::max(first, last - std::min(last.value(), kLogMarksMax - 1));
 }
@@ -104,13 +106,26 @@ std::string marks_in_files(io::Disk& disk, const std::string& wal_dir, base::Ind
 }
 
 std::optional<base::Index> first_different_entry(const raft::Log& log, base::Index committed, std::string_view marks) {
-  if (marks.size() < kMarksHeaderBytes || marks.size() % kMarkBytes != 0) return std::nullopt;
+  if (!are_marks(marks)) return std::nullopt;
   base::Index index(base::load_be64(marks.data()));
   const base::Index last = std::min(committed, log.last_index());
   for (size_t at = kMarksHeaderBytes; at < marks.size() && index <= last; at += kMarkBytes, ++index) {
     if (index >= log.first_index() && mark_of(log.at(index)) != base::load_be32(&marks[at])) return index;
   }
   return std::nullopt;
+}
+
+std::optional<base::Index> first_different_mark(std::string_view ours, std::string_view theirs) {
+  if (!are_marks(ours) || !are_marks(theirs)) return std::nullopt;
+  const uint64_t first = std::max(base::load_be64(ours.data()), base::load_be64(theirs.data()));
+  for (std::string_view* marks : {&ours, &theirs}) {
+    const uint64_t skipped = first - base::load_be64(marks->data());
+    marks->remove_prefix(kMarksHeaderBytes);
+    marks->remove_prefix(std::min<uint64_t>(skipped, marks->size() / kMarkBytes) * kMarkBytes);
+  }
+  const auto [at_ours, at_theirs] = std::ranges::mismatch(ours, theirs);
+  if (at_ours == ours.end() || at_theirs == theirs.end()) return std::nullopt;
+  return base::Index(first + static_cast<uint64_t>(at_ours - ours.begin()) / kMarkBytes);
 }
 
 }  // namespace member

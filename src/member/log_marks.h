@@ -24,5 +24,7 @@ std::string marks_in_memory(const raft::Log& log, base::Index first, base::Index
 std::string marks_in_files(io::Disk& disk, const std::string& wal_dir, base::Index first, base::Index last);
 // Among the entries up to `committed` that both have. nullopt also for malformed marks.
 std::optional<base::Index> first_different_entry(const raft::Log& log, base::Index committed, std::string_view marks);
+// The same for two lists of marks.
+std::optional<base::Index> first_different_mark(std::string_view ours, std::string_view theirs);
 
 }  // namespace member

@@ -26,6 +26,12 @@ def alter(member, key, value):
                    capture_output=True)
 
 
+def is_all_in_snapshot(member):
+    """The log line of the snapshot may come late, and a later one is found then."""
+    last = int(member.status()["raftIndex"])
+    return member.log.wait_for(f'"snapshot-index":{last}', 0.1)
+
+
 class LineageCase(unittest.TestCase):
     def save(self, member):
         saved = member.root / "saved.db"
@@ -109,6 +115,27 @@ class PlainFlags(LineageCase):
             for i in range(60):
                 wait_until("a put", lambda: put(rolled_back[0], b"new%d" % i, b"history"))
             self.check_third_waits(cluster, data)
+
+    def test_a_third_member_that_stopped_at_a_snapshot_of_its_log_compares_its_files(self):
+        for is_rolled_back in True, False:
+            with self.subTest(is_rolled_back=is_rolled_back), Cluster(*SMALL_LOG) as cluster:
+                third, *others = cluster.members
+
+                def write_up_to_a_snapshot():
+                    data = fill(cluster, 20)
+                    wait_until("a snapshot of all", lambda: put(third, b"last", b"write") and is_all_in_snapshot(third))
+                    stop(third)
+                    return data
+                data = self.roll_back_two(cluster, write_up_to_a_snapshot) if is_rolled_back else write_up_to_a_snapshot()
+                start_together(*(member for member in others if not member.runs()))
+                for i in range(100):
+                    wait_until("a put", lambda: put(others[0], b"new%d" % i, b"history"))
+                if is_rolled_back:
+                    wait_for_line(third.launch(), "the majority has other log entries")
+                    self.assertNotIn("applied snapshot", third.log.text())
+                else:
+                    self.assertLessEqual(data.items(), contents(third.start()).items())
+                    self.assertNotIn("other log entries", third.log.text())
 
     def test_with_authentication_only_members_compare_their_logs(self):
         with Cluster("--bcrypt-cost=4") as cluster:
