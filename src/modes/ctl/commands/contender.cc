@@ -22,6 +22,7 @@ constexpr std::string_view kTxn = "/etcdserverpb.KV/Txn", kRange = "/etcdserverp
 
 constexpr int64_t kReliedTtlSecondsMax = 4'000'000'000;  // above a third of etcd's maximum; deadlines cannot overflow
 constexpr base::Duration kKillMarginMax = std::chrono::seconds(1);
+constexpr base::Duration kPredecessorCheckInterval = std::chrono::seconds(30);
 constexpr base::Duration kSilenceReportDelay = std::chrono::seconds(5);  // after the channel has reported failures to connect
 
 Status interrupted() { return Status(Code::kCancelled, "context canceled"); }
@@ -148,7 +149,18 @@ Status Contender::wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revisi
   const auto deletion = std::make_shared<DeletionWatch>();
   watcher_.watch(
       request, [deletion](std::optional<client::WatchUpdate> update) { return record_deletion(deletion, std::move(update)); });
-  net::run_until(connection_.loop, [&] { return deletion->done || interrupts_.interrupted() || lost(); });
+  const std::function<bool()> is_over = [&] { return deletion->done || interrupts_.interrupted() || lost(); };
+  // After a restore to a lower revision the watch misses the deletion, and this contender would block the queue for ever.
+  RangeRequest recheck;
+  recheck.set_key(pair.key());
+  recheck.set_count_only(true);
+  for (;;) {
+    net::run_until(connection_.loop, is_over, connection_.clock.now() + kPredecessorCheckInterval);
+    if (is_over()) break;
+    etcdserverpb::RangeResponse found;
+    const Status read = call_patiently(connection_.loop, *connection_.client, is_over, kRange, recheck, Retry::kRead, found);
+    if (read.ok() && found.count() == 0) break;
+  }
   if (interrupts_.interrupted()) return interrupted();
   if (lost()) return Status(Code::kUnknown, kind_ + ": session is expired");
   return deletion->error.empty() ? Status() : Status(Code::kUnknown, deletion->error);
