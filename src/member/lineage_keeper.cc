@@ -155,6 +155,11 @@ void LineageKeeper::compare_logs(const cluster::Member& member) {
 
 void LineageKeeper::end_comparison(base::NodeId id, const std::optional<Answer>& answer) {
   comparing_.erase(id);
+  if (parts_.consensus.stopping() || environment_.peers->active_since(id)) {
+    posting_.erase(id);
+  } else {
+    posting_.insert(id);
+  }
   if (parts_.consensus.stopping() || !answer || datadir::are_in_conflict(lineage_, answer->lineage)) return;
   other_logs_.erase(id);
   if (!answer->differs_at) return;
@@ -172,7 +177,7 @@ void LineageKeeper::end_comparison(base::NodeId id, const std::optional<Answer>&
 bool LineageKeeper::may_have_other_log(const raft::Message& message) const {
   using raft::MessageType;
   if (other_logs_.contains(message.from)) return true;
-  if (comparing_.contains(message.from)) {
+  if (comparing_.contains(message.from) && !posting_.contains(message.from)) {
     const bool is_of_leader = message.type == MessageType::kApp || message.type == MessageType::kHeartbeat;
     if (message.type == MessageType::kSnap || (is_of_leader && parts_.consensus.leader() == base::kNoNode)) return true;
   }
@@ -195,7 +200,7 @@ bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
   if (!datadir::are_in_conflict(lineage_, other)) {
     const std::string id = base::hex(from.value());
     if (other.is_known()) base::log::notice_end("history of " + id, "member " + id + " has this member's history now");
-    if (!other.has_begun()) other_logs_.erase(from);  // It has begun anew.
+    if (!other.has_begun()) other_logs_.erase(from);  // It has started again without its data.
     if (is_member && lineage_.has_begun() && other.has_begun()) compare_logs(*membership_.find(from));
     return true;
   }

@@ -135,8 +135,11 @@ class LineageKeeper {
   std::function<void()> replace_;      // null: not asked for
   bool is_round_due_ = false;          // scheduled or running
   bool keeps_store_ = false;
-  bool has_left_history_ = false;                       // in this run
-  std::set<base::NodeId> comparing_;                    // their logs, with ours
+  bool has_left_history_ = false;     // in this run
+  std::set<base::NodeId> comparing_;  // their logs, with ours
+  // Members to which no stream was open after the last comparison. Each message that they post starts another one, so holding
+  // their messages during it would drop them all.
+  std::set<base::NodeId> posting_;
   std::map<base::NodeId, base::Index> other_logs_;      // where they differed when they last connected
   std::map<base::NodeId, datadir::Lineage> announced_;  // by each member, when it last connected
   OtherHistories other_histories_;
