@@ -71,7 +71,11 @@ class RootLogin : public std::enable_shared_from_this<RootLogin> {
   void hash_password() {
     parts_.access.logins().hash(auth::kRoot, password_, [self = shared_from_this()](const base::Result<std::string>& hashed) {
       if (!hashed.ok()) return self->on_error(hashed.status());
-      self->parts_.access.store().credentials(auth::kRoot) ? self->change_password(*hashed) : self->add_user(*hashed);
+      // Another member has finished meanwhile. This one's entries would now count as root's.
+      if (self->parts_.access.enabled()) return self->advance();
+      const std::optional<auth::Store::Credentials> root = self->parts_.access.store().credentials(auth::kRoot);
+      if (!root) return self->add_user(*hashed);
+      root->no_password ? self->delete_user() : self->change_password(*hashed);
     });
   }
 
@@ -83,7 +87,14 @@ class RootLogin : public std::enable_shared_from_this<RootLogin> {
     parts_.consensus.propose_message(wire::Op::kAuthUserAdd, request, then(&RootLogin::grant_role));
   }
 
-  // Anyone may have created the user while the cluster was open. Once authentication is on, this entry is refused.
+  // A user that was created without a password can never get one.
+  void delete_user() {
+    etcdserverpb::AuthUserDeleteRequest request;
+    request.set_name(std::string(auth::kRoot));
+    parts_.consensus.propose_message(wire::Op::kAuthUserDelete, request, then(&RootLogin::advance));
+  }
+
+  // Anyone may have created the user while the cluster was open.
   void change_password(const std::string& hashed) {
     etcdserverpb::AuthUserChangePasswordRequest request;
     request.set_name(std::string(auth::kRoot));

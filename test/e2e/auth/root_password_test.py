@@ -74,6 +74,12 @@ class RootPassword(unittest.TestCase):
         self.assertIn("authentication failed", member.restart().ctl("--user=root:planted", "get", "k", check=False).stderr)
         member.ctl(ROOT, "put", "k", "v")
 
+    def test_a_root_without_a_password_gets_that_of_the_variable(self):
+        member = self.member(environment={}).start()
+        member.ctl("user", "add", "root", "--no-password")
+        member.environment = VARIABLE
+        member.restart().ctl(ROOT, "put", "k", "v")
+
     def test_a_used_cluster_stays_open_and_doctor_reports_it(self):
         for path in "/kv/k", "/v2/keys/k":
             member = self.member("--enable-v2", environment={}).start()
