@@ -21,7 +21,9 @@ OldVolumes = trimmed("datadir/old_volumes_test.py", "Auto", "a_restore_that_has_
 PlainOldVolumes = trimmed("datadir/old_volumes_test.py", "PlainFlags",  # That member would join by a snapshot.
                           without=["a_restored_member_does_not_apply_the_old_log_of_members_without_a_lineage"])
 Lineages = trimmed("datadir/lineage_test.py", "Auto")
-PlainLineages = trimmed("datadir/lineage_test.py", "PlainFlags", "a_member_that_is_restored_later_joins")
+PlainLineages = trimmed("datadir/lineage_test.py", "PlainFlags", "a_member_that_is_restored_later_joins",
+                        # A connected member would get a snapshot without a comparison, as self-repair.md says.
+                        without=["a_majority_on_earlier_copies_passes_the_third_member_while_it_runs"])
 Lifecycle = trimmed("lifecycle/lifecycle_test.py", "Lifecycle", "after_a_forced_start_a_survivor_joins_and_repairs_work")
 Repair = trimmed("lifecycle/repair_test.py", "Repair", "damage_found_while_applying_an_entry")
 
