@@ -167,7 +167,7 @@ asio::awaitable<Status> GuardedWriter::try_once(Attempt attempt, std::vector<Att
     if (on_applied_) on_applied_(attempt.batch, response->header().revision());
     co_return Status();
   }
-  const Status refusal = response.status();
+  const Status& refusal = response.status();
   if (!depends_on_keys(refusal)) co_return refusal;
 
   // A member refuses a transaction before it evaluates the comparisons, so the refusal may be for keys that need no write.
