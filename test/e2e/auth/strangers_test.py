@@ -145,7 +145,7 @@ class Routes(unittest.TestCase):
         with StandIn(absent, ids["X-Server-From"]) as stand_in:
             self.assertEqual({ask_page(member.peer_url, path, forged)[0] for path in MEMBER_PAGES}, {403})
             for path in "/members/snapshot/v1/", "/members/state":
-                self.assertIn(QUOTA.encode(), ask_page(member.peer_url, path, ids | stand_in.headers)[1])
+                wait_until(path, lambda: QUOTA.encode() in ask_page(member.peer_url, path, ids | stand_in.headers)[1])
             self.assertEqual({ask_page(member.peer_url, path, forged)[0] for path in MEMBER_PAGES}, {403})
 
     def test_members_still_report_to_each_other_and_repair(self):

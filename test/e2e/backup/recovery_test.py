@@ -509,6 +509,7 @@ class OneCommand(RecoveryCase):
 class Keys(RecoveryCase):
     def test_the_default_backup_and_a_prefix_that_matches_nothing(self):
         with Member(self.flag, "--bcrypt-cost=4") as member:
+            wait_until_backed_up(member)
             member.ctl("put", "/app/a", "1")
             member.ctl("put", "jobs/a", "1")
             member.ctl("put", "other", "1")

@@ -131,7 +131,7 @@ class Scripts(unittest.TestCase):
         give_away(member.root)
         self.assertTrue(put(member.start(), b"key", b"v" * 5000))
         member.stop()
-        for command in (["hashkv"], ["defrag", "--data-dir"],
+        for command in (["hashkv", f"--wal-dir={member.root}/wal"], ["defrag", "--data-dir"],
                         ["migrate", "--target-version=3.7", f"--wal-dir={member.root}/wal", "--data-dir"]):
             self.assertEqual(utl(*command, member.data_dir).returncode, 0, command)
             self.assertEqual(owners(member.root), {(NOBODY, NOBODY)}, command)

@@ -45,6 +45,13 @@ def copies_of(member):
     return sorted(member.data_dir.glob("member.set-aside-*"))
 
 
+def status_at(peer_url):
+    try:
+        return harness.http_request(peer_url, "/version")[0]
+    except (OSError, harness.http.client.HTTPException):
+        return None
+
+
 class Lifecycle(unittest.TestCase):
     def folder(self):
         return Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
@@ -91,7 +98,7 @@ class Lifecycle(unittest.TestCase):
             member = cluster.members[0]
             DAMAGES["no CURRENT"](member)
             wait_for_line(member.launch(), WAITING)
-            self.assertTrue(refuses(member.peer_url))
+            wait_until("the peer port of a repair", lambda: status_at(member.peer_url) == 503)
             with self.assertRaises(OSError):
                 socket.create_server(("127.0.0.1", int(member.peer_url.rsplit(":", 1)[1]))).close()
             cluster.start()

@@ -103,7 +103,7 @@ class Settings(WithFolder):
         folder = self.folder()
         cluster = Cluster("--bcrypt-cost=4")
         for member in cluster.members:
-            (folder / member.name).write_text("another secret" if member.name == "m2" else "a secret")
+            (folder / member.name).write_text("b secret" if member.name == "m2" else "a secret")
             member.flags.append(f"--auth-token=jwt,sign-method=HS256,priv-key={folder / member.name}")
         cluster.members[1].flags += ["--unsafe-no-fsync", "--quota-backend-bytes=100000000", "--max-txn-ops=500"]
         with cluster:

@@ -4,9 +4,11 @@
 
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 
 #include "net/listener.h"
 #include "net/spawn.h"
+#include "net/tls/issuer.h"
 #include "net/tls/self_signed.h"
 #include "net/tls/tls.h"
 #include "net/tls/tls_policy.h"
@@ -85,8 +87,12 @@ TEST_CASE("dialler: without certificates it trusts the system's CAs as they are 
     io.run();
     CHECK(said.ok() == (i == 0));
     CHECK(said.cause() == (i == 0 ? base::Cause::kOther : base::Cause::kUnknownAuthority));
-    std::filesystem::remove_all(folder);
+    // A missing file would leave the previous CAs in use, so another one replaces it.
+    const auto other = net::create_certificate({net::CertificateRequest::Kind::kAuthority, "other", "", {}, 1}, nullptr);
+    REQUIRE(other.ok());
+    std::ofstream(options.cert_file) << other->certificate;
   }
+  std::filesystem::remove_all(folder);
   (void)::unsetenv("SSL_CERT_FILE");
 }
 
