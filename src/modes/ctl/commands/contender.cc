@@ -153,13 +153,13 @@ Status Contender::wait_for_deletion(const mvccpb::KeyValue& pair, int64_t revisi
   // After a restore to a lower revision the watch misses the deletion, and this contender would block the queue for ever.
   RangeRequest recheck;
   recheck.set_key(pair.key());
-  recheck.set_count_only(true);
+  recheck.set_keys_only(true);
   for (;;) {
     net::run_until(connection_.loop, is_over, connection_.clock.now() + kPredecessorCheckInterval);
     if (is_over()) break;
     etcdserverpb::RangeResponse found;
     const Status read = call_patiently(connection_.loop, *connection_.client, is_over, kRange, recheck, Retry::kRead, found);
-    if (read.ok() && found.count() == 0) break;
+    if (read.ok() && (found.kvs_size() == 0 || found.kvs(0).create_revision() != pair.create_revision())) break;
   }
   if (interrupts_.interrupted()) return interrupted();
   if (lost()) return Status(Code::kUnknown, kind_ + ": session is expired");
