@@ -15,7 +15,6 @@ from harness.store_damage import (DAMAGES, contents, copy_over, doctor, fill, pu
 
 SIZES = {"in a row": 0, "in a value file": 5000}  # of the padding
 PATIENT = "--command-timeout=60s"
-OLD_DATA = "Copies of the store"
 
 
 def new_secret():
@@ -102,7 +101,7 @@ class OneMember(ErasureCase):
             member.start()
         self.check_defragmentation(restore)
 
-    @harness.only_ours(OLD_DATA)
+    @harness.only_ours("Copies of the store")
     def test_the_database_file_and_the_one_for_the_way_back(self):
         def restart(member, secrets):
             member.stop()
@@ -111,7 +110,7 @@ class OneMember(ErasureCase):
         for flag in "--db-file-interval=1h", "--hold-cluster-version":
             self.check_defragmentation(restart, flag)
 
-    @harness.only_ours(OLD_DATA)
+    @harness.only_ours("Copies of the store")
     def test_the_store_from_before_a_rebuild(self):
         def rebuild(member, secrets):
             member.stop()
@@ -119,7 +118,7 @@ class OneMember(ErasureCase):
             self.assertNotEqual(files_with(member.start().data_dir / "member/store.purged", *secrets), [])
         self.check_defragmentation(rebuild)
 
-    @harness.only_ours(OLD_DATA)
+    @harness.only_ours("Copies of the store")
     def test_the_saved_index(self):
         def save_index(member, secrets):
             for batch in range(2):
@@ -129,7 +128,7 @@ class OneMember(ErasureCase):
             member.start()
         self.check_defragmentation(save_index, "--max-txn-ops=6000")
 
-    @harness.only_ours(OLD_DATA)
+    @harness.only_ours("Copies of the store")
     def test_a_snapshot_that_is_being_sent_keeps_old_files_until_it_ends(self):
         with Member() as member:
             secrets = plant(member)
@@ -146,7 +145,7 @@ class OneMember(ErasureCase):
             wait_until("the old files to go", lambda: not files_with(member.data_dir, *secrets))
 
 
-@harness.only_ours(OLD_DATA)
+@harness.only_ours("Copies of the store")
 class OldData(ErasureCase):
     def test_the_store_from_before_a_repair_goes_once_all_voters_agree(self):
         with Cluster() as cluster:
