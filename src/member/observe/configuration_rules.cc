@@ -157,7 +157,7 @@ void check_ports(const std::vector<MemberState>& members, bool for_peers, std::v
   const std::string side = for_peers ? "peer" : "client";
   if (!anonymous.empty()) {
     out.push_back({"no_authentication", "cluster",
-                   "whoever reaches a " + side + " port can read and change all data: " + absl::StrJoin(anonymous, ", "),
+                   "anyone who reaches a " + side + " port can read and change all data: " + absl::StrJoin(anonymous, ", "),
                    for_peers ? "require peer certificates: see security.md#tls in the manual"
                              : "enable authentication: see security.md#users-and-roles in the manual"});
   }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Jobs that take one command: a compaction, the users behind a load, and what a person is told on a terminal."""
+"""Jobs that take one command: a compaction, the users behind a load, and the output on a terminal."""
 
 import json
 import re
