@@ -99,17 +99,6 @@ std::string alarms_cell(const StatusSource& source, const StatusSources& all) {
   return alarms.empty() ? "none" : escape_name(absl::StrJoin(alarms, ", "));
 }
 
-void print_columns(const std::vector<cli::Row>& rows, std::ostream& out) {
-  std::vector<size_t> widths(rows.front().size() - 1);
-  for (const cli::Row& row : rows) {
-    for (size_t i = 0; i < widths.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
-  }
-  for (const cli::Row& row : rows) {
-    for (size_t i = 0; i < widths.size(); ++i) out << fmt::format("{:{}}  ", row[i], widths[i]);
-    out << row.back() << "\n";
-  }
-}
-
 std::string failure_text(const Setup& setup, const StatusSource& source) {
   cli::DialAdvice advice;
   advice.record_attempt(source.url, source.connection.dial_status(), !setup.config.tls.certificate.empty());
@@ -135,6 +124,17 @@ Exit address_all_members(Setup& setup, etcdserverpb::MemberListResponse& list) {
 }
 
 }  // namespace
+
+void print_columns(const std::vector<cli::Row>& rows, std::ostream& out) {
+  std::vector<size_t> widths(rows.front().size() - 1);
+  for (const cli::Row& row : rows) {
+    for (size_t i = 0; i < widths.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  for (const cli::Row& row : rows) {
+    for (size_t i = 0; i < widths.size(); ++i) out << fmt::format("{:{}}  ", row[i], widths[i]);
+    out << row.back() << "\n";
+  }
+}
 
 void print_member_summary(const etcdserverpb::MemberListResponse& list, Terminal& terminal) {
   Cells cells = member_cells(list);

@@ -11,6 +11,7 @@
 #include "modes/ctl/extra/own_commands.h"
 #include "modes/ctl/extra/readable.h"
 #include "modes/ctl/extra/revert_session.h"
+#include "modes/ctl/status_summary.h"
 
 namespace ctl {
 namespace {
@@ -49,17 +50,12 @@ std::string change_summary(const client::RevisionSummary& summary) {
 }
 
 void print_revision_table(const std::vector<client::RevisionSummary>& revisions, std::ostream& out) {
-  std::vector<std::array<std::string, 3>> rows = {{"REVISION", "CHANGE", "KEYS"}};
+  std::vector<cli::Row> rows = {{"REVISION", "CHANGE", "KEYS"}};
   for (const client::RevisionSummary& summary : revisions) {
     rows.push_back({std::to_string(summary.revision), change_summary(summary),
                     escape_name(summary.common_prefix) + (summary.keys() > 1 ? "..." : "")});
   }
-  size_t revision_width = 0, change_width = 0;
-  for (const auto& row : rows) {
-    revision_width = std::max(revision_width, row[0].size());
-    change_width = std::max(change_width, row[1].size());
-  }
-  for (const auto& row : rows) out << fmt::format("{:{}}  {:{}}  {}\n", row[0], revision_width, row[1], change_width, row[2]);
+  print_columns(rows, out);
 }
 
 void print_revision_json(const client::RevisionSummary& summary, std::ostream& out) {
