@@ -230,9 +230,8 @@ $(OUT)/obj/%.o: %.cc $(PCH) | generated
 	$(compile)
 
 # --- generated sources ---
-PAGE_TEXTS := $(patsubst src/web/page/%,$(GEN)/page/%.inc,$(wildcard src/web/page/*))
 .PHONY: generated
-generated: $(PB_CC) $(PAGE_TEXTS)
+generated: $(PB_CC) $(GEN)/page_files.inc
 
 # For clangd and `make lint`. clangd finds it in build/. Both skip the generated headers as system headers.
 $(OUT)/compile_commands.json: $(TOOLCHAIN) Makefile $(call sources,src test) | generated
@@ -249,9 +248,11 @@ $(GEN)/protoc.stamp: $(PROTOS) $(GEN)/protoc-version
 	$(Q)new=$$(mktemp -d); $(PROTOC) -Iproto --cpp_out=$$new $(PROTOS); \
 	  for file in $$new/*; do cmp -s $$file $(GEN)/$${file##*/} || cp $$file $(GEN)/; done; rm -r $$new; touch $@
 
-# The console's files, as string literals.
-$(GEN)/page/%.inc: src/web/page/%
-	$(Q)mkdir -p $(@D); { printf 'R"~~~('; cat $<; printf ')~~~"\n'; } > $@
+# The console's files, as the rows of a table of names and texts. The folder changes when a file is added or removed.
+PAGE_FILES := $(sort $(wildcard $(addprefix src/web/page/*.,html css svg js json)))
+$(GEN)/page_files.inc: src/web/page $(PAGE_FILES)
+	$(Q)mkdir -p $(@D); for file in $(PAGE_FILES); do \
+	  printf 'page_file("%s", R"~~~(' $${file##*/}; cat $$file; printf ')~~~"),\n'; done > $@
 
 # The same objects, linked statically. The sanitizers do not allow that.
 STATIC := $(OUT)/static/bin/etcd

@@ -5,94 +5,18 @@
 namespace web {
 namespace {
 
-constexpr std::string_view kScript = "text/javascript; charset=utf-8";
+// The Makefile embeds only files with these endings.
+constexpr std::string_view page_file_type(std::string_view name) {
+  if (name.ends_with(".html")) return "text/html; charset=utf-8";
+  if (name.ends_with(".css")) return "text/css; charset=utf-8";
+  if (name.ends_with(".js")) return "text/javascript; charset=utf-8";
+  return name.ends_with(".svg") ? "image/svg+xml" : "application/json";
+}
+
+constexpr PageFile page_file(std::string_view name, std::string_view text) { return {name, page_file_type(name), text}; }
 
 constexpr PageFile kPageFiles[] = {
-    {
-        "index.html",
-        "text/html; charset=utf-8",
-#include "page/index.html.inc"
-    },
-    {
-        "console.css",
-        "text/css; charset=utf-8",
-#include "page/console.css.inc"
-    },
-    {
-        "icon.svg",
-        "image/svg+xml",
-#include "page/icon.svg.inc"
-    },
-    {
-        "main.js",
-        kScript,
-#include "page/main.js.inc"
-    },
-    {
-        "base.js",
-        kScript,
-#include "page/base.js.inc"
-    },
-    {
-        "overview.js",
-        kScript,
-#include "page/overview.js.inc"
-    },
-    {
-        "folder.js",
-        kScript,
-#include "page/folder.js.inc"
-    },
-    {
-        "keys.js",
-        kScript,
-#include "page/keys.js.inc"
-    },
-    {
-        "key.js",
-        kScript,
-#include "page/key.js.inc"
-    },
-    {
-        "values.js",
-        kScript,
-#include "page/values.js.inc"
-    },
-    {
-        "diff.js",
-        kScript,
-#include "page/diff.js.inc"
-    },
-    {
-        "cluster.js",
-        kScript,
-#include "page/cluster.js.inc"
-    },
-    {
-        "history.js",
-        kScript,
-#include "page/history.js.inc"
-    },
-    {
-        "chart.js",
-        kScript,
-#include "page/chart.js.inc"
-    },
-    {
-        "leases.js",
-        kScript,
-#include "page/leases.js.inc"
-    },
-    {
-        "access.js",
-        kScript,
-#include "page/access.js.inc"
-    },
-    {
-        "openapi.json",
-        "application/json",
-#include "page/openapi.json.inc"
-    },
+#include "page_files.inc"
 };
 
 }  // namespace
