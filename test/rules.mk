@@ -69,7 +69,8 @@ INPUT_TESTS := $(DAMAGE) $(FUZZERS:%="$(REPLAY) %")
 TEST_PROGRAMS := $(if $(SIM_TESTS),$(SIM)) $(UNIT) $(DAMAGE) $(REPLAY)
 SHORT_SIM := "$(SIM) '-tc=cluster: every promise*'"
 PACKAGE_TESTS := $(patsubst %,test/e2e/packaging/%_test.py,install libraries static)
-E2E_TESTS := $(filter-out $(PACKAGE_TESTS),$(sort $(wildcard test/e2e/*/*_test.py)))
+BROWSER_TESTS := $(sort $(wildcard test/e2e/browser/*_test.py))
+E2E_TESTS := $(filter-out $(PACKAGE_TESTS) test/e2e/browser/%,$(sort $(wildcard test/e2e/*/*_test.py)))
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
 ZONES_SAMPLE := "test/e2e/in_zones test/e2e/api/kv_test.py KeyValue"
 ZONES_TESTS := $(ZONES_SAMPLE) $(foreach name,api/watch api/lock auth/auth,"test/e2e/in_zones test/e2e/$(name)_test.py")
@@ -126,9 +127,9 @@ qualify:  ## all that CI does not run, on the program as it ships; takes hours a
 	@test/qualify $(PARTS)
 
 .PHONY: test-browser
-test-browser: deps-browser  ## the console in Chromium, with TLS and authentication; SCREENSHOTS=dir saves pictures
+test-browser: deps-browser  ## the console in Chromium, or with BROWSER=firefox; SCREENSHOTS=dir saves pictures
 	@$(MAKE) --no-print-directory all
-	@$(E2E_ENV) test/e2e/web/browser.py
+	@$(E2E_ENV) test/run $(BROWSER_TESTS)
 
 # Members that start, stop and crash find the bugs of object lifetimes.
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process lifecycle/shutdown storage/crash lifecycle/embed) \

@@ -1,26 +1,19 @@
 #!/usr/bin/python3
-"""The console in Chromium, against three members with client certificates and authentication: make test-browser.
-SCREENSHOTS=folder saves pictures of the pages, light and dark."""
+"""The console against three members with client certificates and authentication."""
 
 import base64
 import json
 import os
-import shutil
-import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
-from selenium import webdriver
-from selenium.webdriver.chrome.service import Service
-from selenium.webdriver.common.by import By
-
 import harness
 from harness import wait_until
 from harness.auth_client import User, enable
-from harness.certificates import Authority, openssl
+from harness.browser import NARROW, WAIT_SECONDS, Browser
+from harness.certificates import Authority
 
-WAIT_SECONDS = 90
 # Keys below odd/, and how the list shows them.
 ODD_KEYS = {
     b"plain name": "plain name",
@@ -35,84 +28,6 @@ ODD_KEYS = {
     b"<img src=x onerror=alert(1)>": "<img src=x onerror=alert(1)>",
     b"long" + b"x" * 100_000 + b"end ": "long" + "x" * 72 + "…" + "x" * 20 + r"end\x20",
 }
-
-
-class Browser:
-    """Chromium with a home and a profile of its own. It trusts `authority` and presents the certificate `pair` to 127.0.0.1."""
-
-    def __init__(self, authority=None, pair=None):
-        self.home = Path(tempfile.mkdtemp(prefix="etcd-browser-"))
-        options = webdriver.ChromeOptions()
-        for argument in ("--headless", "--window-size=1280,900", f"--user-data-dir={self.home}/profile", "--no-proxy-server",
-                         "--disable-background-networking", "--disable-component-update",
-                         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
-            options.add_argument(argument)
-        if os.geteuid() == 0:
-            options.add_argument("--no-sandbox")  # Chromium does not start as root otherwise.
-        options.set_capability("goog:loggingPrefs", {"browser": "SEVERE"})
-        if authority:
-            self.import_certificates(authority, pair)
-            choice = {"https://127.0.0.1:*,*": {"setting": {"filters": [{}]}}}  # instead of the dialog that asks for one
-            options.add_experimental_option("prefs", {"profile.content_settings.exceptions.auto_select_certificate": choice})
-        service = Service(shutil.which("chromedriver"), env={**os.environ, "HOME": str(self.home)})
-        self.driver = webdriver.Chrome(service=service, options=options)
-        self.driver.set_page_load_timeout(WAIT_SECONDS)
-
-    def import_certificates(self, authority, pair):
-        folder, bundle = self.home / ".pki/nssdb", self.home / "user.p12"
-        folder.mkdir(parents=True)
-        openssl("pkcs12", "-export", "-in", pair[0], "-inkey", pair[1], "-passout", "pass:secret", "-out", bundle)
-        for command in (["certutil", "-N", "--empty-password"],
-                        ["certutil", "-A", "-n", "ca", "-t", "C,,", "-i", authority.file],
-                        ["pk12util", "-i", bundle, "-W", "secret"]):
-            subprocess.run([*command, "-d", f"sql:{folder}"], check=True, capture_output=True)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.driver.quit()
-        shutil.rmtree(self.home, ignore_errors=True)
-
-    def open(self, member, address=""):
-        self.driver.get(f"{member.client_url}/ui/#/{address}")
-
-    def all(self, selector, attribute=None):
-        """The text, or an attribute, of each matching element."""
-        return self.driver.execute_script(
-            "return [...document.querySelectorAll(arguments[0])]"
-            ".map((one) => arguments[1] ? one.getAttribute(arguments[1]) : one.textContent)", selector, attribute)
-
-    def wait_for(self, selector, text=""):
-        try:
-            wait_until(f"{text!r} in {selector}", lambda: any(text in found for found in self.all(selector)), WAIT_SECONDS)
-        except AssertionError as error:
-            raise AssertionError(f"{error}; the page: {self.all('body')}; errors: {self.errors()}") from None
-
-    def click(self, text):
-        self.wait_for("a, button", text)
-        self.driver.find_element(By.XPATH, f"(//a | //button)[contains(., '{text}')]").click()
-
-    def log_in(self, name, password):
-        self.wait_for(".login")
-        for field, value in (("name", name), ("password", password)):
-            self.driver.find_element(By.NAME, field).clear()
-            self.driver.find_element(By.NAME, field).send_keys(value)
-        self.click("Log in")
-
-    def errors(self):
-        """Those of scripts and of the content security policy; refused calls do not count."""
-        return [entry["message"] for entry in self.driver.get_log("browser") if entry["source"] != "network"]
-
-    def overflows(self):
-        return self.driver.execute_script("return document.documentElement.scrollWidth > innerWidth")
-
-    def screenshot(self, name):
-        for scheme in ("light", "dark") if "SCREENSHOTS" in os.environ else ():
-            features = [{"name": "prefers-color-scheme", "value": scheme}]
-            self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
-            picture = self.driver.execute_cdp_cmd("Page.captureScreenshot", {"captureBeyondViewport": True})["data"]
-            Path(os.environ["SCREENSHOTS"], f"{name}-{scheme}.png").write_bytes(base64.b64decode(picture))
 
 
 class SecureCluster(unittest.TestCase):
@@ -239,10 +154,9 @@ class SecureCluster(unittest.TestCase):
         browser.click("24 h")
         browser.wait_for(".forms [aria-current]", "24 h")
         browser.wait_for(".log li", "started")
-        browser.driver.set_window_size(400, 900)
+        browser.set_size(NARROW)
         wait_until("narrow charts", lambda: int(browser.all(".plot svg", "viewBox")[0].split()[2]) < 500)
         self.assertFalse(browser.overflows())
-        browser.screenshot("history-narrow")
 
 
 class MixedCluster(unittest.TestCase):
