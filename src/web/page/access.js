@@ -1,6 +1,7 @@
 // Users, roles and permissions. Root manages all of them; other users see their own permissions. Every change asks first.
-import { ask, button, buttons, bytes_of, call, el, end_of, field, fill, from_text, h, name_of, notify, quiet, select, session,
-  show, warning } from './base.js';
+import { call, session } from './api.js';
+import { bytes_of, end_of, from_text, show } from './bytes.js';
+import { ask, button, buttons, el, field, fill, h, name_of, notify, quiet, select, warning } from './dom.js';
 
 const kRights = { READ: 'read', WRITE: 'write', READWRITE: 'read and write' };
 

@@ -1,5 +1,8 @@
 // The members with their state.
-import { call, count, el, fact, fill, h, id_text, number, quiet, repeat, size, warning } from './base.js';
+import { call } from './api.js';
+import { el, fact, fill, h, quiet, warning } from './dom.js';
+import { count, id_text, number, size } from './formats.js';
+import { repeat } from './fresh.js';
 
 const kStatesMs = 5000;
 

@@ -1,6 +1,6 @@
 // A line diff. After removing the common head and tail it finds the longest common subsequence; if that would take too long,
 // the whole middle counts as replaced.
-import { h } from './base.js';
+import { h } from './dom.js';
 
 const kCellsMax = 4e6;
 const kContext = 3;

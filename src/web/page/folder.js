@@ -1,6 +1,8 @@
 // Actions on a whole folder: export, import and delete. Files use the JSON lines of `etcdctl export` and `etcdctl import`.
-import { ask, bytes_of, call, count, download, el, field, from_text, id_text, notify, range_of, read, show, to_text }
-  from './base.js';
+import { call, read } from './api.js';
+import { bytes_of, from_text, range_of, show, to_text } from './bytes.js';
+import { ask, download, el, field, notify } from './dom.js';
+import { count, id_text } from './formats.js';
 
 const kExportPage = 200;
 const kBatchKeys = 128, kBatchBytes = 500000;
@@ -77,7 +79,7 @@ export async function import_folder(folder) {
       done += batch.length;
     } catch (error) {
       // The member's limits may be lower than the defaults.
-      most = /too many operations|too large|larger than/.test(error.message) ? batch.length >> 1 : 0;
+      most = error.kind === 'too_large' ? batch.length >> 1 : 0;
       if (!most) throw new Error(`Stopped after ${count(done, 'key')}: ${error.message}`);
     }
   }

@@ -1,5 +1,9 @@
 // The samples and events of all members. They report ages, which this browser's clock turns into times.
-import { bytes_of, call, el, fill, get, h, quiet, repeat, show, size, time_text, warning } from './base.js';
+import { call, get } from './api.js';
+import { bytes_of, show } from './bytes.js';
+import { el, fill, h, quiet, warning } from './dom.js';
+import { size, time_text } from './formats.js';
+import { repeat } from './fresh.js';
 import { clock_text, line_chart, presence_chart, touch } from './chart.js';
 
 const kRanges = { 300: '5 min', 3600: '1 h', 21600: '6 h', 86400: '24 h' }; // by seconds

@@ -1,8 +1,12 @@
 // One key: its value, its history and its editor. A save succeeds only if the key has not changed since it was read; otherwise
 // the user sees the difference and decides.
-import { action, ask, button, buttons, bytes_of, call, download, draft, duration, el, fact, field, fill, from_text, h, href,
-  id_text, is_cut, is_secret, labeled, may, may_discard, name_of, notify, number, quiet, read, repeat, show, size, to_array,
-  to_text, warning, watch } from './base.js';
+import { call, read, watch } from './api.js';
+import { bytes_of, from_text, href, is_cut, is_secret, show, to_array, to_text } from './bytes.js';
+import { action, ask, button, buttons, download, draft, el, fact, field, fill, h, labeled, may_discard, name_of, notify, quiet,
+  report, warning } from './dom.js';
+import { duration, id_text, number, size } from './formats.js';
+import { repeat } from './fresh.js';
+import { may } from './rights.js';
 import { show_diff } from './diff.js';
 import { editable, forms_of, indent_json, json_error } from './values.js';
 
@@ -113,7 +117,7 @@ export function show_key(key, signal) {
       const last = !before && !current.mod && changes.find((change) => !change.deleted);
       if (last) await open(last);
     }
-    action(() => load())();
+    load().catch(report);
     return el('section', 'past', el('h2', '', 'History'), rows, more);
   }
 
@@ -165,7 +169,7 @@ export function show_key(key, signal) {
 
   // The watch starts at the store's revision, because the key's own may be compacted. After an error it starts over.
   async function follow() {
-    for await (const _ of watch({ key: btoa(key) }, signal, (await reload()) + 1)) await reload();
+    for await (const { problem } of watch({ key: btoa(key) }, signal, (await reload()) + 1)) problem || (await reload());
   }
   repeat(follow, kRetryMs, signal, (error) => {
     if (!current) fill(body, title());

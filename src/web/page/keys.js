@@ -1,6 +1,10 @@
 // The keys as a tree: one folder or search at a time, loaded in pages while scrolling, with a detail pane beside it.
-import { button, buttons, bytes_of, count, el, end_of, fact, fill, folder_of, from_address, from_text, h, href, is_secret, lazy,
-  may, may_some, name_of, quiet, range_of, read, repeat, show, size, warning, watch } from './base.js';
+import { read, watch } from './api.js';
+import { bytes_of, end_of, folder_of, from_address, from_text, href, is_secret, range_of, show } from './bytes.js';
+import { button, buttons, el, fact, fill, h, lazy, name_of, quiet, warning } from './dom.js';
+import { count, size } from './formats.js';
+import { repeat } from './fresh.js';
+import { may, may_some } from './rights.js';
 
 const kPage = 200;
 const kRefreshMs = 1500;
@@ -160,7 +164,8 @@ function show_watch(folder, signal) {
   const events = el('ol', 'events'), status = h('div', { role: 'status' }, quiet('Waiting for changes…'));
   async function follow() {
     let seen = 0;
-    for await (const changes of watch(range_of(folder), signal)) {
+    for await (const { events: changes } of watch(range_of(folder), signal)) {
+      if (changes.length === 0) continue;
       fill(status, quiet(`${count((seen += changes.length), 'change')} so far.`));
       for (const { kv, type } of changes.slice(-kEventsShown)) {
         const key = bytes_of(kv.key), value = bytes_of(kv.value), gone = type === 'DELETE';

@@ -1,6 +1,10 @@
 // The leases, soonest to expire first, each with its keys.
-import { ask, button, bytes_of, call, count, duration, el, fill, h, href, id_text, may, name_of, notify, quiet, repeat, warning
-  } from './base.js';
+import { call } from './api.js';
+import { bytes_of, href } from './bytes.js';
+import { ask, button, el, fill, h, name_of, notify, quiet, warning } from './dom.js';
+import { count, duration, id_text } from './formats.js';
+import { repeat } from './fresh.js';
+import { may } from './rights.js';
 
 const kPage = 50, kKeysShown = 1000;
 const kRefreshMs = 3000;
@@ -44,6 +48,6 @@ export function show_leases(signal) {
     fill(status, quiet(count(leases.length, 'lease')));
   }
   repeat(load, kRefreshMs, signal, (error) =>
-    fill(status, warning(error.status === 403 ? 'Listing leases needs read permission on all of their keys.' : error.message)));
+    fill(status, warning(error.kind === 'denied' ? 'Listing leases needs read permission on all of their keys.' : error.message)));
   return el('div', 'page', el('h1', '', 'Leases'), status, rows);
 }

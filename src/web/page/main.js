@@ -1,14 +1,18 @@
 // The frame of the console: navigation and login. Addresses have the form #/view/argument.
 // The overview and the key list load with the page; the other modules load on first use.
-import { action, ask, button, buttons, call, draft, el, field, fill, from_text, h, lazy, load_rights, may_discard, name_of,
-  quiet, report, session, warning } from './base.js';
+import { call, session } from './api.js';
+import { from_text } from './bytes.js';
+import { action, ask, button, buttons, draft, el, field, fill, h, lazy, may_discard, name_of, quiet, report, warning } from
+  './dom.js';
+import { is_kind } from './errors.js';
+import { load_rights } from './rights.js';
 import { leave_keys, show_keys } from './keys.js';
 import { show_health, show_overview } from './overview.js';
 
 const kSections = { overview: 'Overview', history: 'History', keys: 'Keys', cluster: 'Cluster', leases: 'Leases',
   access: 'Access' };
 const kKeyViews = ['keys', 'key', 'watch', 'new'];
-const [main, sections, account, stale] = ['main', 'sections', 'session', 'stale'].map((id) => document.getElementById(id));
+const [main, sections, account] = ['main', 'sections', 'session'].map((id) => document.getElementById(id));
 
 let leaving = new AbortController(); // stops the work of the current view
 let shown_address = location.hash;
@@ -19,7 +23,6 @@ function leave(section) {
   draft.changed = () => false;
   if (section === 'keys') return;
   leave_keys();
-  stale.hidden = true;
 }
 
 function make_page(section, view, argument, signal) {
@@ -99,7 +102,7 @@ function show_login(text) {
     try {
       await log_in(Object.fromEntries(new FormData(form)));
     } catch (error) {
-      fill(problem, warning(/authentication failed/.test(error.message) ? 'Wrong user name or password.' : error.message));
+      fill(problem, warning(error.message));
       form.elements.password.select();
       return explain();
     }
@@ -126,7 +129,7 @@ async function start(insists) {
     if (session.has_no_role && !session.token && !insists) show_login();
     else show_page();
   } catch (error) {
-    if (!error.reported) fill(main, el('div', 'page', warning(error.message), button('Try again', () => start())));
+    if (!is_kind(error, 'login')) fill(main, el('div', 'page', warning(error.message), button('Try again', () => start())));
   }
 }
 

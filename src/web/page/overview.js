@@ -1,6 +1,9 @@
 // The start page: the server's health report with remedies, the backup, space, load, and maintenance actions.
-import { ask, button, buttons, bytes_of, call, count, download, duration, el, fact, field, fill, h, href, name_of, notify,
-  number, quiet, read, repeat, select, session, show, size, stream, time_text, to_array, warning } from './base.js';
+import { call, read, session, stream } from './api.js';
+import { bytes_of, href, show, to_array } from './bytes.js';
+import { ask, button, buttons, download, el, fact, field, fill, h, name_of, notify, quiet, select, warning } from './dom.js';
+import { count, duration, number, size, time_text } from './formats.js';
+import { repeat } from './fresh.js';
 
 const kHealthMs = 3000, kUsageMs = 30000, kLoadMs = 2000;
 const kRowsMax = 8;
@@ -146,7 +149,7 @@ async function compare_data() {
 export function show_overview(signal) {
   const [health, facts, usage, load] = Array.from({ length: 4 }, () => el('div', '', quiet('Loading…'))), compared = el('div');
   const fail = (place) => (error) =>
-    fill(place, error.status === 403 ? quiet('You do not have permission to see this.') : warning(error.message));
+    fill(place, error.kind === 'denied' ? quiet('You do not have permission to see this.') : warning(error.message));
   async function refresh() {
     const answer = await call('browse/members', {}, signal);
     fill(health, show_health(answer.health));
@@ -163,7 +166,7 @@ export function show_overview(signal) {
   repeat(refresh_usage, kUsageMs, signal, fail(usage));
   const refresh_load = async () => fill(load, show_load(await call('browse/traffic', {}, signal)));
   if (session.root) repeat(refresh_load, kLoadMs, signal, fail(load));
-  else fail(load)({ status: 403 });
+  else fail(load)({ kind: 'denied' });
   const act = (label, run) => button(label, async () => {
     await run(await refresh());
     await Promise.all([refresh(), refresh_usage()]);

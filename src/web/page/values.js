@@ -1,6 +1,6 @@
 // Renders a value as text, JSON, hexadecimal or a Kubernetes object. Kubernetes stores protobuf, which has only field numbers;
 // the common fields are named here, and the others are shown by number.
-import { from_text, hex2, to_text } from './base.js';
+import { from_text, hex2, to_text } from './bytes.js';
 
 // Type -> its fields as number:name[:type]. "[]" marks a list. Built-in types are "map" (of strings), "time" and "text".
 const kFields = {

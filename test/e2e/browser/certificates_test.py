@@ -80,7 +80,7 @@ class SecureCluster(unittest.TestCase):
                 for card in ("Store", "Space by folder", "Load on this member"):
                     browser.wait_for(".card", card + "You do not have permission")
                 browser.click("History")
-                browser.wait_for("main", "permission denied")
+                browser.wait_for("main", "You do not have the permission")
                 self.assertNotIn("Loading", browser.all("main")[0])
                 browser.click("Log in")
             browser.log_in("root", "wrong")

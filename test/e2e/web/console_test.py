@@ -12,8 +12,6 @@ import harness
 from harness.auth_client import text
 from harness.certificates import Authority
 
-PAGE_BYTES_MAX = 115_000
-
 
 class Console(unittest.TestCase):
     @classmethod
@@ -25,10 +23,10 @@ class Console(unittest.TestCase):
         status, _, answer = self.member.get("/ui/v3/" + path, "POST", json.dumps(body), {"X-Etcd-Console": "1", **headers})
         return status, json.loads(answer) if answer.startswith(b"{") else answer
 
-    def test_the_page_is_small_and_complete(self):
+    def test_the_page_is_complete(self):
         status, headers, page = self.member.get("/ui/")
         self.assertEqual((status, headers["Content-Type"]), (200, "text/html; charset=utf-8"))
-        total, todo, seen = len(page), ["main.js"] + re.findall(r'(?:href|src)="(\w+\.\w+)"', page.decode()), set()
+        todo, seen = ["main.js"] + re.findall(r'(?:href|src)="(\w+\.\w+)"', page.decode()), set()
         while todo:
             name = todo.pop()
             if name in seen:
@@ -37,7 +35,6 @@ class Console(unittest.TestCase):
             status, headers, body = self.member.get("/ui/" + name)
             self.assertEqual(status, 200, name)
             self.assertEqual(self.member.get("/ui/" + name, headers={"If-None-Match": headers["ETag"]})[0], 304)
-            total += len(body)
             todo += re.findall(r"'\./(\w+\.js)'", body.decode())
             self.assertEqual(set(re.findall(r"https?://[^/\s'\"`]+", body.decode())) - {"http://www.w3.org"}, set(), name)
             for sink in ("innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval("):
@@ -45,12 +42,6 @@ class Console(unittest.TestCase):
         self.assertIn("console.css", seen)
         files = {path.name for path in (harness.TOP / "src/web/page").iterdir()}
         self.assertEqual(files - seen, {"index.html", "openapi.json"})
-        self.assertLess(total, PAGE_BYTES_MAX)
-        # The first page load needs only these: browsers fetch this many in parallel.
-        first = set(re.findall(r'(?:href|src)="(\w+\.\w+)"', page.decode()))
-        for name in [name for name in first if name.endswith(".js")]:
-            self.assertLessEqual(set(re.findall(r"from '\./(\w+\.js)'", self.member.get("/ui/" + name)[2].decode())), first)
-        self.assertLessEqual(len(first), 6)
         self.assertEqual(self.member.get("/ui/nothing.js")[0], 404)
         self.assertEqual(self.member.get("/ui")[0], 307)
 

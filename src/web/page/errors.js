@@ -1,0 +1,78 @@
+// Why a call failed. Pages choose by `kind`, and show `message`.
+
+/**
+ * @typedef {'unreachable' | 'timeout' | 'no_quorum' | 'login' | 'wrong_password' | 'denied' | 'unknown_user' | 'compacted' |
+ *   'future_revision' | 'no_space' | 'too_large' | 'unknown_lease' | 'other'} ErrorKind
+ */
+
+// etcd's protocol gives many errors the same gRPC code, and identifies each by its exact text, as its own client does.
+/** @type {[RegExp, ErrorKind][]} */
+const kKinds = [
+  [/^etcdserver: (no leader|rpc not supported for learner)$/, 'no_quorum'],
+  [/^etcdserver: (request timed out|leader changed)/, 'timeout'],
+  [/^etcdserver: server stopped$/, 'unreachable'],
+  [/^etcdserver: (user name is empty|invalid auth token|revision of auth store is old)$/, 'login'],
+  [/^etcdserver: authentication failed/, 'wrong_password'],
+  [/^etcdserver: permission denied$/, 'denied'],
+  [/^etcdserver: user name not found$/, 'unknown_user'],
+  [/^etcdserver: mvcc: required revision has been compacted$/, 'compacted'],
+  [/^etcdserver: mvcc: required revision is a future revision$/, 'future_revision'],
+  [/^etcdserver: (mvcc: database space exceeded|no space)$/, 'no_space'],
+  [/^etcdserver: (request is too large|too many operations in txn request)$|message larger than max/, 'too_large'],
+  [/^etcdserver: requested lease not found$/, 'unknown_lease'],
+];
+
+/** @type {Record<ErrorKind, string>} */
+const kSentences = {
+  unreachable: 'The member does not answer.',
+  timeout: 'The member did not answer in time.',
+  no_quorum: 'This member cannot reach a quorum.',
+  login: 'Log in again.',
+  wrong_password: 'Wrong user name or password.',
+  denied: 'You do not have the permission for this.',
+  unknown_user: 'There is no such user.',
+  compacted: 'That revision has been compacted.',
+  future_revision: 'That revision does not exist yet.',
+  no_space: 'The store is full. Compact its history, then disarm the alarm.',
+  too_large: 'The request is larger than the member accepts.',
+  unknown_lease: 'The lease has expired or was revoked.',
+  other: 'The request failed.',
+};
+
+export class ApiError extends Error {
+  /**
+   * @param {ErrorKind} kind
+   * @param {string} [message] instead of the kind's own sentence
+   */
+  constructor(kind, message = kSentences[kind]) {
+    super(message);
+    this.kind = kind;
+    /** The request may have taken effect, or may still do so. */
+    this.outcome_unknown = kind === 'unreachable' || kind === 'timeout';
+  }
+}
+
+/**
+ * The error for a member's answer.
+ * @param {string | undefined} text
+ * @param {number} [status] of HTTP
+ */
+export function error_for(text, status) {
+  const kind = kKinds.find(([pattern]) => pattern.test(text ?? ''))?.[1];
+  if (kind) return new ApiError(kind);
+  // A proxy in front of the member sends these, and may have passed the request on.
+  if (!text && (status === 502 || status === 504)) return new ApiError('unreachable');
+  return new ApiError('other', text?.replace(/^etcdserver: /, '') || `The member answered with HTTP status ${status}.`);
+}
+
+/**
+ * @param {unknown} error
+ * @param {ErrorKind[]} kinds
+ */
+export const is_kind = (error, ...kinds) => error instanceof ApiError && kinds.includes(error.kind);
+
+/**
+ * Whether the page itself has ended the call.
+ * @param {unknown} error
+ */
+export const is_abort = (error) => error instanceof DOMException && error.name === 'AbortError';
