@@ -16,6 +16,9 @@ constexpr size_t kLetterCount = 16;
 
 size_t fingerprint(std::string_view password) { return StringHash()(password); }
 
+// Never 0, which stands for no token.
+size_t login_of(std::string_view token) { return StringHash()(token) | 1; }
+
 }  // namespace
 
 std::string simple_token(std::string_view prefix, Index index) {
@@ -42,11 +45,20 @@ std::string SimpleTokens::make_prefix() {
 
 void SimpleTokens::record(std::string_view token, std::string_view user, base::Instant now) {
   const std::optional<Store::Credentials> credentials = store_.credentials(user);
-  if (!credentials) return;
+  if (!credentials || is_logged_out(login_of(token))) return;
   if (const auto found = tokens_.find(token); found != tokens_.end()) erase(found->second);
   while (!lru_.empty() && (lru_.front().expires_at <= now || lru_.size() >= kTokensMax)) erase(lru_.begin());
-  lru_.push_back({std::string(token), std::string(user), fingerprint(credentials->password), now + ttl_});
+  lru_.push_back({std::string(token), std::string(user), fingerprint(credentials->password), now + ttl_, login_of(token)});
   tokens_.emplace(lru_.back().token, std::prev(lru_.end()));
+}
+
+void SimpleTokens::log_out(std::string_view token) {
+  if (const auto found = tokens_.find(token); found != tokens_.end()) erase(found->second);
+  if (!logouts_.insert(login_of(token)).second) return;
+  logout_order_.push_back(login_of(token));
+  if (logout_order_.size() <= kLogoutsMax) return;
+  logouts_.erase(logout_order_.front());
+  logout_order_.pop_front();
 }
 
 void SimpleTokens::erase(Uses::iterator use) {
@@ -68,7 +80,7 @@ SimpleTokens::Lookup SimpleTokens::find(std::string_view token, Index applied, b
     if (use->expires_at > now && has_same_password(*use)) {
       use->expires_at = now + ttl_;
       lru_.splice(lru_.end(), lru_, use);
-      return {State::kValid, use->user, {}};
+      return {State::kValid, use->user, {}, use->login};
     }
     erase(use);
     return {};

@@ -36,6 +36,7 @@ struct Identity {
   std::string user;
   uint64_t revision = 0;          // auth revision for which the credentials are valid; 0: not logged in
   int64_t expires_s = INT64_MAX;  // Unix time at which the JWT expires
+  size_t login = 0;               // identifies the simple token, so that a logout reaches open streams; 0: none
 };
 
 enum class Right : uint8_t { kRead, kWrite };

@@ -109,13 +109,20 @@ void Access::identify_later(const rpc::CallContext& context, std::function<void(
   tokens_.find_later(std::string(token_of(context)), context.peer, std::move(done));
 }
 
+void Access::log_out(std::string_view token) {
+  tokens_.log_out(token);
+  schedule_rechecks();
+}
+
 Identity Access::own_identity() const { return enabled() ? Identity{std::string(auth::kRoot), store_.revision()} : Identity(); }
 
 // --- authorization ---
 
 Status Access::refresh(Caller& caller) {
   Identity& who = caller.who;
-  if (!enabled() || who.revision == store_.revision()) return {};
+  if (!enabled()) return {};
+  if (tokens_.is_logged_out(who)) return auth::errors::bad_token();
+  if (who.revision == store_.revision()) return {};
   if (who.revision != 0 && !who.user.empty()) {
     const std::optional<auth::Store::Credentials> credentials = store_.credentials(who.user);
     if (!credentials) return auth::errors::denied();
@@ -155,7 +162,7 @@ Status Access::check_admin(Caller& caller) {
 
 Status Access::check_keys(Caller& caller, Right right, const auth::KeyRange& range) {
   if (!enabled()) return {};
-  if (caller.who.revision != store_.revision()) {
+  if (caller.who.revision != store_.revision() || tokens_.is_logged_out(caller.who)) {
     if (Status status = refresh(caller); !status.ok()) return status;
   }
   return store_.check_keys(caller.who, right, range);

@@ -2,8 +2,8 @@
 // each read in the step that executes it, each entry at apply, and open streams whenever a permission may have been revoked.
 // Owner: core loop. Source: etcd EtcdServer.AuthInfoFromCtx, apply/auth.go.
 //
-// An identity is determined once per call. It stays valid until its user is deleted or gets another password; changes to other
-// users or to roles only cause permissions to be looked up again.
+// An identity is determined once per call. It stays valid until its user is deleted, gets another password or logs out;
+// changes to other users or to roles only cause permissions to be looked up again.
 #pragma once
 
 #include <cstdint>
@@ -76,6 +76,8 @@ class Access {
   // A token that identifies the caller to another member: the caller's own, or a new one for a certificate's user. Empty while
   // auth is off. REQUIRES: check_login() passed in this step.
   void token_for_members(const Caller& caller, std::function<void(const base::Result<std::string>&)> done);
+  // Ends a simple token on this member, and the streams that it has opened.
+  void log_out(std::string_view token);
   // The identity of this member's own requests.
   auth::Identity own_identity() const;
 

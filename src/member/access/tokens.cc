@@ -237,6 +237,7 @@ std::optional<Status> Tokens::find(std::string_view token, auth::Identity* who) 
   if (found.state == auth::SimpleTokens::State::kNotApplied) return std::nullopt;
   if (found.state == auth::SimpleTokens::State::kInvalid) return auth::errors::bad_token();
   who->user = found.user;
+  who->login = found.login;
   who->revision = store_.revision();
   return Status();
 }

@@ -56,6 +56,14 @@ class Tokens {
   // Issues a token for an authenticated user, as the fields of an AuthenticateResponse. `peer` is the client's address.
   void issue(const std::string& user, std::string_view peer, std::function<void(Outcome)> done);
 
+  // False if no password can log in at this member: tokens are off, or it has only the public JWT key.
+  bool can_issue() const { return kind_ == Kind::kSimple || (kind_ == Kind::kJwt && jwt_->can_sign()); }
+
+  // Only simple tokens can be ended. A JWT is valid by its signature, and two logins may get the same one.
+  bool can_log_out() const { return kind_ == Kind::kSimple; }
+  void log_out(std::string_view token) { simple_.log_out(token); }
+  bool is_logged_out(const auth::Identity& who) const { return simple_.is_logged_out(who.login); }
+
   // --- log entries ---
   void on_enable(base::Index index);
   void on_disable() { simple_.clear(); }

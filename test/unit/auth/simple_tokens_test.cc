@@ -111,3 +111,22 @@ TEST_CASE("auth: the table of simple tokens is bounded") {
   CHECK(m.peer.size() == SimpleTokens::kTokensMax);
   CHECK(m.look_up(m.peer, first, 1, 1'000'000) == State::kInvalid);
 }
+
+TEST_CASE("auth: a logout ends one token, also before its login is applied") {
+  Members m;
+  const std::string ended = m.login("alice", 0, 31), other = m.login("alice", 0, 32);
+  const size_t login = m.issuer.find(ended, Index(32), at(1)).login;
+  m.issuer.log_out(ended);
+  CHECK(m.look_up(m.issuer, ended, 1) == State::kInvalid);
+  CHECK(m.issuer.is_logged_out(login));
+  CHECK(!m.issuer.is_logged_out(m.issuer.find(other, Index(32), at(1)).login));
+  CHECK(!m.issuer.is_logged_out(0));
+
+  m.peer.log_out(auth::simple_token("late", Index(33)));
+  CHECK(m.look_up(m.peer, issue(m.peer, "bob", "late", Index(33), at(2)), 2) == State::kInvalid);
+
+  for (size_t i = 0; i < SimpleTokens::kLogoutsMax; ++i) m.issuer.log_out("token" + std::to_string(i));
+  CHECK(!m.issuer.is_logged_out(login));
+  CHECK(m.look_up(m.issuer, ended, 3) == State::kInvalid);
+  CHECK(m.look_up(m.issuer, other, 3) == State::kValid);
+}
