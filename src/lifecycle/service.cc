@@ -372,7 +372,9 @@ void Service::add_http_handler(Frontend& frontend) {
     const size_t body_bytes_max = frontend.group.options.http_body_bytes_max;
     const auto gateway = std::make_shared<web::Gateway>(home.get_executor(), server.local(), body_bytes_max);
     if (config_.enable_grpc_gateway) site.gateway = gateway;
-    if (config_.enable_console) site.console = std::make_unique<web::Console>(gateway, server.local(), *history_pages_);
+    if (config_.enable_console) {
+      site.console = std::make_unique<web::Console>(gateway, server.local(), *history_pages_, node_->components());
+    }
   }
   if (kind == web::Port::kClient && config_.enable_rest)
     site.rest = std::make_unique<web::Rest>(home, server.local(), node_->components());

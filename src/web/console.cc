@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
+#include "web/access_pages.h"
 #include "web/page_files.h"
 
 namespace web {
@@ -27,11 +28,13 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
   const rpc::HttpRequest& request = call->request();
   add_console_headers(headers);
   const std::string path = target.path.substr(kConsoleRoot.size());
-  if (path.starts_with("v3/") || path == "history") {
+  if (path.starts_with("v3/") || path == "history" || path == "access" || path == "logout") {
     if (request.headers.find("x-etcd-console").empty() || request.upgrade) {
       return finish_with(*call, headers, plain_error(403, "this path is reserved for the console; use /v3/"));
     }
     if (path == "history") return history_.serve_cluster(services_, call, target, headers);
+    if (path == "access") return serve_access(parts_, services_, call, headers);
+    if (path == "logout") return serve_logout(parts_, services_, call, headers);
     target.path = "/" + path;
     return gateway_->serve(std::move(call), target, std::move(headers), /*by_certificate=*/true);
   }

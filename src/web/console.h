@@ -7,6 +7,7 @@
 #include <memory>
 #include <string_view>
 
+#include "member/components.h"
 #include "rpc/server.h"
 #include "web/gateway.h"
 #include "web/history_pages.h"
@@ -18,9 +19,9 @@ inline constexpr std::string_view kConsoleRoot = "/ui/";
 
 class Console {
  public:
-  // `services` and `history` outlive this.
-  Console(std::shared_ptr<Gateway> gateway, rpc::LocalCalls& services, HistoryPages& history)
-      : gateway_(std::move(gateway)), services_(services), history_(history) {}
+  // `services`, `history` and `parts` outlive this.
+  Console(std::shared_ptr<Gateway> gateway, rpc::LocalCalls& services, HistoryPages& history, const member::Components& parts)
+      : gateway_(std::move(gateway)), services_(services), history_(history), parts_(parts) {}
   // Answers a request for a path below /ui/; `headers` are added to every response.
   void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers) const;
 
@@ -28,6 +29,7 @@ class Console {
   const std::shared_ptr<Gateway> gateway_;
   rpc::LocalCalls& services_;
   HistoryPages& history_;
+  const member::Components& parts_;
 };
 
 }  // namespace web

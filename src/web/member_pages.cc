@@ -23,6 +23,7 @@
 #include "member/operations/leader_placement.h"
 #include "member/replication/reconfiguration.h"
 #include "peer/transport.h"
+#include "web/access_pages.h"
 #include "web/http_access.h"
 #include "wire/etcd_errors.h"
 
@@ -261,6 +262,8 @@ bool serve_member_page(const member::Components& parts, const Call& call, const 
     }
   } else if (path == member::kBackupPage) {
     serve_backup(parts, call);
+  } else if (path == kPeerLogoutPage) {
+    serve_peer_logout(parts, *call);
   } else if (path == "/downgrade/enabled") {
     serve_downgrade(parts, call);
   } else {

@@ -129,7 +129,7 @@ PAGES = [
     # The gateway's alias prefixes, and the console's route into it.
     (READ, "POST", "/v3beta/kv/range"), (READ, "POST", "/v3alpha/kv/range"), (READ, "POST", "/ui/v3/kv/range"),
     (WRITE, "POST", "/ui/v3/kv/put"), (ROOT, "POST", "/ui/v3/auth/user/list"),
-    (USER, "POST", "/v3/browse/list"), (USER, "GET", "/ui/history"),
+    (USER, "POST", "/v3/browse/list"), (USER, "GET", "/ui/history"), (ROOT, "GET", "/ui/access"),
     # The v2 keys API has no users.
     *((CLOSED, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/v2/stats/self", "/new")),
     (CLOSED, "PUT", "/v2/keys/a"),
