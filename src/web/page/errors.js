@@ -2,7 +2,8 @@
 
 /**
  * @typedef {'unreachable' | 'timeout' | 'no_quorum' | 'login' | 'wrong_password' | 'denied' | 'unknown_user' | 'compacted' |
- *   'future_revision' | 'no_space' | 'too_large' | 'unknown_lease' | 'other'} ErrorKind
+ *   'future_revision' | 'no_space' | 'too_large' | 'unknown_lease' | 'user_exists' | 'role_exists' |
+ *   'unknown_role' | 'needs_root' | 'other'} ErrorKind
  */
 
 // etcd's protocol gives many errors the same gRPC code, and identifies each by its exact text, as its own client does.
@@ -15,6 +16,10 @@ const kKinds = [
   [/^etcdserver: authentication failed/, 'wrong_password'],
   [/^etcdserver: permission denied$/, 'denied'],
   [/^etcdserver: user name not found$/, 'unknown_user'],
+  [/^etcdserver: user name already exists$/, 'user_exists'],
+  [/^etcdserver: role name not found$/, 'unknown_role'],
+  [/^etcdserver: role name already exists$/, 'role_exists'],
+  [/^etcdserver: invalid auth management$/, 'needs_root'],
   [/^etcdserver: mvcc: required revision has been compacted$/, 'compacted'],
   [/^etcdserver: mvcc: required revision is a future revision$/, 'future_revision'],
   [/^etcdserver: (mvcc: database space exceeded|no space)$/, 'no_space'],
@@ -31,6 +36,10 @@ const kSentences = {
   wrong_password: 'Wrong user name or password.',
   denied: 'You do not have the permission for this.',
   unknown_user: 'There is no such user.',
+  user_exists: 'A user with this name exists already.',
+  unknown_role: 'There is no such role.',
+  role_exists: 'A role with this name exists already.',
+  needs_root: 'While authentication is on, the user root and its role root must stay.',
   compacted: 'That revision has been compacted.',
   future_revision: 'That revision does not exist yet.',
   no_space: 'The store is full. Compact its history, then disarm the alarm.',
