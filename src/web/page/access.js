@@ -1,92 +1,169 @@
-// Users, roles and permissions. Root manages all of them; other users see their own permissions. Every change asks first.
-import { call, session } from './api.js';
-import { bytes_of, end_of, from_text, show } from './bytes.js';
-import { ask, button, buttons, el, field, fill, h, name_of, notify, quiet, select, warning } from './dom.js';
+// The Access page. Root manages all users and roles; other users see their own permissions.
+import { add_role, add_user, change_password, delete_role, delete_user, enable_authentication, grant_permission, grant_role,
+  revoke_permission, revoke_role } from './access_dialogs.js';
+import { grants_of, items, kRoot, load_listing, name_text, permission } from './access_listing.js';
+import { session } from './api.js';
+import { button, buttons, el, h, quiet, redraw, warning } from './dom.js';
+import { number } from './formats.js';
+import { keep_fresh } from './fresh.js';
+import { load_rights } from './rights.js';
 
-const kRights = { READ: 'read', WRITE: 'write', READWRITE: 'read and write' };
+/** @typedef {import('./access_listing.js').Listing} Listing */
+/** @typedef {import('./access_listing.js').User} User */
+/** @typedef {import('./access_listing.js').Role} Role */
+/** @typedef {import('./dom.js').Child} Child */
+/**
+ * Makes a button that opens a dialog of access_dialogs.js.
+ * @typedef {(label: string, open: (listing: Listing) => Promise<unknown>, kind?: string) => HTMLElement} Offer
+ */
 
-function range_text(key, end) {
-  if (end === '') return show(key);
-  if (key === '\0' && end === '\0') return 'all keys';
-  if (end === end_of(key)) return show(key) + '…';
-  return `${show(key)} to ${end === '\0' ? 'the end' : show(end)}`;
-}
+const kRefreshMs = 2000;
+const kCardsAtOnce = 30;
 
-const permission = (type, key, end) => [el('span', 'tag', kRights[type]), ' ', el('code', '', range_text(key, end)), ' '];
-const items = (rows, none) => (rows.length ? el('ul', 'bare', rows.map((row) => el('li', '', row))) : quiet(none));
-const card = (title, ...body) => el('article', 'card', el('h3', '', name_of(from_text(title))), body);
-const name_field = () => field('Name', 'name', { required: true });
-const password_field = () => field('Password', 'password', { type: 'password', required: true, autocomplete: 'new-password' });
+/**
+ * @param {string} name
+ * @param {Child[]} body
+ */
+const card = (name, ...body) => h('article', { class: 'card', 'data-key': name }, el('h3', '', name_text(name)), body);
 
-const panel = el('div');
-
-// A button that opens a dialog with `fields()`, sends `request(data)` to auth/`path` and redraws the page.
-function change(label, title, fields, path, request) {
-  const is_destructive = /revoke|delete/.test(path);
-  return button(label, async () => {
-    const data = await ask(title, fields(), label, is_destructive);
-    if (!data) return;
-    await call('auth/' + path, request(data));
-    if (path === 'enable') return location.reload();
-    notify('Done.');
-    await draw();
-  }, path.endsWith('revoke') ? 'plain' : is_destructive && 'danger');
-}
-const no_fields = () => [];
-
-async function user_card(name, roles) {
-  const theirs = (await call('auth/user/get', { name })).roles || [];
-  const free = roles.filter((role) => !theirs.includes(role)).map((role) => [role, role]);
+/**
+ * @param {User} user
+ * @param {boolean} is_protected the member refuses to delete it, or to revoke its role root
+ * @param {Offer} offer
+ */
+function user_card({ name, roles, no_password }, is_protected, offer) {
+  const rows = roles.map((role) => h('li', { 'data-key': role }, el('span', 'tag', name_text(role)), ' ',
+    !(is_protected && role === kRoot) && offer('Revoke', (listing) => revoke_role(listing, name, role), 'plain')));
   return card(name,
-    items(theirs.map((role) => [el('span', 'tag', name_of(from_text(role))), ' ',
-      change('Revoke', `Revoke role ${role} from ${name}?`, no_fields, 'user/revoke', () => ({ name, role }))]), 'No roles.'),
+    items(rows, 'No roles.'),
+    no_password && quiet('Has no password, and logs in with a certificate.'),
+    is_protected && quiet('Cannot be deleted while authentication is on.'),
     buttons(
-      free.length > 0 && change('Grant role', `Grant a role to ${name}`, () => select('Role', 'role', free), 'user/grant',
-        ({ role }) => ({ user: name, role })),
-      change('Change password', `New password for ${name}`, password_field, 'user/changepw', (data) => ({ name, ...data })),
-      change('Delete', `Delete user ${name}?`, no_fields, 'user/delete', () => ({ name }))));
+      offer('Grant role', (listing) => grant_role(listing, name)),
+      !no_password && offer('Change password', () => change_password(name)),
+      !is_protected && offer('Delete', (listing) => delete_user(listing, name), 'danger')));
 }
 
-async function role_card(role) {
-  if (role === 'root') return card(role, quiet('Has all permissions.'));
-  const granted = ((await call('auth/role/get', { role })).perm || []).map(({ permType = 'READ', key, range_end }) => {
-    const text = () => permission(permType, bytes_of(key), bytes_of(range_end));
-    return [text(), change('Revoke', `Revoke this permission from ${role}?`, () => el('p', '', text()), 'role/revoke',
-      () => ({ role, key, range_end }))];
-  });
-  const fields = () => [select('Access', 'type', Object.entries(kRights)),
-    field('Key', 'key', { class: 'code', placeholder: 'empty: all keys' }),
-    el('label', 'check', h('input', { type: 'checkbox', name: 'prefix', checked: true }), 'As a prefix')];
-  const request = (data) => {
-    const key = from_text(data.key), end = key === '' || data.prefix ? end_of(key) : '';
-    return { name: role, perm: { permType: data.type, key: btoa(key || '\0'), range_end: btoa(end) } };
-  };
-  return card(role, items(granted, 'No permissions.'), buttons(
-    change('Grant permission', `Grant a permission to ${role}`, fields, 'role/grant', request),
-    change('Delete', `Delete role ${role}?`, no_fields, 'role/delete', () => ({ role }))));
+/**
+ * @param {Role} role
+ * @param {Offer} offer
+ */
+function role_card(role, offer) {
+  if (role.name === kRoot) return card(role.name, quiet('Has all permissions.'));
+  const rows = grants_of(role).map((grant) => h('li', { 'data-key': JSON.stringify([grant.key, grant.end]) },
+    permission(grant), ' ', offer('Revoke', (listing) => revoke_permission(listing, grant), 'plain')));
+  return card(role.name,
+    items(rows, 'No permissions.'),
+    buttons(
+      offer('Grant permission', () => grant_permission(role.name)),
+      offer('Delete', (listing) => delete_role(listing, role.name), 'danger')));
 }
 
-async function draw() {
-  const [{ enabled }, { users = [] }, { roles: all = [] }] =
-    await Promise.all(['status', 'user/list', 'role/list'].map((path) => call('auth/' + path)));
-  const roles = all.filter((role) => !role.startsWith('etcd-quota:'));
-  const group = (title, add, cards) =>
-    [el('div', 'title', el('h2', '', title), add), cards.length ? el('div', 'cards', cards) : quiet('None yet.')];
-  fill(panel,
-    enabled ? quiet('Authentication is on.') :
-      warning('Authentication is off: every client has full access. Enabling it needs a user root with the role root.'),
-    !enabled && users.includes('root') && change('Enable authentication', 'Enable authentication?',
-      () => el('p', '', 'All clients will have to log in, including this page.'), 'enable', () => ({})),
-    group('Users', change('Add user', 'New user', () => [name_field(), password_field()], 'user/add', (data) => data),
-      await Promise.all(users.map((name) => user_card(name, roles)))),
-    group('Roles', change('Add role', 'New role', name_field, 'role/add', (data) => data),
-      await Promise.all(roles.map(role_card))));
+/**
+ * @param {Listing} listing
+ * @param {Offer} offer
+ */
+function authentication_state({ enabled }, offer) {
+  if (enabled) return quiet('Authentication is on.');
+  return el('div', '',
+    warning('Authentication is off: every client has full access.'),
+    offer('Enable authentication', enable_authentication));
 }
 
-export function show_access() {
-  const own = session.rights.map((one) => [permission(one.type, one.key, one.end),
-    el('span', 'about', `from role ${one.role}`)]);
-  fill(panel, session.root ? quiet('Loading…') : card('Your permissions', items(own, 'None.')));
-  if (session.root) draw().catch((error) => fill(panel, warning(error.message)));
-  return el('div', 'page', el('h1', '', 'Users and roles'), panel);
+function own_permissions() {
+  const rows = session.rights.map((grant) =>
+    el('li', '', permission(grant), ' ', el('span', 'about', 'from role ', name_text(grant.role))));
+  return card('Your permissions', items(rows, 'None.'));
+}
+
+/**
+ * The view of root. It shows the first cards that match the search, so that its cost does not grow with the number of users.
+ * @param {HTMLElement} panel
+ * @param {() => Promise<void>} refresh
+ * @returns {(listing: Listing) => void} draws it
+ */
+function management_view(panel, refresh) {
+  const search = h('input', { type: 'search', class: 'filter', 'aria-label': 'Search users and roles',
+    placeholder: 'Name contains…', autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false', oninput: () => draw(shown) });
+  const limits = { Users: kCardsAtOnce, Roles: kCardsAtOnce };
+  /** @type {Listing} */
+  let shown;
+
+  /**
+   * @param {string} label
+   * @param {(listing: Listing) => Promise<unknown>} open
+   * @param {string} [kind]
+   */
+  function offer(label, open, kind) {
+    async function run() {
+      await open(shown);
+      await refresh();
+    }
+    return button(label, run, kind);
+  }
+
+  /**
+   * @template {{name: string}} Entry
+   * @param {'Users' | 'Roles'} title
+   * @param {HTMLElement} add
+   * @param {Entry[]} all
+   * @param {(entry: Entry) => HTMLElement} to_card
+   */
+  function group(title, add, all, to_card) {
+    const wanted = search.value.toLowerCase();
+    const found = all.filter(({ name }) => name.toLowerCase().includes(wanted));
+    const cards = found.slice(0, limits[title]).map(to_card);
+    function show_more() {
+      limits[title] += kCardsAtOnce;
+      draw(shown);
+    }
+    return h('section', { 'aria-label': title, 'data-key': title },
+      el('div', 'title', el('h2', '', title), add),
+      cards.length > 0 ? el('div', 'cards', cards) : quiet(all.length > 0 ? 'No name matches.' : 'None yet.'),
+      cards.length < found.length &&
+        quiet(`${number(cards.length)} of ${number(found.length)} are shown. `, button('Show more', show_more, 'plain')));
+  }
+
+  /** @param {Listing} listing */
+  function draw(listing) {
+    shown = listing;
+    redraw(panel,
+      authentication_state(listing, offer),
+      search,
+      group('Users', offer('Add user', add_user), listing.users,
+        (user) => user_card(user, listing.enabled && user.name === kRoot, offer)),
+      group('Roles', offer('Add role', add_role), listing.roles, (role) => role_card(role, offer)));
+  }
+  return draw;
+}
+
+/** @param {AbortSignal} signal */
+export function show_access(signal) {
+  const panel = el('div', '', quiet('Loading…'));
+  const draw_listing = management_view(panel, () => refresh());
+  /** @type {Listing | null} null for a user other than root */
+  let listing = null;
+  let has_drawn = false;
+
+  async function load() {
+    await load_rights(signal);
+    return session.root ? load_listing(listing, signal) : null;
+  }
+
+  /** @param {Listing | null} loaded */
+  function draw(loaded) {
+    listing = loaded;
+    has_drawn = true;
+    if (loaded) draw_listing(loaded);
+    else redraw(panel, own_permissions());
+  }
+
+  /** @param {Error} error */
+  function fail(error) {
+    if (!has_drawn) redraw(panel, warning('The permissions could not be read. ', error.message));
+  }
+
+  /** @type {() => Promise<void>} */
+  const refresh = keep_fresh({ load, draw, fail, interval_ms: kRefreshMs, signal });
+  return el('div', 'page access', el('h1', '', 'Users and roles'), panel);
 }

@@ -9,7 +9,7 @@ import { may } from './rights.js';
 const kPage = 50, kKeysShown = 1000;
 const kRefreshMs = 3000;
 
-export function show_leases(signal) {
+export function show_leases(argument, signal) {
   const rows = el('div'), status = h('div', { role: 'status' }, quiet('Loading…')), opened = new Set();
   let shown = kPage;
 

@@ -1,4 +1,5 @@
 // The user's permissions. They only decide which buttons are offered; the member enforces them.
+// The window gets the event "rights-changed" whenever the user or the permissions differ from before.
 import { call, session } from './api.js';
 import { bytes_of } from './bytes.js';
 import { is_kind } from './errors.js';
@@ -36,18 +37,93 @@ export function may_some(right, key, end) {
   });
 }
 
-export async function load_rights() {
-  const state = await call('browse/members', { caller_only: true });
-  Object.assign(session, { user: state.user || '', auth: Boolean(state.auth_enabled), root: Boolean(state.is_root),
-    rights: [], has_no_role: false });
-  if (session.root) return;
-  // Roles cannot be read without a quorum; the console is read-only then.
-  const { roles = [], error } = await call('auth/user/get', { name: session.user })
-    .catch((reason) => ({ error: reason, roles: [] }));
-  session.has_no_role = error ? is_kind(error, 'unknown_user', 'denied') : roles.length === 0;
-  for (const role of roles) {
-    for (const grant of (await call('auth/role/get', { role })).perm || []) {
-      session.rights.push({ role, type: grant.permType || 'READ', key: bytes_of(grant.key), end: bytes_of(grant.range_end) });
-    }
+// --- loading ---
+
+/** @type {string | null} the auth revision of `session.rights`; null: they have not been read for this user */
+let grants_revision = null;
+let announced = '';
+
+function announce() {
+  const current = JSON.stringify([session.user, session.auth, session.root, session.rights]);
+  if (current === announced) return;
+  announced = current;
+  window.dispatchEvent(new Event('rights-changed'));
+}
+
+function forget_grants() {
+  Object.assign(session, { rights: [], has_no_role: false });
+  grants_revision = null;
+}
+
+export function forget_rights() {
+  Object.assign(session, { user: '', auth: false, root: false });
+  forget_grants();
+}
+
+/**
+ * Reads who the user is. The member answers alone.
+ * @param {AbortSignal} [signal]
+ */
+export async function load_caller(signal) {
+  const answer = await call('browse/members', { caller_only: true }, signal);
+  signal?.throwIfAborted();
+  const caller = { user: answer.user ?? '', auth: Boolean(answer.auth_enabled), root: Boolean(answer.is_root) };
+  if (caller.user !== session.user || caller.root !== session.root) forget_grants();
+  Object.assign(session, caller);
+}
+
+/**
+ * A permission as the API has it.
+ * @param {string} role
+ * @param {import('./api.js').Message} permission
+ * @returns {import('./api.js').Grant}
+ */
+export function grant_of(role, { permType = 'READ', key, range_end }) {
+  return { role, type: permType, key: bytes_of(key), end: bytes_of(range_end) };
+}
+
+/**
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<string[]>}
+ */
+async function own_roles(signal) {
+  try {
+    return (await call('auth/user/get', { name: session.user }, signal)).roles ?? [];
+  } catch (error) {
+    if (is_kind(error, 'unknown_user', 'denied')) return []; // A certificate need not name a user.
+    throw error;
   }
+}
+
+/** @param {AbortSignal} [signal] */
+async function update_grants(signal) {
+  const user = session.user;
+  const { authRevision } = await call('auth/status', {}, signal);
+  if (authRevision === grants_revision) return;
+  const roles = await own_roles(signal);
+  const answers = await Promise.all(roles.map((role) => call('auth/role/get', { role }, signal)));
+  signal?.throwIfAborted();
+  if (user !== session.user) return;
+  session.rights = roles.flatMap((role, at) => (answers[at].perm ?? []).map(grant_of.bind(null, role)));
+  session.has_no_role = roles.length === 0;
+  grants_revision = authRevision;
+}
+
+/**
+ * Reads the permissions of the user's roles, if any user or role has changed. That needs a quorum. After a failure, those that
+ * were read last stay.
+ * @param {AbortSignal} [signal]
+ */
+export async function load_grants(signal) {
+  try {
+    if (!session.root) await update_grants(signal);
+  } finally {
+    announce();
+  }
+}
+
+/** @param {AbortSignal} [signal] */
+export async function load_rights(signal) {
+  await load_caller(signal);
+  await load_grants(signal);
 }
