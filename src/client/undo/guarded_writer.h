@@ -25,6 +25,8 @@ enum class SkipReason : uint8_t {
   kTooLarge,  // with its comparison, the put exceeds the limit of a request
 };
 inline constexpr size_t kSkipReasons = 4;
+// In the JSON output of an undo.
+inline constexpr std::array<const char*, kSkipReasons> kUndoSkipNames = {"written_since", "lease_ended", "denied", "too_large"};
 
 struct RevertCounts {
   uint64_t restored = 0, removed = 0;

@@ -26,6 +26,7 @@ Status summarize(Summaries& summaries, size_t limit, const KeyEvent& event) {
   std::string& prefix = summary.common_prefix;
   if (is_new) prefix = event.key;
   if (!event.key.starts_with(prefix)) prefix.erase(std::ranges::mismatch(prefix, event.key).in1, prefix.end());
+  summary.sample.add(event.key);
   using enum KeyEvent::Kind;
   ++(event.kind == kDeleted ? summary.deleted : event.kind == kChanged ? summary.changed : summary.created);
   if (summaries.size() > limit) summaries.erase(summaries.begin());
@@ -52,8 +53,9 @@ asio::awaitable<Result<RecentRevisions>> recent_revisions(ClusterApi& cluster, R
   Result<LiveHistory::Bounds> bounds = co_await history.bounds(query.keys.front());
   if (!bounds.ok()) co_return bounds.status();
   RecentRevisions recent;
+  recent.current = bounds->current;
   int64_t last = query.before > 0 ? std::min(query.before - 1, bounds->current) : bounds->current;
-  const int64_t too_old = last - kRevisionsSearchedMax;
+  const int64_t too_old = std::max(last - kRevisionsSearchedMax, query.after);
   auto run = static_cast<int64_t>(std::min<size_t>(query.limit, kRevisionsSearchedMax));
   while (recent.revisions.size() < query.limit && last > std::max(bounds->oldest, too_old)) {
     const int64_t first = std::max({last - run, bounds->oldest, too_old}) + 1;
@@ -68,7 +70,7 @@ asio::awaitable<Result<RecentRevisions>> recent_revisions(ClusterApi& cluster, R
     last = (recent.revisions.size() == query.limit ? recent.revisions.back().revision : first) - 1;
     run *= kSearchGrowth;
   }
-  if (last > bounds->oldest) recent.continue_before = last + 1;
+  if (last > std::max(bounds->oldest, query.after)) recent.continue_before = last + 1;
   if (bounds->oldest > 1) recent.compacted = bounds->oldest;
   co_return recent;
 }

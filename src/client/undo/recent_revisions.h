@@ -10,6 +10,7 @@
 #include "base/status.h"
 #include "client/undo/cluster_api.h"
 #include "client/undo/history.h"
+#include "client/undo/key_sample.h"
 
 namespace client {
 
@@ -20,20 +21,23 @@ struct RevisionQuery {
   bool only_deletes = false;
   int64_t before = 0;  // only lower revisions; 0: all
   size_t limit = 20;   // at least 1
+  int64_t after = 0;   // only higher revisions, for a caller that polls
 };
 
 struct RevisionSummary {
   int64_t revision = 0;
   int64_t deleted = 0, changed = 0, created = 0;
   std::string common_prefix;  // of its keys
+  KeySample sample;
 
   int64_t keys() const { return deleted + changed + created; }
 };
 
 struct RecentRevisions {
   std::vector<RevisionSummary> revisions;  // newest first
-  int64_t continue_before = 0;             // the `before` that finds older ones; 0: the history has no more
+  int64_t continue_before = 0;             // the `before` that finds older ones; 0: there are no more
   int64_t compacted = 0;                   // revisions up to this one cannot be undone from the history; 0: none
+  int64_t current = 0;                     // the cluster's revision when the search began
 };
 
 asio::awaitable<base::Result<RecentRevisions>> recent_revisions(ClusterApi& cluster, RevisionQuery query);

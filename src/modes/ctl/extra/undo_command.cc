@@ -1,7 +1,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <ostream>
 
 #include "backup/time_text.h"
@@ -98,8 +97,7 @@ class UndoPrinter final : public RevertPrinter {
   }
 
   void on_skipped(std::string_view key, SkipReason reason) override {
-    constexpr std::array<const char*, client::kSkipReasons> kNames = {"written_since", "lease_ended", "denied", "too_large"};
-    if (session_.is_json()) return print_json(key, "skipped", kNames.at(static_cast<size_t>(reason)));
+    if (session_.is_json()) return print_json(key, "skipped", client::kUndoSkipNames.at(static_cast<size_t>(reason)));
     out() << skip_line(key, reason, "its lease has ended");
   }
 
