@@ -491,6 +491,8 @@ asio::awaitable<void> LocalCalls::serve(std::shared_ptr<LocalStream> stream, std
   stream->returned(std::move(status));
 }
 
+bool LocalCalls::is_stopping() const { return core_->stopping.load(std::memory_order_relaxed); }
+
 void LocalCalls::stop(const Status& why) {
   const std::vector<LocalStream*> streams(running_->begin(), running_->end());
   for (LocalStream* stream : streams) stream->cancel(why);

@@ -144,6 +144,8 @@ class LocalCalls {
   std::shared_ptr<LocalStream> open(std::string_view path, LocalCaller caller);
   // The server stops: streams end with `why`.
   void stop(const base::Status& why);
+  // Unary calls are still served while connections drain, so work that makes many of them asks this.
+  bool is_stopping() const;
 
  private:
   using Streams = std::unordered_set<LocalStream*>;

@@ -24,17 +24,19 @@ void add_console_headers(rpc::Metadata& headers) {
 
 }  // namespace
 
-void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers) const {
+void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers) {
   const rpc::HttpRequest& request = call->request();
   add_console_headers(headers);
   const std::string path = target.path.substr(kConsoleRoot.size());
-  if (path.starts_with("v3/") || path == "history" || path == "access" || path == "logout") {
+  const bool is_undo = path.starts_with(UndoPages::kRoot);
+  if (path.starts_with("v3/") || path == "history" || path == "access" || path == "logout" || is_undo) {
     if (request.headers.find("x-etcd-console").empty() || request.upgrade) {
       return finish_with(*call, headers, plain_error(403, "this path is reserved for the console; use /v3/"));
     }
     if (path == "history") return history_.serve_cluster(services_, call, target, headers);
     if (path == "access") return serve_access(parts_, services_, call, headers);
     if (path == "logout") return serve_logout(parts_, services_, call, headers);
+    if (is_undo) return undo_.serve(path.substr(UndoPages::kRoot.size()), std::move(call), target, std::move(headers));
     target.path = "/" + path;
     return gateway_->serve(std::move(call), target, std::move(headers), /*by_certificate=*/true);
   }

@@ -1,6 +1,6 @@
-// The web console at /ui/, built from the files in src/web/page, with its private copy of the JSON API at /ui/v3/ and the
-// members' history at /ui/history. Other origins cannot frame it, inject scripts or call it (Pages::admit_origin; calls also
-// need a header that forms and images cannot send).
+// The web console at /ui/, built from the files in src/web/page, with its private copy of the JSON API at /ui/v3/, the
+// members' history at /ui/history and undo at /ui/undo/. Other origins cannot frame it, inject scripts or call it
+// (Pages::admit_origin; calls also need a header that forms and images cannot send).
 // Permissions are checked as for every other call. Owner: core loop.
 #pragma once
 
@@ -12,6 +12,7 @@
 #include "web/gateway.h"
 #include "web/history_pages.h"
 #include "web/http_access.h"
+#include "web/undo/undo_pages.h"
 
 namespace web {
 
@@ -20,16 +21,22 @@ inline constexpr std::string_view kConsoleRoot = "/ui/";
 class Console {
  public:
   // `services`, `history` and `parts` outlive this.
-  Console(std::shared_ptr<Gateway> gateway, rpc::LocalCalls& services, HistoryPages& history, const member::Components& parts)
-      : gateway_(std::move(gateway)), services_(services), history_(history), parts_(parts) {}
+  Console(asio::io_context& home, std::shared_ptr<Gateway> gateway, rpc::LocalCalls& services, HistoryPages& history,
+          const member::Components& parts)
+      : gateway_(std::move(gateway)),
+        services_(services),
+        history_(history),
+        parts_(parts),
+        undo_({.home = home, .services = services, .access = parts.access}) {}
   // Answers a request for a path below /ui/; `headers` are added to every response.
-  void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers) const;
+  void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers);
 
  private:
   const std::shared_ptr<Gateway> gateway_;
   rpc::LocalCalls& services_;
   HistoryPages& history_;
   const member::Components& parts_;
+  UndoPages undo_;
 };
 
 }  // namespace web

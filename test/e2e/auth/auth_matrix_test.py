@@ -17,12 +17,13 @@ from harness import certificates
 from harness.raw_grpc import DATA, END_STREAM, Connection, field
 
 OPEN, NO_FORGER, LOGIN, USER, ROOT, CLOSED = "open", "no forger", "login", "user", "root", "shut"
-READ, WRITE, BOTH = "read", "write", "both"
+READ, WRITE, BOTH, SOME_READ = "read", "write", "both", "read of any key"
 USERS = {"idle", "reader", "writer", "beside", "root"}
 CERTIFICATE_CALLERS = {"named stranger", "named reader", "named root"}  # in a certificate, without a token
 ALLOWED = {OPEN: {"nobody", "forger", *USERS, *CERTIFICATE_CALLERS}, NO_FORGER: {"nobody", *USERS, *CERTIFICATE_CALLERS},
            LOGIN: {*USERS, *CERTIFICATE_CALLERS}, USER: {*USERS, *CERTIFICATE_CALLERS} - {"named stranger"},
            READ: {"reader", "named reader", "root", "named root"},
+           SOME_READ: {"reader", "named reader", "beside", "root", "named root"},
            WRITE: {"writer", "root", "named root"}, BOTH: {"root", "named root"}, ROOT: {"root", "named root"}, CLOSED: set()}
 REFUSED = {"nobody": "etcdserver: user name is empty", "forger": "etcdserver: invalid auth token"}
 DENIED = "etcdserver: permission denied"
@@ -130,6 +131,9 @@ PAGES = [
     (READ, "POST", "/v3beta/kv/range"), (READ, "POST", "/v3alpha/kv/range"), (READ, "POST", "/ui/v3/kv/range"),
     (WRITE, "POST", "/ui/v3/kv/put"), (ROOT, "POST", "/ui/v3/auth/user/list"),
     (USER, "POST", "/v3/browse/list"), (USER, "GET", "/ui/history"), (ROOT, "GET", "/ui/access"),
+    # An undo covers the keys that the caller may read, and reports those that it may not write.
+    (READ, "GET", f"/ui/undo/deletions?prefix={IN}"), (SOME_READ, "GET", "/ui/undo/preview?revision=99999"),
+    (SOME_READ, "POST", "/ui/undo/apply?revision=99999"),
     # The v2 keys API has no users.
     *((CLOSED, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/v2/stats/self", "/new")),
     (CLOSED, "PUT", "/v2/keys/a"),
