@@ -3,7 +3,7 @@
 /**
  * @typedef {'unreachable' | 'timeout' | 'no_quorum' | 'login' | 'wrong_password' | 'denied' | 'unknown_user' | 'compacted' |
  *   'future_revision' | 'no_space' | 'too_large' | 'unknown_lease' | 'user_exists' | 'role_exists' |
- *   'unknown_role' | 'needs_root' | 'other'} ErrorKind
+ *   'unknown_role' | 'needs_root' | 'busy' | 'other'} ErrorKind
  */
 
 // etcd's protocol gives many errors the same gRPC code, and identifies each by its exact text, as its own client does.
@@ -11,6 +11,8 @@
 const kKinds = [
   [/^etcdserver: (no leader|rpc not supported for learner)$/, 'no_quorum'],
   [/^etcdserver: (request timed out|leader changed)/, 'timeout'],
+  [/^context deadline exceeded$/, 'timeout'],
+  [/^etcdserver: too many requests$/, 'busy'],
   [/^etcdserver: server stopped$/, 'unreachable'],
   [/^etcdserver: (user name is empty|invalid auth token|revision of auth store is old)$/, 'login'],
   [/^etcdserver: authentication failed/, 'wrong_password'],
@@ -45,6 +47,7 @@ const kSentences = {
   no_space: 'The store is full. Compact its history, then disarm the alarm.',
   too_large: 'The request is larger than the member accepts.',
   unknown_lease: 'The lease has expired or was revoked.',
+  busy: 'The member has too many requests at the moment.',
   other: 'The request failed.',
 };
 
