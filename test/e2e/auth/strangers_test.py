@@ -46,6 +46,7 @@ CLIENT_PAGES = {
     "/health": "GET", "/livez": "GET ?verbose", "/readyz": "GET ?verbose&peers", "/metrics": "GET", "/health/report": "GET",
     "/health/can-stop": "GET", "/debug/": "GET", "/debug/vars": "GET", "/debug/pprof": "GET", "/debug/pprof/": "GET cmdline",
     "/debug/requests": "GET", "/openapi.json": "GET", "/kv": "GET", "/kv/": "GET ?prefix", "/ui": "GET", "/ui/": "GET history",
+    "/ui/undo/deletions": "GET", "/ui/undo/preview": "GET ?revision=2", "/ui/undo/apply": "POST ?revision=2",
     "/v3": "GET", "/v3/": "GET", "/v3/rpc.swagger.json": "GET",
     "/v3beta/": "POST kv/range", "/v3alpha/": "POST kv/range",
     "/v3/browse/": "POST members", "/v2/": "GET keys/", "/v2/keys": "GET", "/v2/members": "GET", "/v2/machines": "GET",
@@ -117,6 +118,8 @@ class Routes(unittest.TestCase):
         self.enterContext(cluster)
         member, absent = cluster.leader(), cluster.followers()[0]
         root = enable_in(cluster)
+        root.put(KEY, VALUE)
+        root.call("kv/deleterange", key=text(KEY))
         root.put(KEY, VALUE)
         root.add_user(USER)
         root.add_user("guest")
