@@ -1,4 +1,4 @@
-// Actions on a whole folder: export, import and delete. Files use the JSON lines of `etcdctl export` and `etcdctl import`.
+// Actions on a whole folder: export and import. Files use the JSON lines of `etcdctl export` and `etcdctl import`.
 import { call, read } from './api.js';
 import { bytes_of, from_text, range_of, show, to_text } from './bytes.js';
 import { ask, download, el, field, notify } from './dom.js';
@@ -84,18 +84,4 @@ export async function import_folder(folder) {
     }
   }
   notify(`Imported ${count(pairs.length, 'key')}.`);
-}
-
-// Deletes only the keys that were counted: any later write to the folder cancels the deletion.
-export async function delete_folder(folder) {
-  const range = range_of(folder), counted = await call('kv/range', { ...range, count_only: true });
-  const keys = count(counted.count, 'key');
-  const text = el('p', '', 'Everything in ', el('code', '', title(folder)));
-  if (!(await ask(`Delete ${keys}?`, text, `Delete ${keys}`, true))) return;
-  const answer = await call('kv/txn', {
-    compare: [{ ...range, target: 'MOD', result: 'LESS', mod_revision: String(BigInt(counted.header.revision) + 1n) }],
-    success: [{ request_delete_range: range }],
-  });
-  if (!answer.succeeded) throw new Error('The folder changed after it was counted. Nothing was deleted.');
-  notify(`Deleted ${count(answer.responses[0].response_delete_range.deleted, 'key')}.`);
 }

@@ -22,7 +22,7 @@ function make_list(folder) {
   const deleted = h('input', { type: 'checkbox', onchange: restart });
   const search = h('input', { type: 'search', id: 'search', placeholder: 'Name contains…', 'aria-label': 'Search names',
     autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false', oninput: restart, onkeydown: on_search_key });
-  const state = { folder, rows, current: '', stop };
+  const state = { folder, rows, deleted, current: '', stop };
   let pages, running, scans, busy;
 
   function row(entry) {
@@ -116,7 +116,8 @@ function make_list(folder) {
     h('nav', { class: 'crumbs', 'aria-label': 'Folder' }, el('ol', '', crumbs)),
     buttons(may_some('WRITE', folder, end_of(folder)) && link('new', 'New key'),
       reads && [link('watch', 'Watch'), act('Export', 'export_folder')], writes && act('Import', 'import_folder'),
-      reads && writes && folder !== '' && act('Delete folder', 'delete_folder', 'danger')),
+      reads && writes && folder !== '' &&
+        button('Delete folder', async () => (await import('./undo.js')).delete_folder(folder), 'danger')),
     el('div', 'tools', search, el('label', 'check', deleted, 'Deleted')), rows, status);
   restart();
   return state;
@@ -186,6 +187,22 @@ const show_hint = (folder) => el('div', 'hint', el('h1', '', name_of(folder) || 
   el('p', '', 'Select a key to see its value and history.'),
   el('dl', 'facts', Object.entries(kShortcuts).map(([key, does]) => fact(el('kbd', '', key), does))));
 
+// The hint, or the folder's deletions while Deleted is ticked.
+function show_folder({ folder, deleted }, signal) {
+  const pane = el('div');
+  let shown = new AbortController();
+  function draw() {
+    shown.abort();
+    shown = new AbortController();
+    const until = shown.signal;
+    fill(pane, deleted.checked ? lazy(import('./undo.js'), (undo) => undo.show_deletions(folder, until)) : show_hint(folder));
+  }
+  deleted.addEventListener('change', draw, { signal });
+  signal.addEventListener('abort', () => shown.abort());
+  draw();
+  return pane;
+}
+
 export function show_keys(view, address, signal) {
   const bytes = from_address(address), folder = view === 'key' ? folder_of(bytes) : bytes;
   // Opening a search result keeps the search on the screen.
@@ -193,7 +210,7 @@ export function show_keys(view, address, signal) {
     leave_keys();
     list = make_list(folder);
   }
-  const pane = view === 'keys' ? show_hint(folder) : view === 'watch' ? show_watch(folder, signal) :
+  const pane = view === 'keys' ? show_folder(list, signal) : view === 'watch' ? show_watch(folder, signal) :
     lazy(import('./key.js'), (module) => (view === 'new' ? module.show_new_key(folder) : module.show_key(bytes, signal)));
   const back = h('a', { class: 'back', href: href('keys', list.folder) }, '‹ ', name_of(list.folder) || 'All keys');
   mark(view === 'key' ? href('key', bytes) : '');

@@ -94,7 +94,8 @@ class UndoRoutes(unittest.TestCase):
         one, unnamed = self.store.delete("/app/000"), self.store.delete(long_key)
         rest = self.store.delete_prefix("/app/")
         latest = self.store.delete("/other")
-        self.assertEqual(self.deletions(prefix="/app/"), [(rest, 300, list(APP)[1:6]), (unnamed, 1, []), (one, 1, ["/app/000"])])
+        self.assertEqual(self.deletions(prefix="/app/"),
+                         [(rest, 300, list(APP)[1:6]), (unnamed, 1, []), (one, 1, ["/app/000"])])
         polled = self.report("deletions", prefix="/app/", after=rest)
         self.assertEqual((polled["deletions"], polled["revision"], polled["continue_before"]), ([], latest, 0))
         many = [self.store.delete(f"/many/{number}") for number in range(25)]
@@ -109,8 +110,8 @@ class UndoRoutes(unittest.TestCase):
     def test_odd_requests_are_refused(self):
         self.start()
         for method, path, headers, status in [
-                ("POST", "apply?revision=2", {}, 403), ("GET", "apply?revision=2", CONSOLE, 405), ("GET", "other", CONSOLE, 404),
-                ("POST", "apply", CONSOLE, 400), ("POST", "apply?revision=-3", CONSOLE, 400),
+                ("POST", "apply?revision=2", {}, 403), ("GET", "apply?revision=2", CONSOLE, 405),
+                ("GET", "other", CONSOLE, 404), ("POST", "apply", CONSOLE, 400), ("POST", "apply?revision=-3", CONSOLE, 400),
                 ("GET", "preview?revision=" + "9" * 30, CONSOLE, 400), ("GET", "deletions?prefix=%zz", CONSOLE, 400)]:
             self.assertEqual(self.member.get("/ui/undo/" + path, method, headers=headers)[0], status, path)
         self.assertIn("future revision", self.report("apply", revision=2**63 - 1)["error"])

@@ -1,0 +1,80 @@
+// The member's routes below /ui/undo/ (src/web/undo/undo_pages.h), which run the code of `etcdctl undo`.
+import { json_lines } from './api.js';
+import { hex2 } from './bytes.js';
+import { ApiError, error_for } from './errors.js';
+
+/** @typedef {import('./api.js').Message} Message */
+/** @typedef {{count: number, names: string[]}} KeySample A number of keys, and the first few in base64. */
+
+// The member sends a line several times a second, however long the work takes.
+const kListSilenceMs = 4000;
+const kUndoSilenceMs = 10000;
+
+/**
+ * @param {string} path
+ * @param {object} options
+ * @param {string} options.method
+ * @param {AbortSignal} options.signal also ends the member's work
+ * @param {number} options.silence_ms
+ * @param {(keys: number) => void} [options.on_progress]
+ * @returns {Promise<Message>} the member's report; its `error`, if any, is an ApiError
+ */
+async function follow(path, { method, signal, silence_ms, on_progress }) {
+  signal.throwIfAborted();
+  const connection = new AbortController();
+  const disconnect = () => connection.abort();
+  signal.addEventListener('abort', disconnect, { signal: connection.signal });
+  let silence = setTimeout(disconnect, silence_ms);
+  try {
+    for await (const line of json_lines('undo/' + path, { method, signal: connection.signal })) {
+      if (line.done) return { ...line, error: line.error && error_for(line.error) };
+      clearTimeout(silence);
+      silence = setTimeout(disconnect, silence_ms);
+      on_progress?.(line.keys);
+    }
+  } catch (error) {
+    if (error instanceof ApiError || signal.aborted) throw error;
+  } finally {
+    clearTimeout(silence);
+    disconnect();
+  }
+  throw new ApiError('unreachable');
+}
+
+/**
+ * The latest revisions between `after` and `before` that deleted keys in a folder. 0 is no bound.
+ * @param {string} folder
+ * @param {number} after
+ * @param {number} before
+ * @param {AbortSignal} signal
+ */
+export async function list_deletions(folder, after, before, signal) {
+  const prefix = folder.replace(/\W/g, (byte) => '%' + hex2(byte));
+  const path = `deletions?prefix=${prefix}&after=${after}&before=${before}`;
+  const list = await follow(path, { method: 'GET', signal, silence_ms: kListSilenceMs });
+  if (list.error) throw list.error;
+  return list;
+}
+
+/**
+ * @param {number} revision
+ * @param {AbortSignal} signal
+ * @param {(keys: number) => void} on_progress
+ */
+export async function preview_undo(revision, signal, on_progress) {
+  const plan = await follow(`preview?revision=${revision}`, { method: 'GET', signal, silence_ms: kUndoSilenceMs, on_progress });
+  if (plan.error) throw plan.error;
+  return plan;
+}
+
+/**
+ * An undo that fails midway resolves too, with its counts and an `error`.
+ * @param {number} revision
+ * @param {boolean} drops_ended_leases
+ * @param {AbortSignal} signal
+ * @param {(keys: number) => void} on_progress
+ */
+export function apply_undo(revision, drops_ended_leases, signal, on_progress) {
+  const path = `apply?revision=${revision}&leased=${Number(drops_ended_leases)}`;
+  return follow(path, { method: 'POST', signal, silence_ms: kUndoSilenceMs, on_progress });
+}

@@ -1,0 +1,259 @@
+#!/usr/bin/env python3
+"""Deleting a folder, Undo in its notice, and the list of deletions."""
+
+import base64
+
+import harness
+from harness import auth_client
+from harness.browser import BrowserTest, ConsoleTest
+from harness.key_store import KeyStore, delete_of, put_of
+
+ROW = ".deletions li[data-key]"
+
+
+def address(folder):
+    return "keys/" + base64.urlsafe_b64encode(folder.encode()).decode().rstrip("=")
+
+
+def row_of(revision):
+    return f".deletions li[data-key='{revision}']"
+
+
+class UndoCase(ConsoleTest):
+    """Each test has a folder of its own, with a name that needs escapes in a URL."""
+
+    def setUp(self):
+        super().setUp()
+        self.store = KeyStore(self.member)
+        self.folder = f"/{self._testMethodName[5:30]} &ü+/"
+
+    def fill(self, keys):
+        values = {f"{self.folder}{number:06}": f"value {number}" for number in range(keys)}
+        self.store.put_all(values)
+        return values
+
+    def ask_to_delete(self):
+        self.open(address(self.folder))
+        self.browser.click("Delete folder")
+        self.browser.wait_for("dialog h2", "Delete")
+
+    def delete_folder(self):
+        self.ask_to_delete()
+        self.browser.click("Delete")
+        self.browser.wait_for(".notice", "Deleted")
+
+    def undo_from_notice(self):
+        self.browser.click("Undo", within="#notices")
+
+    def open_list(self):
+        self.open(address(self.folder))
+        self.browser.click("Deleted")
+        self.browser.wait_for(".deletions h1", "Deletions in")
+
+    def wait_for_rows(self, revisions):
+        self.browser.wait_until(f"the rows {revisions}", lambda: self.browser.all(ROW, "data-key") == list(map(str, revisions)))
+
+
+class Notice(UndoCase):
+    def test_one_click_brings_a_folder_back(self):
+        values = self.fill(301)
+        self.ask_to_delete()
+        self.assertRegex(self.browser.text("dialog"), r"(?s)Delete 301 keys\?.*000000.*and 296 more")
+        self.browser.screenshot("delete-folder")
+        self.browser.click("Delete 301 keys")
+        self.browser.wait_for(".notice", "Deleted 301 keys.")
+        self.assertEqual(self.store.values(self.folder), {})
+        self.undo_from_notice()
+        self.browser.wait_for(".notice", "Restored 301 keys.")
+        self.assertEqual(self.store.values(self.folder), values)
+
+    def test_a_write_after_the_count_cancels_the_deletion(self):
+        self.fill(2)
+        self.ask_to_delete()
+        self.store.put(self.folder + "late")
+        self.browser.click("Delete 2 keys")
+        self.browser.wait_for(".notice.bad", "Nothing was deleted")
+        self.assertEqual(len(self.store.values(self.folder)), 3)
+
+    def test_no_undo_is_offered_for_the_deletion_of_another_client(self):
+        self.fill(2)
+        self.ask_to_delete()
+        self.store.delete_prefix(self.folder)
+        self.browser.click("Delete 2 keys")
+        self.browser.wait_for(".notice.bad", "Another client has deleted")
+        self.assertEqual(self.browser.all(".notice .offer"), [])
+
+    def test_later_writes_stay_and_no_key_becomes_permanent_unasked(self):
+        live, ended = self.store.grant(), self.store.grant()
+        kept, lock, taken = (self.folder + name for name in ("kept", "lock", "taken"))
+        self.store.txn(put_of(kept, "1", live), put_of(lock, "2", ended), put_of(taken, "old"))
+        self.delete_folder()
+        self.store.revoke(ended)
+        self.store.put(taken, "new")
+        self.undo_from_notice()
+        self.browser.wait_for("dialog", "Restored 1 key.")
+        self.assertRegex(self.browser.text("dialog"), r"(?s)again since:.*/taken.*lease has ended:.*/lock.*never expires")
+        self.assertEqual(self.store.pairs(self.folder), {kept: ("1", live), taken: ("new", 0)})
+        self.browser.screenshot("undo-skipped")
+        self.browser.click("Restore without a lease")
+        self.browser.wait_for("dialog", "now permanent")
+        self.assertEqual(self.store.pairs(self.folder), {kept: ("1", live), lock: ("2", 0), taken: ("new", 0)})
+
+    def test_a_compacted_revision(self):
+        self.fill(2)
+        self.delete_folder()
+        self.store.compact(self.store.revision())
+        self.undo_from_notice()
+        self.browser.wait_for("dialog", "have been compacted")
+        self.assertIn("Nothing was changed.", self.browser.text("dialog"))
+        self.assertEqual(self.browser.all("dialog button"), ["Close"])
+
+    def test_a_partly_done_undo_can_be_finished(self):
+        values = self.fill(301)
+        self.delete_folder()
+        self.member.ctl("quota", "set", self.folder, "--keys=200")
+        self.undo_from_notice()
+        self.browser.wait_for("dialog", "quota exceeded")
+        self.assertIn(f"partly done: at least {len(self.store.values(self.folder))} keys", self.browser.text("dialog"))
+        self.browser.screenshot("undo-failed")
+        self.member.ctl("quota", "set", self.folder, "--keys=400")
+        self.browser.click("Try again")
+        self.browser.wait_for(".notice", "Restored")
+        self.assertEqual(self.store.values(self.folder), values)
+
+    def test_lost_answers(self):
+        values = self.fill(3)
+        self.ask_to_delete()
+        with self.proxy.lose_answer("kv/txn"):
+            self.browser.click("Delete 3 keys")
+            self.browser.wait_for(".notice.bad", "may have been deleted")
+        self.store.put_all(values)
+        self.delete_folder()
+        with self.proxy.lose_answer("undo/apply", answer_delay=None):
+            self.undo_from_notice()
+            harness.wait_until("the undo", lambda: self.store.values(self.folder) == values)
+        self.browser.wait_for("dialog", "Some or all keys may be back.")
+        self.browser.click("Try again")
+        self.browser.wait_for(".notice", "3 keys are as before already.")
+
+    def test_a_running_undo_shows_progress_and_survives_a_stop_and_a_restart(self):
+        values = self.fill(3000)
+        self.delete_folder()
+        self.member.ctl("quota", "set", self.folder, "--write-rate=10000")
+        self.undo_from_notice()
+        self.browser.wait_for("dialog p", " keys")
+        self.browser.click("Stop")
+        self.browser.wait_for(".notice.bad", "was stopped")
+        self.browser.click("Review")
+        self.browser.wait_for("dialog", "are as before already")
+        self.browser.click("Undo")
+        self.browser.wait_for("dialog p", " of 3,000 keys")
+        self.browser.screenshot("undo-running")
+        self.member.kill()
+        self.browser.wait_for("dialog", "may be back")
+        self.member.start()
+        self.member.ctl("quota", "set", self.folder, "--write-rate=1GB")
+        self.browser.click("Try again")
+        self.browser.wait_for(".notice", "Restored")
+        self.assertEqual(self.store.values(self.folder), values)
+
+    def test_many_keys(self):
+        keys = len(self.fill(harness.sized(2000, 100_000)))
+        self.delete_folder()
+        self.undo_from_notice()
+        self.browser.wait_for(".notice", f"Restored {keys:,} keys.", seconds=600)
+
+
+class List(UndoCase):
+    def test_a_revision_is_previewed_and_undone_as_a_whole(self):
+        values = self.fill(8)
+        outside, created = self.folder[:-1] + "-outside", self.folder[:-1] + "-created"
+        self.store.put(outside, "old")
+        revision = self.store.txn(*map(delete_of, values), put_of(outside, "new"), put_of(created, "new"))
+        self.open_list()
+        self.browser.wait_for(row_of(revision), "deleted 8 keys")
+        self.browser.screenshot("deletions")
+        self.browser.click("Undo", within=row_of(revision))
+        self.browser.wait_for("dialog", "Brings back 8 keys")
+        self.assertRegex(self.browser.text("dialog"), r"(?s)Resets the value of 1 key:.*-outside.*Deletes 1 key:.*-created")
+        self.browser.screenshot("undo-preview")
+        self.assertEqual(self.store.revision(), revision)
+        self.browser.click("Undo")
+        self.browser.wait_for(".notice", "Restored 9 keys. Deleted 1 key")
+        self.assertEqual(self.store.values(self.folder[:-1]), values | {outside: "old"})
+
+    def test_it_follows_another_client_and_searches_only_new_revisions(self):
+        keys = list(self.fill(25))
+        first = [self.store.delete(key) for key in keys[:15]]
+        self.open_list()
+        self.wait_for_rows(first[::-1])
+        focused = self.browser.find("button", "Undo", within=row_of(first[-1]))
+        self.browser.run("arguments[0].focus()", focused)
+        newest = (first + [self.store.delete(key) for key in keys[15:]])[::-1]
+        self.wait_for_rows(newest[:20])
+        self.assertEqual(self.browser.driver.switch_to.active_element, focused)
+        self.assertEqual(sum("undo/deletions" in path and "after=0" in path for path, _ in self.proxy.requests), 1)
+        self.browser.click("Older")
+        self.wait_for_rows(newest[20:])
+        self.browser.click("Newest")
+        self.wait_for_rows(newest[:20])
+        self.store.compact(newest[2])
+        self.wait_for_rows(newest[:2])
+        self.assertIn(f"Revisions up to {newest[2]} are compacted", self.browser.text(".deletions"))
+
+    def test_a_failing_a_hanging_and_a_restarted_member(self):
+        first, second = self.fill(2)
+        revisions = [self.store.delete(first)]
+        with self.proxy.fail("undo/deletions"):
+            self.open_list()
+            self.browser.wait_for(".deletions .warning", "did not answer in time")
+        self.wait_for_rows(revisions)
+        with self.proxy.hang("undo/deletions"):
+            self.browser.wait_for("#stale", "What is shown is")
+        self.member.restart()
+        self.wait_for_rows([self.store.delete(second), *revisions])
+        self.browser.wait_for_no("#stale", "What is shown is")
+        with self.proxy.drop("undo/preview"):
+            self.browser.click("Undo", within=row_of(revisions[0]))
+            self.browser.wait_for("dialog", "does not answer")
+        self.browser.click("Try again")
+        self.browser.wait_for("dialog", "Brings back 1 key")
+
+    def test_the_keys_of_an_ended_lease_need_a_choice(self):
+        lease, key = self.store.grant(), self.folder + "lock"
+        self.store.put(key, "holder", lease)
+        revision = self.store.revoke(lease)
+        self.open_list()
+        self.browser.click("Undo", within=row_of(revision))
+        self.browser.wait_for("dialog", "The lease has ended")
+        self.assertEqual(self.browser.all("dialog button"), ["Restore without a lease", "Close"])
+        self.browser.click("Restore without a lease")
+        self.browser.wait_for(".notice", "now permanent")
+        self.assertEqual(self.store.pairs(self.folder), {key: ("holder", 0)})
+
+
+class Permissions(BrowserTest):
+    def test_the_dialog_names_the_keys_that_the_user_may_not_write(self):
+        member = self.enterContext(harness.Member("--bcrypt-cost=4"))
+        store = KeyStore(member)
+        store.put_all({"/p/hidden": "1", "/p/read": "2", "/p/write": "3"})
+        revision = store.delete_prefix("/p/")
+        root = auth_client.enable(member)
+        root.call("auth/role/add", name="some")
+        root.grant("some", "READ", "/p/read")
+        root.grant("some", "READWRITE", "/p/write")
+        root.add_user("some", "some")
+        self.browser.open(member, address("/p/"))
+        self.browser.log_in("some", "some")
+        self.browser.click("Deleted")
+        self.browser.click("Undo", within=row_of(revision))
+        self.browser.wait_for("dialog", "Skips 1 key. No permission to write:/p/read")
+        self.assertIn("only the keys that you may read", self.browser.text("dialog"))
+        self.browser.click("Undo")
+        self.browser.wait_for("dialog", "Restored 1 key.Skipped 1 key. No permission to write:/p/read")
+        self.assertNotIn("hidden", self.browser.text())
+        self.assertEqual(KeyStore(member, root).values(), {"/p/write": "3"})
+
+
+if __name__ == "__main__":
+    harness.main(only_ours="REST API and console")
