@@ -1,7 +1,7 @@
 // The dialog of one undo: its preview, its progress, and whatever it has left undone.
 import { bytes_of } from './bytes.js';
 import { button, buttons, el, h, name_of, notify, quiet, redraw, warning } from './dom.js';
-import { ApiError, is_kind } from './errors.js';
+import { is_kind } from './errors.js';
 import { count, number } from './formats.js';
 import { apply_undo, preview_undo } from './undo_calls.js';
 
@@ -58,7 +58,7 @@ const scope_note = (report) => !report.covers_all && quiet('This covers only the
  */
 function outcome_text(report, drops_ended_leases) {
   const sentences = [
-    report.restored + report.removed === 0 && 'Nothing was changed.',
+    report.restored + report.removed === 0 && 'There was nothing to change.',
     report.restored > 0 && `Restored ${count(report.restored, 'key')}.`,
     report.restored > 0 && drops_ended_leases && 'Those whose lease had ended are now permanent.',
     report.removed > 0 && `Deleted ${count(report.removed, 'key')} that the revision had created.`,
@@ -78,17 +78,17 @@ function failure_text(error, revision) {
   // The usual advice, a compaction, would erase what is to be restored.
   if (is_kind(error, 'no_space')) return 'The store is full. Raise its quota; a compaction would erase the old values.';
   if (is_kind(error, 'denied')) return 'An undo needs the permission to read and write the keys.';
-  return /[.?]$/.test(error.message) ? error.message : error.message + '.';
+  return is_kind(error, 'other') ? `The member refused: ${error.message.replace(/\.$/, '')}.` : error.message;
 }
 
 /**
- * What an undo that has failed has done. Several writes are in flight, so a count is a lower bound.
- * @param {Error} error
+ * What the attempts of an undo that has failed have done. Several writes are in flight, so a count is a lower bound.
  * @param {number} changed
+ * @param {boolean} is_uncertain
  */
-function extent_text(error, changed) {
+function extent_text(changed, is_uncertain) {
   if (changed > 0) return `The undo is partly done: at least ${count(changed, 'key')} ${changed === 1 ? 'is' : 'are'} as before.`;
-  return error instanceof ApiError && error.outcome_unknown ? 'Some or all keys may be back.' : 'Nothing was changed.';
+  return is_uncertain ? 'Some or all keys may be back.' : 'Nothing was changed.';
 }
 
 // --- the dialog ---
@@ -100,6 +100,8 @@ export class UndoDialog {
     this.title = `Undo revision ${revision}`;
     this.closing = new AbortController();
     this.is_writing = false;
+    this.changed = 0; // keys, by all attempts
+    this.has_lost_answer = false;
     this.element = h('dialog', { class: 'undo', tabindex: '-1', 'aria-label': this.title, onclose: () => this.on_close() });
     document.body.append(this.element);
     this.element.showModal();
@@ -199,8 +201,10 @@ export class UndoDialog {
     const report = await apply_undo(this.revision, drops_ended_leases, this.closing.signal, on_progress)
       .catch((error) => ({ error, restored: 0, removed: 0 }));
     this.is_writing = false;
+    this.changed += report.restored + report.removed;
     if (report.error) {
-      const extent = extent_text(report.error, report.restored + report.removed);
+      this.has_lost_answer ||= report.error.outcome_unknown;
+      const extent = extent_text(this.changed, this.has_lost_answer);
       this.draw_failure(report.error, extent, () => this.apply(drops_ended_leases, total));
     } else if (sum_of(report, kSkipped) > 0 || (!report.covers_all && report.restored + report.unchanged === 0)) {
       this.draw([el('p', '', outcome_text(report, drops_ended_leases)),

@@ -116,6 +116,9 @@ class Notice(UndoCase):
         self.browser.wait_for("dialog", "quota exceeded")
         self.assertIn(f"partly done: at least {len(self.store.values(self.folder))} keys", self.browser.text("dialog"))
         self.browser.screenshot("undo-failed")
+        with self.proxy.fail("undo/apply", "etcdserver: no leader"):
+            self.browser.click("Try again")
+            self.browser.wait_for("dialog", "quorum. The undo is partly done")
         self.member.ctl("quota", "set", self.folder, "--keys=400")
         self.browser.click("Try again")
         self.browser.wait_for(".notice", "Restored")
@@ -139,7 +142,7 @@ class Notice(UndoCase):
     def test_a_running_undo_shows_progress_and_survives_a_stop_and_a_restart(self):
         values = self.fill(3000)
         self.delete_folder()
-        self.member.ctl("quota", "set", self.folder, "--write-rate=10000")
+        self.member.ctl("quota", "set", self.folder, "--write-rate=500")
         self.undo_from_notice()
         self.browser.wait_for("dialog p", " keys")
         self.browser.click("Stop")
