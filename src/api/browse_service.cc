@@ -50,6 +50,28 @@ std::string_view min_range_end(std::string_view a, std::string_view b) { return 
 // Where the keys with `prefix` begin. The index also has the empty key, of the row with which a restore raised the revision.
 std::string first_key_of(const std::string& prefix) { return prefix.empty() ? std::string(1, '\0') : prefix; }
 
+// The size of the value of the version at `position`: the stored pair minus the key, the numeric fields, and the value's tag and
+// length. 0 for an old version with a lease, because the index lacks the ID, whose length varies.
+uint64_t value_bytes(const mvcc::KeyRecord& record, size_t position) {
+  const mvcc::Located located = record.locate(position);
+  const std::optional<int64_t> lease = mvcc::known_lease(&record, located.version);
+  if (located.version.tombstone || !lease) return 0;
+  wire::KeyValue pair;
+  pair.key = record.key();
+  pair.create_revision = located.create_revision;
+  pair.mod_revision = located.version.main;
+  pair.version = located.key_version;
+  pair.lease = *lease;
+  const size_t overhead_bytes = wire::encoded_size(pair);
+  if (located.version.size <= overhead_bytes + 2) return 0;
+  const uint64_t with_length = located.version.size - overhead_bytes - 1;
+  uint64_t length_bytes = 1;
+  while ((with_length - length_bytes) >> (7 * length_bytes) != 0) ++length_bytes;
+  return with_length - length_bytes;
+}
+
+uint64_t value_bytes(const mvcc::KeyRecord& record) { return value_bytes(record, record.versions() - 1); }
+
 class Listing {
  public:
   Listing(const Components& parts, member::Caller& caller, const browsepb::ListRequest& request,
@@ -194,7 +216,7 @@ class Listing {
     entry.set_create_revision(record.created);
     entry.set_mod_revision(record.newest.main);
     entry.set_version(record.key_version);
-    entry.set_size(record.newest.size);
+    entry.set_size(static_cast<int64_t>(value_bytes(record)));
     entry.set_has_lease(record.newest.has_lease != 0);
     return {};
   }
@@ -239,7 +261,7 @@ void answer_history(const Components& parts, member::Caller& caller, const brows
     browsepb::Change& change = *response.add_changes();
     change.set_revision(version.main);
     change.set_deleted(version.tombstone != 0);
-    change.set_size(version.size);
+    change.set_size(static_cast<int64_t>(value_bytes(*record, left - 1)));
     change.set_has_lease(version.has_lease != 0);
     if (oldest) break;
   }
@@ -335,21 +357,6 @@ class UsageScan : public std::enable_shared_from_this<UsageScan> {
     if (last_ != groups_.end() && last_->first == name) return;
     last_ = groups_.try_emplace(std::string(name)).first;
     last_covers_subfolders_ = usage_part(last_->first + "x/", prefix_.size(), depth_) == last_->first;
-  }
-
-  // The size of the stored pair minus the key, the numeric fields, and the value's tag and length.
-  static uint64_t value_bytes(const mvcc::KeyRecord& record) {
-    wire::KeyValue pair;
-    pair.key = record.key();
-    pair.create_revision = record.created;
-    pair.mod_revision = record.newest.main;
-    pair.version = record.key_version;
-    pair.lease = record.lease;
-    const size_t overhead_bytes = wire::encoded_size(pair);
-    if (record.newest.size <= overhead_bytes + 2) return 0;
-    uint64_t bytes = record.newest.size - overhead_bytes - 2;
-    for (uint64_t size = bytes; size >= 128; size >>= 7) --bytes;
-    return bytes;
   }
 
   void add_quotas(browsepb::UsageResponse& response) {

@@ -49,6 +49,19 @@ class Browse(unittest.TestCase):
         self.assertEqual(self.search("needle", "needle/")[0], [])
         self.assertIn("longer than 256 bytes", self.call("browse/list", contains=text("x" * 257))["message"])
 
+    def test_sizes_are_those_of_the_values(self):
+        sizes = [0, 1, 11, 126, 127, 128, 129, 16382, 16383, 16384, 16385]  # around the steps of a varint
+        for size in sizes:
+            self.put(f"s/{size:05}", "one", value="v" * size)
+        entries = self.call("browse/list", prefix=text("s/"))["entries"]
+        self.assertEqual([int(entry.get("size", 0)) for entry in entries], sizes)
+        self.call("kv/deleterange", key=text("one"))
+        self.call("lease/grant", ID=-5, TTL=600)
+        for _ in range(2):
+            self.call("kv/put", key=text("one"), value=text("leased"), lease=-5)
+        changes = self.call("browse/history", key=text("one"))["changes"]
+        self.assertEqual([int(change.get("size", 0)) for change in changes], [6, 0, 0, *reversed(sizes)])
+
     def test_search_reveals_only_readable_keys(self):
         self.put("a/1", "b/1", "c/1", "c/2", "d/1")
         self.enable_auth("user add u:pw", "role add r", "role grant-permission r read a/1",
