@@ -313,13 +313,15 @@ export function ask(title, fields, submit, is_destructive = false) {
 }
 
 /**
- * The open editor sets `changed`, so that leaving it asks first.
- * @type {{changed: () => boolean}}
+ * The open editor sets `changed`, so that leaving it asks first, and `is_sent`: whether a write of it has had no answer.
+ * @type {{changed: () => boolean, is_sent: () => boolean}}
  */
-export const draft = { changed: () => false };
+export const draft = { changed: () => false, is_sent: () => false };
 
 export async function may_discard() {
-  return !draft.changed() || Boolean(await ask('Discard unsaved changes?', [], 'Discard', true));
+  if (!draft.changed()) return true;
+  const doubt = draft.is_sent() && warning('Your Save was sent and not answered. It may still take effect.');
+  return Boolean(await ask('Discard unsaved changes?', doubt, 'Discard', true));
 }
 
 /**
