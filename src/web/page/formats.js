@@ -34,6 +34,12 @@ export function size(bytes) {
 export const id_text = (decimal) => BigInt.asUintN(64, BigInt(decimal || 0)).toString(16);
 
 /**
+ * etcdctl pads the ID of a lease with zeros.
+ * @param {Integer} decimal
+ */
+export const lease_text = (decimal) => id_text(decimal).padStart(16, '0');
+
+/**
  * Local time, as in 2030-01-31 23:59:59.
  * @param {Integer} unix_ms
  */
