@@ -50,8 +50,8 @@ std::string_view min_range_end(std::string_view a, std::string_view b) { return 
 // Where the keys with `prefix` begin. The index also has the empty key, of the row with which a restore raised the revision.
 std::string first_key_of(const std::string& prefix) { return prefix.empty() ? std::string(1, '\0') : prefix; }
 
-// The size of the value of the version at `position`: the stored pair minus the key, the numeric fields, and the value's tag and
-// length. 0 for an old version with a lease, because the index lacks the ID, whose length varies.
+// The size of the value of the version at `position`: the stored pair minus the key, the numeric fields, and the value's tag
+// and length. 0 for an old version with a lease, because the index lacks the ID, whose length varies.
 uint64_t value_bytes(const mvcc::KeyRecord& record, size_t position) {
   const mvcc::Located located = record.locate(position);
   const std::optional<int64_t> lease = mvcc::known_lease(&record, located.version);

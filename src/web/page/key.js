@@ -1,237 +1,282 @@
-// One key: its value, its history and its editor. A save succeeds only if the key has not changed since it was read; otherwise
-// the user sees the difference and decides.
-import { call, read, watch } from './api.js';
-import { bytes_of, from_text, href, is_cut, is_secret, show, to_array, to_text } from './bytes.js';
-import { action, ask, button, buttons, download, draft, el, fact, field, fill, h, labeled, may_discard, name_of, notify, quiet,
-  report, warning } from './dom.js';
-import { duration, id_text, number, size } from './formats.js';
-import { repeat } from './fresh.js';
+// One key's page. It shows one version: the current one, the last one of a deleted key, or one that the user has opened, which
+// stays until they leave it. All facts and buttons are about that version.
+import { is_cut, show, to_array, to_text } from './bytes.js';
+import { ask, button, buttons, download, el, fact, h, name_of, notify, quiet, redraw, warning } from './dom.js';
+import { is_kind } from './errors.js';
+import { duration, lease_text, number, size } from './formats.js';
+import { keep_fresh } from './fresh.js';
+import { Editor } from './key_editor.js';
+import { HistoryView, read_changes } from './key_history.js';
+import { delete_key, is_unanswered, kMissing, read_version, seconds_left } from './key_store.js';
+import { ValueView } from './key_value.js';
 import { may } from './rights.js';
-import { show_diff } from './diff.js';
-import { editable, forms_of, indent_json, json_error } from './values.js';
 
-const kShownMax = 200000; // characters shown before "Show all"
-const kRetryMs = 2000;
-const kMissing = { value: '', mod: 0 };
+/** @typedef {import('./key_store.js').Pair} Pair */
+/**
+ * @typedef {object} State
+ * @property {import('./key_history.js').Changes} history
+ * @property {Pair} last the newest version with a value
+ * @property {Pair} current the same, unless the key is deleted
+ */
 
-let preferred = ''; // the form that the user last chose
+const kRefreshMs = 1000;
 
-const pair_of = (kv) => (kv ? { ...kv, value: bytes_of(kv.value), mod: Number(kv.mod_revision) } : kMissing);
-const read_pair = async (key, revision) => pair_of((await read('kv/range', { key: btoa(key), revision })).kvs?.[0]);
-const unchanged = (key, mod) => [{ key: btoa(key), target: 'MOD', result: 'EQUAL', mod_revision: String(mod) }];
-
-// Puts `value` if the key is still at revision `mod` (0: missing). Returns null on success, or else the current pair.
-async function save(key, value, mod, options) {
-  const answer = await call('kv/txn', {
-    compare: unchanged(key, mod),
-    success: [{ request_put: { key: btoa(key), value: btoa(value), ...options } }],
-    failure: [{ request_range: { key: btoa(key) } }],
-  });
-  if (!answer.succeeded) return pair_of(answer.responses[0].response_range.kvs?.[0]);
-  draft.changed = () => false;
-  notify('Saved.');
-  return null;
-}
-
-// The clipboard holds only text, so other bytes are copied as base64.
+/**
+ * The clipboard holds only text, so other bytes are copied as base64.
+ * @param {string} value
+ */
 async function copy(value) {
-  const exact = value.includes('\0') ? null : to_text(value), text = exact ?? btoa(value);
+  const exact = value.includes('\0') ? null : to_text(value);
+  const text = exact ?? btoa(value);
+  /** @param {ClipboardEvent} event */
+  function supply(event) {
+    event.clipboardData?.setData('text/plain', text);
+    event.preventDefault();
+  }
   if (navigator.clipboard) {
     await navigator.clipboard.writeText(text);
   } else {
     // Without TLS, browsers offer only the legacy API.
-    const supply = (event) => (event.clipboardData.setData('text/plain', text), event.preventDefault());
-    document.addEventListener('copy', supply, { once: true });
-    if (!document.execCommand('copy')) throw new Error('The browser refused to copy.');
+    document.addEventListener('copy', supply);
+    const is_copied = document.execCommand('copy');
+    document.removeEventListener('copy', supply);
+    if (!is_copied) throw new Error('The browser refused to copy.');
   }
   notify(exact === null ? 'The value is binary and was copied as base64. Download saves the raw bytes.' : 'Copied.');
 }
 
-// --- viewing ---
-
-// Compares the most readable forms, unless they hide the difference.
-function difference(before, after) {
-  const [old, now] = [before, after].map((value) => forms_of(value)[0][1]());
-  return old !== now || before === after ? show_diff(old, now) : show_diff(editable(before).text, editable(after).text);
+/**
+ * Asks, deletes the key, and offers to undo that.
+ * @param {string} key
+ * @param {Pair} seen
+ */
+async function confirm_and_delete(key, seen) {
+  const { offer_undo } = await import('./undo.js');
+  const name = () => el('p', 'code', name_of(key));
+  if (!(await ask('Delete this key?', name(), 'Delete', true))) return;
+  let result = await delete_key(key, seen);
+  if (result.outcome === 'changed') {
+    if (!(await ask('The key has changed in the meantime', name(), 'Delete anyway', true))) return;
+    result = await delete_key(key, null);
+  }
+  if (result.outcome === 'deleted') offer_undo(`Deleted ${show(key)}.`, result.revision);
+  else notify('The key was already deleted.');
 }
 
-function show_value(key, pair) {
-  const forms = forms_of(pair.value), body = el('div');
-  if (pair.version > 1) forms.push(['Changes']);
-  async function choose([, text]) {
-    if (!text) {
-      const before = await read_pair(key, pair.mod - 1).catch(() => null);
-      return fill(body, before ? difference(before.value, pair.value) : quiet('The previous version was compacted.'));
-    }
-    const full = text(), pre = (shown) => h('pre', { class: 'code', tabindex: '0', 'aria-label': 'Value' },
-      shown || '(empty)');
-    fill(body, pre(full.slice(0, kShownMax)), full.length > kShownMax && button('Show all', () => fill(body, pre(full))));
-  }
-  const first = forms.find(([name]) => name === preferred) || forms[0];
-  const option = (form) => el('label', '',
-    h('input', { type: 'radio', name: 'form', checked: form === first, onchange: () => ((preferred = form[0]), choose(form)) }),
-    el('span', '', form[0]));
-  choose(first);
-  return [el('fieldset', 'forms', el('legend', 'unseen', 'Show as'), forms.map(option)), body];
-}
+class KeyPage {
+  /**
+   * @param {string} key
+   * @param {AbortSignal} signal
+   */
+  constructor(key, signal) {
+    this.key = key;
+    this.signal = signal;
+    /** @type {State | null} */
+    this.state = null;
+    /** @type {Error | null} why the last load failed */
+    this.problem = null;
+    /** @type {Pair | null} the version that the user has chosen */
+    this.opened = null;
+    this.openings = 0; // so that the last click wins
+    /** @type {{lease: string, seconds: number} | null} */
+    this.expiry = null;
+    /** @type {Editor | null} */
+    this.editor = null;
+    this.value = new ValueView(key, signal);
+    this.history = new HistoryView(key, (revision) => this.open(revision), signal);
+    this.element = el('div', 'key');
 
-function facts(pair) {
-  const lease = el('span', '', id_text(pair.lease));
-  if (pair.lease) {
-    call('lease/timetolive', { ID: pair.lease })
-      .then(({ TTL }) => TTL > 0 && lease.append(`, expires in ${duration(TTL)}`), () => {});
-  }
-  return el('dl', 'facts', fact('Revision', number(pair.mod)), fact('Created', number(pair.create_revision)),
-    fact('Version', number(pair.version)), fact('Size', size(pair.value.length)), pair.lease && fact('Lease', lease));
-}
-
-export function show_key(key, signal) {
-  const problem = el('div'), body = el('div', '', quiet('Loading…')), value = el('div'), writes = may('WRITE', key);
-  let current = null, editing = false, revealed = false;
-
-  const whole_key = is_cut(key) && el('details', 'whole', el('summary', '', `Whole key, ${size(key.length)}`),
-    el('pre', 'code', show(key, Infinity)));
-  const title = (...all) => [el('div', 'title', el('h1', 'code', name_of(key)), buttons(all)), whole_key];
-
-  function draw_value(pair) {
-    const is_old = pair.mod !== current.mod, restore = () => edit(pair.value);
-    fill(value,
-      is_old && warning(`Value at revision ${number(pair.mod)}. `, writes && button('Restore', restore, 'plain')),
-      !revealed && is_secret(key, pair.value) ? button('•••••••• Reveal secret', () => ((revealed = true), draw_value(pair))) :
-        show_value(key, pair));
-  }
-
-  function history() {
-    const rows = el('ol', 'history'), more = el('div');
-    async function load(before) {
-      const answer = await read('browse/history', { key: btoa(key), before, limit: 20 });
-      const changes = answer.changes || [];
-      // A version written before the last compaction can be read only at the compaction's revision.
-      const open = async (change) => draw_value(await read_pair(key, Math.max(change.revision, answer.compact_revision || 0)));
-      for (const change of changes) {
-        const text = `Revision ${number(change.revision)}`, is_current = Number(change.revision) === current.mod;
-        rows.append(el('li', '', change.deleted ? el('span', '', text) : button(text, () => open(change), 'plain'),
-          el('span', 'about', change.deleted ? 'deleted' : is_current ? 'current' : size(change.size))));
-      }
-      fill(more, answer.more ? button('Older', () => load(changes.at(-1).revision), 'plain') : quiet('No older versions.'));
-      const last = !before && !current.mod && changes.find((change) => !change.deleted);
-      if (last) await open(last);
-    }
-    load().catch(report);
-    return el('section', 'past', el('h2', '', 'History'), rows, more);
-  }
-
-  function draw() {
-    if (!current.mod) {
-      fill(value);
-      return fill(body, title(writes && button('Create', () => edit(''))), el('p', '', 'This key does not exist.'), value,
-        history());
-    }
-    draw_value(current);
-    fill(body, title(writes && [button('Edit', () => edit(current.value), 'primary'), button('Delete', remove, 'danger')],
-      button('Copy', () => copy(current.value)),
-      button('Download', () => download(show(key).split('/').pop() || 'value', [to_array(current.value)]))),
-    facts(current), value, history());
-  }
-
-  async function remove() {
-    const { mod } = current;
-    if (!(await ask('Delete this key?', el('p', 'code', name_of(key)), 'Delete', true))) return;
-    const answer = await call('kv/txn', { compare: unchanged(key, mod),
-      success: [{ request_delete_range: { key: btoa(key) } }] });
-    if (!answer.succeeded) throw new Error('The key has changed in the meantime and was not deleted.');
-    notify('Deleted.');
-    await reload();
-  }
-
-  function edit(initial) {
-    editing = true;
-    fill(body, title(), editor(key, current, initial, async () => {
-      draft.changed = () => false;
-      editing = false;
-      fill(problem);
-      draw();
-      await reload();
-    }));
-    body.querySelector('textarea')?.focus();
-  }
-
-  // Returns the store's revision.
-  async function reload() {
-    const answer = await read('kv/range', { key: btoa(key) }, signal), pair = pair_of(answer.kvs?.[0]);
-    const is_new = pair.mod !== current?.mod;
-    current = pair;
-    if (!editing) fill(problem);
-    if (is_new && editing) fill(problem, warning('The key has changed. You will see the difference before saving.'));
-    else if (is_new) draw();
-    return Number(answer.header.revision);
-  }
-
-  // The watch starts at the store's revision, because the key's own may be compacted. After an error it starts over.
-  async function follow() {
-    for await (const { problem } of watch({ key: btoa(key) }, signal, (await reload()) + 1)) problem || (await reload());
-  }
-  repeat(follow, kRetryMs, signal, (error) => {
-    if (!current) fill(body, title());
-    if (!/compacted/.test(error.message)) fill(problem, warning(current && 'Live updates are paused: ', error.message));
-  });
-  return el('div', 'key', problem, body);
-}
-
-// --- editing ---
-
-// Two steps: edit the text, then review the difference and save. `base` is the pair that the save replaces.
-function editor(key, base, initial, done) {
-  const source = editable(initial), form = el('form', 'editor');
-  const text = h('textarea', { class: 'code', spellcheck: 'false', autocapitalize: 'off', 'aria-label': 'Value', rows: 18 });
-  text.value = source.text;
-  draft.changed = () => text.value !== source.text;
-  const cancel = () => button('Cancel', async () => (await may_discard()) && done());
-
-  function write() {
-    const indent = () => (JSON.parse(text.value), (text.value = indent_json(text.value)));
-    fill(form, source.hex && quiet('The value is binary, so it is edited as hexadecimal.'), text,
-      buttons(el('button', 'primary', 'Review changes'),
-        /^\s*[[{]/.test(text.value) && button('Indent JSON', indent), cancel()));
-    form.onsubmit = action(() => review(false));
-  }
-
-  function review(conflict) {
-    const value = source.bytes(text.value);
-    const invalid = json_error(base.value) === '' && (json_error(value) ?? 'no object or array');
-    fill(form,
-      conflict && warning(`Another client ${base.mod ? 'changed' : 'deleted'} the key. Saving would make these changes:`),
-      !!invalid && warning('The value is no longer valid JSON: ' + invalid), difference(base.value, value),
-      buttons(el('button', conflict ? 'danger' : 'primary', conflict ? 'Overwrite' : 'Save'), button('Keep editing', write),
-        cancel()));
-    form.onsubmit = action(async () => {
-      const other = await save(key, value, base.mod, { ignore_lease: Boolean(base.lease) });
-      if (!other) return done();
-      base = other;
-      review(true);
+    this.refresh = keep_fresh({
+      load: () => this.load(),
+      draw: (state) => this.set_state(state, null),
+      fail: (error) => this.set_state(is_kind(error, 'denied') ? null : this.state, error),
+      interval_ms: kRefreshMs,
+      signal,
     });
+    // The leader answers this, so it must not hold up the rest.
+    this.refresh_expiry = keep_fresh({
+      load: () => this.load_expiry(),
+      draw: (expiry) => this.set_expiry(expiry),
+      fail: () => this.set_expiry(null),
+      interval_ms: kRefreshMs,
+      signal,
+    });
+    window.addEventListener('rights-changed', () => this.draw(), { signal });
+    this.draw();
   }
-  initial === base.value ? write() : review(false); // a restored version needs no editing
-  return form;
+
+  // --- loading ---
+
+  /**
+   * Transfers the value only if it has changed, or after a failure: the member may have come back with other data.
+   * @returns {Promise<State>}
+   */
+  async load() {
+    const history = await read_changes(this.key, '0', this.signal);
+    const put = history.changes.find((change) => !change.deleted);
+    const mod = Number(put?.revision ?? 0);
+    let last = this.state && !this.problem ? this.state.last : kMissing;
+    if (last.mod !== mod) last = put ? await read_version(this.key, mod, history.compact_revision, this.signal) : kMissing;
+    return { history, last, current: put === history.changes[0] ? last : kMissing };
+  }
+
+  async load_expiry() {
+    const { lease } = this.shown();
+    return lease ? { lease, seconds: await seconds_left(lease, this.signal) } : null;
+  }
+
+  /**
+   * @param {State | null} state
+   * @param {Error | null} problem
+   */
+  set_state(state, problem) {
+    this.state = state;
+    this.problem = problem;
+    if (state) this.editor?.observe(state.current);
+    this.draw();
+  }
+
+  /** @param {{lease: string, seconds: number} | null} expiry */
+  set_expiry(expiry) {
+    this.expiry = expiry;
+    this.draw();
+  }
+
+  shown() {
+    return this.opened ?? this.state?.last ?? kMissing;
+  }
+
+  // --- actions ---
+
+  /** @param {number} revision */
+  async open(revision) {
+    const opening = ++this.openings;
+    const pair = await read_version(this.key, revision, this.state?.history.compact_revision ?? 0, this.signal);
+    if (opening !== this.openings) return;
+    this.opened = pair;
+    this.draw();
+    await this.refresh_expiry();
+  }
+
+  show_current() {
+    ++this.openings;
+    this.opened = null;
+    this.history.show_newest();
+    this.draw();
+  }
+
+  /**
+   * @param {Pair} current
+   * @param {Pair} source the version to start from
+   */
+  edit(current, source) {
+    /** @param {boolean} is_saved */
+    const close = async (is_saved) => {
+      // The page must not show the old value once it has said "Saved".
+      if (is_saved) await this.refresh();
+      this.editor = null;
+      if (is_saved) this.show_current();
+      else this.draw();
+    };
+    this.editor = new Editor(this.key, current, source, close, this.signal);
+    this.draw();
+    this.editor.start();
+  }
+
+  /** @param {Pair} current */
+  async remove(current) {
+    try {
+      await confirm_and_delete(this.key, current);
+    } catch (error) {
+      throw is_unanswered(error) ? new Error(`${error.message} The key may still be deleted.`) : error;
+    }
+    await this.refresh();
+    this.show_current();
+  }
+
+  // --- drawing ---
+
+  draw() {
+    const { state, editor } = this;
+    if (editor || !state) {
+      const placeholder = this.problem ? warning(this.problem.message) : quiet('Loading…');
+      redraw(this.element, this.title([]), editor?.element ?? placeholder);
+      return;
+    }
+    const shown = this.shown();
+    redraw(this.element,
+      this.title(this.actions(state.current, shown)),
+      this.position(state, shown),
+      shown.mod > 0 && [this.facts(shown), this.value.show(shown)],
+      this.history.show(state.history, this.opened?.mod ?? 0));
+  }
+
+  /** @param {import('./dom.js').ChildList} actions */
+  title(actions) {
+    const { key } = this;
+    return [
+      el('div', 'title', el('h1', 'code', name_of(key)), buttons(actions)),
+      is_cut(key) &&
+        el('details', 'whole', el('summary', '', `Whole key, ${size(key.length)}`), el('pre', 'code', show(key, Infinity))),
+    ];
+  }
+
+  /**
+   * @param {Pair} current
+   * @param {Pair} shown
+   */
+  actions(current, shown) {
+    const is_current = shown.mod === current.mod;
+    const file_name = (show(this.key).split('/').pop() || 'value') + (is_current ? '' : `.revision-${shown.mod}`);
+    const writing = [
+      !is_current && button('Restore', () => this.edit(current, shown), 'primary'),
+      current.mod === 0 && button('Create', () => this.edit(current, current)),
+      is_current && current.mod > 0 && [
+        button('Edit', () => this.edit(current, current), 'primary'),
+        button('Delete', () => this.remove(current), 'danger'),
+      ],
+    ];
+    const reading = [
+      button('Copy', () => copy(shown.value)),
+      button('Download', () => download(file_name, [to_array(shown.value)])),
+    ];
+    return [may('WRITE', this.key) && writing, shown.mod > 0 && reading];
+  }
+
+  /**
+   * Says so if the version that is shown is not the current one.
+   * @param {State} state
+   * @param {Pair} shown
+   */
+  position({ current, history }, shown) {
+    if (shown.mod === 0) return el('p', '', 'This key does not exist.');
+    if (shown.mod === current.mod) return null;
+    const which = `This is the value of revision ${number(shown.mod)}. `;
+    // It is no alert, which a screen reader would repeat at every write.
+    if (current.mod > 0) {
+      const leave = button('Show the current value', () => this.show_current(), 'plain');
+      return el('p', 'warning', which, leave, ` (revision ${number(current.mod)})`);
+    }
+    const deletion = history.changes[0];
+    return el('p', 'warning', which, 'The key was deleted', deletion && ` at revision ${number(deletion.revision)}`, '.');
+  }
+
+  /** @param {Pair} pair */
+  facts(pair) {
+    const seconds = this.expiry?.lease === pair.lease ? this.expiry.seconds : null;
+    const id = lease_text(pair.lease);
+    return el('dl', 'facts',
+      fact('Revision', number(pair.mod)),
+      fact('Created', number(pair.created)),
+      fact('Version', number(pair.version)),
+      fact('Size', size(pair.value.length)),
+      pair.lease !== '' && fact('Lease', h('a', { class: 'code', href: `#/leases/${id}` }, id),
+        seconds !== null && (seconds < 0 ? ', has ended' : `, expires in ${duration(seconds)}`)));
+  }
 }
 
-export function show_new_key(folder) {
-  const name = to_text(folder) ?? '', entered = () => Object.fromEntries(new FormData(form));
-  async function create() {
-    const { key, value, ttl } = entered(), lease = ttl ? (await call('lease/grant', { TTL: ttl })).ID : undefined;
-    try {
-      const existing = await save(from_text(key), from_text(value.replaceAll('\r\n', '\n')), 0, { lease });
-      if (existing) throw new Error('The key already exists.');
-    } catch (error) {
-      if (lease) await call('lease/revoke', { ID: lease }).catch(() => {});
-      throw error;
-    }
-    location.hash = href('key', from_text(key));
-  }
-  const form = h('form', { class: 'editor', onsubmit: action(create) },
-    field('Key', 'key', { value: name, required: true, class: 'code', autocapitalize: 'off' }),
-    labeled('Value', h('textarea', { name: 'value', class: 'code', rows: 12, spellcheck: 'false' })),
-    field('TTL in seconds (optional)', 'ttl', { type: 'number', min: 1 }), buttons(el('button', 'primary', 'Save')));
-  draft.changed = () => entered().key !== name || entered().value !== '';
-  return [el('h1', '', 'New key'), form];
-}
+/**
+ * @param {string} key
+ * @param {AbortSignal} signal
+ */
+export const show_key = (key, signal) => new KeyPage(key, signal).element;

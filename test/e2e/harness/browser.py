@@ -44,6 +44,11 @@ return found;
 """
 
 
+def address(view, name):
+    """Of a key or folder, for open(). `view` is "key", "keys", "new" or "watch"."""
+    return f"{view}/{base64.urlsafe_b64encode(name.encode()).decode().rstrip('=')}"
+
+
 def import_certificates(database, authority, pair):
     """Makes the NSS database that both browsers read."""
     database.mkdir(parents=True, exist_ok=True)

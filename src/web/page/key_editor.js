@@ -1,0 +1,160 @@
+// Edits or restores a value in two steps: write the text, then review the difference and the lease, and save. A save succeeds
+// only if the key has not changed since it was read; otherwise the user sees the new difference and decides.
+import { action, button, buttons, draft, el, fill, h, may_discard, notify, quiet, redraw, select, warning } from './dom.js';
+import { lease_text } from './formats.js';
+import { seconds_left, Writer } from './key_store.js';
+import { difference } from './key_value.js';
+import { editable, indent_json, json_error } from './values.js';
+
+/** @typedef {import('./key_store.js').Pair} Pair */
+
+/**
+ * Says what becomes of the key's lease, or lets the user choose.
+ * @param {Pair} base the version that is replaced
+ * @param {string} former the lease of the version that the user started from
+ * @param {boolean} has_ended whether `former` has
+ */
+function show_lease_choice(base, former, has_ended) {
+  if (former === base.lease) return former !== '' && quiet(`The key keeps its lease ${lease_text(former)}.`);
+  const none = ['', 'No lease: the key is permanent'];
+  const kept = base.lease ? [base.lease, `Keep the current lease ${lease_text(base.lease)}`] : none;
+  if (has_ended) {
+    const outcome = base.lease ? `keeps its current lease ${lease_text(base.lease)}` : 'will be permanent';
+    return warning(`This value had the lease ${lease_text(former)}, which has ended. The key ${outcome}.`);
+  }
+  const restored = former ? [former, `Attach the former lease ${lease_text(former)}`] : none;
+  return [
+    warning(former ? `This value had the lease ${lease_text(former)}.` : 'This value had no lease, but the key has one now.'),
+    select('Lease after saving', 'lease', base.mod > 0 ? [kept, restored] : [restored, kept]),
+  ];
+}
+
+export class Editor {
+  /**
+   * @param {string} key
+   * @param {Pair} base the version that a save replaces
+   * @param {Pair} source the version to start from: `base`, or an old one to restore
+   * @param {(is_saved: boolean) => Promise<void>} on_close
+   * @param {AbortSignal} signal
+   */
+  constructor(key, base, source, on_close, signal) {
+    this.base = base;
+    this.source = source;
+    this.on_close = on_close;
+    this.signal = signal;
+    this.writer = new Writer(key);
+    this.is_saving = false;
+    this.is_closed = false;
+    /** @type {string | null} the text under review; null while the user writes */
+    this.reviewed = null;
+    this.codec = editable(source.value);
+    /** The text for which nothing would be lost. */
+    this.clean_text = this.codec.text;
+    this.input = h('textarea', { class: 'code', spellcheck: 'false', autocapitalize: 'off', 'aria-label': 'Value', rows: 18 });
+    this.input.value = this.codec.text;
+    this.news = el('div', 'news');
+    this.step = el('div');
+    this.element = h('div', { 'data-key': 'editor' }, this.news, this.step);
+  }
+
+  async start() {
+    draft.changed = () => this.input.value !== this.clean_text || this.writer.is_in_doubt();
+    draft.is_sent = () => this.writer.is_in_doubt();
+    if (this.source.mod === this.base.mod) this.write();
+    else await this.review(false);
+  }
+
+  /**
+   * Tells the user of a write since the editor opened.
+   * @param {Pair} current
+   */
+  observe(current) {
+    if (this.is_closed || current.mod === this.base.mod || (current.mod > 0 && current.mod < this.base.mod)) redraw(this.news);
+    else if (this.writer.has_sent(current)) redraw(this.news, quiet('Your last Save has taken effect.'));
+    else redraw(this.news, warning('The key has changed since you saw it. Nothing is overwritten without your confirmation.'));
+  }
+
+  /** @param {boolean} is_saved */
+  async close(is_saved) {
+    if (this.is_closed || this.signal.aborted) return;
+    this.is_closed = true;
+    this.element.setAttribute('inert', '');
+    draft.changed = () => false;
+    await this.on_close(is_saved);
+  }
+
+  cancel_button() {
+    return button('Cancel', async () => {
+      if (await may_discard()) await this.close(false);
+    });
+  }
+
+  write() {
+    const indent = () => {
+      JSON.parse(this.input.value); // throws what is wrong
+      this.input.value = indent_json(this.input.value);
+    };
+    const is_json = /^\s*[[{]/.test(this.input.value);
+    this.reviewed = null;
+    fill(this.step, h('form', { class: 'editor', onsubmit: action(() => this.review(false)) },
+      this.codec.hex && quiet('The value is binary, so it is edited as hexadecimal.'),
+      this.input,
+      buttons(el('button', 'primary', 'Review changes'), is_json && button('Indent JSON', indent), this.cancel_button())));
+    this.input.focus();
+  }
+
+  /** @param {boolean} is_conflict another client has written `base` */
+  async review(is_conflict) {
+    const former = this.source.lease;
+    const has_ended = former !== '' && former !== this.base.lease && (await seconds_left(former, this.signal)) < 0;
+    const { base } = this;
+    const text = this.input.value;
+    const value = text === this.codec.text ? this.source.value : this.codec.bytes(text);
+    const invalid = json_error(base.value) === '' ? json_error(value) ?? 'no object or array' : '';
+    /** @param {Event} event */
+    const save = (event) => {
+      const chosen = new FormData(/** @type {HTMLFormElement} */ (event.currentTarget)).get('lease');
+      return this.save(text, { value, lease: chosen === null ? this.base.lease : String(chosen) }, is_conflict);
+    };
+    const change = base.mod > 0 ? 'changed' : 'deleted';
+    this.reviewed = text;
+    fill(this.step, h('form', { class: 'editor', onsubmit: action(save) },
+      is_conflict && warning(`Another client ${change} the key. Overwrite replaces this and any later value:`),
+      invalid !== '' && warning('The value is no longer valid JSON: ' + invalid),
+      difference(base.value, value),
+      show_lease_choice(base, former, has_ended),
+      buttons(
+        is_conflict ? el('button', 'danger', 'Overwrite') : el('button', 'primary', 'Save'),
+        button('Keep editing', () => this.write()),
+        this.cancel_button())));
+  }
+
+  /**
+   * The user can go on editing, or leave, while the answer is outstanding.
+   * @param {string} text
+   * @param {import('./key_store.js').Write} write
+   * @param {boolean} overwrites
+   */
+  async save(text, write, overwrites) {
+    if (this.is_saving) throw new Error('The last Save has not been answered yet.');
+    this.is_saving = true;
+    const { is_saved, pair } = await this.writer.put(this.base, write, overwrites).finally(() => (this.is_saving = false));
+    const is_open = !this.is_closed && !this.signal.aborted;
+    if (!is_saved) {
+      if (!is_open || this.reviewed !== text) throw new Error('Another client changed the key, so your value was not saved.');
+      this.base = pair;
+      this.observe(pair);
+      await this.review(true);
+    } else if (is_open && this.input.value !== text) {
+      notify('Saved, without what you have typed since.');
+      this.base = pair;
+      this.source = { ...this.source, lease: pair.lease };
+      this.clean_text = text;
+      this.observe(pair);
+      if (this.reviewed !== null) await this.review(false);
+    } else {
+      await this.close(true);
+      notify('Saved.');
+    }
+  }
+}

@@ -1,0 +1,73 @@
+// The watch pane: the latest changes in a folder, the newest first. It says when it is interrupted, and where it has a gap.
+import { watch } from './api.js';
+import { bytes_of, href, is_secret, range_of } from './bytes.js';
+import { el, h, name_of, quiet, redraw, warning } from './dom.js';
+import { is_kind } from './errors.js';
+import { count, number, size } from './formats.js';
+import { name_in } from './key_list.js';
+
+const kRowsMax = 300;
+const kValueLengthMax = 80;
+
+const now = () => el('time', '', new Date().toLocaleTimeString('en-GB'));
+
+/**
+ * @param {string} folder
+ * @param {import('./api.js').Message} event
+ */
+function show_event(folder, { kv, type }) {
+  const key = bytes_of(kv.key);
+  const value = bytes_of(kv.value);
+  const link = h('a', { href: href('key', key) }, name_in(folder, key));
+  const revision = `Revision ${number(kv.mod_revision)}`;
+  if (type === 'DELETE') return el('li', '', now(), el('span', 'tag bad', 'deleted'), link, el('span', 'about', revision));
+  return el('li', '', now(), el('span', 'tag good', kv.version === '1' ? 'created' : 'changed'), link,
+    el('span', 'about', `${revision}, ${size(value.length)}`),
+    el('span', 'about value', is_secret(key, value) ? '(secret)' : name_of(value, kValueLengthMax)));
+}
+
+const show_gap = () => el('li', '', now(), el('span', 'tag bad', 'gap'),
+  el('span', '', 'Changes may be missing here. The history was compacted before the watch could read it.'));
+
+/**
+ * @param {string} folder
+ * @param {AbortSignal} signal
+ */
+export function show_watch(folder, signal) {
+  const rows = el('ol', 'events');
+  const status = h('div', { role: 'status' }, quiet('Connecting…'));
+  let seen = 0;
+  let gaps = 0;
+
+  function summary() {
+    const text = seen === 0 ? 'Waiting for changes…' : `${count(seen, 'change')} so far.`;
+    return [
+      quiet(text, seen > kRowsMax && ` The last ${kRowsMax} are shown.`),
+      gaps > 0 && warning('Changes may have been missed through a compaction.'),
+    ];
+  }
+
+  async function follow() {
+    for await (const { events, problem } of watch(range_of(folder), signal)) {
+      seen += events.length;
+      rows.prepend(...events.slice(-kRowsMax).map((event) => show_event(folder, event)).reverse());
+      while (rows.children.length > kRowsMax) rows.lastChild?.remove();
+      redraw(status, problem ? warning(`${problem.message} The watch will resume where it stopped.`) : summary());
+    }
+  }
+
+  async function run() {
+    while (!signal.aborted) {
+      try {
+        await follow();
+      } catch (error) {
+        if (!is_kind(error, 'compacted')) throw error;
+        ++gaps;
+        rows.prepend(show_gap());
+      }
+    }
+  }
+
+  run().catch((error) => redraw(status, warning(`The watch has stopped. ${error.message}`)));
+  return el('div', 'watch', el('h1', '', 'Changes in ', el('code', '', name_of(folder) || 'all keys')), status, rows);
+}

@@ -1,0 +1,141 @@
+#!/usr/bin/python3
+"""The console's list of keys and its watch pane."""
+
+import harness
+from harness.auth_client import User, text
+from harness.browser import NARROW, ConsoleTest, address
+
+
+class KeysTest(ConsoleTest):
+    FLAGS = ("--max-txn-ops=5000",)
+
+    def setUp(self):
+        super().setUp()
+        self.client = User(self.member)
+
+    def put_many(self, folder, count):
+        for first in range(0, count, 5000):
+            numbers = range(first, min(first + 5000, count))
+            self.client.call("kv/txn", success=[{"request_put": {"key": text(f"{folder}{number:05}")}} for number in numbers])
+
+    def delete(self, key):
+        return int(self.client.call("kv/deleterange", key=text(key))["header"]["revision"])
+
+
+class List(KeysTest):
+    def scroll_to_row(self, count):
+        def has_enough():
+            self.browser.run("document.querySelector('.list .end').scrollIntoView()")
+            return self.browser.run("return document.querySelectorAll('.rows a').length") > count + 50
+        self.browser.wait_until(f"{count} rows", has_enough)
+        self.browser.run("document.querySelectorAll('.rows a')[arguments[0]].scrollIntoView({ block: 'center' })", count)
+
+    def top_of_row(self, number):
+        return self.browser.run("return document.querySelectorAll('.rows a')[arguments[0]].getBoundingClientRect().top", number)
+
+    def test_a_search_finds_what_is_written_later(self):
+        self.put_many("many/", 20_100)  # more than one call scans
+        self.open(address("keys", "many/"))
+        self.browser.type("Search names", "needle")
+        self.browser.wait_until("the end of the search", lambda: self.browser.text(".list .end") == "0 keys found")
+        self.client.put("many/00007needle")
+        self.client.put("many/zneedle")
+        self.browser.wait_for(".list .end", "2 keys found")
+        self.assertEqual(self.browser.all(".rows .name"), ["00007needle", "zneedle"])
+
+        self.browser.type("Search names", "")
+        self.browser.click("Deleted", within=".tools")
+        self.browser.wait_until("the end of the search", lambda: self.browser.text(".list .end") == "0 keys found")
+        revision = self.delete("many/00003")
+        self.browser.wait_for(".list .end", "1 key found")
+        self.assertEqual(self.browser.all(".rows a"), [f"00003deleted at revision {revision}"])
+        self.browser.screenshot("keys-deleted")
+
+    def test_the_list_keeps_its_place(self):
+        self.put_many("long/", 3000)
+        self.open(address("keys", "long/"))
+        self.scroll_to_row(700)
+        top = self.top_of_row(700)
+        self.browser.find(".rows .name", "00700").click()
+        self.browser.wait_for(".key h1", "long/00700")
+        self.assertEqual(self.top_of_row(700), top)
+        self.assertEqual(self.browser.all(".rows [aria-current] .name"), ["00700"])
+        self.client.put("long/00701x")
+        self.browser.wait_for(".rows .name", "00701x")
+        self.assertEqual(self.top_of_row(700), top)
+
+        self.browser.click("long/", within=".crumbs")
+        self.browser.set_size(NARROW)
+        self.scroll_to_row(700)
+        top = self.top_of_row(700)
+        self.browser.find(".rows .name", "00700").click()
+        self.browser.wait_for(".key h1", "long/00700")
+        self.browser.click("‹ long/")
+        self.browser.wait_for(".on-list")
+        self.assertEqual(self.top_of_row(700), top)
+
+    def test_a_flood_of_new_keys_is_loaded_only_on_demand(self):
+        self.client.put("flood/z")
+        self.open(address("keys", "flood/"))
+        self.browser.wait_for(".list .end", "1 key in total")
+        self.put_many("flood/", 3000)
+        self.browser.wait_for(".list .end", "Loading more")
+        self.assertEqual(self.browser.all(".rows .name"), [f"{number:05}" for number in range(400)])
+
+    def test_the_list_and_the_page_agree_on_the_size(self):
+        self.client.put("size/key", "hello world")
+        self.open(address("key", "size/key"))
+        for selector in (".rows .about", ".key .facts", ".history .about"):
+            self.browser.wait_for(selector, "11\u00a0B")
+
+    def test_the_list_follows_a_member_that_fails_hangs_and_restarts(self):
+        self.client.put("faults/first")
+        with self.proxy.fail("browse/list", "etcdserver: planted"):
+            self.open(address("keys", "faults/"))
+            self.browser.wait_for(".list .end", "planted")
+        self.browser.wait_for(".list .end", "1 key in total")
+        self.member.pause()
+        self.browser.wait_for(".list .end", "does not answer")
+        self.assertEqual(self.browser.all(".rows .name"), ["first"])
+        self.member.kill()
+        self.member.start()
+        self.client.put("faults/second")
+        self.browser.wait_for(".list .end", "2 keys in total")
+
+
+class Watch(KeysTest):
+    def watch(self, folder):
+        self.open(address("watch", folder))
+        self.browser.wait_for(".detail", "Waiting for changes")
+
+    def test_a_cut_is_marked_and_spares_characters(self):
+        self.watch("cut/")
+        self.client.put("cut/amount", "x" * 71 + "amount=1234567890")
+        self.client.put("cut/japanese", "日本語" * 40)
+        self.browser.wait_for(".detail", "2 changes")
+        japanese, amount = self.browser.all(".events .value")
+        self.assertRegex(amount, "^x+…x*amount=1234567890$")
+        self.assertRegex(japanese, "^[日本語]+…[日本語]+$")
+        self.browser.screenshot("keys-watch")
+
+    def test_it_resumes_after_a_restart_and_reports_a_gap(self):
+        self.watch("resume/")
+        with self.proxy.drop("v3/watch"):
+            self.member.restart()
+            self.browser.wait_for(".detail .warning", "will resume")
+            self.client.put("resume/meanwhile")
+        self.browser.wait_for(".events", "meanwhile")
+        self.assertEqual(self.browser.all(".detail .warning"), [])
+
+        with self.proxy.drop("v3/watch"):
+            self.member.restart()
+            self.client.put("resume/missed")
+            self.client.call("kv/compaction", revision=self.client.put("other")["header"]["revision"])
+        self.browser.wait_for(".detail .warning", "missed through a compaction")
+        self.delete("resume/meanwhile")
+        self.browser.wait_for(".events", "deleted")
+        self.assertEqual(self.browser.all(".events .tag"), ["deleted", "gap", "created"])
+
+
+if __name__ == "__main__":
+    harness.main()
