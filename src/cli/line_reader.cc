@@ -1,3 +1,4 @@
+#include "base/text/utf16.h"
 #include "cli/line_reader.h"
 
 #include <editline/readline.h>
@@ -46,10 +47,6 @@ class TerminalCharacters {
 
 }  // namespace
 
-bool is_utf16(std::string_view text) {
-  return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff") || text.substr(0, 2).find('\0') != text.npos;
-}
-
 bool get_line(std::istream& in, std::string& line) {
   line.clear();
   for (char piece[4096];;) {
@@ -82,7 +79,7 @@ bool read_line(Terminal& terminal, std::string& line) {
     if (terminal.in.bad()) {
       terminal.err << "Error: " << (line.size() == kInputBytesMax ? kTooLong : kUnreadable) << "\n" << std::flush;
     }
-    const bool foreign = read && is_utf16(line);
+    const bool foreign = read && base::is_utf16(line);
     if (foreign) terminal.err << "Error: the input is UTF-16 and must be UTF-8\n" << std::flush;
     return read && !foreign && !terminal.in.eof();
   }

@@ -17,9 +17,6 @@ bool read_line(Terminal& terminal, std::string& line);
 // For a process that ends while a thread is in read_line(): the terminal shows again what is typed.
 void give_terminal_back();
 
-// Whether a text that begins so is UTF-16, as some programs on Windows write it.
-bool is_utf16(std::string_view text);
-
 // As std::getline, but without a byte order mark at the line's begin. False as well, with bad() set, once the line is longer
 // than kInputBytesMax, or if it cannot be read.
 bool get_line(std::istream& in, std::string& line);

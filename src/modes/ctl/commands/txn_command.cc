@@ -10,6 +10,7 @@
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
 #include "base/text/unicode_space.h"
+#include "base/text/utf16.h"
 #include "base/text/utf8.h"
 #include "cli/line_reader.h"
 #include "modes/ctl/commands/commands.h"
@@ -80,7 +81,7 @@ Exit read_part(const Invocation& invocation, const TxnOptions& options, std::str
     if (text.empty()) return Exit();
     if (Exit exit = parse(text); exit.code != kExitOk) return exit;
   }
-  const bool explained = terminal.in.bad() || cli::is_utf16(line);  // by read_line()
+  const bool explained = terminal.in.bad() || base::is_utf16(line);  // by read_line()
   if (explained || (!started && line.empty())) return fail(kExitInvalidInput, "EOF");
   return fail(kExitInvalidInput, "EOF in the " + std::string(base::trimmed(title.substr(0, title.find_first_of("(:")))) +
                                      "; nothing was run. The compares, the success requests and the failure requests must each "

@@ -4,9 +4,9 @@
 #include <ostream>
 
 #include "cli/progress_line.h"
+#include "client/transfer/records.h"
 #include "modes/ctl/extra/key_pages.h"
 #include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/records.h"
 
 namespace ctl {
 namespace {
@@ -47,7 +47,7 @@ Exit run_export(const Invocation& invocation, const ExportOptions& options) {
     if (const Status status = pages.next(page); !status.ok()) return failed(status);
     if (page.kvs().empty()) break;
     lines.clear();
-    for (const mvccpb::KeyValue& pair : page.kvs()) append_record(lines, pair);
+    for (const mvccpb::KeyValue& pair : page.kvs()) client::append_record(lines, pair);
     keys += static_cast<uint64_t>(page.kvs_size());
     invocation.terminal.out << lines;
     if (line) line->count(keys, "keys");

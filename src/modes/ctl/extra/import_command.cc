@@ -8,12 +8,12 @@
 #include "base/text/quote.h"
 #include "cli/progress_line.h"
 #include "client/retry.h"
+#include "client/transfer/records.h"
 #include "modes/ctl/commands/mirror.h"
 #include "modes/ctl/commands/write_fence.h"
 #include "modes/ctl/extra/changes.h"
 #include "modes/ctl/extra/own_commands.h"
 #include "modes/ctl/extra/readable.h"
-#include "modes/ctl/extra/records.h"
 #include "modes/ctl/extra/snapshot_pairs.h"
 #include "modes/ctl/interrupts.h"
 #include "net/run_until.h"
@@ -99,26 +99,22 @@ class Import {
         is_json_(setup.printer->format() == Format::kJson),
         ops_max_(std::max<uint64_t>(1, options.txn_ops_max)) {}
 
-  Status run(std::istream& in) {
-    const RecordEncoding encoding = options_.encoding == "base64" ? RecordEncoding::kBase64
-                                    : options_.encoding == "text" ? RecordEncoding::kText
-                                                                  : RecordEncoding::kUnknown;
-    LineSource lines(in);
+  Status run(std::istream& in, client::RecordEncoding encoding) {
+    client::LineSource lines(in);
     ProgressLine progress(terminal_.err, options_.dry_run ? "comparing" : "importing");
     for (uint64_t number = 1;; ++number) {
       if (number % kKeysPerProgressUpdate == 0) progress.count(number, "keys");
       const auto fail_at_line = [&](const Status& status) {
         if (Status put = finish(); !put.ok()) return put;  // the lines before it are imported
-        return Status(status.code(), "line " + std::to_string(number) + ": " + std::string(status.text()));
+        return client::error_at_line(number, status);
       };
       std::string_view line;
       const Result<bool> has_line = lines.next(line);
       if (!has_line.ok()) return fail_at_line(has_line.status());
       if (!*has_line) break;
-      if (line.find_first_not_of(" \t\r") == std::string_view::npos) continue;
-      Result<mvccpb::KeyValue> pair = parse_record(line, encoding);
+      if (client::is_blank_line(line)) continue;
+      Result<mvccpb::KeyValue> pair = client::parse_record(line, encoding);
       if (!pair.ok()) return fail_at_line(pair.status());
-      if (!pair->key().starts_with(options_.prefix)) continue;
       if (Status status = add(std::move(*pair)); !status.ok()) return status;
     }
     return finish();
@@ -156,10 +152,9 @@ class Import {
   }
 
   Status add(mvccpb::KeyValue pair) {
-    if (pair.lease() != 0 && !options_.leased) {
-      ++skipped_leased_;
-      return Status();
-    }
+    const client::ImportChoice choice = client::choose_for_import(pair, options_.prefix, options_.leased);
+    if (choice == client::ImportChoice::kLeased) ++skipped_leased_;
+    if (choice != client::ImportChoice::kImport) return Status();
     if (batch_.size() >= ops_max_ || batch_bytes_ + pair_bytes(pair) > bytes_max_ || batch_keys_.contains(pair.key())) {
       if (Status status = flush(); !status.ok()) return status;
     }
@@ -298,8 +293,7 @@ class Import {
     if (!status.ok()) return status;
     for (size_t i = 0; i < pairs.size(); ++i) {
       const auto& found = response.responses(static_cast<int>(i)).response_range().kvs();
-      // The put also detaches a lease, which would otherwise delete the key.
-      if (!found.empty() && found[0].value() == pairs[i].value() && found[0].lease() == 0) {
+      if (!found.empty() && client::is_imported_already(pairs[i], found[0])) {
         if (!writes_->fence.is_set()) writes_->fence = WriteFence(found[0]);
         continue;
       }
@@ -351,9 +345,8 @@ class Import {
 
 Exit run_import(const Invocation& invocation, const ImportOptions& options) {
   if (invocation.arguments.size() > 1) return fail(kExitBadArguments, "import takes one file");
-  if (!options.encoding.empty() && options.encoding != "text" && options.encoding != "base64") {
-    return fail(kExitBadArguments, "--encoding must be text or base64");
-  }
+  const std::optional<client::RecordEncoding> encoding = client::parse_record_encoding(options.encoding);
+  if (!encoding) return fail(kExitBadArguments, "--encoding must be text or base64");
   const std::string path = invocation.arguments.empty() ? "-" : invocation.arguments[0];
   std::ifstream file;
   if (path != "-") {
@@ -366,7 +359,7 @@ Exit run_import(const Invocation& invocation, const ImportOptions& options) {
   if (exit.code != kExitOk) return exit;
   Import import(connection, setup, options, invocation.terminal);
   std::istream& lines = path == "-" ? invocation.terminal.in : file;
-  const Status status = path != "-" && is_snapshot(path) ? import.run_snapshot(path) : import.run(lines);
+  const Status status = path != "-" && is_snapshot(path) ? import.run_snapshot(path) : import.run(lines, *encoding);
   if (lines.bad()) return fail(kExitIo, "cannot read all of " + base::flags::quote(path));  // Its last line was cut off.
   if (!status.ok()) return failed(status);
   import.report();

@@ -12,6 +12,7 @@
 #include "io/real_disk.h"
 #include "mvcc/revision.h"
 #include "storage/bolt/format.h"
+#include "storage/bolt/magic.h"
 #include "storage/bolt/reader.h"
 #include "storage/keyspace.h"
 
@@ -62,11 +63,10 @@ bool is_snapshot(const std::string& path) {
   if (!std::filesystem::is_regular_file(path, error)) return false;  // a pipe would be opened twice
   io::RealDisk disk;
   const Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
-  std::array<char, storage::bolt::kPageHeaderBytes + sizeof(uint32_t)> begin{};
+  std::array<char, storage::bolt::kMagicEndBytes> begin{};
   if (!file.ok()) return false;
   const Result<size_t> read = (*file)->read_at(0, begin.data(), begin.size());
-  return read.ok() && *read == begin.size() &&
-         base::load_le32(begin.data() + storage::bolt::kPageHeaderBytes) == storage::bolt::kMagic;
+  return read.ok() && storage::bolt::has_magic(std::string_view(begin.data(), *read));
 }
 
 Status read_snapshot(const std::string& path, std::string_view prefix, const std::function<Status(mvccpb::KeyValue)>& visit) {

@@ -2,14 +2,16 @@
 // "key_base64" or "value_base64" instead. "lease" is present if the key had one. Pure.
 #pragma once
 
+#include <cstdint>
 #include <istream>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "base/status.h"
 #include "rpc.pb.h"
 
-namespace ctl {
+namespace client {
 
 // Appends the record and a newline.
 void append_record(std::string& out, const mvccpb::KeyValue& pair);
@@ -20,8 +22,23 @@ enum class RecordEncoding {
   kText,
   kBase64,  // a missing "value" is an empty one, and "lease" is a decimal number, as in etcd's JSON
 };
+// "text", "base64", or "" for kUnknown.
+std::optional<RecordEncoding> parse_record_encoding(std::string_view name);
 // Ignores other fields. Errors say what is wrong with the line.
 base::Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding = RecordEncoding::kUnknown);
+
+// --- the rules of an import ---
+
+// Such a line is skipped. It may have a byte order mark.
+bool is_blank_line(std::string_view line);
+// `error`, with the number of the line before its text.
+base::Status error_at_line(uint64_t number, const base::Status& error);
+
+// A key that had a lease would never expire, so it is left out unless `with_leased`.
+enum class ImportChoice { kImport, kOutsidePrefix, kLeased };
+ImportChoice choose_for_import(const mvccpb::KeyValue& pair, std::string_view prefix, bool with_leased);
+// Whether the put of `pair` can be skipped. It would also detach a lease, which would otherwise delete the key.
+bool is_imported_already(const mvccpb::KeyValue& pair, const mvccpb::KeyValue& stored);
 
 // The lines of a stream, none longer than kLineBytesMax.
 class LineSource {
@@ -39,4 +56,4 @@ class LineSource {
   bool ended_ = false;
 };
 
-}  // namespace ctl
+}  // namespace client

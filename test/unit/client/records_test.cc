@@ -1,12 +1,12 @@
-#include "modes/ctl/extra/records.h"
+#include "client/transfer/records.h"
 
 #include <doctest/doctest.h>
 
 #include <sstream>
 
-using ctl::append_record;
-using ctl::LineSource;
-using ctl::parse_record;
+using client::append_record;
+using client::LineSource;
+using client::parse_record;
 
 TEST_CASE("records: arbitrary bytes round-trip") {
   for (const std::string& bytes : {std::string("a"), std::string("\"\\\n\x1b é\x7f\xc2\x9b"), std::string("\0\1", 2),
@@ -59,7 +59,7 @@ TEST_CASE("records: etcd's own JSON is never stored as base64 text") {
        }) {
     CAPTURE(row.source);
     CHECK(parse_record(row.line).status().text().find("--encoding=base64") != std::string_view::npos);
-    const auto decoded = parse_record(row.line, ctl::RecordEncoding::kBase64);
+    const auto decoded = parse_record(row.line, client::RecordEncoding::kBase64);
     REQUIRE(decoded.ok());
     CHECK(decoded->key() == "foo");
     CHECK(decoded->value() == row.value);
@@ -67,7 +67,7 @@ TEST_CASE("records: etcd's own JSON is never stored as base64 text") {
   }
   CHECK(parse_record(R"({"header":{},"kvs":[]})").status().text().find(".kvs[]") != std::string_view::npos);
   CHECK(parse_record("{\r").status().text().find("jq -c") != std::string_view::npos);
-  CHECK(!parse_record(R"({"key":"a/b","value":"x"})", ctl::RecordEncoding::kBase64).ok());
+  CHECK(!parse_record(R"({"key":"a/b","value":"x"})", client::RecordEncoding::kBase64).ok());
 }
 
 TEST_CASE("records: text that happens to be valid base64 stays text") {
@@ -76,7 +76,7 @@ TEST_CASE("records: text that happens to be valid base64 stays text") {
     CAPTURE(line);
     CHECK(parse_record(line)->key() == "name");
   }
-  CHECK(parse_record(R"({"key":"name","version":1,"value":"true"})", ctl::RecordEncoding::kText)->value() == "true");
+  CHECK(parse_record(R"({"key":"name","version":1,"value":"true"})", client::RecordEncoding::kText)->value() == "true");
 }
 
 TEST_CASE("records: lines of any length, with and without a newline") {
@@ -89,4 +89,13 @@ TEST_CASE("records: lines of any length, with and without a newline") {
     CHECK(line == expected);
   }
   CHECK(!lines.next(line).value());
+}
+
+TEST_CASE("records: fields that no check reads are ignored at any depth") {
+  const auto pair = parse_record(R"({"x":{"key":["b"],"kvs":{}},"key":"a","y":[[1],{"value":2}],"value":"v","z":null})");
+  REQUIRE(pair.ok());
+  CHECK(pair->key() == "a");
+  CHECK(pair->value() == "v");
+  CHECK(parse_record(R"({"key":["a"],"value":"v"})").status().text() == "\"key\" must be a string");
+  CHECK(parse_record(R"([{"key":"a","value":"v"}])").status().text() == "it is not a JSON object");
 }

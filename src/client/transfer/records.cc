@@ -1,15 +1,16 @@
-#include "modes/ctl/extra/records.h"
+#include "client/transfer/records.h"
 
 #include <algorithm>
 
 #include "base/bytes.h"
 #include "base/json/document.h"
 #include "base/json/writer.h"
+#include "base/text/take.h"
 #include "base/text/trimmed.h"
+#include "base/text/utf16.h"
 #include "base/text/utf8.h"
-#include "cli/line_reader.h"
 
-namespace ctl {
+namespace client {
 
 using base::Code;
 using base::Result;
@@ -19,9 +20,20 @@ namespace {
 
 using Record = nlohmann::json;
 
-constexpr size_t kChunkBytes = 1 << 20;
+constexpr size_t kLineSourceReadBytes = 1 << 20;
 
 Status invalid_record(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
+
+// Drops what no check reads, because the tree of a long line can take a hundred times its bytes.
+bool is_needed(int depth, Record::parse_event_t event, Record& parsed) {
+  constexpr std::string_view kFields[] = {"key",         "key_base64",      "value",        "value_base64",
+                                          "lease",       "create_revision", "mod_revision", "createRevision",
+                                          "modRevision", "version",         "kvs",          "flags"};
+  if (depth == 0) return event != Record::parse_event_t::array_start;
+  if (depth > 1) return false;
+  if (event != Record::parse_event_t::key) return true;
+  return std::ranges::find(kFields, parsed.get_ref<const std::string&>()) != std::end(kFields);
+}
 
 // Reads `name` as text or `name`_base64 as bytes. Exactly one of them must be present.
 Status read_bytes_field(const Record& record, const std::string& name, std::string& out) {
@@ -84,10 +96,17 @@ void append_record(std::string& out, const mvccpb::KeyValue& pair) {
   out = json.end_object().take() + "\n";
 }
 
+std::optional<RecordEncoding> parse_record_encoding(std::string_view name) {
+  if (name.empty()) return RecordEncoding::kUnknown;
+  if (name == "text") return RecordEncoding::kText;
+  if (name == "base64") return RecordEncoding::kBase64;
+  return std::nullopt;
+}
+
 Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding) {
-  const Record record = base::parse_json(line);
+  const Record record = base::parse_json(line, is_needed);
   if (!record.is_object()) {
-    if (cli::is_utf16(line)) return invalid_record("it is UTF-16 and must be UTF-8");
+    if (base::is_utf16(line)) return invalid_record("it is UTF-16 and must be UTF-8");
     const std::string_view text = base::trimmed(line);
     if (text == "{" || text == "[") return invalid_record("each record must be one line of JSON, as `jq -c` prints it");
     return invalid_record(base::valid_utf8(line) ? "it is not a JSON object" : "it is not UTF-8");
@@ -119,6 +138,24 @@ Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding enco
   return pair;
 }
 
+bool is_blank_line(std::string_view line) {
+  base::take_prefix(line, "\xef\xbb\xbf");
+  return line.find_first_not_of(" \t\r") == std::string_view::npos;
+}
+
+Status error_at_line(uint64_t number, const Status& error) {
+  return Status(error.code(), "line " + std::to_string(number) + ": " + std::string(error.text()));
+}
+
+ImportChoice choose_for_import(const mvccpb::KeyValue& pair, std::string_view prefix, bool with_leased) {
+  if (!pair.key().starts_with(prefix)) return ImportChoice::kOutsidePrefix;
+  return pair.lease() != 0 && !with_leased ? ImportChoice::kLeased : ImportChoice::kImport;
+}
+
+bool is_imported_already(const mvccpb::KeyValue& pair, const mvccpb::KeyValue& stored) {
+  return stored.value() == pair.value() && stored.lease() == 0;
+}
+
 Result<bool> LineSource::next(std::string_view& line) {
   size_t searched = at_;
   for (;;) {
@@ -133,11 +170,11 @@ Result<bool> LineSource::next(std::string_view& line) {
     at_ = 0;
     searched = buffer_.size();
     if (searched > kLineBytesMax) return Status(Code::kResourceExhausted, "the line is too long");
-    buffer_.resize(searched + kChunkBytes);
-    in_.read(buffer_.data() + searched, kChunkBytes);
+    buffer_.resize(searched + kLineSourceReadBytes);
+    in_.read(buffer_.data() + searched, kLineSourceReadBytes);
     buffer_.resize(searched + static_cast<size_t>(in_.gcount()));
     ended_ = !in_.good();
   }
 }
 
-}  // namespace ctl
+}  // namespace client
