@@ -1,5 +1,7 @@
 #include "rpc/http_exchange.h"
 
+#include <absl/strings/numbers.h>
+
 #include <algorithm>
 
 #include "rpc/connection.h"
@@ -14,6 +16,21 @@ void hand_over(NetLoop& loop, std::shared_ptr<ServerCore> core, const std::share
     core->http_handler(std::move(call));
     if (gone) gone->peer_gone();
   });
+}
+
+void HttpExchange::begin(int status, Metadata headers) {
+  if (stage_ != Stage::kNothing) return;
+  stage_ = Stage::kBegun;
+  std::optional<size_t> length;
+  Metadata others;  // The carrier writes the length itself.
+  for (const auto& [name, value] : headers.fields()) {
+    if (name == "Content-Length") {
+      VERIFY(absl::SimpleAtoi(value, &length.emplace()));
+    } else {
+      others.append(name, value);
+    }
+  }
+  send_head(status, others, length);
 }
 
 bool HttpExchange::must_share(const HttpResponse& response) const {

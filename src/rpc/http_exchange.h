@@ -73,11 +73,8 @@ class HttpExchange final : public HttpCall, public std::enable_shared_from_this<
         [self, response = std::move(response)]() mutable { self->carrier_->answer(self.get(), std::move(response)); });
   }
 
-  void begin(int status, Metadata headers) override {
-    if (stage_ != Stage::kNothing) return;
-    stage_ = Stage::kBegun;
-    send_head(status, headers, std::nullopt);
-  }
+  // With "Content-Length" in `headers` the body is not chunked: the handler writes exactly that much, or breaks off.
+  void begin(int status, Metadata headers) override;
 
   asio::awaitable<base::Status> write(std::string chunk) override {
     if (closed_ || (stage_ != Stage::kBegun && stage_ != Stage::kUpgraded)) {
