@@ -373,7 +373,8 @@ void Service::add_http_handler(Frontend& frontend) {
     const auto gateway = std::make_shared<web::Gateway>(home.get_executor(), server.local(), body_bytes_max);
     if (config_.enable_grpc_gateway) site.gateway = gateway;
     if (config_.enable_console) {
-      site.console = std::make_unique<web::Console>(home, gateway, server.local(), *history_pages_, node_->components());
+      site.console =
+          std::make_unique<web::Console>(home, gateway, server.local(), *history_pages_, node_->components(), body_bytes_max);
     }
   }
   if (kind == web::Port::kClient && config_.enable_rest)

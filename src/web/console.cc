@@ -4,6 +4,7 @@
 #include "base/crc32c.h"
 #include "web/access_pages.h"
 #include "web/page_files.h"
+#include "web/transfer/import_page.h"
 
 namespace web {
 namespace {
@@ -28,8 +29,9 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
   const rpc::HttpRequest& request = call->request();
   add_console_headers(headers);
   const std::string path = target.path.substr(kConsoleRoot.size());
-  const bool is_undo = path.starts_with(UndoPages::kRoot);
-  if (path.starts_with("v3/") || path == "history" || path == "access" || path == "logout" || is_undo) {
+  if (path == "download") return downloads_.serve_file(std::move(call), target, std::move(headers));
+  const bool is_undo = path.starts_with(UndoPages::kRoot), is_transfer = path == "import" || path == "downloads";
+  if (path.starts_with("v3/") || path == "history" || path == "access" || path == "logout" || is_undo || is_transfer) {
     if (request.headers.find("x-etcd-console").empty() || request.upgrade) {
       return finish_with(*call, headers, plain_error(403, "this path is reserved for the console; use /v3/"));
     }
@@ -37,6 +39,8 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
     if (path == "access") return serve_access(parts_, services_, call, headers);
     if (path == "logout") return serve_logout(parts_, services_, call, headers);
     if (is_undo) return undo_.serve(path.substr(UndoPages::kRoot.size()), std::move(call), target, std::move(headers));
+    if (path == "import") return serve_import(transfer_, std::move(call), target, std::move(headers));
+    if (path == "downloads") return downloads_.serve(std::move(call), target, std::move(headers));
     target.path = "/" + path;
     return gateway_->serve(std::move(call), target, std::move(headers), /*by_certificate=*/true);
   }

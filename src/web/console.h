@@ -12,6 +12,7 @@
 #include "web/gateway.h"
 #include "web/history_pages.h"
 #include "web/http_access.h"
+#include "web/transfer/downloads.h"
 #include "web/undo/undo_pages.h"
 
 namespace web {
@@ -22,12 +23,14 @@ class Console {
  public:
   // `services`, `history` and `parts` outlive this.
   Console(asio::io_context& home, std::shared_ptr<Gateway> gateway, rpc::LocalCalls& services, HistoryPages& history,
-          const member::Components& parts)
+          const member::Components& parts, size_t body_bytes_max)
       : gateway_(std::move(gateway)),
         services_(services),
         history_(history),
         parts_(parts),
-        undo_({.home = home, .services = services, .access = parts.access}) {}
+        undo_({.home = home, .services = services, .access = parts.access}),
+        transfer_{.home = home, .services = services, .components = parts, .body_bytes_max = body_bytes_max},
+        downloads_(transfer_) {}
   // Answers a request for a path below /ui/; `headers` are added to every response.
   void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers);
 
@@ -37,6 +40,8 @@ class Console {
   HistoryPages& history_;
   const member::Components& parts_;
   UndoPages undo_;
+  const TransferParts transfer_;
+  Downloads downloads_;
 };
 
 }  // namespace web

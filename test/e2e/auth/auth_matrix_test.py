@@ -134,6 +134,9 @@ PAGES = [
     # An undo covers the keys that the caller may read, and reports those that it may not write.
     (READ, "GET", f"/ui/undo/deletions?prefix={IN}"), (SOME_READ, "GET", "/ui/undo/preview?revision=99999"),
     (SOME_READ, "POST", "/ui/undo/apply?revision=99999"),
+    # web/transfer_test.py checks the keys of an import, and tickets.
+    (LOGIN, "POST", "/ui/import"), (ROOT, "POST", "/ui/downloads?file=snapshot"), (CLOSED, "GET", "/ui/download?ticket="),
+    (READ, "POST", "/ui/downloads?file=export&prefix=" + base64.b64encode(IN.encode()).decode()),
     # The v2 keys API has no users.
     *((CLOSED, "GET", page) for page in ("/v2/keys/", "/v2/members", "/v2/machines", "/v2/stats/self", "/new")),
     (CLOSED, "PUT", "/v2/keys/a"),

@@ -47,6 +47,7 @@ CLIENT_PAGES = {
     "/health/can-stop": "GET", "/debug/": "GET", "/debug/vars": "GET", "/debug/pprof": "GET", "/debug/pprof/": "GET cmdline",
     "/debug/requests": "GET", "/openapi.json": "GET", "/kv": "GET", "/kv/": "GET ?prefix", "/ui": "GET", "/ui/": "GET history",
     "/ui/undo/deletions": "GET", "/ui/undo/preview": "GET ?revision=2", "/ui/undo/apply": "POST ?revision=2",
+    "/ui/import": "POST", "/ui/downloads": "POST ?file=export", "/ui/download": "GET ?ticket=",
     "/v3": "GET", "/v3/": "GET", "/v3/rpc.swagger.json": "GET",
     "/v3beta/": "POST kv/range", "/v3alpha/": "POST kv/range",
     "/v3/browse/": "POST members", "/v2/": "GET keys/", "/v2/keys": "GET", "/v2/members": "GET", "/v2/machines": "GET",
