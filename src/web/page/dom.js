@@ -233,9 +233,9 @@ export function lazy(module, show) {
 // --- notices and dialogs ---
 
 /**
- * Shows a notice. An error, and a notice with an offer such as Undo, stays until it is dismissed.
+ * Shows a notice. An error, work in progress, and a notice with an offer such as Undo, stays until it is removed.
  * @param {Child} text
- * @param {{kind?: 'done' | 'bad', offer?: {label: string, run: () => unknown}}} options
+ * @param {{kind?: 'done' | 'busy' | 'bad', offer?: {label: string, run: () => unknown}}} options
  * @returns {HTMLElement} the notice
  */
 export function notify(text, { kind = 'done', offer } = {}) {
