@@ -41,8 +41,8 @@ function folder_actions(folder) {
   return [
     may_some('WRITE', folder, end_of(folder)) && link('new', 'New key'),
     reads && link('watch', 'Watch'),
-    reads && button('Export', async () => (await import('./folder.js')).export_folder(folder)),
-    writes && button('Import', async () => (await import('./folder.js')).import_folder(folder)),
+    reads && button('Export', async () => (await import('./transfer.js')).export_folder(folder)),
+    writes && button('Import', async () => (await import('./transfer.js')).import_folder(folder)),
     reads && writes && folder !== '' &&
       button('Delete folder', async () => (await import('./undo.js')).delete_folder(folder), 'danger'),
   ];

@@ -1,7 +1,7 @@
 // The start page: the server's health report with remedies, the backup, space, load, and maintenance actions.
-import { call, read, session, stream } from './api.js';
-import { bytes_of, href, show, to_array } from './bytes.js';
-import { ask, button, buttons, download, el, fact, field, fill, h, name_of, notify, quiet, select, warning } from './dom.js';
+import { call, read, session } from './api.js';
+import { bytes_of, href, show } from './bytes.js';
+import { ask, button, buttons, el, fact, field, fill, h, name_of, notify, quiet, select, warning } from './dom.js';
 import { count, duration, number, size, time_text } from './formats.js';
 import { repeat } from './fresh.js';
 
@@ -108,18 +108,7 @@ async function disarm() {
   notify('Alarms disarmed.');
 }
 
-async function save_snapshot({ header }) {
-  const parts = [];
-  let bytes = 0;
-  for await (const { blob } of stream('maintenance/snapshot', {})) {
-    parts.push(new Blob([to_array(bytes_of(blob))]));
-    bytes += parts.at(-1).size;
-  }
-  // A complete snapshot is whole pages followed by a 32-byte SHA-256.
-  if (bytes % 512 !== 32) throw new Error('The snapshot is incomplete and was not saved.');
-  download(`etcd-snapshot-${header.revision}.db`, parts);
-  notify(`Snapshot downloaded, ${size(bytes)}.`);
-}
+const save_snapshot = async () => (await import('./transfer.js')).download_snapshot();
 
 async function move_leader({ members, header }) {
   const leader = leader_of(members)?.member;
