@@ -1,7 +1,8 @@
 // The web console at /ui/, built from the files in src/web/page, with its private copy of the JSON API at /ui/v3/, the
 // members' history at /ui/history and undo at /ui/undo/. Other origins cannot frame it, inject scripts or call it
 // (Pages::admit_origin; calls also need a header that forms and images cannot send).
-// Permissions are checked as for every other call. Owner: core loop.
+// A download instead needs a ticket from such a call (transfer/downloads.h). Permissions are checked as for every other call.
+// Owner: core loop.
 #pragma once
 
 #include <memory>

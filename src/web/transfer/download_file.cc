@@ -9,6 +9,7 @@
 #include "client/key_requests.h"
 #include "client/retry.h"
 #include "client/transfer/records.h"
+#include "web/transfer/transfer.h"
 
 namespace web {
 namespace {
@@ -45,7 +46,7 @@ class ExportFile final : public DownloadFile {
     if (request_.revision() == 0) request_.set_revision(page.header().revision());
     has_more_ = page.more() && !page.kvs().empty();
     if (has_more_) request_.set_key(page.kvs().rbegin()->key() + '\0');
-    if (lines.size() < UserCalls::kResponseBytesMax / 4) request_.set_limit(std::min(kPageKeysMax, 2 * request_.limit()));
+    if (lines.size() < kTransferReadBytesMax / 4) request_.set_limit(std::min(kPageKeysMax, 2 * request_.limit()));
     co_return lines;
   }
 
@@ -59,9 +60,9 @@ class ExportFile final : public DownloadFile {
 
   asio::awaitable<Status> read_page(etcdserverpb::RangeResponse& page) {
     for (;;) {
-      const auto keys = static_cast<size_t>(request_.limit());
-      const Status status = co_await calls_.call("/etcdserverpb.KV/Range", request_.SerializeAsString(), keys, page);
-      if (keys == 1 || !client::exceeds_request_limits(status)) co_return status;
+      const size_t bytes_max = transfer_read_bytes_max(request_.limit());
+      const Status status = co_await calls_.call("/etcdserverpb.KV/Range", request_.SerializeAsString(), bytes_max, page);
+      if (request_.limit() == 1 || !client::exceeds_request_limits(status)) co_return status;
       request_.set_limit(request_.limit() / 2);
     }
   }
@@ -74,7 +75,8 @@ class ExportFile final : public DownloadFile {
 
 class SnapshotFile final : public DownloadFile {
  public:
-  explicit SnapshotFile(const UserCalls& calls) : stream_(calls.open("/etcdserverpb.Maintenance/Snapshot")) {
+  explicit SnapshotFile(const UserCalls& calls)
+      : stream_(calls.open("/etcdserverpb.Maintenance/Snapshot", /*needs_leader=*/false)) {
     stream_->send_one("");
   }
 

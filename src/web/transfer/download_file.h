@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "base/status.h"
-#include "web/transfer/user_calls.h"
+#include "web/user_calls.h"
 
 namespace web {
 

@@ -172,8 +172,8 @@ Result<std::shared_ptr<Download>> add_download(const TransferParts& parts, Downl
 asio::awaitable<void> order_download(TransferParts parts, std::shared_ptr<DownloadList> all,
                                      std::shared_ptr<rpc::HttpCall> call, rpc::LocalCaller caller,
                                      std::optional<std::string> prefix, rpc::Metadata headers) {
-  const UserCalls calls(parts, std::move(caller));
-  const Result<std::string> user = co_await calls.identify();
+  const UserCalls calls(parts.home, parts.services, std::move(caller));
+  const Result<std::string> user = co_await calls.user();
   if (call->closed()) co_return;
   if (!user.ok()) co_return finish_with(*call, headers, transfer_refusal(user.status()));
   const Result<std::shared_ptr<Download>> download = add_download(parts, *all, calls, *user, prefix);

@@ -16,6 +16,7 @@
 #include "storage/bolt/magic.h"
 #include "web/gateway.h"
 #include "web/rest/rest_request.h"
+#include "web/user_calls.h"
 
 namespace web {
 namespace {
@@ -153,7 +154,8 @@ class PieceImport {
       batch.left_out.push_back({std::move(*pair), effect, line_ + batch.lines});
       return true;
     }
-    if (pair->key().size() + pair->value().size() > parts_.components.config.max_request_bytes) return member::errors::request_too_large();
+    if (pair->key().size() + pair->value().size() > parts_.components.config.max_request_bytes)
+      return member::errors::request_too_large();
     const auto has_same_key = [&pair](const ImportLines::Record& record) { return record.pair.key() == pair->key(); };
     if (std::ranges::any_of(batch.selected, has_same_key)) return false;
     const ImportEffect effect = may(auth::Right::kRead, pair->key()) ? ImportEffect::kNew : ImportEffect::kUnreadable;
@@ -211,8 +213,8 @@ class PieceImport {
       co_await asio::post(parts_.home, asio::use_awaitable);  // Lines that are all skipped must yield too.
       co_return Status();
     }
-    const auto keys = static_cast<size_t>(request.success_size());
-    const Status status = co_await calls_.call("/etcdserverpb.KV/Txn", request.SerializeAsString(), keys, response);
+    const size_t bytes_max = transfer_read_bytes_max(request.success_size());
+    const Status status = co_await calls_.call("/etcdserverpb.KV/Txn", request.SerializeAsString(), bytes_max, response);
     if (!status.ok() || response.responses_size() == request.success_size()) co_return status;
     co_return Status(Code::kInternal, "the response to a transaction has the wrong number of results");
   }
@@ -244,8 +246,8 @@ class PieceImport {
 
 asio::awaitable<void> import_piece(TransferParts parts, std::shared_ptr<rpc::HttpCall> call, rpc::LocalCaller caller,
                                    ImportQuery query, rpc::Metadata headers) {
-  const UserCalls calls(parts, std::move(caller));
-  Result<std::string> user = co_await calls.identify();  // Strangers do not get to the parser.
+  const UserCalls calls(parts.home, parts.services, std::move(caller));
+  Result<std::string> user = co_await calls.user();  // Strangers do not get to the parser.
   if (!user.ok()) co_return finish_with(*call, headers, transfer_refusal(user.status()));
   PieceImport piece(parts, calls, *call, std::move(query), std::move(*user));
   const Status status = co_await piece.run();

@@ -15,7 +15,7 @@
 
 #include "rpc/server.h"
 #include "web/http_access.h"
-#include "web/transfer/user_calls.h"
+#include "web/transfer/transfer.h"
 
 namespace web {
 

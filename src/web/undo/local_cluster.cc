@@ -5,10 +5,6 @@
 #include <optional>
 #include <utility>
 
-#include "browse.pb.h"
-#include "net/wake.h"
-#include "wire/etcd_errors.h"
-
 namespace web {
 
 using base::Code;
@@ -17,18 +13,11 @@ using base::Status;
 
 namespace {
 
-// For a transaction that queues behind others, or a watch that searches the history.
-constexpr base::Duration kLocalCallTimeout = std::chrono::seconds(30);
+constexpr base::Duration kLocalWatchSilenceMax = std::chrono::seconds(30);  // It may search the history.
 constexpr size_t kSeveralKeysBytesMax = 16 << 20;
 constexpr const char* kLocalTxnMethod = "/etcdserverpb.KV/Txn";
 
 Status no_longer_wanted() { return Status(Code::kCancelled, "context canceled"); }
-
-struct AwaitedAnswer {
-  explicit AwaitedAnswer(asio::io_context& home) : arrived(home) {}
-  net::Wake arrived;
-  rpc::LocalAnswer answer;
-};
 
 }  // namespace
 
@@ -61,38 +50,16 @@ class LocalCluster::Watch final : public rpc::ClientStream {
 
 LocalCluster::LocalCluster(asio::io_context& home, rpc::LocalCalls& services, rpc::LocalCaller caller,
                            std::function<bool()> is_wanted)
-    : home_(home), services_(services), caller_(std::move(caller)), is_wanted_(std::move(is_wanted)) {
-  caller_.timeout.reset();
-  caller_.metadata.append("hasleader", "true");  // Without a leader, fail at once.
-}
+    : home_(home), services_(services), calls_(home, services, std::move(caller)), is_wanted_(std::move(is_wanted)) {}
 
 Status LocalCluster::check_wanted() const { return !services_.is_stopping() && is_wanted_() ? Status() : no_longer_wanted(); }
 
 template <class Response>
 asio::awaitable<Result<Response>> LocalCluster::call(const char* method, std::string request, size_t response_bytes_max) {
-  co_await asio::post(home_, asio::use_awaitable);
   if (Status wanted = check_wanted(); !wanted.ok()) co_return wanted;
-  rpc::LocalCaller caller = caller_;
-  caller.timeout = kLocalCallTimeout;
-  const auto awaited = std::make_shared<AwaitedAnswer>(home_);
-  (void)services_.call(method, std::move(caller), std::move(request), [awaited](rpc::LocalAnswer arrival) {
-    awaited->answer = std::move(arrival);
-    awaited->arrived.notify();
-  });
-  co_await awaited->arrived.wait();
-  rpc::LocalAnswer answer = std::move(awaited->answer);
-  if (!answer.status.ok()) co_return answer.status;
-  if (answer.source != nullptr) {
-    if (answer.source->size() > response_bytes_max) {
-      co_return Status(Code::kResourceExhausted, std::string(wire::etcd_errors::kMessageTooLarge.text));
-    }
-    Result<std::string> whole = co_await rpc::read_whole(home_, *answer.source);
-    if (!whole.ok()) co_return whole.status();
-    answer.message = std::move(*whole);
-  }
   Response response;
-  if (!response.ParseFromString(answer.message))
-    co_return Status(Code::kInternal, std::string("malformed response to ") + method);
+  const Status status = co_await calls_.call(method, std::move(request), response_bytes_max, response);
+  if (!status.ok()) co_return status;
   co_return response;
 }
 
@@ -115,19 +82,10 @@ asio::awaitable<Result<etcdserverpb::LeaseTimeToLiveResponse>> LocalCluster::tim
 asio::awaitable<Result<client::ClusterApi::WatchStream>> LocalCluster::open_watch() {
   if (Status wanted = check_wanted(); !wanted.ok()) co_return wanted;
   WatchStream opened;
-  opened.stream = std::make_shared<Watch>(*this, services_.open("/etcdserverpb.Watch/Watch", caller_));
-  opened.silence_max = kLocalCallTimeout;
+  opened.stream = std::make_shared<Watch>(*this, calls_.open("/etcdserverpb.Watch/Watch", /*needs_leader=*/true));
+  opened.silence_max = kLocalWatchSilenceMax;
   opened.wants_fragments = true;
   co_return opened;
-}
-
-asio::awaitable<Result<std::string>> LocalCluster::user() {
-  browsepb::MembersRequest request;
-  request.set_caller_only(true);
-  const Result<browsepb::MembersResponse> response =
-      co_await call<browsepb::MembersResponse>("/browsepb.Browse/Members", request.SerializeAsString(), SIZE_MAX);
-  if (!response.ok()) co_return response.status();
-  co_return response->user();
 }
 
 }  // namespace web

@@ -1,5 +1,5 @@
 // The cluster as client/undo sees it from inside a member: in-process calls to the services, as the user of one HTTP request.
-// Each call first yields to the loop, because an answer from memory would not. Owner: core loop.
+// Owner: core loop.
 #pragma once
 
 #include <asio.hpp>
@@ -8,6 +8,7 @@
 
 #include "client/undo/cluster_api.h"
 #include "rpc/local_call.h"
+#include "web/user_calls.h"
 
 namespace web {
 
@@ -23,7 +24,7 @@ class LocalCluster final : public client::ClusterApi {
   asio::awaitable<base::Result<WatchStream>> open_watch() override;
 
   // The name of the caller, if the services accept the login; empty while authentication is off.
-  asio::awaitable<base::Result<std::string>> user();
+  asio::awaitable<base::Result<std::string>> user() { return calls_.user(); }
 
  private:
   class Watch;
@@ -33,7 +34,7 @@ class LocalCluster final : public client::ClusterApi {
 
   asio::io_context& home_;
   rpc::LocalCalls& services_;
-  rpc::LocalCaller caller_;
+  const UserCalls calls_;
   const std::function<bool()> is_wanted_;
 };
 
