@@ -13,17 +13,23 @@ const kNotAscii = /((?:[^ -~]|(?<![^ /]) | (?![^ /]))+)/;
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * @param {string} text
- * @returns {Bytes} the text in UTF-8
+ * @param {Uint8Array} array
+ * @returns {Bytes}
  */
-export function from_text(text) {
-  const array = new TextEncoder().encode(text);
+export function from_array(array) {
   let bytes = '';
   for (let at = 0; at < array.length; at += kArgumentsMax) {
-    bytes += String.fromCharCode(...array.subarray(at, at + kArgumentsMax));
+    // Spreading the arguments would be several times slower.
+    bytes += Reflect.apply(String.fromCharCode, null, array.subarray(at, at + kArgumentsMax));
   }
   return bytes;
 }
+
+/**
+ * @param {string} text
+ * @returns {Bytes} the text in UTF-8
+ */
+export const from_text = (text) => from_array(new TextEncoder().encode(text));
 
 /** @param {Bytes} bytes */
 export function to_array(bytes) {
@@ -43,6 +49,12 @@ export function to_text(bytes) {
     return null;
   }
 }
+
+/**
+ * Whether there is text, and it has no control characters but tabs and line endings.
+ * @param {string | null} text
+ */
+export const is_printable = (text) => text !== null && !/[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]/.test(text);
 
 /**
  * @param {string | undefined} base64 a field of the JSON API, which omits empty ones
