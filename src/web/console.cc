@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "web/access_pages.h"
+#include "web/lease_pages.h"
 #include "web/page_files.h"
 #include "web/transfer/import_page.h"
 
@@ -31,7 +32,8 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
   const std::string path = target.path.substr(kConsoleRoot.size());
   if (path == "download") return downloads_.serve_file(std::move(call), target, std::move(headers));
   const bool is_undo = path.starts_with(UndoPages::kRoot), is_transfer = path == "import" || path == "downloads";
-  if (path.starts_with("v3/") || path == "history" || path == "access" || path == "logout" || is_undo || is_transfer) {
+  if (path.starts_with("v3/") || path == "history" || path == "access" || path == "logout" || is_undo || is_transfer ||
+      is_lease_page(path)) {
     if (request.headers.find("x-etcd-console").empty() || request.upgrade) {
       return finish_with(*call, headers, plain_error(403, "this path is reserved for the console; use /v3/"));
     }
@@ -41,6 +43,7 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
     if (is_undo) return undo_.serve(path.substr(UndoPages::kRoot.size()), std::move(call), target, std::move(headers));
     if (path == "import") return serve_import(transfer_, std::move(call), target, std::move(headers));
     if (path == "downloads") return downloads_.serve(std::move(call), target, std::move(headers));
+    if (is_lease_page(path)) return serve_lease_page(services_, parts_, std::move(call), std::move(target), std::move(headers));
     target.path = "/" + path;
     return gateway_->serve(std::move(call), target, std::move(headers), /*by_certificate=*/true);
   }

@@ -1,53 +1,190 @@
-// The leases, soonest to expire first, each with its keys.
-import { call } from './api.js';
+// The list of leases at #/leases/, and one lease with its keys at #/leases/ID. The member sorts, searches and counts
+// (lease_pages.h), so either page needs one small request.
+import { get, send } from './api.js';
 import { bytes_of, href } from './bytes.js';
-import { ask, button, el, fill, h, name_of, notify, quiet, warning } from './dom.js';
-import { count, duration, id_text } from './formats.js';
-import { repeat } from './fresh.js';
-import { may } from './rights.js';
+import { ask, button, buttons, el, fact, field, h, name_of, notify, quiet, redraw, warning } from './dom.js';
+import { ApiError, is_kind } from './errors.js';
+import { count, duration, number } from './formats.js';
+import { keep_fresh } from './fresh.js';
 
-const kPage = 50, kKeysShown = 1000;
+/** @typedef {import('./api.js').Message} Message */
+
 const kRefreshMs = 3000;
+const kKeysInDialog = 8;
 
-export function show_leases(argument, signal) {
-  const rows = el('div'), status = h('div', { role: 'status' }, quiet('Loading…')), opened = new Set();
-  let shown = kPage;
+/** The position in a list that comes in pages. */
+class Pager {
+  /** @type {string[]} where each page up to the current one begins, without the first */
+  starts = [];
 
-  async function revoke(id, keys) {
-    if (!(await ask('Revoke this lease?', el('p', '', `This deletes ${count(keys.length, 'key')}.`), 'Revoke', true))) return;
-    await call('lease/revoke', { ID: id });
-    notify('Lease revoked.');
-    await load();
+  /**
+   * The query for the current page.
+   * @param {Record<string, string>} [more]
+   */
+  query(more) {
+    const from = this.starts.at(-1);
+    return new URLSearchParams(from ? { ...more, from } : more).toString();
   }
 
-  async function row({ ID }) {
-    const state = await call('lease/timetolive', { ID, keys: true }, signal), keys = (state.keys || []).map(bytes_of).sort();
-    const body = el('div');
-    function toggle() {
-      if (!element.open) return opened.delete(ID);
-      opened.add(ID);
-      const link = (key) => el('li', '', h('a', { class: 'code', href: href('key', key) }, name_of(key)));
-      fill(body, el('ul', 'bare', keys.slice(0, kKeysShown).map(link), keys.length > kKeysShown && el('li', '', '…')),
-        keys.every((key) => may('WRITE', key)) && button('Revoke', () => revoke(ID, keys), 'danger'));
+  /**
+   * @param {string | undefined} next where the following page begins
+   * @param {() => unknown} refresh
+   */
+  controls(next, refresh) {
+    const starts = this.starts;
+    /** @param {string[]} wanted */
+    const go_to = (wanted) => () => {
+      this.starts = wanted;
+      return refresh();
+    };
+    return buttons(starts.length > 0 && button('Previous', go_to(starts.slice(0, -1))),
+      !!next && button('Next', go_to([...starts, next])));
+  }
+}
+
+/**
+ * A failed load leaves the old data under the frame's warning, but a refusal withdraws it.
+ * @param {HTMLElement} body
+ * @param {Error} error
+ */
+function show_failure(body, error) {
+  if (is_kind(error, 'denied')) redraw(body, warning(error.message));
+  else body.querySelector('.loading')?.remove();
+}
+
+const loading = () => el('div', '', el('p', 'quiet loading', 'Loading…'));
+
+// --- the list ---
+
+/** @param {Message} lease */
+function lease_row(lease) {
+  const keys = lease.has_more_keys ? `over ${count(lease.key_count, 'key')}` : count(lease.key_count, 'key');
+  return h('li', { class: 'lease', 'data-key': lease.id },
+    h('a', { class: 'code', href: `#/leases/${lease.id}` }, lease.id),
+    el('span', 'first-key code', name_of(bytes_of(lease.first_key))),
+    el('span', 'about', `${keys}, TTL ${duration(lease.granted_ttl)}`));
+}
+
+// The list keeps its place while one of its leases is open.
+const list_state = { search: '', pager: new Pager() };
+
+/** @param {AbortSignal} signal */
+function show_list(signal) {
+  const body = loading();
+  const { pager } = list_state;
+
+  /** @param {Message} answer */
+  function draw(answer) {
+    const found = count(answer.count, 'lease') + (list_state.search ? ' found' : '');
+    redraw(body, h('p', { class: 'quiet', role: 'status' }, found,
+      answer.is_partial && '. Only leases with a key that you may read are listed, and only those keys are counted.'),
+    el('ul', 'bare leases', answer.leases.map(lease_row)), pager.controls(answer.next, refresh));
+  }
+
+  /** @param {Event} event */
+  function oninput(event) {
+    list_state.search = /** @type {HTMLInputElement} */ (event.currentTarget).value.trim().toLowerCase().replace(/^0x/, '');
+    pager.starts = [];
+    refresh();
+  }
+
+  const refresh = keep_fresh({
+    load: () => get('leases?' + pager.query({ search: list_state.search }), signal),
+    draw,
+    fail: (error) => show_failure(body, error),
+    interval_ms: kRefreshMs,
+    signal,
+  });
+  const search = field('Search by ID', 'search',
+    { type: 'search', class: 'code', autocapitalize: 'off', maxlength: 40, value: list_state.search, oninput });
+  return el('div', 'page', el('h1', '', 'Leases'), search, body);
+}
+
+// --- one lease ---
+
+/**
+ * What a revocation of the lease deletes.
+ * @param {string} id
+ * @param {Message} lease with the first page of its keys
+ */
+function consequences(id, lease) {
+  const named = lease.keys.slice(0, kKeysInDialog);
+  const others = lease.key_count - named.length;
+  const effect = named.length === 0 ? ' has no keys.' : ` will end, and ${count(lease.key_count, 'key')} will be deleted:`;
+  return [
+    el('p', '', 'Lease ', el('code', '', id), effect),
+    el('ul', 'bare', named.map((/** @type {string} */ key) => el('li', 'code', name_of(bytes_of(key)))),
+      others > 0 && el('li', 'quiet', `and ${number(others)} more`)),
+  ];
+}
+
+/**
+ * Asks, and revokes the lease if it still has exactly the keys that the question counted.
+ * @param {string} id
+ */
+async function revoke(id) {
+  const lease = await get(`leases/${id}`);
+  if (!lease.exists) throw new ApiError('unknown_lease');
+  if (!lease.may_revoke) throw new ApiError('denied');
+  if (!(await ask('Revoke this lease?', consequences(id, lease), 'Revoke', true))) return;
+  const answer = await send(`leases/${id}?digest=${lease.digest}`, { method: 'POST' }).catch((error) => {
+    throw error.outcome_unknown ? new Error(`${error.message} The lease may have been revoked, or may still be.`) : error;
+  });
+  if (!answer.revoked) throw new Error('The keys of the lease have changed in the meantime, so it was not revoked.');
+  notify(`Lease ${id} revoked.`);
+}
+
+/** @param {string} base64 */
+function key_row(base64) {
+  const key = bytes_of(base64);
+  return h('li', { 'data-key': base64 }, h('a', { class: 'code', href: href('key', key) }, name_of(key)));
+}
+
+/** @param {Message} lease */
+function lease_facts(lease) {
+  return el('dl', 'facts',
+    fact('Expires in', lease.ttl > 0 ? duration(lease.ttl) : 'less than 1 s'),
+    fact('TTL', duration(lease.granted_ttl)),
+    fact(lease.has_hidden_keys ? 'Readable keys' : 'Keys', number(lease.key_count)));
+}
+
+/**
+ * @param {string} id 16 hexadecimal digits
+ * @param {AbortSignal} signal
+ */
+function show_lease(id, signal) {
+  const body = loading();
+  const actions = buttons();
+  const pager = new Pager();
+
+  /** @param {Message} lease */
+  function draw(lease) {
+    redraw(actions, lease.may_revoke && button('Revoke', () => revoke(id).finally(refresh), 'danger'));
+    if (!lease.exists) {
+      redraw(body, el('p', '', 'This lease does not exist. It may have expired or been revoked.'));
+      return;
     }
-    const left = state.TTL > 0 ? `expires in ${duration(state.TTL)} (TTL ${duration(state.grantedTTL)})` : 'expired';
-    const element = h('details', { class: 'lease', open: opened.has(ID), ontoggle: toggle },
-      el('summary', '', el('code', '', id_text(ID)), el('span', '', left), el('span', 'about', count(keys.length, 'key'))),
-      body);
-    toggle();
-    return element;
+    redraw(body, lease_facts(lease), lease.has_hidden_keys && quiet('The lease also has keys that you may not read.'),
+      el('ul', 'bare lease-keys', lease.keys.map(key_row)), pager.controls(lease.next, refresh));
   }
 
-  async function load() {
-    const { leases = [] } = await call('lease/leases', {}, signal);
-    const all = await Promise.all(leases.slice(0, shown).map(row));
-    // Redrawing would take the focus from a keyboard user.
-    if (!rows.querySelector(':focus-visible')) {
-      fill(rows, all, leases.length > shown && button('Show more', () => ((shown += kPage), fill(rows), load())));
-    }
-    fill(status, quiet(count(leases.length, 'lease')));
-  }
-  repeat(load, kRefreshMs, signal, (error) =>
-    fill(status, warning(error.kind === 'denied' ? 'Listing leases needs read permission on all of their keys.' : error.message)));
-  return el('div', 'page', el('h1', '', 'Leases'), status, rows);
+  const refresh = keep_fresh({
+    load: () => get(`leases/${id}?${pager.query()}`, signal),
+    draw,
+    fail: (error) => show_failure(body, error),
+    interval_ms: kRefreshMs,
+    signal,
+  });
+  return el('div', 'page', h('a', { href: '#/leases/' }, 'All leases'),
+    el('div', 'title', el('h1', '', 'Lease ', el('code', '', id)), actions), body);
+}
+
+/**
+ * @param {string} id from the address, in hexadecimal; empty for the list
+ * @param {AbortSignal} signal
+ */
+export function show_leases(id, signal) {
+  if (id === '') return show_list(signal);
+  if (/^[0-9a-f]{1,16}$/i.test(id)) return show_lease(id.toLowerCase().padStart(16, '0'), signal);
+  return el('div', 'page', el('h1', '', 'Leases'), warning('A lease ID has 1 to 16 hexadecimal digits.'));
 }

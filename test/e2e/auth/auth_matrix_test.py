@@ -122,6 +122,8 @@ PUBLIC_PAGES = ["/health", "/livez", "/readyz", "/version", "/metrics", "/debug/
 PAGES = [
     *((OPEN, "GET", page) for page in [*PUBLIC_PAGES, "/debug/requests", "/openapi.json", "/v3/rpc.swagger.json", "/ui/"]),
     (OPEN, "GET", "/health/can-stop"), (CLOSED, "GET", "/health/report"),
+    # Lease 77 is 4d. Without its digest it is not revoked.
+    (USER, "GET", "/ui/leases"), (USER, "GET", "/ui/leases/4d"), (READ, "POST", "/ui/leases/4d"),
     (READ, "GET", f"/kv/{IN}"), (READ, "HEAD", f"/kv/{IN}"), (READ, "GET", f"/kv/{IN}?rev=1"),
     (READ, "GET", f"/kv/{IN}?prefix"), (READ, "GET", f"/kv/{IN}/?watch"),
     (BOTH, "GET", "/kv/?prefix"), (BOTH, "GET", "/kv/?watch"), (USER, "GET", "/kv/"),

@@ -49,6 +49,7 @@ CLIENT_PAGES = {
     "/ui/undo/deletions": "GET", "/ui/undo/preview": "GET ?revision=2", "/ui/undo/apply": "POST ?revision=2",
     "/ui/import": "POST", "/ui/downloads": "POST ?file=export", "/ui/download": "GET ?ticket=",
     "/v3": "GET", "/v3/": "GET", "/v3/rpc.swagger.json": "GET",
+    "/ui/leases": "GET",
     "/v3beta/": "POST kv/range", "/v3alpha/": "POST kv/range",
     "/v3/browse/": "POST members", "/v2/": "GET keys/", "/v2/keys": "GET", "/v2/members": "GET", "/v2/machines": "GET",
     "/v2/stats/": "GET self", "/new": "GET", "/discovery/": "GET", "/leader": "GET",
