@@ -14,14 +14,14 @@ deps-static: deps  ## ... and what the static programs need, with the source of 
 deps-bench: deps-test  ## ... and what the benchmarks need
 	@$(DEPS) apt nghttp2-client valgrind strace nftables libfuse3-dev e2fsprogs procps
 deps-lint: deps-test  ## ... and what lint needs
-	@$(DEPS) apt clang-format-19 clang-tidy-22 shellcheck flake8 mypy
+	@$(DEPS) apt clang-format-19 clang-tidy-22 shellcheck flake8 mypy eslint node-typescript
 deps-clang: deps-test  ## ... and what DEV=1, sanitize and fuzz need
 	@$(DEPS) apt clang-19 libclang-rt-19-dev llvm-19 mold
 deps-fuzz: deps-clang
 deps-chart: deps-test  ## ... and what test-chart needs (Helm, Prometheus, Compose and Kubernetes are not installed)
 	@$(DEPS) apt python3-yaml iproute2 skopeo umoci procps
 deps-browser: deps-test  ## ... and what test-browser needs
-	@$(DEPS) apt chromium chromium-driver python3-selenium libnss3-tools fonts-dejavu-core
+	@$(DEPS) apt chromium chromium-driver python3-selenium libnss3-tools fonts-dejavu-core nodejs
 deps-model:  ## ... and what model needs
 	@$(DEPS) apt gcc libc6-dev spin
 deps-arm64: deps-test  ## ... and what arm64 needs

@@ -69,7 +69,8 @@ INPUT_TESTS := $(DAMAGE) $(FUZZERS:%="$(REPLAY) %")
 TEST_PROGRAMS := $(if $(SIM_TESTS),$(SIM)) $(UNIT) $(DAMAGE) $(REPLAY)
 SHORT_SIM := "$(SIM) '-tc=cluster: every promise*'"
 PACKAGE_TESTS := $(patsubst %,test/e2e/packaging/%_test.py,install libraries static)
-BROWSER_TESTS := $(sort $(wildcard test/e2e/browser/*_test.py))
+BROWSER_TESTS := $(sort $(wildcard test/e2e/browser/*_test.py)) \
+  $(patsubst %,"test/unit/page/run %",$(wildcard test/unit/page/*.test.mjs))
 E2E_TESTS := $(filter-out $(PACKAGE_TESTS) test/e2e/browser/%,$(sort $(wildcard test/e2e/*/*_test.py)))
 # End-to-end tests that also run at a follower of three distant members. `make test` runs the sample.
 ZONES_SAMPLE := "test/e2e/in_zones test/e2e/api/kv_test.py KeyValue"
@@ -127,7 +128,7 @@ qualify:  ## all that CI does not run, on the program as it ships; takes hours a
 	@test/qualify $(PARTS)
 
 .PHONY: test-browser
-test-browser: deps-browser  ## the console in Chromium, or with BROWSER=firefox; SCREENSHOTS=dir saves pictures
+test-browser: deps-browser  ## the console, in Chromium or with BROWSER=firefox; SCREENSHOTS=dir saves pictures
 	@$(MAKE) --no-print-directory all
 	@$(E2E_ENV) test/run $(BROWSER_TESTS)
 

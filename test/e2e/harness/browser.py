@@ -108,7 +108,7 @@ class Firefox:
         for argument in ("-headless", "-profile", f"{home}/profile"):
             options.add_argument(argument)
         for name, value in {"security.default_personal_cert": "Select Automatically", "network.proxy.type": 0,
-                            "network.dns.disabled": True, "browser.download.folderList": 2,
+                            "network.dns.disabled": True, "devtools.jsonview.enabled": False, "browser.download.folderList": 2,
                             "browser.download.dir": f"{home}/downloads", "browser.download.alwaysOpenPanel": False}.items():
             options.set_preference(name, value)
         service = FirefoxService(shutil.which("geckodriver"), service_args=["--allow-system-access"], log_path=f"{home}/log",
