@@ -144,7 +144,7 @@ export class UndoDialog {
    * @param {() => Promise<void>} retry
    */
   draw_failure(error, extent, retry) {
-    const may_pass = !is_kind(error, 'compacted', 'future_revision', 'denied', 'login');
+    const may_pass = !is_kind(error, 'compacted', 'future_revision', 'denied');
     const content = [warning(failure_text(error, this.revision), ' ', extent),
       may_pass && quiet('It is safe to try again: keys that are back stay as they are.')];
     this.draw(content, may_pass && button('Try again', retry, 'primary'), 'Close');
