@@ -1,18 +1,12 @@
 #!/usr/bin/env python3
 """Deleting a folder, Undo in its notice, and the list of deletions."""
 
-import base64
-
 import harness
 from harness import auth_client
-from harness.browser import BrowserTest, ConsoleTest
+from harness.browser import BrowserTest, ConsoleTest, address
 from harness.key_store import KeyStore, delete_of, put_of
 
 ROW = ".deletions li[data-key]"
-
-
-def address(folder):
-    return "keys/" + base64.urlsafe_b64encode(folder.encode()).decode().rstrip("=")
 
 
 def row_of(revision):
@@ -33,7 +27,7 @@ class UndoCase(ConsoleTest):
         return values
 
     def ask_to_delete(self):
-        self.open(address(self.folder))
+        self.open(address("keys", self.folder))
         self.browser.click("Delete folder")
         self.browser.wait_for("dialog h2", "Delete")
 
@@ -46,7 +40,7 @@ class UndoCase(ConsoleTest):
         self.browser.click("Undo", within="#notices")
 
     def open_list(self):
-        self.open(address(self.folder))
+        self.open(address("keys", self.folder))
         self.browser.click("Deleted")
         self.browser.wait_for(".deletions h1", "Deletions in")
 
@@ -246,7 +240,7 @@ class Permissions(BrowserTest):
         root.grant("some", "READ", "/p/read")
         root.grant("some", "READWRITE", "/p/write")
         root.add_user("some", "some")
-        self.browser.open(member, address("/p/"))
+        self.browser.open(member, address("keys", "/p/"))
         self.browser.log_in("some", "some")
         self.browser.click("Deleted")
         self.browser.click("Undo", within=row_of(revision))
