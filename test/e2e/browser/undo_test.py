@@ -110,9 +110,9 @@ class Notice(UndoCase):
         self.browser.wait_for("dialog", "quota exceeded")
         self.assertIn(f"partly done: at least {len(self.store.values(self.folder))} keys", self.browser.text("dialog"))
         self.browser.screenshot("undo-failed")
-        with self.proxy.fail("undo/apply", "etcdserver: no leader"):
+        with self.proxy.fail("undo/apply", "etcdserver: invalid auth token", status=401):
             self.browser.click("Try again")
-            self.browser.wait_for("dialog", "quorum. The undo is partly done")
+            self.browser.wait_for("dialog", "Log in again. The undo is partly done")
         self.member.ctl("quota", "set", self.folder, "--keys=400")
         self.browser.click("Try again")
         self.browser.wait_for(".notice", "Restored")
@@ -250,6 +250,21 @@ class Permissions(BrowserTest):
         self.browser.wait_for("dialog", "Restored 1 key.Skipped 1 key. No permission to write:/p/read")
         self.assertNotIn("hidden", self.browser.text())
         self.assertEqual(KeyStore(member, root).values(), {"/p/write": "3"})
+
+    def test_an_undo_goes_on_after_a_new_login(self):
+        member = self.enterContext(harness.Member("--bcrypt-cost=4"))
+        KeyStore(member).put("/p/key")
+        revision = KeyStore(member).delete_prefix("/p/")
+        auth_client.enable(member)
+        self.browser.open(member, address("keys", "/p/"))
+        self.browser.log_in("root", "root")
+        self.browser.click("Deleted")
+        self.browser.click("Undo", within=row_of(revision))
+        self.browser.wait_for("dialog", "Brings back 1 key")
+        member.restart()
+        self.browser.log_in("root", "root")
+        self.browser.click("Undo", within="dialog.undo")
+        self.browser.wait_for(".notice", "Restored 1 key.")
 
 
 if __name__ == "__main__":
