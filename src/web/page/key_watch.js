@@ -1,7 +1,7 @@
 // The watch pane: the latest changes in a folder, the newest first. It says when it is interrupted, and where it has a gap.
 import { watch } from './api.js';
 import { bytes_of, href, is_secret, range_of } from './bytes.js';
-import { el, h, name_of, quiet, redraw, warning } from './dom.js';
+import { button, el, h, name_of, quiet, redraw, warning } from './dom.js';
 import { is_kind } from './errors.js';
 import { count, number, size } from './formats.js';
 import { name_in } from './key_list.js';
@@ -26,8 +26,9 @@ function show_event(folder, { kv, type }) {
     el('span', 'about value', is_secret(key, value) ? '(secret)' : name_of(value, kValueLengthMax)));
 }
 
-const show_gap = () => el('li', '', now(), el('span', 'tag bad', 'gap'),
-  el('span', '', 'Changes may be missing here. The history was compacted before the watch could read it.'));
+/** @param {string} reason */
+const show_gap = (reason) =>
+  el('li', '', now(), el('span', 'tag bad', 'gap'), el('span', '', `Changes may be missing here. ${reason}`));
 
 /**
  * @param {string} folder
@@ -63,11 +64,21 @@ export function show_watch(folder, signal) {
       } catch (error) {
         if (!is_kind(error, 'compacted')) throw error;
         ++gaps;
-        rows.prepend(show_gap());
+        rows.prepend(show_gap('The history was compacted before the watch could read it.'));
       }
     }
   }
 
-  run().catch((error) => redraw(status, warning(`The watch has stopped. ${error.message}`)));
+  /** @param {Error} error */
+  function show_end(error) {
+    redraw(status, warning(`The watch has stopped. ${error.message} `, button('Start again', start_again, 'plain')));
+  }
+
+  function start_again() {
+    rows.prepend(show_gap('The watch had stopped.'));
+    run().catch(show_end);
+  }
+
+  run().catch(show_end);
   return el('div', 'watch', el('h1', '', 'Changes in ', el('code', '', name_of(folder) || 'all keys')), status, rows);
 }

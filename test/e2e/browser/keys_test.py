@@ -118,6 +118,16 @@ class Watch(KeysTest):
         self.assertRegex(japanese, "^[日本語]+…[日本語]+$")
         self.browser.screenshot("keys-watch")
 
+    def test_a_refused_watch_can_be_started_again(self):
+        with self.proxy.fail("v3/watch", "etcdserver: permission denied", code=7, status=403):
+            self.open(address("watch", "refused/"))
+            self.browser.wait_for(".detail .warning", "has stopped")
+        self.browser.click("Start again")
+        self.browser.wait_for(".detail", "Waiting for changes")
+        self.client.put("refused/key")
+        self.browser.wait_for(".detail", "1 change")
+        self.assertEqual(self.browser.all(".events .tag"), ["created", "gap"])
+
     def test_it_resumes_after_a_restart_and_reports_a_gap(self):
         self.watch("resume/")
         with self.proxy.drop("v3/watch"):
