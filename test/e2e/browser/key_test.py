@@ -2,6 +2,8 @@
 """The console's page of one key: its versions, its editor, and the form for a new key."""
 
 import base64
+import json
+import random
 import threading
 
 import harness
@@ -119,6 +121,31 @@ class Versions(KeyTest):
         self.click("Overwrite")
         self.wait_until_saved()
         self.assertEqual(self.stored(), (b"leased", 8))
+
+    def test_large_values_are_compared_and_restored(self):
+        document = json.dumps([{"n": number} for number in range(63_000)]).encode()
+        binaries = [random.Random(seed).randbytes(1_100_000) for seed in (1, 2)]
+        for old, new in ((document, b"[]"), binaries):
+            revision = self.put(old)
+            self.put(new)
+            self.browser.reset()
+            self.open_key()
+            self.click("Changes")
+            self.browser.wait_for(".key .diff")
+            self.open_revision(revision)
+            self.click("Restore", "Save")
+            self.wait_until_saved()
+            self.assertTrue(self.stored() == (old, 0))
+
+    def test_a_large_binary_value_is_edited(self):
+        value = random.Random(3).randbytes(1_100_000)
+        self.put(value)
+        self.open_key()
+        self.click("Edit")
+        self.browser.run("arguments[0].setRangeText('00 ', 0, 0)", self.browser.find("textarea"))
+        self.click("Review changes", "Save")
+        self.wait_until_saved()
+        self.assertTrue(self.stored() == (b"\0" + value, 0))
 
     def test_changes_tells_a_failure_from_a_compaction(self):
         self.put("one")
