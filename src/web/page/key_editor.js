@@ -1,12 +1,29 @@
 // Edits or restores a value in two steps: write the text, then review the difference and the lease, and save. A save succeeds
 // only if the key has not changed since it was read; otherwise the user sees the new difference and decides.
-import { action, button, buttons, draft, el, fill, h, may_discard, notify, quiet, redraw, select, warning } from './dom.js';
+import { from_array } from './bytes.js';
+import {
+  action, button, buttons, draft, el, field, fill, h, may_discard, notify, quiet, redraw, select, warning,
+} from './dom.js';
+import { ApiError } from './errors.js';
 import { lease_text } from './formats.js';
 import { seconds_left, Writer } from './key_store.js';
 import { difference } from './key_value.js';
 import { editable, indent_json, json_error } from './values.js';
 
 /** @typedef {import('./key_store.js').Pair} Pair */
+
+const kFileBytesMax = 100e6; // far above what members accept, and below what would crash the tab
+const kTextMax = 2e6; // characters; a textarea with more blocks the tab for seconds
+
+/**
+ * As editable(), but a value that is too large for a textarea has no text.
+ * @param {string} value
+ */
+function codec_of(value) {
+  const codec = editable(value);
+  const is_too_large = codec.text.length > kTextMax;
+  return { ...codec, text: is_too_large ? '' : codec.text, is_too_large };
+}
 
 /**
  * Says what becomes of the key's lease, or lets the user choose.
@@ -47,7 +64,7 @@ export class Editor {
     this.is_closed = false;
     /** @type {string | null} the text under review; null while the user writes */
     this.reviewed = null;
-    this.codec = editable(source.value);
+    this.codec = codec_of(source.value);
     /** The text for which nothing would be lost. */
     this.clean_text = this.codec.text;
     this.input = h('textarea', { class: 'code', spellcheck: 'false', autocapitalize: 'off', 'aria-label': 'Value', rows: 18 });
@@ -89,10 +106,31 @@ export class Editor {
     });
   }
 
+  /** Offers to replace the value with a file's content. */
+  choose_file() {
+    /** @param {Event} event */
+    const load = async (event) => {
+      const file = /** @type {HTMLInputElement} */ (event.currentTarget).files?.[0];
+      if (!file) return;
+      if (file.size > kFileBytesMax) throw new ApiError('too_large');
+      this.source = { ...this.source, value: from_array(new Uint8Array(await file.arrayBuffer())) };
+      await this.review(false);
+    };
+    this.reviewed = null;
+    fill(this.step, quiet('This value is too large to edit here. Download it, change the file, and choose it below.'),
+      field('New value', 'file', { type: 'file', onchange: action(load) }), buttons(this.cancel_button()));
+  }
+
   write() {
+    if (this.codec.is_too_large) {
+      this.choose_file();
+      return;
+    }
     const indent = () => {
       JSON.parse(this.input.value); // throws what is wrong
-      this.input.value = indent_json(this.input.value);
+      const indented = indent_json(this.input.value);
+      if (indented.length > kTextMax) throw new Error('The indented value would be too large to edit here.');
+      this.input.value = indented;
     };
     const is_json = /^\s*[[{]/.test(this.input.value);
     this.reviewed = null;

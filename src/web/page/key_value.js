@@ -1,15 +1,16 @@
 // One version's value in the form that the user chooses, or its difference from the version before.
 import { is_secret } from './bytes.js';
 import { show_diff } from './diff.js';
-import { button, el, h, quiet, redraw, warning } from './dom.js';
+import { button, buttons, el, h, quiet, redraw, warning } from './dom.js';
 import { is_kind } from './errors.js';
-import { count } from './formats.js';
+import { number } from './formats.js';
 import { read_pair } from './key_store.js';
-import { editable, forms_of } from './values.js';
+import { editable, forms_of, split_text } from './values.js';
 
 /** @typedef {import('./key_store.js').Pair} Pair */
 
-const kShownMax = 200000; // characters before "Show all"
+const kPartLength = 50000; // characters on the page at a time; laying out one long line takes quadratic time
+const kNarrow = '(max-width: 72rem)'; // too narrow for 16 bytes in a row of hexadecimal
 const kChanges = 'Changes';
 
 let preferred = ''; // the form that the user last chose
@@ -35,7 +36,6 @@ export class ValueView {
     /** @type {Pair | null} */
     this.pair = null;
     this.is_revealed = false;
-    this.shows_all = false;
     this.drawings = 0; // so that a late answer is not shown for another version or form
     this.body = h('div', { 'data-key': 'body' });
     this.element = h('div', { class: 'value', 'data-key': 'value' });
@@ -59,14 +59,14 @@ export class ValueView {
       redraw(this.element, button('•••••••• Reveal secret', reveal));
       return;
     }
-    const forms = new Map(forms_of(pair.value));
+    const forms = new Map(forms_of(pair.value, matchMedia(kNarrow).matches ? 8 : 16));
     const names = pair.version > 1 ? [...forms.keys(), kChanges] : [...forms.keys()];
     const chosen = names.includes(preferred) ? preferred : names[0];
     const options = names.map((name) => this.option(name, pair));
     redraw(this.element, el('fieldset', 'forms', el('legend', 'unseen', 'Show as'), options), this.body);
     this.element.querySelectorAll('input').forEach((input) => (input.checked = input.value === chosen));
     const text = forms.get(chosen);
-    if (text) this.draw_text(text());
+    if (text) this.draw_text(split_text(text(), kPartLength), chosen === 'Hex');
     else this.draw_changes(pair);
   }
 
@@ -83,16 +83,19 @@ export class ValueView {
     return h('label', { 'data-key': name }, input, el('span', '', name));
   }
 
-  /** @param {string} text */
-  draw_text(text) {
-    const shown = this.shows_all || text.length <= kShownMax ? text : text.slice(0, kShownMax).replace(/[\ud800-\udbff]$/, '');
-    const show_all = () => {
-      this.shows_all = true;
-      this.draw_text(text);
-    };
-    redraw(this.body,
-      h('pre', { class: 'code', tabindex: '0', 'aria-label': 'Value' }, shown || '(empty)'),
-      shown !== text && quiet(`${count(text.length - shown.length, 'more character')}. `, button('Show all', show_all)));
+  /**
+   * @param {string[]} parts
+   * @param {boolean} is_hex
+   * @param {number} shown the index of a part
+   */
+  draw_text(parts, is_hex, shown = 0) {
+    /** @param {number} step */
+    const turn = (step) => () => this.draw_text(parts, is_hex, (shown + step + parts.length) % parts.length);
+    const properties = { class: is_hex ? 'code hex' : 'code', tabindex: '0', 'aria-label': 'Value', 'data-key': shown };
+    redraw(this.body, h('pre', properties, parts[shown] ?? '(empty)'), parts.length > 1 && [
+      quiet(`Part ${number(shown + 1)} of ${number(parts.length)}`),
+      buttons(button('Previous part', turn(-1)), button('Next part', turn(1))),
+    ]);
   }
 
   /** @param {Pair} pair */

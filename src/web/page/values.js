@@ -176,6 +176,25 @@ export function forms_of(bytes, hex_row_bytes = kRowBytes) {
 }
 
 /**
+ * Cuts a text into parts: after a line if one ends in the second half of a part, and never inside a character.
+ * @param {string} text
+ * @param {number} length_max at least 2
+ */
+export function split_text(text, length_max) {
+  const parts = [];
+  for (let begin = 0; begin < text.length;) {
+    let part = text.slice(begin, begin + length_max);
+    if (begin + part.length < text.length) {
+      const lines_length = part.lastIndexOf('\n') + 1;
+      part = lines_length > length_max / 2 ? part.slice(0, lines_length) : part.replace(/[\ud800-\udbff]$/, '');
+    }
+    parts.push(part);
+    begin += part.length;
+  }
+  return parts;
+}
+
+/**
  * A value as the text of an editor. A textarea turns every line ending into LF, so CRLF is restored on saving, and a value
  * with mixed endings is edited as hexadecimal, like a binary one.
  * @param {Bytes} bytes

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 
 import { from_text } from '../../../src/web/page/bytes.js';
-import { editable, forms_of, indent_json, json_error } from '../../../src/web/page/values.js';
+import { editable, forms_of, indent_json, json_error, split_text } from '../../../src/web/page/values.js';
 import { for_seeds } from './random.mjs';
 
 const form = (bytes, name) => new Map(forms_of(bytes)).get(name)();
@@ -65,6 +65,18 @@ test('rows of hexadecimal', () => {
   assert.equal(form('0123456789abcde\xff\0~', 'Hex'),
     '000000  30 31 32 33 34 35 36 37  38 39 61 62 63 64 65 ff  0123456789abcde·\n' + '000010  00 7e'.padEnd(58) + '·~');
 });
+
+test('parts of a text end with a line if they can', () => {
+  assert.deepEqual(split_text('abc\nd\nefghi\nj', 5), ['abc\n', 'd\nefg', 'hi\nj']);
+});
+
+test('parts of a text are short, have whole characters, and lose nothing', () => for_seeds((random) => {
+  const text = random.text(50);
+  const length_max = 2 + random.below(9);
+  const parts = split_text(text, length_max);
+  assert.equal(parts.join(''), text);
+  for (const part of parts) assert.ok(part.length <= length_max && !/\p{Surrogate}/u.test(part), part);
+}));
 
 test('what is edited as hexadecimal', () => {
   for (const [bytes, text, hex] of [
