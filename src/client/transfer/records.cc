@@ -9,6 +9,7 @@
 #include "base/text/trimmed.h"
 #include "base/text/utf16.h"
 #include "base/text/utf8.h"
+#include "wire/json_scanner.h"
 
 namespace client {
 
@@ -21,6 +22,7 @@ namespace {
 using Record = nlohmann::json;
 
 constexpr size_t kLineSourceReadBytes = 1 << 20;
+constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
 Status invalid_record(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
@@ -33,6 +35,14 @@ bool is_needed(int depth, Record::parse_event_t event, Record& parsed) {
   if (depth > 1) return false;
   if (event != Record::parse_event_t::key) return true;
   return std::ranges::find(kFields, parsed.get_ref<const std::string&>()) != std::end(kFields);
+}
+
+// The scanner rejects a long line that is nested too deeply at once. The parser would need ten bytes for each bracket.
+Record parse_line(std::string_view line) {
+  std::string_view rest = line;
+  base::take_prefix(rest, kByteOrderMark);
+  if (rest.size() > wire::kJsonDepthMax && wire::JsonScanner().scan(&rest) == wire::JsonScanner::Got::kError) return nullptr;
+  return base::parse_json(line, is_needed);
 }
 
 // Reads `name` as text or `name`_base64 as bytes. Exactly one of them must be present.
@@ -104,7 +114,7 @@ std::optional<RecordEncoding> parse_record_encoding(std::string_view name) {
 }
 
 Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding) {
-  const Record record = base::parse_json(line, is_needed);
+  const Record record = parse_line(line);
   if (!record.is_object()) {
     if (base::is_utf16(line)) return invalid_record("it is UTF-16 and must be UTF-8");
     const std::string_view text = base::trimmed(line);
@@ -139,7 +149,7 @@ Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding enco
 }
 
 bool is_blank_line(std::string_view line) {
-  base::take_prefix(line, "\xef\xbb\xbf");
+  base::take_prefix(line, kByteOrderMark);
   return line.find_first_not_of(" \t\r") == std::string_view::npos;
 }
 

@@ -99,3 +99,9 @@ TEST_CASE("records: fields that no check reads are ignored at any depth") {
   CHECK(parse_record(R"({"key":["a"],"value":"v"})").status().text() == "\"key\" must be a string");
   CHECK(parse_record(R"([{"key":"a","value":"v"}])").status().text() == "it is not a JSON object");
 }
+
+TEST_CASE("records: a line may be long, but not nested without a bound") {
+  const std::string opening(20'000, '['), closing(20'000, ']');
+  CHECK(parse_record("\xef\xbb\xbf{\"key\":\"a\",\"value\":\"" + opening + "\"}\r").ok());
+  CHECK(!parse_record(R"({"key":"a","value":"v","x":)" + opening + closing + "}").ok());
+}
