@@ -130,6 +130,13 @@ class Downloads(Transfer):
             self.browser.wait_for(".notice.bad", "The download of the export failed. This member cannot reach a quorum.")
         self.assertEqual(list(self.browser.downloads.iterdir()), [])
 
+    def test_a_member_that_hangs_is_reported(self):
+        self.open_folder("large/")
+        with self.proxy.hang("downloads"):
+            self.browser.click("Export")
+            self.browser.wait_for(".notice.bad", "The download of the export failed. The member did not answer in time.")
+        self.assertEqual(self.browser.all(".notice.busy"), [])
+
     def assert_nothing_is_saved(self):
         """The browser has dealt with the failed download once it has saved a later one."""
         self.open_folder("größe/")
@@ -157,8 +164,9 @@ class Downloads(Transfer):
             fault.wait()
             path = next(path for path, _ in self.proxy.requests if "download?ticket" in path)
             with socket.create_connection(self.proxy.member_address) as member:
-                member.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())  # as nginx asks by default
-                fault.answer = member.makefile("rb").read(500_000)
+                # Like nginx by default, this asks with HTTP/1.0, which has no chunks, and answers with HTTP/1.1.
+                member.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+                fault.answer = member.makefile("rb").read(500_000).replace(b"HTTP/1.0", b"HTTP/1.1", 1)
         self.assert_nothing_is_saved()
 
     def test_a_restart_ends_the_download(self):

@@ -105,6 +105,7 @@ class Firefox:
         options = webdriver.FirefoxOptions()
         options.binary_location = shutil.which("firefox-esr") or shutil.which("firefox")
         options.accept_insecure_certs = False
+        options.set_capability("unhandledPromptBehavior", "dismiss")  # It shows an alert for a download that fails early.
         for argument in ("-headless", "-profile", f"{home}/profile"):
             options.add_argument(argument)
         for name, value in {"security.default_personal_cert": "Select Automatically", "network.proxy.type": 0,
