@@ -259,7 +259,18 @@ export function notify(text, { kind = 'done', offer } = {}) {
  */
 export function report(error) {
   if (is_abort(error) || (error instanceof ApiError && error.kind === 'login')) return;
-  notify(error instanceof Error ? error.message : String(error), { kind: 'bad' });
+  const notice = notify(error instanceof Error ? error.message : String(error), { kind: 'bad' });
+  if (error instanceof ApiError) notice.dataset.error = error.kind;
+}
+
+/**
+ * Removes what report() has shown about a state that has ended.
+ * @param {import('./errors.js').ErrorKind[]} kinds
+ */
+export function withdraw_errors(...kinds) {
+  for (const kind of kinds) {
+    for (const notice of by_id('notices').querySelectorAll(`[data-error="${kind}"]`)) notice.remove();
+  }
 }
 
 /**

@@ -50,7 +50,7 @@ function show_freshness() {
  * @param {(data: Data) => void} options.draw
  * @param {(error: Error) => void} [options.fail] withdraws what must not stay without a current answer, such as "Healthy".
  *   It is also called while a load is overdue. The frame shows the error, unless the user lacks a permission.
- * @param {number} options.interval_ms
+ * @param {number | (() => number)} options.interval_ms
  * @param {number} [options.patience_ms] after which a load is overdue
  * @param {AbortSignal} options.signal
  * @returns {() => Promise<void>} loads and draws at once, as after a write; it never rejects
@@ -91,8 +91,9 @@ export function keep_fresh({ load, draw, fail, interval_ms, patience_ms = kPatie
     sources.add(source);
     while (!signal.aborted) {
       await refresh();
+      const pause_ms = typeof interval_ms === 'number' ? interval_ms : interval_ms();
       // A failure is tried again soon also where the interval is long, so that the page recovers with the member.
-      await sleep(source.problem ? Math.min(interval_ms, 2000) : interval_ms, signal);
+      await sleep(source.problem ? Math.min(pause_ms, 2000) : pause_ms, signal);
       await visible(signal);
     }
   }
@@ -106,18 +107,3 @@ export function keep_fresh({ load, draw, fail, interval_ms, patience_ms = kPatie
 }
 
 setInterval(show_freshness, 1000);
-
-/**
- * Polls without telling the frame, for pages that do not use keep_fresh() yet.
- * @param {() => Promise<unknown>} step
- * @param {number} interval_ms
- * @param {AbortSignal} signal
- * @param {(error: Error) => void} fail
- */
-export async function repeat(step, interval_ms, signal, fail) {
-  while (!signal.aborted) {
-    await step().catch((error) => signal.aborted || fail(error));
-    await sleep(interval_ms, signal);
-    await visible(signal);
-  }
-}

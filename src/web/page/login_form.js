@@ -4,7 +4,7 @@ import { from_text } from './bytes.js';
 import { action, button, buttons, el, field, fill, h, name_of, quiet, redraw, warning } from './dom.js';
 import { is_kind } from './errors.js';
 import { keep_fresh } from './fresh.js';
-import { show_health } from './overview.js';
+import { show_health } from './health.js';
 import { load_rights } from './rights.js';
 
 /** @typedef {(credentials: {name: string, password: string}) => Promise<void>} LogIn */

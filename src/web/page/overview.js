@@ -1,169 +1,256 @@
-// The start page: the server's health report with remedies, the backup, space, load, and maintenance actions.
+// The start page: the server's health report with remedies, the backup, space, quotas and load.
 import { call, read, session } from './api.js';
 import { bytes_of, href, show } from './bytes.js';
-import { ask, button, buttons, el, fact, field, fill, h, name_of, notify, quiet, select, warning } from './dom.js';
-import { count, duration, number, size, time_text } from './formats.js';
-import { repeat } from './fresh.js';
+import { button, buttons, el, fact, h, name_of, quiet, redraw, withdraw_errors } from './dom.js';
+import { ApiError, is_kind } from './errors.js';
+import { duration, number, size, time_text } from './formats.js';
+import { keep_fresh } from './fresh.js';
+import { leader_of, show_health, show_unknown_health } from './health.js';
+import { compact, compare_data, disarm_alarms, move_leader } from './maintenance.js';
 
-const kHealthMs = 3000, kUsageMs = 30000, kLoadMs = 2000;
+/** @typedef {import('./api.js').Message} Message */
+/** @typedef {import('./dom.js').Child} Child */
+/** @typedef {import('./formats.js').Integer} Integer */
+
+const kHealthMs = 3000;
+const kLoadMs = 2000;
+// Adding up the folders reads the whole index. The pause between two sums is this many times as long as the last one took.
+const kUsagePauseFactor = 30;
+const kUsageMsMax = 60000;
 const kRowsMax = 8;
 
-const finding = (one) => el('li', 'finding ' + one.severity,
-  el('span', 'tag', one.severity), el('div', '', el('b', '', one.where), ': ', one.what, el('div', 'about', one.advice)));
+// --- the store ---
 
-export function show_health({ findings = [], notes = [], summary }) {
-  const severity = findings[0]?.severity || 'healthy';
-  const title = findings.length ? count(findings.length, 'problem') : 'Healthy';
-  return el('section', 'card health ' + severity, el('h1', '', title), quiet(summary + '.'),
-    el('ul', 'bare', [...findings, ...notes].map(finding)));
-}
-
-const leader_of = (members) => members.find((state) => state.member.ID === state.status?.leader) ||
-  members.find((state) => members.some((other) => other.status?.leader === state.member.ID));
-
-function backup_text(members) {
-  const states = members.map((state) => state.backup).filter(Boolean), backup = leader_of(members)?.backup || states[0];
+/** @param {Message[]} states */
+function backup_text(states) {
+  const backup = leader_of(states)?.backup ?? states.find((state) => state.backup)?.backup;
   if (!backup) return 'None. Start the members with --backup-url.';
   if (backup.error) return (backup.starting ? 'Starting: ' : 'Failing: ') + backup.error;
   return backup.behind_ms >= 1000 ? `${duration(backup.behind_ms / 1000)} behind` : 'Up to date';
 }
 
-// The member that has verified the most decides, because any member may be the writer.
-function restorable_range(members) {
-  const reach = (backup) => Number(backup?.restorable_to_revision || 0);
-  const backup = members.map((state) => state.backup).filter(Boolean).sort((a, b) => reach(b) - reach(a))[0];
-  if (!reach(backup)) return null;
-  const end = (revision, ms) => [ms && time_text(ms) + ' ', el('span', 'about', `(revision ${number(revision)})`)];
-  return fact('Restorable', end(backup.restorable_from_revision, backup.restorable_from_unix_ms), ' to ',
-    end(backup.restorable_to_revision, backup.restorable_to_unix_ms));
+/**
+ * @param {Integer} revision
+ * @param {Integer} unix_ms
+ */
+const backup_point = (revision, unix_ms) =>
+  [unix_ms && time_text(unix_ms) + ' ', el('span', 'about', `(revision ${number(revision)})`)];
+
+/**
+ * The member that has verified the most decides, because any member may be the writer.
+ * @param {Message[]} states
+ */
+function restorable_range(states) {
+  const backups = states.map((state) => state.backup).filter((backup) => backup?.restorable_to_revision);
+  const [best] = backups.sort((a, b) => b.restorable_to_revision - a.restorable_to_revision);
+  return best && fact('Restorable', backup_point(best.restorable_from_revision, best.restorable_from_unix_ms), ' to ',
+    backup_point(best.restorable_to_revision, best.restorable_to_unix_ms));
 }
 
-function show_facts({ members, header }) {
-  const own = members.find((state) => state.member.ID === header.member_id)?.status || {}, quota = Number(own.dbSizeQuota);
+/**
+ * As in "2 MB of 8 MB" with a meter, or only the amount if there is no limit.
+ * @param {(amount: Integer) => string} text
+ * @param {Integer} used
+ * @param {Integer} limit
+ */
+function share(text, used, limit) {
+  const max = Number(limit ?? 0);
+  if (max <= 0) return text(used);
+  const meter = h('meter', { max, high: max * 0.8, optimum: 0, value: used ?? 0, 'aria-label': 'Quota used' });
+  return [`${text(used)} of ${text(max)}`, meter];
+}
+
+/** @param {Message} answer of browse/members */
+function store_facts(answer) {
+  /** @type {Message[]} */
+  const states = answer.members;
+  const own = states.find((state) => state.member.ID === answer.header.member_id)?.status;
   return el('dl', 'facts',
-    fact('Leader', leader_of(members)?.member.name || 'none'), fact('Revision', number(header.revision)),
-    fact('Backup', backup_text(members)), restorable_range(members),
-    fact('Space', `${size(own.dbSizeInUse)} in use`, quota > 0 && [` of ${size(quota)}`,
-      h('meter', { max: quota, high: quota * 0.8, optimum: 0, value: own.dbSizeInUse, 'aria-label': 'Quota used' })]));
+    fact('Leader', leader_of(states)?.member.name || 'none'),
+    fact('Revision', number(answer.header.revision)),
+    fact('Backup', backup_text(states)),
+    restorable_range(states),
+    fact('Space in use', own?.dbSize ? share(size, own.dbSizeInUse, own.dbSizeQuota) : 'unknown'));
 }
 
-const table = (titles, rows) => el('table', '', el('tr', '', titles.map((title) => el('th', '', title))),
-  rows.map((row) => el('tr', '', row.map((cell) => el('td', '', cell)))));
-const folder_link = (name) =>
-  h('a', { class: 'code', href: href('keys', bytes_of(name)) }, name_of(bytes_of(name), 60) || '(no folder)');
-const total = (rows, name) => rows.reduce((sum, row) => sum + Number(row[name] || 0), 0);
-const largest = (rows, a, b) => {
-  const weight = (row) => Number(row[a] || 0) + Number(row[b] || 0);
-  return rows.sort((x, y) => weight(y) - weight(x)).slice(0, kRowsMax);
-};
+// --- tables ---
 
-function show_usage({ parts = [] }) {
-  const row = (name, rows) =>
-    [name, number(total(rows, 'keys')), size(total(rows, 'bytes')), size(total(rows, 'history_bytes'))];
-  return table(['Folder', 'Keys', 'Live', 'History'],
-    [...largest(parts, 'bytes', 'history_bytes').map((part) => row(folder_link(part.name), [part])), row('Total', parts)]);
+/**
+ * @param {string[]} titles
+ * @param {{key: string, cells: Child[]}[]} rows
+ */
+function table(titles, rows) {
+  return el('table', '', el('tr', '', titles.map((title) => el('th', '', title))), rows.map(({ key, cells }) =>
+    h('tr', { 'data-key': key }, cells.map((cell, at) => h('td', { 'data-title': titles[at] }, cell)))));
 }
 
-function show_quotas({ quotas = [], quota_count }) {
-  const share = (show, used = 0, max) => [show(used), max && [` of ${show(max)} `,
-    h('meter', { max, high: max * 0.9, optimum: 0, value: used, 'aria-label': 'Quota used' })]];
-  const row = ({ definition: limit, ...used }) => [[folder_link(limit.prefix), limit.observe && ' (observed)'],
-    share(size, used.used_bytes, limit.bytes), share(number, used.used_keys, limit.keys),
-    limit.write_rate ? size(limit.write_rate) + '/s' : 'unlimited', number(used.exceeded)];
-  return quotas.length > 0 && el('section', 'card', el('h2', '', 'Quotas'),
-    table(['Prefix', 'Size with history', 'Keys', 'Write rate', 'Exceeded'], quotas.slice(0, kRowsMax).map(row)),
+/** @param {string | undefined} base64 */
+function folder_link(base64) {
+  const name = bytes_of(base64);
+  return h('a', { class: 'code', href: href('keys', name) }, name_of(name, 60) ?? '(no folder)');
+}
+
+/**
+ * @param {Message[]} rows
+ * @param {string[]} fields
+ */
+function total(rows, ...fields) {
+  return rows.flatMap((row) => fields.map((field) => Number(row[field] ?? 0))).reduce((sum, value) => sum + value, 0);
+}
+
+/**
+ * The rows of the heaviest folders, and one for the total of all.
+ * @param {Message[]} folders
+ * @param {string} name the field that names a folder
+ * @param {string[]} weights the fields whose sum orders them
+ * @param {(some: Message[]) => Child[]} cells_of
+ */
+function folder_rows(folders, name, weights, cells_of) {
+  const weighed = folders.map((folder) => ({ folder, weight: total([folder], ...weights) }));
+  const rows = weighed.sort((a, b) => b.weight - a.weight).slice(0, kRowsMax).map(({ folder }) =>
+    ({ key: 'folder ' + folder[name], cells: [folder_link(folder[name]), ...cells_of([folder])] }));
+  return [...rows, { key: 'total', cells: ['Total', ...cells_of(folders)] }];
+}
+
+/** @param {Message} answer of browse/usage */
+function usage_table({ parts = [] }) {
+  const rows = folder_rows(parts, 'name', ['bytes', 'history_bytes'],
+    (some) => [number(total(some, 'keys')), size(total(some, 'bytes')), size(total(some, 'history_bytes'))]);
+  return table(['Folder', 'Keys', 'Live', 'History'], rows);
+}
+
+/** @param {Message} quota */
+function quota_row({ definition, used_bytes, used_keys, exceeded }) {
+  const cells = [
+    [folder_link(definition.prefix), definition.observe && ' (observed)'],
+    share(size, used_bytes, definition.bytes),
+    share(number, used_keys, definition.keys),
+    definition.write_rate ? size(definition.write_rate) + '/s' : 'unlimited',
+    number(exceeded),
+  ];
+  return { key: definition.prefix ?? '', cells };
+}
+
+/** @param {Message} answer of browse/usage */
+function quota_card({ quotas = [], quota_count }) {
+  return quotas.length > 0 && el('section', 'card quotas', el('h2', '', 'Quotas'),
+    table(['Prefix', 'Size with history', 'Keys', 'Write rate', 'Exceeded'], quotas.slice(0, kRowsMax).map(quota_row)),
     quota_count > kRowsMax && quiet(`The fullest of ${number(quota_count)}; etcdctl quota list shows all.`));
 }
 
-function show_load({ folders = [], slowest = [], window_ms }) {
-  const rate = (rows, name) => (total(rows, name) * 1000) / (window_ms || 1);
-  const row = (name, rows) =>
-    [name, ...['reads', 'writes', 'failures'].map((kind) => rate(rows, kind).toFixed(1)), size(rate(rows, 'bytes_out'))];
-  const slow = slowest[0];
+/** @param {Message} answer of browse/traffic */
+function load_table({ folders = [], slowest = [], window_ms }) {
+  /** @type {(some: Message[], field: string) => number} */
+  const rate = (some, field) => (total(some, field) * 1000) / (window_ms || 1);
+  const rows = folder_rows(folders, 'folder', ['reads', 'writes'], (some) =>
+    [...['reads', 'writes', 'failures'].map((field) => rate(some, field).toFixed(1)), size(rate(some, 'bytes_out'))]);
+  const [slow] = slowest;
   return [
-    table(['Folder', 'Reads/s', 'Writes/s', 'Failed/s', 'Out/s'],
-      [...largest(folders, 'reads', 'writes').map((one) => row(folder_link(one.folder), [one])), row('Total', folders)]),
+    table(['Folder', 'Reads/s', 'Writes/s', 'Failed/s', 'Out/s'], rows),
     slow && el('p', 'about', `Slowest call in the last minute: ${slow.method.split('/').pop()} ${show(bytes_of(slow.key))}, `,
       `${number(Math.round(slow.took_us / 1000))} ms`),
   ];
 }
 
-// --- actions ---
-
-async function compact({ header }) {
-  const input = await ask('Compact the history?', [
-    el('p', '', 'Versions before this revision are deleted for good. Watchers that are behind it must start over.'),
-    field('Revision', 'revision', { type: 'number', min: 1, value: header.revision, required: true })], 'Compact', true);
-  if (!input) return;
-  await call('kv/compaction', { revision: input.revision, physical: true });
-  notify(`Compacted up to revision ${number(input.revision)}.`);
-}
-
-async function disarm() {
-  const { alarms = [] } = await call('maintenance/alarm', { action: 'GET' });
-  if (!alarms.length) return notify('No alarm is active.');
-  const text = `Active: ${[...new Set(alarms.map((one) => one.alarm))].join(', ')}. Fix the cause first.`;
-  if (!(await ask('Disarm all alarms?', el('p', '', text), 'Disarm', true))) return;
-  for (const alarm of alarms) await call('maintenance/alarm', { ...alarm, action: 'DEACTIVATE' });
-  notify('Alarms disarmed.');
-}
+// --- the page ---
 
 const save_snapshot = async () => (await import('./transfer.js')).download_snapshot();
+const placeholder = () => el('div', '', quiet('Loading…'));
 
-async function move_leader({ members, header }) {
-  const leader = leader_of(members)?.member;
-  if (!leader) throw new Error('There is no leader.');
-  if (leader.ID !== header.member_id) {
-    const url = leader.clientURLs?.find((one) => /^https?:\/\//.test(one));
-    const text = el('p', '', `Only the leader, ${leader.name}, can hand over. Use its console or etcdctl move-leader.`);
-    if ((await ask('Move the leader', text, 'Open its console')) && url) location.assign(url + '/ui/');
-    return;
+/**
+ * Figures stay under the frame's warning of their age, unless the user may no longer see them.
+ * @param {HTMLElement} place
+ * @param {Error} error
+ */
+function show_failure(place, error) {
+  if (is_kind(error, 'denied')) redraw(place, quiet('You do not have permission to see this.'));
+  else if (!place.querySelector('table, dl')) redraw(place, quiet('Not available.'));
+}
+
+/**
+ * @param {() => Child} actions
+ * @param {AbortSignal} signal
+ */
+function follow_members(actions, signal) {
+  const health = placeholder();
+  const store = placeholder();
+  /** @param {Message} answer */
+  function draw(answer) {
+    const has_recovered = !answer.health.findings && !health.querySelector('.healthy');
+    if (has_recovered) withdraw_errors('unreachable', 'timeout', 'no_quorum', 'no_space');
+    redraw(health, show_health(answer.health));
+    redraw(store, store_facts(answer), session.root && actions());
   }
-  const voters = members.filter((state) => state.status && state.member !== leader && !state.member.isLearner);
-  if (!voters.length) throw new Error('No other voter is running.');
-  const options = voters.map(({ member }) => [member.ID, member.name]);
-  const input = await ask('Move the leader', select('New leader', 'targetID', options), 'Move');
-  if (!input) return;
-  await call('maintenance/transfer-leadership', input);
-  notify('Leader moved.');
+  /** @param {Error} error */
+  function fail(error) {
+    redraw(health, show_unknown_health(error));
+    show_failure(store, error);
+  }
+  const refresh = keep_fresh({ load: () => call('browse/members', {}, signal), draw, fail, interval_ms: kHealthMs, signal });
+  return { health, store, refresh };
 }
 
-// Hashing reads all data, so it runs only on request.
-async function compare_data() {
-  const { health } = await call('browse/members', { compare_data: true });
-  return [el('h2', '', `Data of ${count(health.members_compared, 'member')} compared at ${new Date().toLocaleTimeString()}`),
-    show_health(health)];
-}
-
-export function show_overview(signal) {
-  const [health, facts, usage, load] = Array.from({ length: 4 }, () => el('div', '', quiet('Loading…'))), compared = el('div');
-  const fail = (place) => (error) =>
-    fill(place, error.kind === 'denied' ? quiet('You do not have permission to see this.') : warning(error.message));
-  async function refresh() {
-    const answer = await call('browse/members', {}, signal);
-    fill(health, show_health(answer.health));
-    fill(facts, show_facts(answer));
+/** @param {AbortSignal} signal */
+function follow_usage(signal) {
+  const usage = placeholder();
+  const quotas = el('div', 'cards');
+  let took_ms = 0;
+  async function load() {
+    const began = performance.now();
+    const answer = await read('browse/usage', {}, signal);
+    took_ms = performance.now() - began;
     return answer;
   }
-  const quotas = el('div', 'cards');
-  async function refresh_usage() {
-    const answer = await read('browse/usage', {}, signal);
-    fill(usage, show_usage(answer));
-    fill(quotas, show_quotas(answer));
+  /** @param {Message} answer */
+  function draw(answer) {
+    redraw(usage, usage_table(answer));
+    redraw(quotas, quota_card(answer));
   }
-  repeat(refresh, kHealthMs, signal, (error) => [health, facts].forEach((place) => fail(place)(error)));
-  repeat(refresh_usage, kUsageMs, signal, fail(usage));
-  const refresh_load = async () => fill(load, show_load(await call('browse/traffic', {}, signal)));
-  if (session.root) repeat(refresh_load, kLoadMs, signal, fail(load));
-  else fail(load)({ kind: 'denied' });
-  const act = (label, run) => button(label, async () => {
-    await run(await refresh());
-    await Promise.all([refresh(), refresh_usage()]);
+  /** @param {Error} error */
+  function fail(error) {
+    show_failure(usage, error);
+    if (is_kind(error, 'denied')) redraw(quotas);
+  }
+  const interval_ms = () => Math.min(Math.max(kHealthMs, took_ms * kUsagePauseFactor), kUsageMsMax);
+  return { usage, quotas, refresh: keep_fresh({ load, draw, fail, interval_ms, signal }) };
+}
+
+/** @param {AbortSignal} signal */
+function follow_load(signal) {
+  const place = placeholder();
+  keep_fresh({
+    // A refused call would count as a failure in the member's own figures.
+    load: () => (session.root ? call('browse/traffic', {}, signal) : Promise.reject(new ApiError('denied'))),
+    draw: (answer) => redraw(place, load_table(answer)),
+    fail: (error) => show_failure(place, error),
+    interval_ms: kLoadMs,
+    signal,
   });
-  const card = (title, ...body) => el('section', 'card', el('h2', '', title), body);
-  return el('div', 'page overview', health, compared, el('div', 'cards',
-    card('Store', facts, session.root && buttons(act('Compact', compact), act('Disarm alarms', disarm),
-      act('Download snapshot', save_snapshot), act('Move leader', move_leader),
-      act('Compare data', async () => fill(compared, await compare_data())))),
-    card('Space by folder', usage), card('Load on this member', load)), quotas);
+  return place;
+}
+
+/** @param {AbortSignal} signal */
+export function show_overview(signal) {
+  const members = follow_members(actions, signal);
+  const space = follow_usage(signal);
+  /**
+   * @param {string} label
+   * @param {() => Promise<unknown>} run
+   */
+  function change(label, run) {
+    return button(label, async () => {
+      await run();
+      await Promise.all([members.refresh(), space.refresh()]);
+    });
+  }
+  /** @returns {Child} */
+  function actions() {
+    return buttons(change('Compact', compact), change('Disarm alarms', disarm_alarms), button('Download snapshot', save_snapshot),
+      change('Move leader', move_leader), button('Compare data', () => compare_data(signal)));
+  }
+  /** @type {(title: string, body: Child) => Child} */
+  const card = (title, body) => el('section', 'card', el('h2', '', title), body);
+  const load = follow_load(signal);
+  const cards = [card('Store', members.store), card('Space by folder', space.usage), card('Load on this member', load)];
+  return el('div', 'page overview', members.health, el('div', 'cards', cards), space.quotas);
 }
