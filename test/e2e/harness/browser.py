@@ -69,7 +69,8 @@ class Chromium:
         options = webdriver.ChromeOptions()
         for argument in ("--headless", f"--window-size={WIDE},{HEIGHT + 200}", f"--user-data-dir={home}/profile",
                          "--no-proxy-server", "--disable-background-networking", "--disable-component-update", "--disable-gpu",
-                         "--disable-dev-shm-usage", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
+                         "--disable-dev-shm-usage", "--hide-scrollbars",
+                         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
             options.add_argument(argument)
         if os.geteuid() == 0:
             options.add_argument("--no-sandbox")  # Chromium does not start as root otherwise.
