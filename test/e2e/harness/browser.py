@@ -250,8 +250,10 @@ class Browser:
 
     def type(self, label, text, within=None):
         """Replaces the text of a field by typing; see find(). A "\\n" presses Enter."""
-        self.use("input, textarea", label, within,
-                 lambda field: field.send_keys(Keys.CONTROL, "a", Keys.NULL, text or Keys.BACKSPACE))
+        def replace(field):
+            field.send_keys(Keys.CONTROL, "a")  # In Firefox, only the end of a call releases Control.
+            field.send_keys(text or Keys.BACKSPACE)
+        self.use("input, textarea", label, within, replace)
 
     def log_in(self, name, password):
         self.type("name", name, within=".login")
