@@ -252,7 +252,7 @@ class Browser:
         """Replaces the text of a field by typing; see find(). A "\\n" presses Enter."""
         def replace(field):
             field.send_keys(Keys.CONTROL, "a")  # In Firefox, only the end of a call releases Control.
-            field.send_keys(text or Keys.BACKSPACE)
+            field.send_keys(text.replace("\n", Keys.ENTER) or Keys.BACKSPACE)
         self.use("input, textarea", label, within, replace)
 
     def log_in(self, name, password):
