@@ -138,7 +138,8 @@ class SimpleTokens(WithAuth):
         type_password(browser, "secret", "secert")
         browser.click("Change password")
         browser.wait_for("dialog[open] input:invalid")
-        browser.type("repeated", "secret\n")
+        browser.type("repeated", "secret")
+        browser.click("Change password")
         browser.wait_for("#notices", "Done")
         User(self.member, "dee", "secret")
 
