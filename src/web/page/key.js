@@ -59,7 +59,8 @@ async function confirm_and_delete(key, seen) {
     if (!(await ask('The key has changed in the meantime', name(), 'Delete anyway', true))) return;
     result = await delete_key(key, null);
   }
-  if (result.outcome === 'deleted') offer_undo(`Deleted ${show(key)}.`, result.revision);
+  const deleted = { prefix: key, is_folder: false, count: 1 };
+  if (result.outcome === 'deleted') offer_undo(`Deleted ${show(key)}.`, result.revision, deleted);
   else notify('The key was already deleted.');
 }
 

@@ -33,10 +33,11 @@ const kSearchPatienceMs = 600000;
  * Shows a notice with Undo.
  * @param {import('./dom.js').Child} text
  * @param {number | string} revision of the deletion
+ * @param {import('./undo_dialog.js').Deleted} deleted
  */
-export function offer_undo(text, revision) {
+export function offer_undo(text, revision, deleted) {
   function run() {
-    new UndoDialog(Number(revision)).apply(false, 0);
+    new UndoDialog(Number(revision), deleted).apply(false, deleted.count);
   }
   return notify(text, { offer: { label: 'Undo', run } });
 }
@@ -75,7 +76,8 @@ export async function delete_folder(folder) {
   const { deleted } = answer.responses[0].response_delete_range;
   // Without a deletion, the revision is that of another client's write.
   if (!deleted) throw new Error('Another client has deleted the keys meanwhile.');
-  offer_undo(`Deleted ${count(deleted, 'key')}.`, answer.header.revision);
+  offer_undo(`Deleted ${count(deleted, 'key')}.`, answer.header.revision,
+    { prefix: folder, is_folder: true, count: Number(deleted) });
 }
 
 // --- the list of deletions ---

@@ -41,6 +41,9 @@ async function follow(path, { method, signal, silence_ms, on_progress }) {
   throw new ApiError('unreachable');
 }
 
+/** @param {string} bytes */
+const escaped = (bytes) => bytes.replace(/\W/g, (byte) => '%' + hex2(byte));
+
 /**
  * The latest revisions between `after` and `before` that deleted keys in a folder. 0 is no bound.
  * @param {string} folder
@@ -49,8 +52,7 @@ async function follow(path, { method, signal, silence_ms, on_progress }) {
  * @param {AbortSignal} signal
  */
 export async function list_deletions(folder, after, before, signal) {
-  const prefix = folder.replace(/\W/g, (byte) => '%' + hex2(byte));
-  const path = `deletions?prefix=${prefix}&after=${after}&before=${before}`;
+  const path = `deletions?prefix=${escaped(folder)}&after=${after}&before=${before}`;
   const list = await follow(path, { method: 'GET', signal, silence_ms: kListSilenceMs });
   if (list.error) throw list.error;
   return list;
@@ -58,11 +60,13 @@ export async function list_deletions(folder, after, before, signal) {
 
 /**
  * @param {number} revision
+ * @param {string} prefix of the keys that are covered
  * @param {AbortSignal} signal
  * @param {(keys: number) => void} on_progress
  */
-export async function preview_undo(revision, signal, on_progress) {
-  const plan = await follow(`preview?revision=${revision}`, { method: 'GET', signal, silence_ms: kUndoSilenceMs, on_progress });
+export async function preview_undo(revision, prefix, signal, on_progress) {
+  const path = `preview?revision=${revision}&prefix=${escaped(prefix)}`;
+  const plan = await follow(path, { method: 'GET', signal, silence_ms: kUndoSilenceMs, on_progress });
   if (plan.error) throw plan.error;
   return plan;
 }
@@ -70,11 +74,12 @@ export async function preview_undo(revision, signal, on_progress) {
 /**
  * An undo that fails midway resolves too, with its counts and an `error`.
  * @param {number} revision
+ * @param {string} prefix of the keys that are covered
  * @param {boolean} drops_ended_leases
  * @param {AbortSignal} signal
  * @param {(keys: number) => void} on_progress
  */
-export function apply_undo(revision, drops_ended_leases, signal, on_progress) {
-  const path = `apply?revision=${revision}&leased=${Number(drops_ended_leases)}`;
+export function apply_undo(revision, prefix, drops_ended_leases, signal, on_progress) {
+  const path = `apply?revision=${revision}&prefix=${escaped(prefix)}&leased=${Number(drops_ended_leases)}`;
   return follow(path, { method: 'POST', signal, silence_ms: kUndoSilenceMs, on_progress });
 }

@@ -8,6 +8,7 @@ import { apply_undo, preview_undo } from './undo_calls.js';
 /** @typedef {import('./api.js').Message} Message */
 /** @typedef {import('./dom.js').ChildList} ChildList */
 /** @typedef {import('./undo_calls.js').KeySample} KeySample */
+/** @typedef {{prefix: string, is_folder: boolean, count: number}} Deleted What a notice names: a folder's keys, or one key. */
 
 // Both by the name of the sample in the member's report.
 const kPlanned = { create: 'Brings back', change: 'Resets the value of', delete: 'Deletes' };
@@ -17,6 +18,7 @@ const kSkipped = {
   denied: 'No permission to write',
   too_large: 'Too large for a guarded write; read the value with etcdctl get --rev',
 };
+const kPrefixBytesMax = 1000; // It is sent in an address.
 const kLeaseWarning = 'Without a lease, a key never expires. That can block a lock or announce a service that is gone.';
 
 // --- texts ---
@@ -33,6 +35,9 @@ export function sample_list(keys) {
  * @param {Record<string, string>} samples
  */
 const sum_of = (report, samples) => Object.keys(samples).reduce((sum, name) => sum + report[name].count, 0);
+
+/** @param {Message} plan */
+const total_of = (plan) => sum_of(plan, kPlanned) + sum_of(plan, kSkipped) + plan.unchanged;
 
 /**
  * @param {Message} report
@@ -91,12 +96,29 @@ function extent_text(changed, is_uncertain) {
   return is_uncertain ? 'Some or all keys may be back.' : 'Nothing was changed.';
 }
 
+/**
+ * After a restore or a wipe of the cluster, the number of a revision can belong to another write.
+ * @param {Message} plan
+ * @param {Deleted} deleted
+ */
+function is_plan_for(plan, { prefix, is_folder, count: keys }) {
+  const names = ['create', ...Object.keys(kSkipped)].flatMap((sample) => plan[sample].names.map(bytes_of));
+  const is_named = (/** @type {string} */ name) => (is_folder ? name.startsWith(prefix) : name === prefix);
+  const has_all = plan.covers_all ? total_of(plan) === keys : total_of(plan) <= keys;
+  return plan.change.count + plan.delete.count === 0 && has_all && names.every(is_named);
+}
+
 // --- the dialog ---
 
 export class UndoDialog {
-  /** @param {number} revision */
-  constructor(revision) {
+  /**
+   * @param {number} revision
+   * @param {Deleted} [deleted] nothing else is undone; without it, the whole revision is
+   */
+  constructor(revision, deleted) {
     this.revision = revision;
+    this.deleted = deleted;
+    this.prefix = deleted?.prefix.slice(0, kPrefixBytesMax) ?? '';
     this.title = `Undo revision ${revision}`;
     this.closing = new AbortController();
     this.is_writing = false;
@@ -111,7 +133,7 @@ export class UndoDialog {
     this.element.remove();
     this.closing.abort();
     if (!this.is_writing) return;
-    const offer = { label: 'Review', run: () => void new UndoDialog(this.revision).preview() };
+    const offer = { label: 'Review', run: () => void new UndoDialog(this.revision, this.deleted).preview() };
     notify(`The undo of revision ${this.revision} was stopped. Some or all keys may be back.`, { kind: 'bad', offer });
   }
 
@@ -150,20 +172,34 @@ export class UndoDialog {
     this.draw(content, may_pass && button('Try again', retry, 'primary'), 'Close');
   }
 
+  /**
+   * @param {() => Promise<void>} retry
+   * @returns {Promise<Message | null>} null: the dialog says why there is no plan
+   */
+  async load_plan(retry) {
+    const on_progress = (/** @type {number} */ keys) => this.draw_progress('Checking', keys, 0);
+    on_progress(0);
+    try {
+      const plan = await preview_undo(this.revision, this.prefix, this.closing.signal, on_progress);
+      if (!this.deleted || is_plan_for(plan, this.deleted)) return plan;
+      const text = `Revision ${this.revision} is not this deletion any more. The cluster may have been restored or replaced.`;
+      this.draw([warning(text)], false, 'Close');
+    } catch (error) {
+      this.draw_failure(/** @type {Error} */ (error), extent_text(this.changed, this.has_lost_answer), retry);
+    }
+    return null;
+  }
+
   /** Shows what the undo would do, and asks. It never rejects. */
   async preview() {
-    this.draw_progress('Checking', 0, 0);
-    try {
-      this.draw_plan(await preview_undo(this.revision, this.closing.signal, (keys) => this.draw_progress('Checking', keys, 0)));
-    } catch (error) {
-      this.draw_failure(/** @type {Error} */ (error), '', () => this.preview());
-    }
+    const plan = await this.load_plan(() => this.preview());
+    if (plan) this.draw_plan(plan);
   }
 
   /** @param {Message} plan */
   draw_plan(plan) {
     const planned = sum_of(plan, kPlanned);
-    const total = planned + sum_of(plan, kSkipped) + plan.unchanged;
+    const total = total_of(plan);
     const is_destructive = plan.change.count + plan.delete.count > 0;
     const content = [
       planned === 0 && el('p', '', 'There is nothing to change.'),
@@ -194,11 +230,12 @@ export class UndoDialog {
    * @param {number} total the number of keys; 0: unknown
    */
   async apply(drops_ended_leases, total) {
+    if (this.deleted && !(await this.load_plan(() => this.apply(drops_ended_leases, total)))) return;
     this.is_writing = true;
     const on_progress = (/** @type {number} */ keys) => this.draw_progress('Undoing', keys, total);
     on_progress(0);
     /** @type {Message} */
-    const report = await apply_undo(this.revision, drops_ended_leases, this.closing.signal, on_progress)
+    const report = await apply_undo(this.revision, this.prefix, drops_ended_leases, this.closing.signal, on_progress)
       .catch((error) => ({ error, restored: 0, removed: 0 }));
     this.is_writing = false;
     this.changed += report.restored + report.removed;

@@ -1,8 +1,8 @@
 // The console's routes to client/undo. They cover the keys that the caller may read. Owner: core loop.
 //
 //   GET  /ui/undo/deletions?prefix=&after=&before=   the latest revisions between the two that deleted keys with the prefix
-//   GET  /ui/undo/preview?revision=&leased=1         what the undo would do
-//   POST /ui/undo/apply?revision=&leased=1           the undo; `leased` as in `etcdctl undo --leased`
+//   GET  /ui/undo/preview?revision=&prefix=&leased=  what the undo would do
+//   POST /ui/undo/apply?revision=&prefix=&leased=    the undo; `leased=1` as in `etcdctl undo --leased`
 //
 // A request that is admitted gets JSON lines: {"keys":N} several times a second, then a report with "done":true. The report has
 // an "error" if the work ended early, and then counts what is known to be done. The work ends when the client goes away or the

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Deleting a folder, Undo in its notice, and the list of deletions."""
 
+import shutil
+
 import harness
 from harness import auth_client
 from harness.browser import BrowserTest, ConsoleTest, address
@@ -227,6 +229,31 @@ class List(UndoCase):
         self.browser.click("Restore without a lease")
         self.browser.wait_for(".notice", "now permanent")
         self.assertEqual(self.store.pairs(self.folder), {key: ("holder", 0)})
+
+
+class OtherHistory(BrowserTest):
+    def test_an_old_notice_undoes_no_other_write_with_its_revision(self):
+        for name, write in (
+                ("a put", [put_of("/p/a", "new"), put_of("/p/c", "new")]),
+                ("another folder", [delete_of("/q/a"), delete_of("/q/b")]),
+                ("fewer keys", [delete_of("/p/a")])):
+            with self.subTest(name), harness.Member() as member:
+                store, values = KeyStore(member), dict.fromkeys(("/p/a", "/p/b", "/q/a", "/q/b"), "old")
+                store.put_all(values)
+                self.browser.open(member, address("keys", "/p/"))
+                self.browser.click("Delete folder")
+                self.browser.click("Delete 2 keys")
+                self.browser.wait_for(".notice", "Deleted")
+                deletion = store.revision()
+                member.stop()
+                shutil.rmtree(member.data_dir)
+                member.start()
+                store = KeyStore(member)
+                store.put_all(values)
+                self.assertEqual(store.txn(*write), deletion)
+                self.browser.click("Undo", within="#notices")
+                self.browser.wait_for("dialog", "is not this deletion")
+                self.assertEqual((self.browser.all("dialog button"), store.revision()), (["Close"], deletion))
 
 
 class Permissions(BrowserTest):
