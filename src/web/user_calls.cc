@@ -55,9 +55,9 @@ asio::awaitable<Result<std::string>> UserCalls::user() const {
 }
 
 asio::awaitable<Status> UserCalls::call(std::string method, std::string request, size_t response_bytes_max,
-                                        google::protobuf::MessageLite& response) const {
+                                        google::protobuf::MessageLite& response, bool needs_leader) const {
   if (services_.is_stopping()) co_return member::errors::stopped();
-  rpc::LocalAnswer answer = co_await await_answer(std::move(method), std::move(request), /*needs_leader=*/true);
+  rpc::LocalAnswer answer = co_await await_answer(std::move(method), std::move(request), needs_leader);
   if (!answer.status.ok()) co_return answer.status;
   if (answer.source != nullptr) {
     if (answer.source->size() > response_bytes_max) {

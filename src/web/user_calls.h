@@ -24,10 +24,10 @@ class UserCalls {
 
   // The user's name, if the services accept the login; empty while authentication is off. Needs no leader.
   asio::awaitable<base::Result<std::string>> user() const;
-  // Fails at once without a leader, or if the member is stopping. A response beyond `response_bytes_max` that is not in memory
-  // yet is not read: the error is then wire::etcd_errors::kMessageTooLarge, and the caller can ask for less.
+  // Fails at once if a needed leader is missing, or the member is stopping. A response beyond `response_bytes_max` that is not
+  // in memory yet is not read: the error is then wire::etcd_errors::kMessageTooLarge, and the caller can ask for less.
   asio::awaitable<base::Status> call(std::string method, std::string request, size_t response_bytes_max,
-                                     google::protobuf::MessageLite& response) const;
+                                     google::protobuf::MessageLite& response, bool needs_leader = true) const;
   std::shared_ptr<rpc::LocalStream> open(std::string_view method, bool needs_leader) const;
 
  private:

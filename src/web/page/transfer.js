@@ -11,8 +11,8 @@ export { import_folder } from './import.js';
 
 const kFirstPollMs = 25;
 const kPollMs = 500;
-// Without a quorum, the member waits for one for 7 s before it takes a snapshot of its own copy.
-const kSnapshotOrderTimeoutMs = 30000;
+// Without a quorum, the member waits for one for 7 s before it reads its own copy.
+const kOrderTimeoutMs = 30000;
 
 /** @type {Record<string, string>} */
 const kEndings = {
@@ -40,10 +40,9 @@ async function follow(id, states, draw) {
  * Orders a file, gives it to the browser once it is ready, and shows the progress.
  * @param {string} noun names the file in notices
  * @param {Record<string, string>} query
- * @param {number} [order_timeout_ms]
- * @returns {Promise<Progress>} of a file that was sent whole
+ * @returns {Promise<Progress & {is_local: boolean}>} of a file that was sent whole
  */
-async function save(noun, query, order_timeout_ms) {
+async function save(noun, query) {
   const text = h('span', {}, `Preparing the ${noun}…`);
   const bar = h('progress', { 'aria-label': `Progress of the ${noun}` });
   const notice = notify([text, bar], { kind: 'busy' });
@@ -53,9 +52,11 @@ async function save(noun, query, order_timeout_ms) {
     bar.value = progress.sent / Math.max(1, progress.size);
   }
   let is_with_browser = false;
+  let order;
   let last;
   try {
-    const { id, ticket } = await send('downloads?' + new URLSearchParams(query), { method: 'POST' }, order_timeout_ms);
+    order = await send('downloads?' + new URLSearchParams(query), { method: 'POST' }, kOrderTimeoutMs);
+    const { id, ticket } = order;
     last = await follow(id, ['measuring'], (progress) => fill(text, `Preparing the ${noun}: ${size(progress.size)} so far`));
     is_with_browser = last.state === 'ready';
     if (is_with_browser) h('a', { href: 'download?ticket=' + ticket, download: '' }).click();
@@ -66,17 +67,19 @@ async function save(noun, query, order_timeout_ms) {
   } finally {
     notice.remove();
   }
-  if (last.state === 'sent') return last;
+  if (last.state === 'sent') return { ...last, is_local: order.is_local };
   throw new Error(`The download of the ${noun} failed. ${kEndings[last.state] ?? error_for(last.error).message}`);
 }
 
 /** @param {string} folder */
 export async function export_folder(folder) {
   const saved = await save('export', { file: 'export', prefix: btoa(folder) });
-  notify(`Exported ${count(saved.keys, 'key')}, ${size(saved.size)}.`);
+  const text = `Exported ${count(saved.keys, 'key')}, ${size(saved.size)}.`;
+  if (!saved.is_local) notify(text);
+  else notify(`${text} No quorum confirmed this member's copy, so the file may lack the latest writes.`, { kind: 'bad' });
 }
 
 export async function download_snapshot() {
-  const saved = await save('snapshot', { file: 'snapshot' }, kSnapshotOrderTimeoutMs);
+  const saved = await save('snapshot', { file: 'snapshot' });
   notify(`Snapshot downloaded, ${size(saved.size)}.`);
 }

@@ -9,6 +9,7 @@
 #include "client/key_requests.h"
 #include "client/retry.h"
 #include "client/transfer/records.h"
+#include "member/errors.h"
 #include "web/transfer/transfer.h"
 
 namespace web {
@@ -40,8 +41,14 @@ class ExportFile final : public DownloadFile {
     std::string lines;
     if (!has_more_) co_return lines;
     etcdserverpb::RangeResponse page;
-    const Status status = co_await read_page(page);
+    Status status = co_await read_page(page);
+    if (!request_.serializable() && (status.code() == Code::kUnavailable || status == member::errors::learner_unsupported())) {
+      is_local_ = true;
+      request_.set_serializable(true);
+      status = co_await read_page(page);
+    }
     if (!status.ok()) co_return status;
+    request_.set_serializable(true);  // The member has the revision now, so only the first page asks a quorum.
     for (const mvccpb::KeyValue& pair : page.kvs()) client::append_record(lines, pair);
     if (request_.revision() == 0) request_.set_revision(page.header().revision());
     has_more_ = page.more() && !page.kvs().empty();
@@ -61,7 +68,9 @@ class ExportFile final : public DownloadFile {
   asio::awaitable<Status> read_page(etcdserverpb::RangeResponse& page) {
     for (;;) {
       const size_t bytes_max = transfer_read_bytes_max(request_.limit());
-      const Status status = co_await calls_.call("/etcdserverpb.KV/Range", request_.SerializeAsString(), bytes_max, page);
+      const bool needs_leader = !request_.serializable();
+      const Status status =
+          co_await calls_.call("/etcdserverpb.KV/Range", request_.SerializeAsString(), bytes_max, page, needs_leader);
       if (request_.limit() == 1 || !client::exceeds_request_limits(status)) co_return status;
       request_.set_limit(request_.limit() / 2);
     }

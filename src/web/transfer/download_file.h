@@ -27,9 +27,12 @@ class DownloadFile {
   // These grow while the file is measured.
   uint64_t size_bytes() const { return size_bytes_; }
   uint64_t keys() const { return keys_; }  // 0 for a snapshot
+  // An export of the member's own copy, which no quorum has confirmed as the newest.
+  bool is_local() const { return is_local_; }
 
  protected:
   uint64_t size_bytes_ = 0, keys_ = 0;
+  bool is_local_ = false;
 };
 
 // The keys with `prefix`, all at the revision of the first step.

@@ -95,7 +95,7 @@ class Download : public std::enable_shared_from_this<Download> {
   }
 
  private:
-  std::string order_json() const { return base::flat_json({{"id", id_}, {"ticket", ticket_}}); }
+  std::string order_json() const { return base::flat_json({{"id", id_}, {"ticket", ticket_}, {"is_local", is_local_}}); }
 
   asio::awaitable<void> measure_step() {
     const std::shared_ptr<DownloadFile> file = file_;
@@ -104,6 +104,7 @@ class Download : public std::enable_shared_from_this<Download> {
     if (has_ended()) co_return;
     size_bytes_ = file->size_bytes();
     keys_ = file->keys();
+    is_local_ = file->is_local();
     if (*is_measured) await_ticket();
   }
 
@@ -147,6 +148,7 @@ class Download : public std::enable_shared_from_this<Download> {
   State state_ = State::kMeasuring;
   Status failure_;
   uint64_t size_bytes_ = 0, sent_bytes_ = 0, keys_ = 0;
+  bool is_local_ = false;
 };
 
 namespace {

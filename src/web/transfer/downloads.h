@@ -1,7 +1,7 @@
 // Lets the browser save an export or a snapshot as a file. A plain download carries neither a token nor the console's header,
 // so the page first orders the file with both, and gets a ticket for it. Owner: core loop.
 //
-//   POST /ui/downloads?file=snapshot      {"id": ..., "ticket": ...}, or the refusal of the user's first call
+//   POST /ui/downloads?file=snapshot      {"id": ..., "ticket": ..., "is_local": ...}, or the refusal of the user's first call
 //   POST /ui/downloads?file=export&prefix=BASE64
 //   GET  /ui/downloads?id=ID              {"state": "measuring", "ready", "sending", "sent", "canceled", "expired" or "failed",
 //                                          "size", "sent", "keys", "error"}

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import harness
 from harness.auth_client import text
-from harness.browser import NARROW, ConsoleTest
+from harness.browser import NARROW, BrowserTest, ConsoleTest, address
 
 WRITING = "write=true"
 
@@ -132,7 +132,7 @@ class Downloads(Transfer):
 
     def test_a_member_that_hangs_is_reported(self):
         self.open_folder("large/")
-        with self.proxy.hang("downloads"):
+        with self.proxy.hang("downloads?id"):
             self.browser.click("Export")
             self.browser.wait_for(".notice.bad", "The download of the export failed. The member did not answer in time.")
         self.assertEqual(self.browser.all(".notice.busy"), [])
@@ -177,6 +177,19 @@ class Downloads(Transfer):
             self.member.restart()
         self.browser.wait_for(".notice.bad", "may have failed: see the browser's list of downloads")
         self.assert_nothing_is_saved()
+
+
+class WithoutQuorum(BrowserTest):
+    def test_an_export_warns_that_it_may_be_old(self):
+        cluster = self.enterContext(harness.Cluster(size=2))
+        member = cluster.followers()[0]
+        member.ctl("put", "f/a", "v")
+        self.browser.open(member, address("keys", "f/"))
+        cluster.leader().kill()
+        harness.wait_until("no leader", lambda: "leader" not in member.status())
+        self.browser.click("Export")
+        self.browser.wait_for(".notice.bad", "may lack the latest writes")
+        self.assertEqual(self.browser.downloaded("etcd-f.jsonl").read_text(), '{"key":"f/a","value":"v"}\n')
 
 
 if __name__ == "__main__":

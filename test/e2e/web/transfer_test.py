@@ -268,12 +268,16 @@ class Refusals(Case):
 
 
 class WithoutQuorum(unittest.TestCase):
-    def test_only_a_snapshot_works(self):
+    def test_downloads_have_the_copy_of_the_member(self):
         with harness.Cluster(size=2) as cluster:
             page = Page(cluster.followers()[0])
+            page.send_file(RECORDS.encode(), write="true")
+            earlier = page.ready(b"")
             cluster.leader().kill()
             wait_until("no leader", lambda: "leader" not in page.member.status())
-            self.assertEqual(page.order(b""), (503, "etcdserver: no leader"))
+            later = page.ready(b"")
+            self.assertEqual((earlier["is_local"], later["is_local"]), (False, True))
+            self.assertEqual([page.fetch(order)[2].decode() for order in (earlier, later)], [RECORDS] * 2)
             self.assertEqual(page.send_file(RECORDS.encode()), ({}, "etcdserver: no leader"))
             self.assertEqual(page.fetch(page.ready())[0], 200)
 
