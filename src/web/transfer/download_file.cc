@@ -85,7 +85,7 @@ class ExportFile final : public DownloadFile {
 class SnapshotFile final : public DownloadFile {
  public:
   explicit SnapshotFile(const UserCalls& calls)
-      : stream_(calls.open("/etcdserverpb.Maintenance/Snapshot", /*needs_leader=*/false)) {
+      : calls_(calls), stream_(calls.open("/etcdserverpb.Maintenance/Snapshot", /*needs_leader=*/false)) {
     stream_->send_one("");
   }
 
@@ -101,7 +101,12 @@ class SnapshotFile final : public DownloadFile {
   }
 
   asio::awaitable<Result<std::string>> read() override {
-    if (!first_.empty()) co_return std::exchange(first_, std::string());
+    if (!first_.empty()) {
+      // The stream of a small store has ended by now, so it would not notice that the login has.
+      const Result<std::string> user = co_await calls_.user();
+      if (!user.ok()) co_return user.status();
+      co_return std::exchange(first_, std::string());
+    }
     etcdserverpb::SnapshotResponse response;
     const Result<bool> has_message = co_await receive(response);
     if (!has_message.ok()) co_return has_message.status();
@@ -119,6 +124,7 @@ class SnapshotFile final : public DownloadFile {
     co_return message.has_value();
   }
 
+  const UserCalls calls_;
   const std::shared_ptr<rpc::LocalStream> stream_;
   std::string first_;  // the bytes that came with the size
 };

@@ -257,6 +257,14 @@ class Refusals(Case):
         self.assertRaises((http.client.HTTPException, ConnectionError), self.reader.fetch, order)
         self.assertIn("permission denied", self.reader.wait_for(order, "failed")["error"])
 
+    def test_a_logout_ends_the_tickets_of_its_login(self):
+        page = Page(self.member, User(self.member, "root", "root"))
+        orders = page.ready(), page.ready(b"")
+        page.ask("POST", "logout")
+        for order in orders:
+            self.assertRaises((http.client.HTTPException, ConnectionError), page.fetch, order)
+            self.assertIn("invalid auth token", page.wait_for(order, "failed")["error"])
+
     def test_unused_tickets_block_only_their_user_and_expire(self):
         orders = [self.reader.ready(b"f/") for _ in range(4)]
         self.assertEqual(self.reader.order(b"f/")[0], 429)
