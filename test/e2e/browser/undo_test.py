@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Deleting a folder, Undo in its notice, and the list of deletions."""
 
 import shutil
