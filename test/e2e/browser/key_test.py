@@ -137,13 +137,22 @@ class Versions(KeyTest):
             self.wait_until_saved()
             self.assertTrue(self.stored() == (old, 0))
 
-    def test_a_large_binary_value_is_edited(self):
+    def test_hexadecimal_rows_follow_the_width_of_the_window(self):
+        self.put(bytes(range(64)))
+        self.open_key()
+        self.browser.wait_for("pre.hex", "000010")
+        self.browser.set_size(NARROW)
+        self.browser.wait_for("pre.hex", "000008")
+
+    def test_a_large_binary_value_is_replaced_with_a_file(self):
         value = random.Random(3).randbytes(1_100_000)
         self.put(value)
         self.open_key()
         self.click("Edit")
-        self.browser.run("arguments[0].setRangeText('00 ', 0, 0)", self.browser.find("textarea"))
-        self.click("Review changes", "Save")
+        file = self.browser.home / "changed"
+        file.write_bytes(b"\0" + value)
+        self.browser.find("input", "New value").send_keys(str(file))
+        self.click("Save")
         self.wait_until_saved()
         self.assertTrue(self.stored() == (b"\0" + value, 0))
 
