@@ -10,7 +10,7 @@ import { editable, forms_of, split_text } from './values.js';
 /** @typedef {import('./key_store.js').Pair} Pair */
 
 const kPartLength = 50000; // characters on the page at a time; laying out one long line takes quadratic time
-const kNarrow = '(max-width: 72rem)'; // too narrow for 16 bytes in a row of hexadecimal
+const kNarrow = matchMedia('(max-width: 72rem)'); // too narrow for 16 bytes in a row of hexadecimal
 const kChanges = 'Changes';
 
 let preferred = ''; // the form that the user last chose
@@ -39,6 +39,7 @@ export class ValueView {
     this.drawings = 0; // so that a late answer is not shown for another version or form
     this.body = h('div', { 'data-key': 'body' });
     this.element = h('div', { class: 'value', 'data-key': 'value' });
+    kNarrow.addEventListener('change', () => this.pair && this.draw(this.pair), { signal });
   }
 
   /** @param {Pair} pair */
@@ -59,7 +60,7 @@ export class ValueView {
       redraw(this.element, button('•••••••• Reveal secret', reveal));
       return;
     }
-    const forms = new Map(forms_of(pair.value, matchMedia(kNarrow).matches ? 8 : 16));
+    const forms = new Map(forms_of(pair.value, kNarrow.matches ? 8 : 16));
     const names = pair.version > 1 ? [...forms.keys(), kChanges] : [...forms.keys()];
     const chosen = names.includes(preferred) ? preferred : names[0];
     const options = names.map((name) => this.option(name, pair));

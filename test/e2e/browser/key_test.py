@@ -8,7 +8,7 @@ import threading
 
 import harness
 from harness.auth_client import User, enable, text
-from harness.browser import ConsoleTest, address
+from harness.browser import NARROW, ConsoleTest, address
 
 RECORD_COPIES = "navigator.clipboard.writeText = async (text) => { document.title = text; }"
 
