@@ -46,8 +46,10 @@ export class HistoryView {
     const is_in_use = opened > 0 || this.has_older || this.element.querySelector('li:hover, li :focus-visible');
     this.newest = newest;
     this.opened = opened;
-    if (!is_in_use) this.listed = newest;
-    this.draw();
+    const oldest = Number(this.listed.changes.at(-1)?.revision ?? 0);
+    const is_compacted = newest.compact_revision > Math.max(this.listed.compact_revision, oldest);
+    if (!is_in_use || is_compacted) this.show_newest();
+    else this.draw();
     return this.element;
   }
 
