@@ -170,7 +170,7 @@ class KeyPage {
    * @param {Pair} current
    * @param {Pair} source the version to start from
    */
-  edit(current, source) {
+  async edit(current, source) {
     /** @param {boolean} is_saved */
     const close = async (is_saved) => {
       // The page must not show the old value once it has said "Saved".
@@ -181,7 +181,7 @@ class KeyPage {
     };
     this.editor = new Editor(this.key, current, source, close, this.signal);
     this.draw();
-    this.editor.start();
+    await this.editor.start();
   }
 
   /** @param {Pair} current */

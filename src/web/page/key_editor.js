@@ -4,7 +4,7 @@ import { from_array } from './bytes.js';
 import {
   action, button, buttons, draft, el, field, fill, h, may_discard, notify, quiet, redraw, select, warning,
 } from './dom.js';
-import { ApiError } from './errors.js';
+import { ApiError, is_kind } from './errors.js';
 import { lease_text } from './formats.js';
 import { seconds_left, Writer } from './key_store.js';
 import { difference } from './key_value.js';
@@ -77,8 +77,17 @@ export class Editor {
   async start() {
     draft.changed = () => this.input.value !== this.clean_text || this.writer.is_in_doubt();
     draft.is_sent = () => this.writer.is_in_doubt();
-    if (this.source.mod === this.base.mod) this.write();
-    else await this.review(false);
+    if (this.source.mod === this.base.mod) {
+      this.write();
+      return;
+    }
+    fill(this.step, quiet('Loading…'), buttons(this.cancel_button()));
+    try {
+      await this.review(false);
+    } catch (error) {
+      await this.close(false);
+      throw error;
+    }
   }
 
   /**
@@ -152,12 +161,17 @@ export class Editor {
     /** @param {Event} event */
     const save = (event) => {
       const chosen = new FormData(/** @type {HTMLFormElement} */ (event.currentTarget)).get('lease');
-      return this.save(text, { value, lease: chosen === null ? this.base.lease : String(chosen) }, is_conflict);
+      const write = { value, lease: chosen === null ? base.lease : String(chosen) };
+      return this.save(base, text, write, is_conflict).catch(async (error) => {
+        if (is_kind(error, 'unknown_lease') && this.reviewed === text) await this.review(is_conflict);
+        throw error;
+      });
     };
-    const change = base.mod > 0 ? 'changed' : 'deleted';
+    const conflict = base.mod > 0 ? 'Another client changed the key. Overwrite replaces this and any later value:'
+      : 'The key was deleted. Overwrite creates it again, or replaces any later value:';
     this.reviewed = text;
     fill(this.step, h('form', { class: 'editor', onsubmit: action(save) },
-      is_conflict && warning(`Another client ${change} the key. Overwrite replaces this and any later value:`),
+      is_conflict && warning(conflict),
       invalid !== '' && warning('The value is no longer valid JSON: ' + invalid),
       difference(base.value, value),
       show_lease_choice(base, former, has_ended),
@@ -169,17 +183,18 @@ export class Editor {
 
   /**
    * The user can go on editing, or leave, while the answer is outstanding.
+   * @param {Pair} base the version that the user has reviewed, which may be older than `this.base`
    * @param {string} text
    * @param {import('./key_store.js').Write} write
    * @param {boolean} overwrites
    */
-  async save(text, write, overwrites) {
+  async save(base, text, write, overwrites) {
     if (this.is_saving) throw new Error('The last Save has not been answered yet.');
     this.is_saving = true;
-    const { is_saved, pair } = await this.writer.put(this.base, write, overwrites).finally(() => (this.is_saving = false));
+    const { is_saved, pair } = await this.writer.put(base, write, overwrites).finally(() => (this.is_saving = false));
     const is_open = !this.is_closed && !this.signal.aborted;
     if (!is_saved) {
-      if (!is_open || this.reviewed !== text) throw new Error('Another client changed the key, so your value was not saved.');
+      if (!is_open || this.reviewed !== text) throw new Error('The key has changed, so your value was not saved.');
       this.base = pair;
       this.observe(pair);
       await this.review(true);

@@ -120,7 +120,9 @@ export class Writer {
    * @returns {Promise<{is_saved: boolean, pair: Pair}>} with the key's version afterwards
    */
   async put(base, write, overwrites = false) {
-    const answer = await this.send(base, write, overwrites);
+    // Only a key that has changed again gets the unconditional request, which could arrive after a later Save and replace it.
+    let answer = await this.send(base, write, false);
+    if (!answer.succeeded && overwrites) answer = await this.send(base, write, true);
     const pair = pair_in(answer.responses.at(-1).response_range);
     if (!answer.succeeded && !this.has_sent(pair)) return { is_saved: false, pair };
     this.unanswered = [];

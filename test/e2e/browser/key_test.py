@@ -122,6 +122,32 @@ class Versions(KeyTest):
         self.wait_until_saved()
         self.assertEqual(self.stored(), (b"leased", 8))
 
+    def test_a_restore_goes_on_when_the_lease_ends_or_cannot_be_asked_for(self):
+        self.put("leased", lease=self.grant(9))
+        self.client.call("kv/deleterange", key=text(self.key))
+        self.open_key()
+        with self.proxy.fail("lease/timetolive", "etcdserver: planted"):
+            self.click("Restore")
+            self.browser.wait_for("#notices", "planted")
+        self.click("Restore")
+        self.browser.wait_for(".editor select", "Attach the former lease")
+        self.client.call("lease/revoke", ID=9)
+        self.click("Save")
+        self.browser.wait_for(".editor .warning", "has ended. The key will be permanent")
+        self.click("Save")
+        self.wait_until_saved()
+        self.assertEqual(self.stored(), (b"leased", 0))
+
+    def test_a_compaction_takes_its_versions_off_a_history_that_is_in_use(self):
+        old = self.put("old")
+        self.put("between")
+        newest = self.put("new")
+        self.open_key()
+        self.open_revision(old)
+        self.client.call("kv/compaction", revision=newest)
+        self.browser.wait_until("one version", lambda: self.browser.all(".history button") == [f"Revision {newest}"])
+        self.assertEqual(self.browser.all(".key pre"), ["old"])
+
     def test_large_values_are_compared_and_restored(self):
         document = json.dumps([{"n": number} for number in range(63_000)]).encode()
         binaries = [random.Random(seed).randbytes(1_100_000) for seed in (1, 2)]
@@ -233,6 +259,45 @@ class Editing(KeyTest):
         self.browser.wait_for(".editor .warning", "Another client changed")
         self.assertEqual(self.stored(), (b"theirs", 0))
         self.browser.screenshot("key-conflict")
+
+    def test_a_conflict_that_could_not_be_shown_is_not_overwritten(self):
+        self.put("first", lease=self.grant(1))
+        self.open_key()
+        self.click("Edit")
+        self.review("mine")
+        self.put("theirs")
+        with self.proxy.fail("lease/timetolive", "etcdserver: planted"):
+            self.click("Save")
+            self.browser.wait_for("#notices", "planted")
+        self.click("Save")
+        self.browser.wait_for(".editor .warning", "Another client changed")
+        self.assertEqual(self.stored(), (b"theirs", 0))
+
+    def test_the_end_of_the_lease_is_not_blamed_on_another_client(self):
+        self.put("first", lease=self.grant(2))
+        self.open_key()
+        self.click("Edit")
+        self.review("mine")
+        self.client.call("lease/revoke", ID=2)
+        self.click("Save")
+        self.browser.wait_for(".editor .warning", "has ended. The key will be permanent")
+        self.assertNotIn("Another client", self.browser.text(".editor"))
+
+    def test_a_late_overwrite_does_not_replace_a_later_save(self):
+        self.edit("abandoned")
+        self.put("theirs")
+        self.click("Save")
+        self.browser.wait_for(".editor .warning", "Another client changed")
+        with self.proxy.drop("kv/txn"):
+            self.click("Overwrite")
+            self.browser.wait_for("#notices", "may still take effect")
+        late = [body for path, body in self.proxy.requests if path.endswith("kv/txn")][-1]
+        self.click("Keep editing")
+        self.review("final")
+        self.click("Save")
+        self.wait_until_saved()
+        self.client.call("kv/txn", **json.loads(late))
+        self.assertEqual(self.stored(), (b"final", 0))
 
     def test_a_slow_save_keeps_later_typing(self):
         self.edit("second")
