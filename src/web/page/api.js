@@ -205,7 +205,7 @@ export async function visible(signal) {
 /**
  * Follows a range until `signal` aborts, and resumes without a gap after a lost connection. A hidden page closes its
  * connection and resumes later, because a browser has only six connections for all pages of a member.
- * It yields no events and no problem whenever it has connected, and a problem whenever it will try again.
+ * It yields no events and no problem whenever it has connected or made progress, and a problem whenever it will try again.
  * It throws if it cannot go on, as after a compaction of events that it has not seen.
  * @param {Message} range
  * @param {AbortSignal} signal
@@ -218,12 +218,14 @@ export async function* watch(range, signal, next = 0) {
     document.addEventListener('visibilitychange', () => pause.abort(), { signal: pause.signal });
     signal.addEventListener('abort', () => pause.abort(), { signal: pause.signal });
     try {
-      for await (const answer of stream('watch', { create_request: { ...range, start_revision: String(next) } }, pause.signal)) {
+      // Progress notifications keep the position of a quiet range ahead of compactions.
+      const create_request = { ...range, start_revision: String(next), progress_notify: true };
+      for await (const answer of stream('watch', { create_request }, pause.signal)) {
         if (answer.compact_revision) throw new ApiError('compacted');
         if (answer.canceled) throw refusal(answer.cancel_reason?.replace(/^.* desc = /, ''));
         const events = answer.events ?? [];
         if (events.length > 0) next = Number(events.at(-1).kv.mod_revision) + 1;
-        else if (next === 0) next = Number(answer.header.revision) + 1;
+        else if (next === 0 || !answer.created) next = Math.max(next, Number(answer.header.revision) + 1);
         yield { events };
       }
       throw new ApiError('unreachable');

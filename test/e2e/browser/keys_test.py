@@ -7,7 +7,7 @@ from harness.browser import NARROW, ConsoleTest, address
 
 
 class KeysTest(ConsoleTest):
-    FLAGS = ("--max-txn-ops=5000",)
+    FLAGS = ("--max-txn-ops=5000", "--watch-progress-notify-interval=200ms")
 
     def setUp(self):
         super().setUp()
@@ -127,6 +127,29 @@ class Watch(KeysTest):
         self.client.put("refused/key")
         self.browser.wait_for(".detail", "1 change")
         self.assertEqual(self.browser.all(".events .tag"), ["created", "gap"])
+
+    def test_a_hung_member_is_reported_and_nothing_is_missed(self):
+        self.watch("hung/")
+        self.member.pause()
+        self.browser.wait_for("#stale", "does not answer")
+        self.member.resume()
+        self.client.put("hung/key")
+        self.browser.wait_for("#stale[hidden]")
+        self.browser.wait_for(".detail", "1 change")
+        self.assertEqual(self.browser.all(".events .tag"), ["created"])
+
+    def test_a_quiet_folder_has_no_gap_after_a_compaction_and_a_restart(self):
+        self.watch("quiet/")
+        self.client.put("other")
+        self.client.call("kv/compaction", revision=self.client.put("other")["header"]["revision"])
+        # Each progress notification redraws the status, and so removes the mark. The first may be older than the puts.
+        for _ in range(2):
+            self.browser.run("document.querySelector('.watch [role=status] p').id = 'mark'")
+            self.browser.wait_for_no("#mark")
+        self.member.restart()
+        self.client.put("quiet/key")
+        self.browser.wait_for(".detail", "1 change")
+        self.assertEqual(self.browser.all(".events .tag"), ["created"])
 
     def test_it_resumes_after_a_restart_and_reports_a_gap(self):
         self.watch("resume/")
