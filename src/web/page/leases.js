@@ -1,11 +1,12 @@
 // The list of leases at #/leases/, and one lease with its keys at #/leases/ID. The member sorts, searches and counts
-// (lease_pages.h), so either page needs one small request.
+// (lease_pages.h), so either page needs one small request. The list adds one for each remaining time on the screen.
 import { get, send } from './api.js';
 import { bytes_of, href } from './bytes.js';
 import { ask, button, buttons, el, fact, field, h, name_of, notify, quiet, redraw, warning } from './dom.js';
 import { ApiError, is_kind } from './errors.js';
 import { count, duration, number } from './formats.js';
 import { keep_fresh } from './fresh.js';
+import { seconds_left } from './key_store.js';
 
 /** @typedef {import('./api.js').Message} Message */
 
@@ -56,13 +57,39 @@ const loading = () => el('div', '', el('p', 'quiet loading', 'Loading…'));
 
 // --- the list ---
 
-/** @param {Message} lease */
-function lease_row(lease) {
+/** @param {number} seconds */
+function remaining_text(seconds) {
+  if (seconds < 0) return 'ended';
+  return `${seconds > 0 ? duration(seconds) : 'less than 1 s'} left`;
+}
+
+/**
+ * Only the leader knows the remaining times, and it tells one in each call. So only the rows on the screen get theirs.
+ * @param {HTMLElement} body
+ * @param {AbortSignal} signal
+ * @returns {Promise<Map<string, string>>} the texts by ID
+ */
+async function load_remaining(body, signal) {
+  const rows = [...body.querySelectorAll('.lease')].filter((row) => {
+    const { top, bottom } = row.getBoundingClientRect();
+    return bottom > 0 && top < innerHeight;
+  });
+  const ids = rows.map((row) => row.getAttribute('data-key') ?? '');
+  const times = await Promise.all(ids.map((id) => seconds_left(String(BigInt.asIntN(64, BigInt('0x' + id))), signal)));
+  return new Map(ids.map((id, at) => [id, remaining_text(times[at])]));
+}
+
+/**
+ * @param {Message} lease
+ * @param {string | undefined} remaining
+ */
+function lease_row(lease, remaining) {
   const keys = lease.has_more_keys ? `over ${count(lease.key_count, 'key')}` : count(lease.key_count, 'key');
   return h('li', { class: 'lease', 'data-key': lease.id },
     h('a', { class: 'code', href: `#/leases/${lease.id}` }, lease.id),
     el('span', 'first-key code', name_of(bytes_of(lease.first_key))),
-    el('span', 'about', `${keys}, TTL ${duration(lease.granted_ttl)}`));
+    el('span', 'about', `${keys}, TTL ${duration(lease.granted_ttl)}`),
+    el('span', 'about remaining', remaining));
 }
 
 // The list keeps its place while one of its leases is open.
@@ -72,13 +99,38 @@ const list_state = { search: '', pager: new Pager() };
 function show_list(signal) {
   const body = loading();
   const { pager } = list_state;
+  /** @type {Message | null} */
+  let answer = null;
+  /** @type {Map<string, string>} */
+  let remaining = new Map();
 
-  /** @param {Message} answer */
-  function draw(answer) {
+  function draw() {
+    if (!answer) return;
+    const rows = answer.leases.map((/** @type {Message} */ lease) => lease_row(lease, remaining.get(lease.id)));
     const found = count(answer.count, 'lease') + (list_state.search ? ' found' : '');
     redraw(body, h('p', { class: 'quiet', role: 'status' }, found,
       answer.is_partial && '. Only leases with a key that you may read are listed, and only those keys are counted.'),
-    el('ul', 'bare leases', answer.leases.map(lease_row)), pager.controls(answer.next, refresh));
+    el('ul', 'bare leases', rows), pager.controls(answer.next, refresh));
+  }
+
+  /** @param {Message} loaded */
+  function set_answer(loaded) {
+    const has_other_rows = loaded.leases[0]?.id !== answer?.leases[0]?.id;
+    answer = loaded;
+    draw();
+    if (has_other_rows) refresh_remaining();
+  }
+
+  /** @param {Map<string, string>} texts */
+  function set_remaining(texts) {
+    remaining = texts;
+    draw();
+  }
+
+  /** @param {Error} error */
+  function fail(error) {
+    if (is_kind(error, 'denied')) answer = null;
+    show_failure(body, error);
   }
 
   /** @param {Event} event */
@@ -90,11 +142,19 @@ function show_list(signal) {
 
   const refresh = keep_fresh({
     load: () => get('leases?' + pager.query({ search: list_state.search }), signal),
-    draw,
-    fail: (error) => show_failure(body, error),
+    draw: set_answer,
+    fail,
     interval_ms: kRefreshMs,
     signal,
   });
+  const refresh_remaining = keep_fresh({
+    load: () => load_remaining(body, signal),
+    draw: set_remaining,
+    fail: () => set_remaining(new Map()),
+    interval_ms: kRefreshMs,
+    signal,
+  });
+  document.addEventListener('scrollend', refresh_remaining, { signal });
   const search = field('Search by ID', 'search',
     { type: 'search', class: 'code', autocapitalize: 'off', maxlength: 40, value: list_state.search, oninput });
   return el('div', 'page', el('h1', '', 'Leases'), search, body);

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """The console's list of leases, and the page of one lease."""
 
+import json
+
 import harness
 from harness import auth_client
 from harness.auth_client import User, text
@@ -40,6 +42,7 @@ class Leases(ConsoleTest):
             self.grant(lease, f"/services/api/{lease}", ttl=ttl)
         self.open("leases/")
         self.wait_for_rows(2, 3, -5)
+        self.browser.wait_for(".lease:first-child .remaining", "49 min")
         self.browser.screenshot("leases")
         self.browser.run("document.querySelectorAll('.lease a')[1].focus();" + SELECT, ".lease:nth-child(2) a")
         self.client.call("lease/keepalive", ID=3)
@@ -54,8 +57,9 @@ class Leases(ConsoleTest):
         self.open("leases/")
         self.browser.click("Next")
         self.wait_for_rows(101, 102, -5)
-        self.assertEqual({path.split("?")[0] for path, _ in self.proxy.requests if "lease" in path and ".js" not in path},
-                         {"/ui/leases"})
+        self.browser.wait_for(".lease:last-child", " left")
+        asked = {json.loads(body)["ID"] for path, body in self.proxy.requests if path.endswith("timetolive")}
+        self.assertNotIn("60", asked)  # Its row has never been on the screen.
         self.browser.type("search", "FFFB")
         self.wait_for_rows(-5)
         self.browser.click("fffffffffffffffb")
@@ -129,6 +133,7 @@ class Leases(ConsoleTest):
         self.open("leases/")
         self.browser.log_in("app", "app")
         self.wait_for_rows(1, 2)
+        self.browser.wait_for(".lease:last-child", " left")
         self.browser.click(hexadecimal(2)[0])
         self.browser.wait_for("main", "keys that you may not read")
         self.assertEqual((self.browser.all(".lease-keys a"), self.browser.all("main button")), (["a2"], []))
