@@ -206,7 +206,7 @@ export async function visible(signal) {
  * Follows a range until `signal` aborts, and resumes without a gap after a lost connection. A hidden page closes its
  * connection and resumes later, because a browser has only six connections for all pages of a member.
  * It yields no events and no problem whenever it has connected or made progress, and a problem whenever it will try again.
- * It throws if it cannot go on, as after a compaction of events that it has not seen.
+ * It throws if it cannot go on, as after a compaction of events that it has not seen, or a restore of older data.
  * @param {Message} range
  * @param {AbortSignal} signal
  * @param {number} next the first revision; 0: the next one
@@ -223,6 +223,10 @@ export async function* watch(range, signal, next = 0) {
       for await (const answer of stream('watch', { create_request }, pause.signal)) {
         if (answer.compact_revision) throw new ApiError('compacted');
         if (answer.canceled) throw refusal(answer.cancel_reason?.replace(/^.* desc = /, ''));
+        if (answer.created && Number(answer.header.revision) < next - 1) {
+          // The member lags, or was restored from a backup. Only in the second case does this linearizable read fail.
+          await call('kv/range', { key: range.key, revision: next - 1, count_only: true }, pause.signal);
+        }
         const events = answer.events ?? [];
         if (events.length > 0) next = Number(events.at(-1).kv.mod_revision) + 1;
         else if (next === 0 || !answer.created) next = Math.max(next, Number(answer.header.revision) + 1);

@@ -44,7 +44,7 @@ export function show_watch(folder, signal) {
     const text = seen === 0 ? 'Waiting for changes…' : `${count(seen, 'change')} so far.`;
     return [
       quiet(text, seen > kRowsMax && ` The last ${kRowsMax} are shown.`),
-      gaps > 0 && warning('Changes may have been missed through a compaction.'),
+      gaps > 0 && warning('Changes may have been missed. See the rows marked as a gap.'),
     ];
   }
 
@@ -62,9 +62,10 @@ export function show_watch(folder, signal) {
       try {
         await follow();
       } catch (error) {
-        if (!is_kind(error, 'compacted')) throw error;
+        if (!is_kind(error, 'compacted', 'future_revision')) throw error;
         ++gaps;
-        rows.prepend(show_gap('The history was compacted before the watch could read it.'));
+        rows.prepend(show_gap(is_kind(error, 'compacted') ? 'The history was compacted before the watch could read it.'
+          : 'The store has gone back to an older revision.'));
       }
     }
   }

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """The console's list of keys and its watch pane."""
 
+import shutil
+
 import harness
 from harness.auth_client import User, text
 from harness.browser import NARROW, ConsoleTest, address
@@ -49,6 +51,7 @@ class List(KeysTest):
         revision = self.delete("many/00003")
         self.browser.wait_for(".list .end", "1 key found")
         self.assertEqual(self.browser.all(".rows a"), [f"00003deleted at revision {revision}"])
+        self.browser.wait_for(".deletions", "many/00003")
         self.browser.screenshot("keys-deleted")
 
     def test_the_list_keeps_its_place(self):
@@ -151,6 +154,19 @@ class Watch(KeysTest):
         self.browser.wait_for(".detail", "1 change")
         self.assertEqual(self.browser.all(".events .tag"), ["created"])
 
+    def test_it_goes_on_when_the_member_returns_with_older_data(self):
+        self.watch("older/")
+        for _ in range(3):
+            self.client.put("older/lost")
+        self.browser.wait_for(".detail", "3 changes")
+        self.member.kill()
+        shutil.rmtree(self.member.data_dir)
+        self.member.start()
+        self.browser.wait_for(".events", "older revision")
+        self.browser.wait_for(".detail .warning", "may have been missed")
+        self.client.put("older/new")
+        self.browser.wait_for(".events", "new")
+
     def test_it_resumes_after_a_restart_and_reports_a_gap(self):
         self.watch("resume/")
         with self.proxy.drop("v3/watch"):
@@ -164,7 +180,7 @@ class Watch(KeysTest):
             self.member.restart()
             self.client.put("resume/missed")
             self.client.call("kv/compaction", revision=self.client.put("other")["header"]["revision"])
-        self.browser.wait_for(".detail .warning", "missed through a compaction")
+        self.browser.wait_for(".detail .warning", "may have been missed")
         self.delete("resume/meanwhile")
         self.browser.wait_for(".events", "deleted")
         self.assertEqual(self.browser.all(".events .tag"), ["deleted", "gap", "created"])
