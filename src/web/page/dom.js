@@ -1,6 +1,6 @@
 // Elements, notices and dialogs. User data reaches the page only as text nodes, as the content security policy demands.
 import { pieces } from './bytes.js';
-import { ApiError, is_abort } from './errors.js';
+import { ApiError, is_abort, UnansweredWrite } from './errors.js';
 
 /** @typedef {Node | string | number | false | null | undefined | ChildList} Child Null, undefined and false are skipped. */
 /** @typedef {Array<Child>} ChildList */
@@ -260,7 +260,7 @@ export function notify(text, { kind = 'done', offer } = {}) {
 export function report(error) {
   if (is_abort(error) || (error instanceof ApiError && error.kind === 'login')) return;
   const notice = notify(error instanceof Error ? error.message : String(error), { kind: 'bad' });
-  if (error instanceof ApiError) notice.dataset.error = error.kind;
+  if (error instanceof ApiError && !(error instanceof UnansweredWrite)) notice.dataset.error = error.kind;
 }
 
 /**

@@ -64,6 +64,14 @@ export class ApiError extends Error {
   }
 }
 
+/** A write that has had no answer. That stays worth knowing when the member has recovered. */
+export class UnansweredWrite extends ApiError {
+  /** @param {ApiError} cause */
+  constructor(cause) {
+    super(cause.kind, `${cause.message} The write may still take effect.`);
+  }
+}
+
 /**
  * The error for a member's answer.
  * @param {string | undefined} text

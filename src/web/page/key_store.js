@@ -1,7 +1,7 @@
 // Reads and conditional writes of one key.
 import { call, read } from './api.js';
 import { bytes_of } from './bytes.js';
-import { ApiError } from './errors.js';
+import { ApiError, UnansweredWrite } from './errors.js';
 
 /** @typedef {import('./api.js').Message} Message */
 /**
@@ -150,7 +150,7 @@ export class Writer {
       this.unanswered.pop();
       return answer;
     } catch (error) {
-      if (is_unanswered(error)) throw new ApiError(error.kind, `${error.message} The write may still take effect.`);
+      if (is_unanswered(error)) throw new UnansweredWrite(error);
       this.unanswered.pop();
       throw error;
     }

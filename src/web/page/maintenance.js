@@ -1,13 +1,26 @@
 // The overview's actions on the store and the cluster. Each asks for the present state when it begins.
 import { call } from './api.js';
 import { ask, button, buttons, el, field, h, notify, select } from './dom.js';
-import { ApiError, is_kind } from './errors.js';
+import { ApiError, is_kind, UnansweredWrite } from './errors.js';
 import { count, number, time_text } from './formats.js';
 import { leader_of, show_health } from './health.js';
 
 /** @typedef {import('./api.js').Message} Message */
 
 const kWholeStoreMs = 300000; // for calls that read all data
+
+/**
+ * @param {string} path
+ * @param {Message} body
+ * @param {number} [timeout_ms]
+ */
+async function write(path, body, timeout_ms) {
+  try {
+    await call(path, body, undefined, timeout_ms);
+  } catch (error) {
+    throw error instanceof ApiError && error.outcome_unknown ? new UnansweredWrite(error) : error;
+  }
+}
 
 export async function compact() {
   const newest = (await call('browse/members')).header.revision;
@@ -19,7 +32,7 @@ export async function compact() {
   if (!input) return;
   const revision = Number(input.revision); // The field also accepts 1e3.
   try {
-    await call('kv/compaction', { revision: String(revision), physical: true }, undefined, kWholeStoreMs);
+    await write('kv/compaction', { revision: String(revision), physical: true }, kWholeStoreMs);
     notify(`Compacted up to revision ${number(revision)}.`);
   } catch (error) {
     if (!is_kind(error, 'compacted')) throw error;
@@ -36,7 +49,7 @@ export async function disarm_alarms() {
   }
   const text = `Active: ${[...new Set(alarms.map((one) => one.alarm))].join(', ')}. Fix the cause first.`;
   if (!(await ask('Disarm all alarms?', el('p', '', text), 'Disarm', true))) return;
-  for (const alarm of alarms) await call('maintenance/alarm', { ...alarm, action: 'DEACTIVATE' });
+  for (const alarm of alarms) await write('maintenance/alarm', { ...alarm, action: 'DEACTIVATE' });
   notify('Alarms disarmed.');
 }
 
@@ -63,7 +76,7 @@ export async function move_leader() {
   const options = voters.map(({ member }) => [member.ID, member.name]);
   const input = await ask('Move the leader', select('New leader', 'targetID', options), 'Move');
   if (!input) return;
-  await call('maintenance/transfer-leadership', input);
+  await write('maintenance/transfer-leadership', input);
   notify('Leader moved.');
 }
 
