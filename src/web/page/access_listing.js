@@ -20,10 +20,9 @@ const kQuotaRolePrefix = 'etcd-quota:'; // Such roles only store the quotas.
  * @returns {Promise<Listing>}
  */
 export async function load_listing(known, signal) {
-  if (known) {
-    const { enabled = false, authRevision } = await call('auth/status', {}, signal);
-    if (enabled === known.enabled && authRevision === known.revision) return known;
-  }
+  // Without a quorum this fails at once, whereas the listing would time out.
+  const { enabled = false, authRevision } = await call('auth/status', {}, signal);
+  if (known && enabled === known.enabled && authRevision === known.revision) return known;
   const listing = /** @type {Listing} */ (await get('access', signal));
   return { ...listing, roles: listing.roles.filter(({ name }) => !name.startsWith(kQuotaRolePrefix)) };
 }

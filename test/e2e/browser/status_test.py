@@ -106,6 +106,29 @@ class OneMember(ConsoleTest):
         self.browser.wait_for(".health", "Healthy")
         self.assertEqual(self.browser.all(".notice.bad"), [])
 
+    def test_the_doubt_about_a_write_outlasts_the_outage(self):
+        self.open_current("overview/")
+        self.browser.click("Compact")
+        with self.proxy.drop("/ui/v3/"):
+            self.browser.click("Compact", within="dialog")
+            self.browser.wait_for(".notice.bad", "does not answer")
+            self.browser.wait_for(".health", "Health unknown")
+        self.wait_for_recovery("overview/")
+        self.assertIn("may still take effect", self.browser.text("#notices"))
+
+    def test_the_leader_is_moved_from_its_own_console(self):
+        cluster = self.enterContext(harness.Cluster(harness.STEADY_3S))
+        leader, (follower, _) = cluster.leader(), cluster.followers()
+        self.browser.open(follower)
+        self.browser.click("Move leader")
+        self.browser.click("Open its console")
+        self.browser.wait_until("the leader's console", lambda: self.browser.driver.current_url.startswith(leader.client_url))
+        self.browser.click("Move leader")
+        self.browser.find("select", "targetID").send_keys(follower.name)
+        self.browser.click("Move", within="dialog")
+        self.browser.wait_for(".facts", "Leader" + follower.name)
+        self.assertIs(cluster.leader(), follower)
+
     def test_nothing_of_an_outage_stays_after_it(self):
         cluster = self.enterContext(harness.Cluster())
         serving, *others = cluster.members
@@ -122,6 +145,11 @@ class OneMember(ConsoleTest):
         self.browser.wait_for("dialog", "No data was compared")
         self.browser.screenshot("overview-outage")
         self.browser.click("Close")
+        self.browser.click("Access")
+        self.browser.wait_for("main", "could not be read")
+        self.assertIn("cannot reach a quorum", self.browser.text("main"))
+        self.browser.click("Overview")
+        self.browser.wait_for(".health", "1 of 3 voters")
         cluster.start()
         self.wait_for_recovery("overview/")
         self.assertEqual(self.browser.all(".health h1, .notice.bad"), ["Healthy"])
