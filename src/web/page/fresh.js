@@ -1,6 +1,6 @@
 // Keeps what a page shows up to date, and tells the user its age. One line of the frame speaks for all of the page's data.
 import { last_read, sleep, visible } from './api.js';
-import { by_id, redraw } from './dom.js';
+import { by_id, el, redraw } from './dom.js';
 import { ApiError, is_kind } from './errors.js';
 import { duration } from './formats.js';
 
@@ -39,7 +39,7 @@ function show_freshness() {
   const age = age_of([...sources]);
   redraw(by_id('stale'), text);
   by_id('stale').hidden = !text;
-  redraw(by_id('age'), age && `Updated ${age} ago`);
+  redraw(by_id('age'), age && [el('span', 'if-wide', 'Updated '), `${age} ago`]);
 }
 
 /**
@@ -64,6 +64,7 @@ export function keep_fresh({ load, draw, fail, interval_ms, patience_ms = kPatie
   /** @param {Error} error */
   function set_problem(error) {
     source.problem = error;
+    if (is_kind(error, 'denied')) source.loaded_at = null; // The page withdraws that data, so it no longer ages.
     fail?.(error);
   }
 

@@ -116,7 +116,7 @@ function folder_rows(folders, name, weights, cells_of) {
 function usage_table({ parts = [] }) {
   const rows = folder_rows(parts, 'name', ['bytes', 'history_bytes'],
     (some) => [number(total(some, 'keys')), size(total(some, 'bytes')), size(total(some, 'history_bytes'))]);
-  return table(['Folder', 'Keys', 'Live', 'History'], rows);
+  return el('div', 'folders', table(['Folder', 'Keys', 'Live', 'History'], rows));
 }
 
 /** @param {Message} quota */
@@ -146,9 +146,9 @@ function load_table({ folders = [], slowest = [], window_ms }) {
     [...['reads', 'writes', 'failures'].map((field) => rate(some, field).toFixed(1)), size(rate(some, 'bytes_out'))]);
   const [slow] = slowest;
   return [
-    table(['Folder', 'Reads/s', 'Writes/s', 'Failed/s', 'Out/s'], rows),
-    slow && el('p', 'about', `Slowest call in the last minute: ${slow.method.split('/').pop()} ${show(bytes_of(slow.key))}, `,
-      `${number(Math.round(slow.took_us / 1000))} ms`),
+    el('div', 'folders', table(['Folder', 'Reads/s', 'Writes/s', 'Failed/s', 'Out/s'], rows)),
+    slow && el('p', 'about', `Slowest call in the last minute: ${slow.method.split('/').pop()}`,
+      slow.key && ` ${show(bytes_of(slow.key))}`, `, ${number(Math.round(slow.took_us / 1000))}\u00a0ms`),
   ];
 }
 

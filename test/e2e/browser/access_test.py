@@ -2,12 +2,13 @@
 """The console's logins and its Access page."""
 
 import base64
+import re
 import tempfile
 from pathlib import Path
 
 import harness
 from harness.auth_client import User, enable, text
-from harness.browser import BrowserTest, ConsoleTest
+from harness.browser import NARROW, BrowserTest, ConsoleTest
 
 FAST_BCRYPT = "--bcrypt-cost=4"
 INVALID_TOKEN = "etcdserver: invalid auth token"
@@ -127,6 +128,31 @@ class SimpleTokens(WithAuth):
         browser.wait_for("main", "read more")
         self.root.call("auth/user/grant", user="cy", role="root")
         browser.wait_for("button", "Add user")
+
+    def test_only_what_is_shown_has_an_age(self):
+        browser = self.browser
+        self.root.add_user("gil", "root")
+        self.open("overview/")
+        browser.wait_for("#age", "Updated")
+        self.assertEqual(browser.text("#age"), "")  # The login form shows no data.
+        browser.log_in("gil", "gil")
+        browser.wait_for("table", "Reads/s")
+        self.root.call("auth/user/revoke", name="gil", role="root")
+        browser.wait_for(".card", "Load on this memberYou do not have permission")
+        browser.run("const now = Date.now; Date.now = () => now() + 3600000")
+        self.proxy.slow("browse/members", 0, body="{}").wait(2)
+        browser.wait_until("an age of seconds", lambda: re.match(r"Updated \d+ s ago", browser.text("#age")))
+
+    def test_a_long_name_does_not_make_the_header_cover_the_warning_on_a_phone(self):
+        browser, name = self.browser, "system:serviceaccount:monitoring"
+        self.root.add_user(name)
+        self.enter(name)
+        browser.wait_for("#age", "Updated")
+        browser.set_size(NARROW)
+        browser.screenshot("long-name")
+        self.assertLessEqual(*browser.run("return [document.querySelector('header').offsetHeight,"
+                                          "Math.ceil(parseFloat(getComputedStyle(document.querySelector('#stale')).top))]"))
+        self.assertFalse(browser.overflows())
 
     def test_a_password_is_typed_twice_and_root_cannot_be_deleted(self):
         browser = self.browser
