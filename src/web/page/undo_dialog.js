@@ -108,6 +108,23 @@ function is_plan_for(plan, { prefix, is_folder, count: keys }) {
   return plan.change.count + plan.delete.count === 0 && has_all && names.every(is_named);
 }
 
+/**
+ * Whether a plan writes only keys that an earlier one has shown, as far as the samples tell. Keys drop out of a plan when they
+ * are written or undone. Others appear if a restore has given the revision to another write.
+ * @param {Message} plan
+ * @param {Message} shown
+ * @param {boolean} drops_ended_leases
+ */
+function is_within(plan, shown, drops_ended_leases) {
+  const samples = [...Object.keys(kPlanned), ...(drops_ended_leases ? ['lease_ended'] : [])];
+  return total_of(plan) === total_of(shown) && samples.every((sample) => {
+    const [now, before] = /** @type {KeySample[]} */ ([plan[sample], shown[sample]]);
+    const added = now.names.filter((name) => !before.names.includes(name)).length;
+    // Only a key that has dropped out makes room in a sample for one that had no name in it.
+    return now.count <= before.count && added <= Math.min(before.count - now.count, before.count - before.names.length);
+  });
+}
+
 // --- the dialog ---
 
 export class UndoDialog {
@@ -119,6 +136,8 @@ export class UndoDialog {
     this.revision = revision;
     this.deleted = deleted;
     this.prefix = deleted?.prefix.slice(0, kPrefixBytesMax) ?? '';
+    /** @type {Message | null} */
+    this.shown = null; // the plan that the user has seen last
     this.title = `Undo revision ${revision}`;
     this.closing = new AbortController();
     this.is_writing = false;
@@ -196,12 +215,17 @@ export class UndoDialog {
     if (plan) this.draw_plan(plan);
   }
 
-  /** @param {Message} plan */
-  draw_plan(plan) {
+  /**
+   * @param {Message} plan
+   * @param {boolean} [has_changed]
+   */
+  draw_plan(plan, has_changed = false) {
+    this.shown = plan;
     const planned = sum_of(plan, kPlanned);
     const total = total_of(plan);
     const is_destructive = plan.change.count + plan.delete.count > 0;
     const content = [
+      has_changed && warning('The undo has not run, because what it would do differs from the last preview.'),
       planned === 0 && el('p', '', 'There is nothing to change.'),
       sample_lists(plan, kPlanned, (label, keys) => `${label} ${keys}:`),
       planned > 0 && quiet('A key that had a lease is attached to it again.'),
@@ -230,7 +254,12 @@ export class UndoDialog {
    * @param {number} total the number of keys; 0: unknown
    */
   async apply(drops_ended_leases, total) {
-    if (this.deleted && !(await this.load_plan(() => this.apply(drops_ended_leases, total)))) return;
+    const plan = await this.load_plan(() => this.apply(drops_ended_leases, total));
+    if (!plan) return;
+    if (this.shown && !this.deleted && !is_within(plan, this.shown, drops_ended_leases)) {
+      this.draw_plan(plan, true);
+      return;
+    }
     this.is_writing = true;
     const on_progress = (/** @type {number} */ keys) => this.draw_progress('Undoing', keys, total);
     on_progress(0);

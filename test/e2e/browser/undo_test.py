@@ -255,6 +255,30 @@ class OtherHistory(BrowserTest):
                 self.browser.wait_for("dialog", "is not this deletion")
                 self.assertEqual((self.browser.all("dialog button"), store.revision()), (["Close"], deletion))
 
+    def test_an_old_preview_is_shown_anew_if_its_revision_is_another_write(self):
+        member = self.enterContext(harness.Member())
+        values = dict.fromkeys(("/p/a", "/q/a"), "old")
+        KeyStore(member).put_all(values)
+        revision = KeyStore(member).delete("/p/a")
+        self.browser.open(member, address("keys", "/p/"))
+        self.browser.click("Deleted")
+        self.browser.click("Undo", within=row_of(revision))
+        self.browser.wait_for("dialog", "Brings back 1 key:/p/a")
+        for write, plan in ((delete_of("/q/a"), "Brings back 1 key:/q/a"), (put_of("/p/new", "new"), "Deletes 1 key:/p/new")):
+            member.stop()
+            shutil.rmtree(member.data_dir)
+            member.start()
+            store = KeyStore(member)
+            store.put_all(values)
+            self.assertEqual(store.txn(write), revision)
+            self.browser.click("Undo", within="dialog.undo")
+            self.browser.wait_for("dialog", plan)
+            self.assertEqual(store.revision(), revision)
+            self.assertIn("differs from the last preview", self.browser.text("dialog"))
+        self.browser.click("Undo", within="dialog.undo")
+        self.browser.wait_for(".notice", "Deleted 1 key")
+        self.assertEqual(store.values(), values)
+
 
 class Permissions(BrowserTest):
     def test_the_dialog_names_the_keys_that_the_user_may_not_write(self):
