@@ -22,6 +22,7 @@ export function show_diff(before, after) {
   const rows = diff_rows(before, after);
   let next = rows.next();
   if (next.done) return quiet('No difference.');
+  if (before === '' && next.value.kind === 'removed') next = rows.next(); // A missing or empty value has no line to remove.
 
   function take_rows() {
     const taken = [];

@@ -104,6 +104,7 @@ class Versions(KeyTest):
         self.client.call("kv/deleterange", key=text(self.key))
         self.click("Restore")
         self.browser.wait_for(".editor select", "Attach the former lease fffffffffffffffb")
+        self.assertEqual(self.browser.all(".editor .diff .line"), ["+leased"])
         self.browser.screenshot("key-restore")
         self.click("Save")
         self.wait_until_saved()
