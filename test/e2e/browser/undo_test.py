@@ -140,7 +140,7 @@ class Notice(UndoCase):
         self.delete_folder()
         self.member.ctl("quota", "set", self.folder, "--write-rate=500")
         self.undo_from_notice()
-        self.browser.wait_for("dialog p", " keys")
+        harness.wait_until("the first keys", lambda: self.store.values(self.folder))
         self.browser.click("Stop")
         self.browser.wait_for(".notice.bad", "was stopped")
         self.browser.click("Review")
