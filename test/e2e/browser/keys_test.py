@@ -27,7 +27,7 @@ class KeysTest(ConsoleTest):
 class List(KeysTest):
     def scroll_to_row(self, count):
         def has_enough():
-            self.browser.run("document.querySelector('.list .end').scrollIntoView()")
+            self.browser.run("document.querySelector('.list .end')?.scrollIntoView()")
             return self.browser.run("return document.querySelectorAll('.rows a').length") > count + 50
         self.browser.wait_until(f"{count} rows", has_enough)
         self.browser.run("document.querySelectorAll('.rows a')[arguments[0]].scrollIntoView({ block: 'center' })", count)
