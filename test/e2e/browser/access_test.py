@@ -143,15 +143,16 @@ class SimpleTokens(WithAuth):
         self.proxy.slow("browse/members", 0, body="{}").wait(2)
         browser.wait_until("an age of seconds", lambda: re.match(r"Updated \d+ s ago", browser.text("#age")))
 
-    def test_a_long_name_does_not_make_the_header_cover_the_warning_on_a_phone(self):
+    def test_a_long_name_does_not_make_the_header_grow_on_a_phone(self):
         browser, name = self.browser, "system:serviceaccount:monitoring"
         self.root.add_user(name)
         self.enter(name)
         browser.wait_for("#age", "Updated")
         browser.set_size(NARROW)
         browser.screenshot("long-name")
-        self.assertLessEqual(*browser.run("return [document.querySelector('header').offsetHeight,"
-                                          "Math.ceil(parseFloat(getComputedStyle(document.querySelector('#stale')).top))]"))
+        self.assertLessEqual(*browser.run(
+            "return [document.querySelector('header').offsetHeight,"
+            "Math.ceil(16 * parseFloat(getComputedStyle(document.body).getPropertyValue('--bar')))]"))
         self.assertFalse(browser.overflows())
 
     def test_a_password_is_typed_twice_and_root_cannot_be_deleted(self):

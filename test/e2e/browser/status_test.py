@@ -17,6 +17,15 @@ class OneMember(ConsoleTest):
         self.open(address)
         self.browser.wait_for(*CURRENT[address])
 
+    def test_the_warning_of_old_data_moves_nothing(self):
+        top = "return document.querySelector('main').getBoundingClientRect().top"
+        self.open_current("cluster/")
+        before = self.browser.run(top)
+        with self.proxy.fail("browse/members"):
+            self.browser.wait_for("#stale", "did not answer in time")
+            self.browser.screenshot("old-data")
+            self.assertEqual(self.browser.run(top), before)
+
     def wait_for_doubt(self, address):
         self.browser.wait_for("#stale", "What is shown is")
         if address != "history/":  # Past events stay true.
