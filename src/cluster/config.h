@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "cluster/feature_gates.h"
+#include "cluster/paths.h"
 #include "net/url.h"
 
 namespace cluster {
@@ -92,9 +93,10 @@ struct Config {
   std::string data_dir;                             // "" until finish(): "<name>.etcd"
   std::string wal_dir;                              // "": data_dir/member/wal
   bool is_auto() const { return initial_cluster_state == "auto"; }
-  std::string member_dir() const { return data_dir + "/member"; }
-  std::string snap_dir() const { return data_dir + "/member/snap"; }
-  std::string effective_wal_dir() const { return wal_dir.empty() ? data_dir + "/member/wal" : wal_dir; }
+  Paths paths() const { return Paths::in(data_dir); }
+  std::string member_dir() const { return paths().member; }
+  std::string snap_dir() const { return paths().snap(); }
+  std::string effective_wal_dir() const { return paths().wal(wal_dir); }
   bool force_new_cluster = false;
   bool was_forced = false;                          // the flag as given; force_new_cluster is cleared after its effect
   uint64_t memory_limit_bytes = 0;   // ours: see memory_plan.h; 0: none. A starting member lowers it to what it may use

@@ -38,9 +38,6 @@ using base::NodeId;
 using base::Result;
 using base::Status;
 
-// Go etcd uses the same name for its probe, and removes the file.
-std::string probe_path(const cluster::Config& config) { return config.snap_dir() + "/.touch"; }
-
 Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
   Status status = io::make_dirs(disk, config.data_dir);
   if (!status.ok()) return status.with_context("cannot access data directory");
@@ -54,18 +51,18 @@ Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
     status = io::make_dirs(disk, dir);
     if (!status.ok()) return status.with_context("cannot access member directory");
   }
-  const Result<bool> probe_exists = io::exists(disk, probe_path(config));
-  status = probe_exists.ok() ? io::write_file_durably(disk, probe_path(config), "") : probe_exists.status();
-  if (status.ok() && !*probe_exists) status = disk.unlink(probe_path(config));
+  const Result<bool> probe_exists = io::exists(disk, config.paths().probe());
+  status = probe_exists.ok() ? io::write_file_durably(disk, config.paths().probe(), "") : probe_exists.status();
+  if (status.ok() && !*probe_exists) status = disk.unlink(config.paths().probe());
   if (!status.ok()) return status.with_context("cannot write to member directory");
   return {};
 }
 
 // Some copy tools skip empty directories, and a missing snap directory has a meaning: see set_purged_store_aside().
 Status keep_snap_dir_nonempty(const cluster::Config& config, io::Disk& disk) {
-  const Result<bool> filled = io::exists(disk, probe_path(config));
+  const Result<bool> filled = io::exists(disk, config.paths().probe());
   if (!filled.ok()) return filled.status();
-  return *filled ? Status() : io::write_file_durably(disk, probe_path(config), "");
+  return *filled ? Status() : io::write_file_durably(disk, config.paths().probe(), "");
 }
 
 void warn_of_unknown_files(const cluster::Config& config, io::Disk& disk) {
@@ -205,7 +202,7 @@ Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, c
   if (store.kind == FoundStore::Kind::kNone) return refuse_unfinished_restore(config, disk);
   if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};
   std::string text = "no log in " + config.effective_wal_dir() + " though " + store.path + " holds a member's data: ";
-  const std::string default_wal_dir = config.member_dir() + "/wal";
+  const std::string default_wal_dir = config.paths().default_wal();
   const Result<bool> has_default_log = storage::Wal::exists(disk, default_wal_dir);
   if (!config.wal_dir.empty() && has_default_log.ok() && *has_default_log) {
     text += "the log is in " + default_wal_dir + "; start without --wal-dir, or move it";
@@ -258,10 +255,10 @@ Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, Fou
 // leaves our hidden file, like a young member whose log is lost, so that counts only for a member that is to join.
 Status set_abandoned_store_aside(const cluster::Config& config, io::Disk& disk, FoundStore* store) {
   const Result<std::vector<std::string>> names = disk.list(config.snap_dir());
-  const bool has_only_probe = names.ok() && names->size() == 1 && disk.stat(probe_path(config)).ok();
+  const bool has_only_probe = names.ok() && names->size() == 1 && disk.stat(config.paths().probe()).ok();
   const bool is_reset =
       names.ok() ? names->empty() || (has_only_probe && config.existing_cluster) : names.status().code() == Code::kNotFound;
-  const Result<bool> has_default_log = storage::Wal::exists(disk, config.member_dir() + "/wal");
+  const Result<bool> has_default_log = storage::Wal::exists(disk, config.paths().default_wal());
   if (store->kind != FoundStore::Kind::kOurs || !is_reset || config.force_new_cluster ||
       (has_default_log.ok() && *has_default_log) || !refuse_half_placed_restore(config, disk).ok()) {
     return {};
@@ -292,7 +289,7 @@ Result<DataDir> create_first_log(const cluster::Config& config, io::Disk& disk, 
 // Opens the store for the log in `out`, and finishes what an earlier process has left undone.
 Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store, bool had_log,
                           LegacyStore* legacy, DataDir* out) {
-  const std::string store_dir = config.member_dir() + "/store";
+  const std::string store_dir = config.paths().store();
   if (had_log && store.kind == FoundStore::Kind::kDatabase) {
     if (Status taken = take_over(store, disk, store_dir, legacy); !taken.ok()) return taken;
     if (config.db_file_interval.count() <= 0) {

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/membership.h"
+#include "cluster/paths.h"
 #include "datadir/found_store.h"
 #include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
@@ -47,8 +48,12 @@ std::string hex_text(std::string_view bytes) { return base::hex_bytes(bytes.subs
 class Check {
  public:
   Check(io::Disk& disk, std::string data_dir, std::string wal_dir, const Progress& progress)
-      : disk_(disk), overlay_(disk), progress_(progress), member_dir_(data_dir + "/member"), wal_dir_(std::move(wal_dir)) {
-    if (wal_dir_.empty()) wal_dir_ = member_dir_ + "/wal";
+      : disk_(disk),
+        overlay_(disk),
+        progress_(progress),
+        member_dir_(cluster::Paths::in(data_dir).member),
+        wal_dir_(std::move(wal_dir)) {
+    if (wal_dir_.empty()) wal_dir_ = cluster::Paths{member_dir_}.default_wal();
   }
 
   Result<DataDirReport> run(const std::function<bool()>& wait) {
@@ -70,9 +75,9 @@ class Check {
   void problem(std::string text) {
     if (report_.problems.size() < kProblemsMax) report_.problems.push_back(std::move(text));
   }
-  std::string store_dir() const { return member_dir_ + "/store"; }
-  std::string snap_dir() const { return member_dir_ + "/snap"; }
-  std::string store_path() const { return ours_ ? store_dir() : snap_dir() + "/db"; }
+  std::string store_dir() const { return cluster::Paths{member_dir_}.store(); }
+  std::string snap_dir() const { return cluster::Paths{member_dir_}.snap(); }
+  std::string store_path() const { return ours_ ? store_dir() : cluster::Paths{member_dir_}.database(); }
 
   // Chooses the store as a start does, and keeps servers out: by our store's LOCK file, or Go etcd's database and newest WAL
   // segment. The locks are shared, so that they work on a read-only file system.

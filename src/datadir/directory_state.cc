@@ -97,7 +97,7 @@ std::optional<DamageMark> find_store_damage(const cluster::Config& config, io::D
   if (!is_store_suspect(config, disk, open_error)) return std::nullopt;
   const std::optional<DamageMark> mark = read_divergence_mark(disk, config.member_dir());
   if (!store.ok()) {
-    if (!disk.stat(config.member_dir() + "/store").ok() || !storage::is_unreadable(store.status())) return std::nullopt;
+    if (!disk.stat(config.paths().store()).ok() || !storage::is_unreadable(store.status())) return std::nullopt;
   } else if (!mark && open_error.code() != Code::kDataLoss) {
     return std::nullopt;
   } else if (store->kind == FoundStore::Kind::kDatabase) {
@@ -163,7 +163,7 @@ Result<DirectoryState> classify_with_log(const cluster::Config& config, io::Disk
 }
 
 Result<DirectoryState> classify_without_log(const cluster::Config& config, io::Disk& disk) {
-  const std::string default_wal_dir = config.member_dir() + "/wal";
+  const std::string default_wal_dir = config.paths().default_wal();
   if (const Result<bool> has_default_log = storage::Wal::exists(disk, default_wal_dir);
       has_default_log.ok() && *has_default_log) {
     return Status(Code::kInvalidArgument, "the log is in " + default_wal_dir + "; start without --wal-dir, or move it");
@@ -208,7 +208,7 @@ bool is_store_suspect(const cluster::Config& config, io::Disk& disk, const Statu
 Result<bool> has_member_files(const cluster::Config& config, io::Disk& disk) {
   const Result<std::vector<std::string>> names = disk.list(config.member_dir());
   if (!names.ok()) return names.status().code() == Code::kNotFound ? Result<bool>(false) : names.status();
-  const Result<bool> has_default_log = storage::Wal::exists(disk, config.member_dir() + "/wal");
+  const Result<bool> has_default_log = storage::Wal::exists(disk, config.paths().default_wal());
   if (!has_default_log.ok() || *has_default_log) return has_default_log;
   const std::string wal_name = io::base_name(config.effective_wal_dir());
   return std::ranges::any_of(*names,

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "cluster/paths.h"
 #include "datadir/directory_state.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/member_database.h"
@@ -40,8 +41,8 @@ class OpenStore {
   explicit OpenStore(io::Disk& disk) : disk_(disk), overlay_(disk) {}
 
   Result<FoundStore> find(const std::string& member_dir, const WaitForLock& wait) {
-    FoundStore found{.path = member_dir + "/store"};
-    const Result<bool> present = io::exists(disk_, found.path + "/CURRENT");
+    FoundStore found{.path = cluster::Paths{member_dir}.store()};
+    const Result<bool> present = io::exists(disk_, cluster::Paths{member_dir}.store_current());
     if (!present.ok()) return present.status();
     if (!*present) return found;
     Result<std::unique_ptr<io::File>> lock = open_locked(disk_, io::join(found.path, "LOCK"), io::OpenMode::kCreate, wait);
@@ -113,7 +114,7 @@ Status cannot_choose(const cluster::Config& config, const Status& error) {
 
 void warn_of_damaged_database(const cluster::Config& config, const Status& damage) {
   base::log::warn("cannot read the database of Go etcd; using the store, which is older if Go etcd ran here last",
-                  {{"store", config.member_dir() + "/store"}, {"error", damage}});
+                  {{"store", config.paths().store()}, {"error", damage}});
 }
 
 // Beside a store, a damaged one counts as none: it is not needed, and it may be an incomplete copy.

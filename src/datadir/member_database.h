@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "cluster/paths.h"
 #include "datadir/database_file.h"
 #include "datadir/store_head.h"
 #include "io/disk.h"
@@ -13,7 +14,7 @@ namespace datadir {
 
 class MemberDatabase {
  public:
-  MemberDatabase(io::Disk& disk, const std::string& member_dir) : disk_(disk), path_(member_dir + "/snap/db") {}
+  MemberDatabase(io::Disk& disk, const std::string& member_dir) : disk_(disk), path_(cluster::Paths{member_dir}.database()) {}
 
   const std::string& path() const { return path_; }
   // These take no lock.

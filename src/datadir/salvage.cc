@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/text/quote.h"
+#include "cluster/paths.h"
 #include "datadir/database_file.h"
 #include "datadir/found_store.h"
 #include "datadir/proof/logged_puts.h"
@@ -163,9 +164,10 @@ class Salvage::Rows final : public storage::bolt::Rows {
 
 Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string& data_dir, const WaitForLock& wait,
                                                const std::string& wal_dir) {
-  const std::string member = data_dir + "/member";
-  std::unique_ptr<Salvage> salvage(new Salvage(disk, member + "/store"));
-  const Result<bool> ours = io::exists(disk, salvage->store_dir_), database = io::exists(disk, member + "/snap/db");
+  const std::string member = cluster::Paths::in(data_dir).member;
+  std::unique_ptr<Salvage> salvage(new Salvage(disk, cluster::Paths{member}.store()));
+  const Result<bool> ours = io::exists(disk, salvage->store_dir_),
+                     database = io::exists(disk, cluster::Paths{member}.database());
   if (!ours.ok() || !database.ok()) return ours.ok() ? database.status() : ours.status();
   if (!*ours && !*database) return disk.stat(salvage->store_dir_).status();
   if (Status known = storage::check_store_format(disk, salvage->store_dir_); !known.ok()) return known;
@@ -194,7 +196,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   const Result<bool> is_installing = salvage->remains_->get(storage::row_key(Bucket::kMeta, kInstallingRow), &index);
   if (!is_installing.ok() || !*is_installing) return salvage;
   const std::string received =
-      received_database_path(member + "/snap", base::Index(index.size() == 8 ? base::load_be64(index.data()) : 0));
+      received_database_path(cluster::Paths{member}.snap(), base::Index(index.size() == 8 ? base::load_be64(index.data()) : 0));
   if (const Result<bool> present = io::exists(disk, received); present.ok() && *present) {
     return Status(Code::kFailedPrecondition,
                   "the member stopped while it installed a snapshot, and that snapshot is intact: "

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/text/size_text.h"
 #include "base/verify.h"
+#include "cluster/paths.h"
 #include "datadir/directory_state.h"
 #include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
@@ -111,7 +112,7 @@ Result<std::unique_ptr<StoppedMember>> StoppedMember::open_read_only(io::Disk& d
                                                                      const std::function<bool()>& wait,
                                                                      const std::string& wal_dir) {
   std::unique_ptr<StoppedMember> member(new StoppedMember(disk, data_dir, wal_dir));
-  Result<std::unique_ptr<io::File>> lock = lock_store_for_reading(disk, data_dir + "/member/store", wait);
+  Result<std::unique_ptr<io::File>> lock = lock_store_for_reading(disk, cluster::Paths::in(data_dir).store(), wait);
   if (!lock.ok()) return lock.status();
   member->store_lock_ = std::move(*lock);
   member->overlay_disk_ = std::make_unique<io::OverlayDisk>(disk);
@@ -120,12 +121,13 @@ Result<std::unique_ptr<StoppedMember>> StoppedMember::open_read_only(io::Disk& d
 }
 
 Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>& wait) {
-  if (Status known = storage::check_store_format(disk_, data_dir_ + "/member/store"); !known.ok()) return known;
+  if (Status known = storage::check_store_format(disk_, cluster::Paths::in(data_dir_).store()); !known.ok()) return known;
   for (;;) {
     Result<FoundStore> found =
         find_store(overlay_disk_ != nullptr ? *overlay_disk_ : disk_, config_of_directory(data_dir_, wal_dir_), wait);
     // Without a store, the command that reads the database reports its damage.
-    if (found.status().code() == Code::kDataLoss && !disk_.stat(data_dir_ + "/member/store").ok()) found = FoundStore();
+    if (found.status().code() == Code::kDataLoss && !disk_.stat(cluster::Paths::in(data_dir_).store()).ok())
+      found = FoundStore();
     if (!found.ok()) return found.status();
     found->database_lock.reset();
     Status opened = try_open(*found, mode);
@@ -146,7 +148,7 @@ Status StoppedMember::lock_database(io::OpenMode mode) {
   if (Result<io::FileInfo> info = disk_.stat(database_path()); !info.ok()) return info.status();
   Result<std::unique_ptr<io::File>> database = open_locked(disk_, database_path(), mode, nullptr);
   if (!database.ok()) return database.status();
-  const std::string wal = data_dir_ + "/member/wal";
+  const std::string wal = cluster::Paths::in(data_dir_).default_wal();
   Result<std::vector<std::string>> names = disk_.list(wal);
   if (!names.ok() && names.status().code() != Code::kNotFound) return names.status();  // it may be in --wal-dir
   if (names.ok()) std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal"); });
@@ -224,7 +226,7 @@ Status StoppedMember::set_storage_version(const std::string& version, const Prog
 }
 
 Status StoppedMember::defragment(const Progress& progress) {
-  const std::string path = engine_ != nullptr ? data_dir_ + "/member/store" : database_path();
+  const std::string path = engine_ != nullptr ? cluster::Paths::in(data_dir_).store() : database_path();
   const uint64_t before = store_bytes();
   base::log::info("defragmenting", {{"path", path}, {"current-db-size-bytes", before}});
   Status done = engine_ != nullptr ? rewrite_store(progress) : rewrite_database(unchanged, progress);
@@ -287,7 +289,7 @@ Status StoppedMember::erase_copies() {
   if (done.ok()) done = disk_.sync_dir(config.member_dir());
   // No peer can be asked, so what the member last knew of them decides.
   const auto has_verdict = [&](std::string_view file) {
-    return read_verdict(disk_, io::join(config.member_dir() + "/store", file)).has_value();
+    return read_verdict(disk_, io::join(config.paths().store(), file)).has_value();
   };
   const bool is_trusted = !has_verdict(kCopyVerdictFile) && !has_verdict(kDivergenceVerdictFile) &&
                           !read_damage_mark(disk_, config.member_dir()) && entries_not_applied().ok();
@@ -317,7 +319,7 @@ Status StoppedMember::leave_database(const Progress& progress) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
-    if (const std::optional<DamageMark> mark = read_divergence_mark(disk_, data_dir_ + "/member")) {
+    if (const std::optional<DamageMark> mark = read_divergence_mark(disk_, cluster::Paths::in(data_dir_).member)) {
       return Status(Code::kFailedPrecondition, "the store must not be served (" + mark->cause +
                                                    "): start this member and let it repair itself, or replace the member");
     }
@@ -353,7 +355,7 @@ Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied() cons
   if (!*has_log) return Status(Code::kNotFound, "there is no log in " + config.effective_wal_dir());
   FoundStore store;
   store.kind = is_database() ? FoundStore::Kind::kDatabase : FoundStore::Kind::kOurs;
-  store.path = is_database() ? database_path() : data_dir_ + "/member/store";
+  store.path = is_database() ? database_path() : cluster::Paths::in(data_dir_).store();
   store.head = std::move(*head);
   store.is_behind_database = is_behind_database_;
   std::vector<storage::WalEntry> entries;

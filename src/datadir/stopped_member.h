@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/paths.h"
 #include "datadir/database_file.h"
 #include "datadir/found_store.h"
 #include "datadir/member_database.h"
@@ -64,14 +65,14 @@ class StoppedMember {
 
  private:
   StoppedMember(io::Disk& disk, std::string data_dir, const std::string& wal_dir)
-      : disk_(disk), data_dir_(std::move(data_dir)), wal_dir_(wal_dir.empty() ? data_dir_ + "/member/wal" : wal_dir) {}
+      : disk_(disk), data_dir_(std::move(data_dir)), wal_dir_(cluster::Paths::in(data_dir_).wal(wal_dir)) {}
   base::Status open_store(io::OpenMode mode, const std::function<bool()>& wait);
   base::Status try_open(const FoundStore& found, io::OpenMode mode);
   base::Status lock_database(io::OpenMode mode);
   // The rows to read: those of the overlay, our store or the database.
   base::Result<std::shared_ptr<storage::Engine>> rows() const;
   uint64_t store_bytes() const;
-  MemberDatabase member_database() const { return {disk_, data_dir_ + "/member"}; }
+  MemberDatabase member_database() const { return {disk_, cluster::Paths::in(data_dir_).member}; }
   std::string database_path() const { return member_database().path(); }
 
   using Change = std::function<std::unique_ptr<storage::bolt::Rows>(std::unique_ptr<storage::bolt::Reader>)>;

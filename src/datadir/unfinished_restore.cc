@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "base/text/clean_path.h"
+#include "cluster/paths.h"
 #include "datadir/restore_placeholder.h"
 
 namespace datadir {
@@ -17,7 +18,7 @@ std::string unfinished_path(const std::string& target, bool target_exists) {
 std::string whole_path(const std::string& path) { return base::clean_path(std::filesystem::absolute(path).string()); }
 
 std::string place_in_member(const std::string& data_dir, const std::string& wal_dir) {
-  const std::string member = whole_path(data_dir + "/member") + "/", log = whole_path(wal_dir);
+  const std::string member = whole_path(cluster::Paths::in(data_dir).member) + "/", log = whole_path(wal_dir);
   return log.starts_with(member) ? log.substr(member.size()) : "";
 }
 

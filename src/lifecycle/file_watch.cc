@@ -10,8 +10,7 @@ namespace lifecycle {
 FileSizes list_member_files(const cluster::Config& config) {
   io::RealDisk disk;
   FileSizes files;
-  for (const std::string& dir :
-       {config.member_dir(), config.member_dir() + "/store", config.snap_dir(), config.effective_wal_dir()}) {
+  for (const std::string& dir : {config.member_dir(), config.paths().store(), config.snap_dir(), config.effective_wal_dir()}) {
     const base::Result<std::vector<std::string>> names = disk.list(dir);
     if (!names.ok()) continue;
     for (const std::string& name : *names) {
@@ -28,7 +27,7 @@ FileWatch::FileWatch(const cluster::Config& config, base::Loop& loop, base::Work
       worker_(worker),
       directories_(std::move(directories)),
       wal_dir_(config.effective_wal_dir()),
-      store_dir_(config.member_dir() + "/store"),
+      store_dir_(config.paths().store()),
       lock_id_(identify(directories_->locate(store_dir_ + "/LOCK"))) {}
 
 base::Result<FileWatch::FileId> FileWatch::identify(const io::HeldDirectories::Place& place) {

@@ -14,7 +14,7 @@ constexpr int kQuietChecksAfterCopy = 10;
 bool has_log_and_data(const cluster::Config& config) {
   io::RealDisk disk;
   const base::Result<bool> has_log = storage::Wal::exists(disk, config.effective_wal_dir());
-  const bool has_data = disk.stat(config.member_dir() + "/store/CURRENT").ok() || disk.stat(config.snap_dir() + "/db").ok();
+  const bool has_data = disk.stat(config.paths().store_current()).ok() || disk.stat(config.paths().database()).ok();
   return has_log.ok() && *has_log && has_data;
 }
 

@@ -92,8 +92,8 @@ base::Status Runner::hold_directories(State state) {
     directories_.reset();
   } else if (directories_ == nullptr) {
     // Not member/snap, which is reached through its parent: the scrub replaces it if it is lost.
-    directories_ = std::make_shared<io::HeldDirectories>(std::vector<std::string>{
-        config_.data_dir, config_.member_dir(), config_.member_dir() + "/store", config_.effective_wal_dir()});
+    directories_ = std::make_shared<io::HeldDirectories>(
+        std::vector<std::string>{config_.data_dir, config_.member_dir(), config_.paths().store(), config_.effective_wal_dir()});
   }
   disk_ = io::RealDisk(directories_);
   return {};

@@ -24,7 +24,7 @@ class Settling {
 
   const StepContext& context_;
   const std::string& loss_;
-  const std::string store_dir_ = context_.config.member_dir() + "/store";
+  const std::string store_dir_ = context_.config.paths().store();
   io::RealDisk by_path_;
   Standby standby_{context_};
   FileSizes files_;
@@ -41,7 +41,7 @@ Event Settling::run() {
 
 bool Settling::has_lost_only_store() {
   const base::Result<bool> has_log = storage::Wal::exists(by_path_, context_.config.effective_wal_dir());
-  const base::Result<bool> has_store = io::exists(by_path_, store_dir_ + "/CURRENT");
+  const base::Result<bool> has_store = io::exists(by_path_, context_.config.paths().store_current());
   return context_.directories->check_in_place().ok() && has_log.ok() && *has_log && has_store.ok() && !*has_store;
 }
 

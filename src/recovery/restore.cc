@@ -8,6 +8,7 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
+#include "cluster/paths.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/database_file.h"
@@ -260,7 +261,8 @@ Result<OldCluster> adopt_store(const RestoreOptions& options, storage::Backend& 
 // Only Go etcd needs the database, so it must not take the room that the restore or the first start needs.
 Status write_database_if_room(io::Disk& disk, const std::string& member_dir, const OldCluster& old,
                               const datadir::Progress& progress) {
-  const Result<std::unique_ptr<storage::LevelDbEngine>> opened = storage::LevelDbEngine::open(disk, member_dir + "/store");
+  const Result<std::unique_ptr<storage::LevelDbEngine>> opened =
+      storage::LevelDbEngine::open(disk, cluster::Paths{member_dir}.store());
   if (!opened.ok()) return opened.status();
   storage::Engine& engine = **opened;
   const storage::View view({}, engine, engine.snapshot());
@@ -423,7 +425,7 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const dat
     base::log::info(what, {{"path", options.snapshot_path},
                            {"wal-dir", options.wal_dir},
                            {"data-dir", options.data_dir},
-                           {"snap-dir", options.data_dir + "/member/snap"},
+                           {"snap-dir", cluster::Paths::in(options.data_dir).snap()},
                            {"initial-memory-map-size", options.initial_memory_map_bytes}});
   };
   tell("restoring snapshot");
@@ -440,8 +442,9 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const dat
   }
 
   // The copy keeps the directory from counting as empty if the restore fails.
-  if (!options.is_staged && datadir::holds_only_damage_mark(disk, options.data_dir + "/member")) {
-    if (Result<std::string> aside = datadir::set_aside(disk, options.data_dir + "/member"); !aside.ok()) return aside.status();
+  if (!options.is_staged && datadir::holds_only_damage_mark(disk, cluster::Paths::in(options.data_dir).member)) {
+    if (Result<std::string> aside = datadir::set_aside(disk, cluster::Paths::in(options.data_dir).member); !aside.ok())
+      return aside.status();
   }
   const std::string member = io::join(options.data_dir, "member");
   Result<std::string> member_dir =
@@ -455,14 +458,16 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const dat
   }
   if (!wal_dir.ok()) return wal_dir.status();
   std::string v2_json;
-  const std::string store = *member_dir + "/store";
+  const std::string store = cluster::Paths{*member_dir}.store();
   Status status = options.store_dir.empty() ? io::make_dirs(disk, store) : disk.rename(options.store_dir, store);
-  if (status.ok()) status = io::make_dirs(disk, *member_dir + "/snap");  // makes the name of the store durable, too
+  if (status.ok())
+    status = io::make_dirs(disk, cluster::Paths{*member_dir}.snap());  // makes the name of the store durable, too
   if (status.ok() && options.replaced) status = datadir::Markers(disk, *member_dir).set_replaced_clusters(*options.replaced);
   OldCluster old;
   if (status.ok()) status = write_store(disk, store, options, importing, *cluster, &old, &v2_json);
   // Above the snapshot's term, so that a member of Go etcd that has kept its old data is less likely to win an election.
-  if (status.ok()) status = write_log(disk, *wal_dir, *member_dir + "/snap", *cluster, old.term + 1, std::move(v2_json));
+  if (status.ok())
+    status = write_log(disk, *wal_dir, cluster::Paths{*member_dir}.snap(), *cluster, old.term + 1, std::move(v2_json));
   if (status.ok() && options.leaves_database) status = write_database_if_room(disk, *member_dir, old, exporting);
   if (status.ok()) status = unfinished.finish();
   if (status.ok() && progress) progress(100, 100);

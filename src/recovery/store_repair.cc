@@ -221,7 +221,7 @@ class StoreReplacement {
   const base::Clock& clock_;
   const RepairPlan& plan_;
   const base::Instant started_at_ = clock_.now();
-  const std::string store_ = config_.member_dir() + "/store";
+  const std::string store_ = config_.paths().store();
   const std::string importing_ = store_ + datadir::kImportingSuffix;
   const std::string fetched_ = io::join(config_.member_dir(), datadir::kFetchedDatabaseName);
   Stage stage_ = Stage::kBegun;

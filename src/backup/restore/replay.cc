@@ -11,6 +11,7 @@
 #include "backup/time_text.h"
 #include "base/bytes.h"
 #include "base/log.h"
+#include "cluster/paths.h"
 #include "datadir/sha256.h"
 #include "datadir/stopped_member.h"
 #include "io/real_disk.h"
@@ -189,7 +190,7 @@ class Replay {
   Result<std::unique_ptr<ReplayMember>> open_by_file() {
     io::RealDisk disk;
     const std::string database = scratch_ + "/base.db";
-    Status done = io::remove_tree(disk, scratch_ + "/member");
+    Status done = io::remove_tree(disk, cluster::Paths::in(scratch_).member);
     if (done.ok()) done = write_copy(database);
     if (!done.ok()) return done;
     const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(disk, database);

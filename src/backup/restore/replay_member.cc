@@ -6,6 +6,7 @@
 
 #include "backup/restore/log_suppressor.h"
 #include "base/verify.h"
+#include "cluster/paths.h"
 #include "datadir/data_dir.h"
 #include "datadir/store_head.h"
 #include "io/disk_wrappers.h"
@@ -70,9 +71,9 @@ ReplayMember::~ReplayMember() = default;
 Result<std::unique_ptr<ReplayMember>> ReplayMember::open(const std::string& folder, storage::bolt::Rows& rows,
                                                          const Header& copy) {
   auto runtime = std::make_unique<Runtime>(folder, std::make_unique<io::RealDisk>());
-  if (Status created = io::make_dirs(runtime->disk, folder + "/member/store"); !created.ok()) return created;
+  if (Status created = io::make_dirs(runtime->disk, cluster::Paths::in(folder).store()); !created.ok()) return created;
   Result<std::unique_ptr<storage::LevelDbEngine>> engine =
-      storage::LevelDbEngine::open(runtime->disk, folder + "/member/store");
+      storage::LevelDbEngine::open(runtime->disk, cluster::Paths::in(folder).store());
   if (!engine.ok()) return engine.status();
   const Result<storage::bolt::Imported> imported = storage::bolt::import_rows(rows, **engine);
   if (!imported.ok()) return imported.status();
@@ -99,12 +100,12 @@ Result<std::unique_ptr<ReplayMember>> ReplayMember::open(std::unique_ptr<Runtime
                                                          std::unique_ptr<storage::Engine> engine, const Header& copy) {
   const std::string& folder = runtime->config.data_dir;
   io::Disk& disk = runtime->disk;
-  if (Status created = io::make_dirs(disk, folder + "/member/snap"); !created.ok()) return created;
+  if (Status created = io::make_dirs(disk, cluster::Paths::in(folder).snap()); !created.ok()) return created;
   datadir::DataDir data;
   data.self = kReplayNodeId;
   data.cluster_id = copy.cluster_id;
   data.engine = std::move(engine);
-  Result<std::unique_ptr<storage::Wal>> wal = storage::Wal::create(disk, folder + "/member/wal", "");
+  Result<std::unique_ptr<storage::Wal>> wal = storage::Wal::create(disk, cluster::Paths::in(folder).default_wal(), "");
   if (!wal.ok()) return wal.status();
   data.wal = std::move(*wal);
   data.snapshot.index = copy.last;

@@ -10,6 +10,7 @@
 #include "backup/restore/log_suppressor.h"
 #include "backup/restore/replay_member.h"
 #include "base/log.h"
+#include "cluster/paths.h"
 #include "datadir/store_head.h"
 #include "io/tree.h"
 #include "mvcc/index/store_image.h"
@@ -189,7 +190,8 @@ bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_d
     (*replay_member)->close();
     if (!is_complete) return false;
   }
-  Result<std::unique_ptr<storage::LevelDbEngine>> rebuilt = storage::LevelDbEngine::open(disk, scratch + "/member/store");
+  Result<std::unique_ptr<storage::LevelDbEngine>> rebuilt =
+      storage::LevelDbEngine::open(disk, cluster::Paths::in(scratch).store());
   if (!rebuilt.ok() || !contains_salvaged_rows(**rebuilt, salvage)) return false;
   salvage.replace_with_intact_store(std::move(*rebuilt));
   salvage.add_harmless("the Raft log still has its first entry: the store was rebuilt from it");

@@ -103,7 +103,7 @@ std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk
   add(config.snap_dir(), kSetAsideInfix);
   add(config.effective_wal_dir(), storage::kWalDamagedName);
   add_by_suffix(config.effective_wal_dir(), std::string(".wal") + kSetAsideInfix);
-  add_by_suffix(config.member_dir() + "/store", storage::kLeftOverInfix);
+  add_by_suffix(config.paths().store(), storage::kLeftOverInfix);
   const MemberDatabase database(disk, config.member_dir());
   if (database.has_outdated() && (store == nullptr || !is_earlier_state(database.outdated_head(), *store)))
     found[database.outdated_path()] = io::tree_bytes(disk, database.outdated_path());

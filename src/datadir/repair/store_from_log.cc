@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "cluster/paths.h"
 #include "datadir/data_dir.h"
 #include "datadir/directory_state.h"
 #include "datadir/found_store.h"
@@ -42,7 +43,7 @@ enum class Cut { kAtDamage, kAllRecentWrites };
 
 // Keeps a copy of what it cuts off in member/recent.set-aside-N. Returns whether it has cut anything.
 Result<bool> cut_recent_writes(io::Disk& disk, const std::string& member_dir, Cut cut) {
-  const std::string store = member_dir + "/store", copies = member_dir + "/recent";
+  const std::string store = cluster::Paths{member_dir}.store(), copies = member_dir + "/recent";
   Result<std::vector<std::string>> names = disk.list(store);
   if (!names.ok()) return names.status();
   std::erase_if(*names, [](const std::string& name) { return !storage::is_log_name(name); });
@@ -77,7 +78,7 @@ Result<bool> cut_recent_writes(io::Disk& disk, const std::string& member_dir, Cu
 Result<Index> repair_with(const cluster::Config& config, io::Disk& disk, Cut cut) {
   const Result<bool> was_cut = cut_recent_writes(disk, config.member_dir(), cut);
   if (!was_cut.ok()) return was_cut.status();
-  FoundStore store{.kind = FoundStore::Kind::kOurs, .path = config.member_dir() + "/store"};
+  FoundStore store{.kind = FoundStore::Kind::kOurs, .path = config.paths().store()};
   const auto engine = storage::LevelDbEngine::open(disk, store.path, store_options(config));
   if (!engine.ok()) return engine.status();
   const Result<size_t> rewritten = rewrite_values(**engine, disk, config.effective_wal_dir(), {}, UINT64_MAX);
@@ -143,7 +144,7 @@ Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, con
 }
 
 Result<Index> repair_store_in_place(const cluster::Config& config, io::Disk& disk) {
-  const std::string store = config.member_dir() + "/store";
+  const std::string store = config.paths().store();
   if (Status present = disk.stat(io::join(store, "CURRENT")).status(); !present.ok()) return present;
   if (Status free = open_locked(disk, io::join(store, "LOCK"), io::OpenMode::kCreate, nullptr).status(); !free.ok())
     return free;

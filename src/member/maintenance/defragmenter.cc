@@ -15,7 +15,7 @@ using base::Status;
 
 namespace {
 
-std::string path_of(const cluster::Config& config) { return config.member_dir() + "/store"; }
+std::string path_of(const cluster::Config& config) { return config.paths().store(); }
 
 int64_t difference(uint64_t now, uint64_t before) { return static_cast<int64_t>(now) - static_cast<int64_t>(before); }
 

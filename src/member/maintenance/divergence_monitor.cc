@@ -46,9 +46,8 @@ std::string DivergenceState::text() const {
 
 DivergenceMonitor::DivergenceMonitor(Parts parts)
     : parts_(std::move(parts)),
-      verdict_(environment_.files, environment_.loop,
-               io::join(config_.member_dir() + "/store", datadir::kDivergenceVerdictFile)),
-      copy_(environment_.files, environment_.loop, io::join(config_.member_dir() + "/store", datadir::kCopyVerdictFile)) {}
+      verdict_(environment_.files, environment_.loop, io::join(config_.paths().store(), datadir::kDivergenceVerdictFile)),
+      copy_(environment_.files, environment_.loop, io::join(config_.paths().store(), datadir::kCopyVerdictFile)) {}
 
 void DivergenceMonitor::start() {
   if (environment_.members == nullptr) return;

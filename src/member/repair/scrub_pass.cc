@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "cluster/paths.h"
 #include "datadir/index/saved_index.h"
 #include "io/overlay_disk.h"
 #include "storage/damage.h"
@@ -52,7 +53,7 @@ ScrubPass::ScrubPass(const cluster::Config& config, io::Disk& disk, const storag
     : disk_(disk),
       store_(store),
       member_dir_(config.member_dir()),
-      store_dir_(member_dir_ + "/store"),
+      store_dir_(cluster::Paths{member_dir_}.store()),
       wal_dir_(config.effective_wal_dir()),
       snap_dir_(config.snap_dir()),
       saved_index_(saved_index.value_or(Index(0))),

@@ -1,5 +1,6 @@
 #include "base/os/owner.h"
 #include "cli/progress_line.h"
+#include "cluster/paths.h"
 #include "datadir/stopped_member.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
@@ -20,7 +21,7 @@ Exit run_offline_defrag(const Invocation& invocation, const DefragFlags& flags) 
 
 Exit defragment_directory(const Invocation& invocation, const std::string& data_dir, const std::string& wal_dir) {
   choose_log_format(invocation.command);
-  base::adopt_owner_of(data_dir + "/member");
+  base::adopt_owner_of(cluster::Paths::in(data_dir).member);
   io::RealDisk disk;
   ProgressLine line(invocation.terminal.err, "defragmenting");
   line.count_seconds();

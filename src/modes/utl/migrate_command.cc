@@ -8,6 +8,7 @@
 #include "cli/flag_set.h"
 #include "cli/progress_line.h"
 #include "cluster/config.h"
+#include "cluster/paths.h"
 #include "datadir/bootstrap.h"
 #include "datadir/stopped_member.h"
 #include "datadir/store_head.h"
@@ -34,7 +35,7 @@ struct MigrateFlags {
   std::string data_dir, wal_dir, target_version;
   bool force = false;
 
-  std::string effective_wal_dir() const { return wal_dir.empty() ? data_dir + "/member/wal" : wal_dir; }
+  std::string effective_wal_dir() const { return cluster::Paths::in(data_dir).wal(wal_dir); }
 };
 
 std::string text_of(MinorVersion version) { return std::to_string(version.major) + "." + std::to_string(version.minor); }
@@ -151,7 +152,7 @@ Status check_cluster_version(datadir::StoppedMember& member, io::Disk& disk, con
   const Result<datadir::StoreHead> head = datadir::read_store_head(member.engine());
   if (!head.ok()) return head.status();
   if (datadir::parse_minor_version(head->cluster_version) <= target) return {};
-  if (!datadir::has_downgrade_guard(disk, flags.data_dir + "/member/snap")) {
+  if (!datadir::has_downgrade_guard(disk, cluster::Paths::in(flags.data_dir).snap())) {
     base::log::warn("the cluster version is above the target version, so that version of etcd will refuse to start",
                     {{"cluster-version", head->cluster_version}, {"target-version", text_of(target)}});
     return {};
@@ -164,7 +165,7 @@ Status check_cluster_version(datadir::StoppedMember& member, io::Disk& disk, con
 Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
   Result<MinorVersion> target = parse_target(flags.target_version);
   if (!target.ok()) return fail(kExitBadArguments, std::string(target.status().text()));
-  base::adopt_owner_of(flags.data_dir + "/member");
+  base::adopt_owner_of(cluster::Paths::in(flags.data_dir).member);
   io::RealDisk disk;
   auto member = datadir::StoppedMember::open(disk, flags.data_dir, wait_for_lock(global_flags(invocation.command).lock_timeout),
                                              flags.wal_dir);

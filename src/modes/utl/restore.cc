@@ -18,6 +18,7 @@
 #include "base/text/shell_word.h"
 #include "base/text/split.h"
 #include "cli/progress_line.h"
+#include "cluster/paths.h"
 #include "datadir/location.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
@@ -121,7 +122,7 @@ base::Status replay_into_data_dir(const Terminal& terminal, const RestoreFlags& 
   const base::Result<FromBackup> replayed = replay(terminal, flags, moment, archive, disk, replayed_dir);
   base::Status done = replayed.status();
   if (done.ok()) {
-    options.store_dir = replayed_dir + "/member/store";
+    options.store_dir = cluster::Paths::in(replayed_dir).store();
     const std::string same_state_flags = adopt_replay(*replayed, flags.is_bump_given, options);
     done = restore_with_progress(terminal, options, disk);
     if (done.ok() && recovery::has_several_members(options)) {
@@ -140,7 +141,7 @@ Exit restore_from_backup(const Terminal& terminal, const RestoreFlags& flags, co
                          io::StoppableDisk& disk) {
   const base::Result<backup::Moment> moment = backup::Moment::parse(flags.moment, backup::unix_ms(base::RealClock()));
   if (!moment.ok()) return fail(kExitBadArguments, std::string(moment.status().text()));
-  const std::string made = flags.output.empty() ? options.data_dir + "/member" : flags.output;
+  const std::string made = flags.output.empty() ? cluster::Paths::in(options.data_dir).member : flags.output;
   const base::Result<bool> there = io::exists(disk, made);
   const bool may_exist = flags.replaces_member || (flags.output.empty() && datadir::is_restore_placeholder(disk, made));
   if (!there.ok() || (*there && !may_exist)) return fail(kExitError, made + " exists or cannot be accessed");
@@ -218,7 +219,7 @@ Exit restore(const RestoreFlags& flags, const Terminal& terminal) {
   options.name = flags.name;
   options.data_dir = flags.data_dir.empty() ? flags.name + ".etcd" : flags.data_dir;
   while (options.data_dir.size() > 1 && options.data_dir.back() == '/') options.data_dir.pop_back();
-  options.wal_dir = flags.wal_dir.empty() ? options.data_dir + "/member/wal" : flags.wal_dir;
+  options.wal_dir = cluster::Paths::in(options.data_dir).wal(flags.wal_dir);
   while (options.wal_dir.size() > 1 && options.wal_dir.back() == '/') options.wal_dir.pop_back();
   options.peer_urls = base::split(flags.peer_urls, ',');
   options.initial_cluster = flags.initial_cluster;

@@ -106,8 +106,8 @@ Result<bool> become_owner_of(std::string dir) {
 }
 
 Status check_not_running(const cluster::Config& config, io::Disk& disk) {
-  for (const char* name : {"/store/LOCK", "/snap/db"}) {
-    const Status locked = datadir::open_locked(disk, config.member_dir() + name, io::OpenMode::kRead, nullptr).status();
+  for (const std::string& path : {config.paths().store_lock(), config.paths().database()}) {
+    const Status locked = datadir::open_locked(disk, path, io::OpenMode::kRead, nullptr).status();
     if (locked.code() != Code::kFailedPrecondition) continue;
     return Status(Code::kFailedPrecondition, "member " + config.name + " is running on " + config.data_dir + "; stop it first");
   }

@@ -9,6 +9,7 @@
 #include "base/text/plural.h"
 #include "base/text/quote.h"
 #include "cli/progress_line.h"
+#include "cluster/paths.h"
 #include "datadir/salvage.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
@@ -102,7 +103,7 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
   if (format != "simple" && format != "json")
     return fail(kExitBadFeature, "salvage supports only the output formats simple and json");
   while (flags.data_dir.size() > 1 && flags.data_dir.back() == '/') flags.data_dir.pop_back();
-  if (flags.wal_dir.empty()) flags.wal_dir = flags.data_dir + "/member/wal";
+  if (flags.wal_dir.empty()) flags.wal_dir = cluster::Paths::in(flags.data_dir).default_wal();
   if (is_inside(path, flags.data_dir) || is_inside(path, flags.wal_dir)) {
     return fail(kExitError, path + " is inside of the data directory, which must stay unchanged");
   }
@@ -124,7 +125,7 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
   {
     ProgressLine line(invocation.terminal.err, "reading");
     status = salvage.survey(line.progress(), [&](const storage::SalvageEngine& engine) {
-      return backup::find_lost_rows(engine, disk, flags.data_dir + "/member");
+      return backup::find_lost_rows(engine, disk, cluster::Paths::in(flags.data_dir).member);
     });
     if (status.ok()) salvage.recover_values_from_log(flags.wal_dir);
   }
