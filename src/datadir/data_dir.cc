@@ -12,7 +12,6 @@
 #include "datadir/markers.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/damage_mark.h"
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/repair_history.h"
 #include "datadir/repair/set_aside.h"
@@ -153,7 +152,6 @@ Result<uint64_t> import_database(storage::bolt::Rows& rows, io::Disk& disk, cons
   return imported->rows;
 }
 
-constexpr const char* kOutdatedSuffix = ".outdated";  // of a store that an earlier release was about to delete
 constexpr const char* kDisplacedSuffix = ".displaced";
 
 // Imports the database of a Go etcd into a new store. The store is renamed into place only when it is complete, and an older
@@ -190,12 +188,6 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
 // disk is not mounted, or --wal-dir changed. Bootstrapping on top of that store would serve data that no quorum agreed on. Go
 // etcd creates its database first, so an empty database may be left from a failed start.
 Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store) {
-  // In earlier releases, a member that lost its whole directory while it ran left the mark. It must not begin as a new one.
-  if (store.kind == FoundStore::Kind::kNone && read_damage_mark(disk, config.member_dir())) {
-    return Status(Code::kDataLoss, "no log in " + config.effective_wal_dir() + " though " + store.path +
-                                       " is marked as damaged: this member has lost its files; mount its disk, or " +
-                                       std::string(storage::kRecoveryAdvice));
-  }
   if (const auto names = disk.list(config.member_dir()); names.ok() && !names->empty()) {
     if (Status placed = refuse_half_placed_restore(config, disk); !placed.ok()) return placed;
   }
@@ -304,7 +296,7 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   out->engine = std::move(*engine);
   // Leftovers of an interrupted takeover or repair.
   (void)io::remove_tree(disk, io::join(config.member_dir(), kFetchedDatabaseName));
-  for (const char* suffix : {kImportingSuffix, kOutdatedSuffix}) (void)io::remove_tree(disk, store_dir + suffix);
+  (void)io::remove_tree(disk, config.paths().next_store());
   const bool lacks_snapshot = store.head.is_installing || store.head.index < out->snapshot.index;
   if (Status marked = lacks_snapshot ? mark_store_as_copy(disk, store_dir) : Status(); !marked.ok()) return marked;
   const InstallOptions install{.write_bytes = cluster::plan_memory(config).install_batch};

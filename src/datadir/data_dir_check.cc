@@ -15,6 +15,7 @@
 #include "datadir/locked_file.h"
 #include "datadir/proof/same_history.h"
 #include "datadir/received_database.h"
+#include "datadir/upgrade.h"
 #include "etcdserver.pb.h"
 #include "io/overlay_disk.h"
 #include "mvcc/index/index_compare.h"
@@ -86,7 +87,9 @@ class Check {
     if (!lock.ok()) return lock.status();
     lock_ = std::move(*lock);
     io::OverlayDisk unchanged(disk_);
-    Result<FoundStore> found = find_store(unchanged, config_of_directory(io::parent(member_dir_), wal_dir_), wait);
+    const cluster::Config config = config_of_directory(io::parent(member_dir_), wal_dir_);
+    const Status upgraded = upgrade_directory(unchanged, config, wait);
+    Result<FoundStore> found = upgraded.ok() ? find_store(unchanged, config, wait) : upgraded;
     if (!found.ok() && !storage::is_unreadable(found.status())) return found.status();
     // A damaged store of ours is the one to check.
     const bool is_database = found.ok() && found->kind == FoundStore::Kind::kDatabase && !found->is_store_damaged;

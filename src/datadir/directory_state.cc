@@ -9,6 +9,7 @@
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
 #include "datadir/markers.h"
+#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/unfinished_restore.h"
 #include "etcdserver.pb.h"
@@ -92,10 +93,10 @@ Status check_log_is_whole(const cluster::Config& config, io::Disk& disk, const R
 }
 
 // REQUIRES: the log is whole.
-std::optional<DamageMark> find_store_damage(const cluster::Config& config, io::Disk& disk, const Result<FoundStore>& store,
-                                            const storage::WalContents& log, const Status& open_error) {
+std::optional<StoreFinding> find_store_damage(const cluster::Config& config, io::Disk& disk, const Result<FoundStore>& store,
+                                              const storage::WalContents& log, const Status& open_error) {
   if (!is_store_suspect(config, disk, open_error)) return std::nullopt;
-  const std::optional<DamageMark> mark = read_divergence_mark(disk, config.member_dir());
+  const std::optional<std::string> mark = read_divergence_mark(disk, config.member_dir());
   if (!store.ok()) {
     if (!disk.stat(config.paths().store()).ok() || !storage::is_unreadable(store.status())) return std::nullopt;
   } else if (!mark && open_error.code() != Code::kDataLoss) {
@@ -105,7 +106,7 @@ std::optional<DamageMark> find_store_damage(const cluster::Config& config, io::D
     const bool is_behind = store->head.is_installing || store->head.index < log.start.index;
     if (!is_behind || (log.is_shortened && !config.unsafe_no_fsync)) return std::nullopt;
   }
-  return mark.value_or(DamageMark{cause_of(open_error)});
+  return StoreFinding{mark.value_or(cause_of(open_error)), mark.has_value()};
 }
 
 // Members also append entries of their own, as at each start and election.

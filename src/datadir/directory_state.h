@@ -14,7 +14,7 @@
 #include "cluster/membership.h"
 #include "datadir/lineage.h"
 #include "datadir/locked_file.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/store_finding.h"
 #include "io/disk.h"
 #include "storage/wal/wal.h"
 
@@ -50,7 +50,7 @@ struct DirectoryState {
   std::vector<cluster::Member> peers;
   cluster::Member known_as;  // its name and peer URLs in the membership, with earlier URLs; empty if unknown
   // Why the store must be replaced. nullopt: it is usable, or its fault is one that a new copy would not cure.
-  std::optional<DamageMark> store_damage;
+  std::optional<StoreFinding> store_damage;
 };
 
 // Only opening a store reads enough of it to find damage, so `open_error` is part of the evidence: what open_data_dir() or the

@@ -1,7 +1,5 @@
 #include "datadir/found_store.h"
 
-#include <absl/strings/str_split.h>
-
 #include <algorithm>
 #include <optional>
 #include <span>
@@ -15,7 +13,7 @@
 #include "datadir/proof/same_history.h"
 #include "datadir/proof/store_choice.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
 #include "datadir/snapshot_file.h"
 #include "io/overlay_disk.h"
 #include "mvcc/revision.h"
@@ -140,18 +138,6 @@ Result<FoundStore> find_database(io::Disk& disk, const cluster::Config& config, 
   return database;
 }
 
-// Whether the database has later entries than the store, and another program has applied them. Releases 5 and 6 also copied
-// entries that the store had not committed yet. Their stores have no record, and they list each copy as INDEX or INDEX-HASH.
-Result<bool> is_ahead_of_store(io::Disk& disk, const cluster::Config& config, const StoreHead& database,
-                               const StoreHead& store) {
-  constexpr size_t kListBytesMax = 4096;
-  if (database.index <= store.index || store.last_request) return database.index > store.index;
-  const Result<std::string> copies = io::read_file(disk, config.member_dir() + "/DB-COPY", kListBytesMax);
-  if (!copies.ok()) return copies.status().code() == Code::kNotFound ? Result<bool>(true) : copies.status();
-  const std::vector<std::string> words = absl::StrSplit(*copies, absl::ByAnyChar(" -\n"));
-  return std::ranges::count(words, base::hex(database.index.value())) == 0;
-}
-
 // Gathers the facts for choose_store(), if there is a store directory, a database and a readable log.
 struct Candidates {
   io::Disk& disk;
@@ -204,8 +190,7 @@ struct Candidates {
     if (database_fit.ok()) facts.database = database.head.index < log.start.index ? Database::kBeforeSnapshot : Database::kFits;
     facts.is_snapshot_file = database.is_snapshot_file;
     facts.database_is_complete = database.head.index >= log.state.commit && !log.is_shortened;
-    const std::optional<DamageMark> mark = read_damage_mark(disk, config.member_dir());
-    facts.store_has_diverged = mark && mark->is_divergence;
+    facts.store_has_diverged = read_divergence_mark(disk, config.member_dir()).has_value();
     if (!ours.ok() && !storage::is_damage(ours.status())) facts.store = StoreFacts::Store::kUnreadable;
     if (database.is_store_damaged) return facts;
     facts.database_is_ahead = is_ahead;
@@ -349,18 +334,17 @@ Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, con
   if (!database->head.holds_data()) return ours;
 
   database->is_store_damaged = !ours.ok() || ours->kind == FoundStore::Kind::kNone;
-  const Result<bool> is_ahead = ours.ok() ? is_ahead_of_store(disk, config, database->head, ours->head) : false;
-  if (!is_ahead.ok()) return cannot_choose(config, is_ahead.status());
-  Result<bool> uses_database = database->is_snapshot_file || *is_ahead;
+  const bool is_ahead = ours.ok() && database->head.index > ours->head.index;
+  Result<bool> uses_database = database->is_snapshot_file || is_ahead;
   const Status read = visit_log(config, disk, [&](const storage::WalContents& log) {
-    uses_database = Candidates{disk, config, log, open_store, ours, *database, *is_ahead}.prefers_database();
+    uses_database = Candidates{disk, config, log, open_store, ours, *database, is_ahead}.prefers_database();
     return Status();
   });
   // Opening the log reports its damage.
   if (!read.ok() && read.code() != Code::kNotFound && !storage::is_damage(read)) return cannot_choose(config, read);
   if (!uses_database.ok()) return uses_database.status();
   if (*uses_database) return database;
-  if (*is_ahead && !database->is_store_damaged) {
+  if (is_ahead && !database->is_store_damaged) {
     base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
                     {{"ignored", database->path}, {"used", ours->path}});
   }

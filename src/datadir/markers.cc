@@ -23,7 +23,7 @@ constexpr std::string_view kIdFile = "next-member-id", kLineageFile = "LINEAGE",
                            kReplacesFile = "REPLACES";
 constexpr size_t kFirstStartBytesMax = 1 << 20;
 // The first line of member/EXCLUDED, by Exclusion::Kind. The reason follows, and then the index or the addresses.
-constexpr std::array<std::string_view, 4> kExclusionNames = {"damaged", "damaged", "removed", "superseded"};
+constexpr std::array<std::string_view, 4> kExclusionNames = {"copy", "rolled-back", "removed", "superseded"};
 
 std::string backup_url_digest(std::string_view url) {
   return base::hex(digest_of_entry(url.substr(0, url.find_last_not_of('/') + 1)));
@@ -46,6 +46,16 @@ Addresses parse_address_lines(std::string_view text) {
 }
 
 }  // namespace
+
+Exclusion parse_exclusion(std::string_view text) {
+  const std::vector<std::string> lines = base::split(text, '\n');
+  const auto name = lines.size() < 2 ? kExclusionNames.end() : std::ranges::find(kExclusionNames, base::trimmed(lines[0]));
+  if (name == kExclusionNames.end()) return Exclusion{.reason = "an earlier start has excluded this log"};
+  Exclusion out{static_cast<Exclusion::Kind>(name - kExclusionNames.begin()), std::string(base::trimmed(lines[1]))};
+  if (lines.size() > 2) out.acknowledged = base::Index(base::parse_hex(base::trimmed(lines[2])).value_or(0));
+  out.addresses = parse_address_lines(text);
+  return out;
+}
 
 bool Markers::is_own_file(std::string_view name) {
   return name.starts_with(kIdFile) || name.starts_with(kSeenClusterFile) || name.find(kSetAsideInfix) != std::string_view::npos;
@@ -125,16 +135,7 @@ Status Markers::set_lineage(NodeId self, const Lineage& lineage) const {
 
 std::optional<Exclusion> Markers::exclusion() const {
   const std::optional<std::string> text = read_verdict(disk_, in_member(kExclusionFile));
-  if (!text) return std::nullopt;
-  const std::vector<std::string> lines = base::split(*text, '\n');
-  const auto name = lines.size() < 2 ? kExclusionNames.end() : std::ranges::find(kExclusionNames, base::trimmed(lines[0]));
-  if (name == kExclusionNames.end()) return Exclusion{.reason = "an earlier start has excluded this log"};
-  Exclusion out{static_cast<Exclusion::Kind>(name - kExclusionNames.begin()), std::string(base::trimmed(lines[1]))};
-  if (out.reason.ends_with(kLostEntriesText)) out.kind = Exclusion::Kind::kRolledBack;
-  if (lines.size() > 2) out.acknowledged = base::Index(base::parse_hex(base::trimmed(lines[2])).value_or(0));
-  out.addresses = parse_address_lines(*text);
-  if (out.kind == Exclusion::Kind::kRemoved && out.addresses.empty()) return std::nullopt;
-  return out;
+  return text ? std::optional(parse_exclusion(*text)) : std::nullopt;
 }
 
 Status Markers::set_exclusion(const std::optional<Exclusion>& exclusion) const {
@@ -142,10 +143,6 @@ Status Markers::set_exclusion(const std::optional<Exclusion>& exclusion) const {
   std::string text = std::string(kExclusionNames[static_cast<size_t>(exclusion->kind)]) + "\n" + exclusion->reason + "\n";
   if (exclusion->kind == Exclusion::Kind::kRolledBack) text += base::hex(exclusion->acknowledged.value()) + "\n";
   return write(in_member(kExclusionFile), text + address_lines(exclusion->addresses));
-}
-
-void Markers::discard_stored_removal() const {
-  if (disk_.stat(in_member(kExclusionFile)).ok() && !exclusion()) (void)set_exclusion(std::nullopt);
 }
 
 Status Markers::check_not_excluded() const {
@@ -157,8 +154,8 @@ Status Markers::check_not_excluded() const {
 }
 
 Status Markers::check_readable() const {
-  constexpr std::array<std::string_view, 7> kNames = {kLineageFile,    kExclusionFile,  kRenamedFile, kReplacesFile,
-                                                      "store/DAMAGED", "store/DIFFERS", "store/COPY"};
+  constexpr std::array<std::string_view, 7> kNames = {kLineageFile,     kExclusionFile,  kRenamedFile, kReplacesFile,
+                                                      "store/DIVERGED", "store/DIFFERS", "store/COPY"};
   for (const std::string_view name : kNames) {
     Status read = disk_.stat(in_member(name)).status();
     if (read.ok()) read = io::read_file(disk_, in_member(name), kVerdictBytesMax).status();

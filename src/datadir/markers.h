@@ -29,7 +29,6 @@ namespace datadir {
 inline constexpr std::string_view kFirstStartFile = "first-start.json";
 inline constexpr std::string_view kSeenClusterFile = "seen-cluster";
 inline constexpr std::string_view kExclusionFile = "EXCLUDED";
-inline constexpr std::string_view kLostEntriesText = "lacks entries that it has acknowledged";
 
 using Addresses = std::vector<std::vector<std::string>>;  // the peer URLs of some members
 
@@ -49,6 +48,9 @@ struct Exclusion {
 
   friend bool operator==(const Exclusion&, const Exclusion&) = default;
 };
+
+// A text that makes no sense counts as kCopy.
+Exclusion parse_exclusion(std::string_view text);
 
 struct ReplacedClusters {
   std::string backup_url;
@@ -78,10 +80,8 @@ class Markers {
   base::Result<Lineage> read_lineage(base::NodeId self) const;
   base::Status set_lineage(base::NodeId self, const Lineage& lineage) const;
 
-  // A file that makes no sense counts as kCopy. A removal without an address is ignored: release 7 wrote it after any 403.
   std::optional<Exclusion> exclusion() const;
   base::Status set_exclusion(const std::optional<Exclusion>& exclusion) const;
-  void discard_stored_removal() const;
   // kFailedPrecondition, with the reason, if there is one.
   base::Status check_not_excluded() const;
 

@@ -15,6 +15,7 @@
 #include "datadir/found_store.h"
 #include "datadir/proof/logged_puts.h"
 #include "datadir/received_database.h"
+#include "datadir/upgrade.h"
 #include "io/overlay_disk.h"
 #include "lease.pb.h"
 #include "mvcc/index/store_image.h"
@@ -177,7 +178,9 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   salvage->lock_ = std::move(*lock);
   if (is_ours && *database) {
     io::OverlayDisk overlay(disk);
-    const Result<FoundStore> found = find_store(overlay, config_of_directory(data_dir, wal_dir), wait);
+    const cluster::Config config = config_of_directory(data_dir, wal_dir);
+    const Status upgraded = upgrade_directory(overlay, config, wait);
+    const Result<FoundStore> found = upgraded.ok() ? find_store(overlay, config, wait) : upgraded;
     is_ours = !found.ok() || found->kind != FoundStore::Kind::kDatabase || found->is_store_damaged;
   }
   if (!is_ours) {

@@ -13,10 +13,11 @@
 #include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/old_data.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/downgrade_snapshot.h"
+#include "datadir/upgrade.h"
 #include "io/overlay_disk.h"
 #include "io/real_disk.h"
 #include "mvcc/hash_task.h"
@@ -122,9 +123,11 @@ Result<std::unique_ptr<StoppedMember>> StoppedMember::open_read_only(io::Disk& d
 
 Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>& wait) {
   if (Status known = storage::check_store_format(disk_, cluster::Paths::in(data_dir_).store()); !known.ok()) return known;
+  io::Disk& disk = overlay_disk_ != nullptr ? *overlay_disk_ : disk_;
+  const cluster::Config config = config_of_directory(data_dir_, wal_dir_);
+  if (Status upgraded = upgrade_directory(disk, config, wait); !upgraded.ok()) return upgraded;
   for (;;) {
-    Result<FoundStore> found =
-        find_store(overlay_disk_ != nullptr ? *overlay_disk_ : disk_, config_of_directory(data_dir_, wal_dir_), wait);
+    Result<FoundStore> found = find_store(disk, config, wait);
     // Without a store, the command that reads the database reports its damage.
     if (found.status().code() == Code::kDataLoss && !disk_.stat(cluster::Paths::in(data_dir_).store()).ok())
       found = FoundStore();
@@ -260,7 +263,7 @@ Status StoppedMember::rewrite_store(const Progress& progress) {
   }
   (void)engine_->check_value_files();  // Marks damaged files, so that collect_value_garbage() rewrites them even if they are
                                        // mostly live.
-  Status unreadable;  // The collection passes over such a file.
+  Status unreadable;                   // The collection passes over such a file.
   engine_->set_damage_handler([&unreadable](const Status& damage, storage::Evidence) { unreadable = damage; });
   for (bool more = true; done.ok() && more;) {
     const Result<bool> collected = engine_->collect_value_garbage(storage::Engine::GcLevel::kFull);
@@ -292,7 +295,7 @@ Status StoppedMember::erase_copies() {
     return read_verdict(disk_, io::join(config.paths().store(), file)).has_value();
   };
   const bool is_trusted = !has_verdict(kCopyVerdictFile) && !has_verdict(kDivergenceVerdictFile) &&
-                          !read_damage_mark(disk_, config.member_dir()) && entries_not_applied().ok();
+                          !read_divergence_mark(disk_, config.member_dir()) && entries_not_applied().ok();
   if (const MemberDatabase database = member_database(); done.ok() && is_trusted && is_earlier_state(database.head(), *head)) {
     const Result<bool> is_own = has_earlier_rows(disk_, database.path(), *engine_);
     if (is_own.ok() && *is_own) {
@@ -319,8 +322,8 @@ Status StoppedMember::leave_database(const Progress& progress) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
-    if (const std::optional<DamageMark> mark = read_divergence_mark(disk_, cluster::Paths::in(data_dir_).member)) {
-      return Status(Code::kFailedPrecondition, "the store must not be served (" + mark->cause +
+    if (const std::optional<std::string> mark = read_divergence_mark(disk_, cluster::Paths::in(data_dir_).member)) {
+      return Status(Code::kFailedPrecondition, "the store must not be served (" + *mark +
                                                    "): start this member and let it repair itself, or replace the member");
     }
     if (is_behind_database_ && !member_database().set_aside()) {

@@ -1,6 +1,7 @@
 #include "lifecycle/directory_claim.h"
 
 #include "base/log.h"
+#include "datadir/upgrade.h"
 #include "io/real_disk.h"
 #include "recovery/staged_restore.h"
 
@@ -14,6 +15,7 @@ base::Status DirectoryClaim::take(const datadir::WaitForLock& wait) {
     if (taken.ok()) {
       io::RealDisk disk;
       base::Status settled = recovery::settle_interrupted_restore(config_, disk);
+      if (settled.ok()) settled = datadir::upgrade_directory(disk, config_, wait);
       if (settled.ok()) lock_ = std::move(*taken);
       return settled;
     }

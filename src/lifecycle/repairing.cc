@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/paths.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/repair_history.h"
 #include "lifecycle/leader_snapshot.h"
 #include "lifecycle/peer_link.h"
@@ -194,7 +194,7 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   // A mark that is there already is durable once its directory is. Writing it again would need space.
   if (datadir::read_divergence_mark(runtime.disk(), dir) && runtime.disk().sync_dir(cluster::Paths{dir}.store()).ok())
     return event::Done();
-  const std::unique_ptr<datadir::Verdict> mark = datadir::hold_damage_mark(runtime.disk(), runtime.loop(), dir, verdict);
+  const std::unique_ptr<datadir::Verdict> mark = datadir::hold_divergence_mark(runtime.disk(), runtime.loop(), dir, verdict);
   if (mark->saved().ok()) return event::Done();
   base::log::error("cannot mark the store for a repair; check the disk", {{"cause", verdict}, {"error", mark->saved()}});
   const web::Outage outage{"etcdserver: this member's store is damaged, and its disk cannot be written; see the log",

@@ -437,7 +437,7 @@ void Service::on_stop_request() {
   hand_over_and_close(event::Stopped());
 }
 
-void Service::on_repair_due(const datadir::DamageMark& cause) {
+void Service::on_repair_due(const datadir::StoreFinding& cause) {
   if (result_) return;
   base::log::warn("restarting for a repair", {{"local-member-id", base::hex(node_->id().value())}});
   hand_over_and_close(event::Damaged{cause, /*can_serve=*/!cause.is_divergence});
@@ -451,7 +451,7 @@ bool Service::on_fatal_error() {
     on_files_lost(loss);
     return true;
   }
-  const std::optional<datadir::DamageMark> cause = node_->components().repair.repair_cause();
+  const std::optional<datadir::StoreFinding> cause = node_->components().repair.repair_cause();
   if (cause) halt_and_close(event::Damaged{*cause});
   return cause.has_value();
 }

@@ -78,7 +78,7 @@ class Service {
 
   // --- closing ---
   void on_stop_request();
-  void on_repair_due(const datadir::DamageMark& cause);
+  void on_repair_due(const datadir::StoreFinding& cause);
   bool on_fatal_error();
   void on_files_lost(const base::Status& loss);
   void on_removed();

@@ -63,7 +63,7 @@ struct OpenFailed {  // the files may be at fault
   base::Status error;
 };
 struct Damaged {  // or diverged
-  datadir::DamageMark found;
+  datadir::StoreFinding found;
   bool can_serve = false;  // the member was closed for the repair, and not because it could not go on
 };
 struct FilesLost {

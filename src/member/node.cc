@@ -297,7 +297,6 @@ void Node::start(std::function<void()> on_ready) {
   divergence_->start();
   releases_->start();
   go_comparison_->start();
-  datadir::Markers(environment_.files, config_.member_dir()).discard_stored_removal();
   if (!repair_->start()) divergence_->restore_verdict();
   driver_->start_peers();
   tick();

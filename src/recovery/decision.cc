@@ -375,7 +375,7 @@ Decision decide_restart(const LocalState& local, const Contacts& contacts) {
   }
   if (std::optional<Decision> other = avoid_other_history(local, contacts, same_history)) return std::move(*other);
   if (const std::optional<base::Index> lost = find_lost_entry(local, same_history)) {
-    const std::string reason = "the log of " + member_text(own.id) + " " + std::string(datadir::kLostEntriesText);
+    const std::string reason = "the log of " + member_text(own.id) + " lacks entries that it has acknowledged";
     return exclude({Exclusion::Kind::kRolledBack, reason, *lost});
   }
   if (is_first_start) {

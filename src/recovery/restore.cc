@@ -14,7 +14,6 @@
 #include "datadir/database_file.h"
 #include "datadir/lineage.h"
 #include "datadir/member_database.h"
-#include "datadir/repair/damage_mark.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/snapshot_file.h"
 #include "datadir/unfinished_restore.h"
@@ -373,8 +372,7 @@ bool is_empty_or_missing(io::Disk& disk, const std::string& dir, const std::stri
   const Result<std::vector<std::string>> names = disk.list(dir);
   return names.ok() && std::all_of(names->begin(), names->end(), [&](const std::string& name) {
            const std::string path = io::join(dir, name);
-           if (name == "member" && (datadir::is_restore_placeholder(disk, path) || datadir::holds_only_damage_mark(disk, path)))
-             return true;
+           if (name == "member" && datadir::is_restore_placeholder(disk, path)) return true;
            if ((datadir::whole_path(wal_dir) + "/").starts_with(datadir::whole_path(path) + "/"))
              return is_empty_or_missing(disk, path, wal_dir);
            return name == "member" + std::string(datadir::kUnfinishedSuffix) || name == "lost+found" ||
@@ -441,11 +439,6 @@ Status restore_snapshot(io::Disk& disk, const RestoreOptions& options, const dat
     if (Status checked = check_file(disk, options, importing); !checked.ok()) return checked;
   }
 
-  // The copy keeps the directory from counting as empty if the restore fails.
-  if (!options.is_staged && datadir::holds_only_damage_mark(disk, cluster::Paths::in(options.data_dir).member)) {
-    if (Result<std::string> aside = datadir::set_aside(disk, cluster::Paths::in(options.data_dir).member); !aside.ok())
-      return aside.status();
-  }
   const std::string member = io::join(options.data_dir, "member");
   Result<std::string> member_dir =
       options.is_staged ? unfinished.make_in_place(member + std::string(datadir::kUnfinishedSuffix)) : unfinished.make(member);

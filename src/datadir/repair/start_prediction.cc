@@ -2,15 +2,17 @@
 
 #include "datadir/directory_state.h"
 #include "datadir/found_store.h"
-#include "datadir/repair/damage_mark.h"
 #include "datadir/repair/log_repair.h"
+#include "datadir/repair/store_finding.h"
 #include "datadir/repair/store_from_log.h"
+#include "datadir/upgrade.h"
 #include "io/overlay_disk.h"
 
 namespace datadir {
 
 std::string predict_start(const cluster::Config& config, io::Disk& disk) {
   io::OverlayDisk trial(disk);
+  if (!upgrade_directory(trial, config).ok()) return {};
   const base::Result<FoundStore> store = find_store(trial, config, nullptr);
   const base::Result<DirectoryState> state = classify_directory(config, trial, nullptr);
   if ((store.ok() && store->kind == FoundStore::Kind::kDatabase) || !state.ok()) return {};

@@ -153,14 +153,14 @@ std::unique_ptr<mvcc::StoreImage> IndexFiles::load() {
   return std::move(saved.image);
 }
 
-// Deletes rejected files and those left by a killed process or an earlier release.
+// Deletes rejected files and those left by a killed process.
 void IndexFiles::remove_unlisted_files() {
   const Result<std::vector<std::string>> names = disk_.list(dir_);
   if (!names.ok()) return;
   for (const std::string& name : *names) {
     const bool is_listed = std::any_of(files_.begin(), files_.end(),
                                        [&](const IndexFile& file) { return io::base_name(path_of(file.number)) == name; });
-    if (is_listed || (!name.starts_with(datadir::kIndexFilePrefix) && name != "index")) continue;
+    if (is_listed || !name.starts_with(datadir::kIndexFilePrefix)) continue;
     if (const Status removed = disk_.unlink(io::join(dir_, name)); !removed.ok()) {
       base::log::warn("cannot remove an index file", {{"path", io::join(dir_, name)}, {"error", removed}});
     }

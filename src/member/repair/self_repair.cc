@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/read_time.h"
 #include "datadir/data_dir.h"
+#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/store_from_log.h"
 #include "member/maintenance/peer_hash.h"
 #include "member/metrics.h"
@@ -37,9 +38,8 @@ constexpr std::string_view kStoreDamageState = "store damage";
 SelfRepair::SelfRepair(Parts parts)
     : parts_(std::move(parts)),
       history_(datadir::load_repair_history(environment_.files, config_.member_dir())),
-      earlier_mark_(datadir::read_damage_mark(environment_.files, config_.member_dir())),
-      was_declined_(earlier_mark_ && earlier_mark_->is_divergence && !config_.force_new_cluster &&
-                    membership_.members().size() > 1),
+      earlier_mark_(datadir::read_divergence_mark(environment_.files, config_.member_dir())),
+      was_declined_(earlier_mark_ && !config_.force_new_cluster && membership_.members().size() > 1),
       scrubber_(config_, environment_, parts_.store, parts_.saved_index,
                 [this](const ScrubOutcome& outcome) { on_scrubbed(outcome); }),
       check_({.config = config_,
@@ -60,9 +60,9 @@ bool SelfRepair::start() {
   scrubber_.start();
   if (was_declined_) return false;
   if (!earlier_mark_ || divergence_ != nullptr) return true;
-  // Earlier releases also marked damage. It is found again if it is still there.
-  const base::Status removed = datadir::remove_damage_mark(environment_.files, config_.member_dir());
-  base::log::warn("starting with a store that was marked as damaged", {{"cause", earlier_mark_->cause}, {"error", removed}});
+  // The member is alone or forced, so there is no majority to differ from.
+  const base::Status removed = datadir::remove_divergence_mark(environment_.files, config_.member_dir());
+  base::log::warn("starting with a store that was marked as diverged", {{"cause", *earlier_mark_}, {"error", removed}});
   check_.start();
   return true;
 }
@@ -130,18 +130,18 @@ void SelfRepair::on_diverged(base::Index index) {
   const bool has_etcd_checks =
       config_.corrupt_check_time > base::Duration(0) || config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck);
   restart_not_before_ = clock_.now() + (has_etcd_checks ? kCorruptAlarmRestartDelay : kDivergedRestartDelay);
-  divergence_ =
-      datadir::hold_damage_mark(environment_.files, environment_.loop, config_.member_dir(), datadir::divergence_cause(index));
+  divergence_ = datadir::hold_divergence_mark(environment_.files, environment_.loop, config_.member_dir(),
+                                              datadir::divergence_cause(index));
 }
 
 // --- the way to a repair ---
 
-std::optional<datadir::DamageMark> SelfRepair::repair_cause() const {
+std::optional<datadir::StoreFinding> SelfRepair::repair_cause() const {
   if (!config_.self_repair || restart_ == nullptr || was_declined_) return std::nullopt;
   if (divergence_ != nullptr && membership_.members().size() <= 1) return std::nullopt;
-  if (divergence_ != nullptr) return datadir::DamageMark{*divergence_->text(), true};
+  if (divergence_ != nullptr) return datadir::StoreFinding{*divergence_->text(), true};
   std::string damage = store_damage();
-  return damage.empty() ? std::nullopt : std::optional(datadir::DamageMark{std::move(damage)});
+  return damage.empty() ? std::nullopt : std::optional(datadir::StoreFinding{std::move(damage)});
 }
 
 void SelfRepair::tick(base::Instant now) {
@@ -222,7 +222,7 @@ void SelfRepair::try_own_log() {
 
 void SelfRepair::restart(bool has_no_donor) {
   is_ending_ = true;
-  datadir::DamageMark cause = repair_cause().value_or(datadir::DamageMark());
+  datadir::StoreFinding cause = repair_cause().value_or(datadir::StoreFinding());
   cause.has_no_donor = has_no_donor;
   environment_.loop.post([this, cause] { restart_(cause); });
 }

@@ -7,7 +7,7 @@
 //                   If none answers, the member's own log is tried: a value is written again at once, and for other damage
 //                   the member closes if its log is whole (datadir/repair/store_from_log.h).
 //   damaged log  The log in memory is written to a new segment, and the older ones are set aside.
-//   divergence   The verdict is recorded (datadir/repair/damage_mark.h), the member refuses clients, and step 4 follows.
+//   divergence   The verdict is recorded (datadir/repair/divergence_mark.h), the member refuses clients, and step 4 follows.
 //
 // Invariant: damage is never stored, and the member serves on unless its store can be replaced. The exception is a task that
 // cannot go on and calls base::fatal(): then the lifecycle closes the member at once, without a handover.
@@ -23,8 +23,9 @@
 
 #include "cluster/config.h"
 #include "cluster/membership.h"
-#include "datadir/repair/damage_mark.h"
 #include "datadir/repair/repair_history.h"
+#include "datadir/repair/store_finding.h"
+#include "datadir/verdict.h"
 #include "member/alarms.h"
 #include "member/environment.h"
 #include "member/repair/scrubber.h"
@@ -55,7 +56,7 @@ class SelfRepair {
   explicit SelfRepair(Parts parts);
 
   // `restart` is called once, for step 4, and not before `pause` is over. Without it, damage is only reported.
-  using Restart = std::function<void(const datadir::DamageMark& cause)>;
+  using Restart = std::function<void(const datadir::StoreFinding& cause)>;
   void set_restart(Restart restart, base::Duration pause = {});
   // False if the store carries the verdict of an earlier run that it has diverged.
   bool start();
@@ -72,7 +73,7 @@ class SelfRepair {
   // Logs and records a repair that needed neither a peer nor a restart.
   void on_file_replaced(std::string_view message, const base::Status& damage, const char* source = datadir::kOwnStoreSource);
   // What a repair would be for. nullopt: there is neither damage nor divergence, or this member may not repair itself.
-  std::optional<datadir::DamageMark> repair_cause() const;
+  std::optional<datadir::StoreFinding> repair_cause() const;
 
   const datadir::RepairHistory& history() const { return history_; }
   // The cause of the damage that was found; empty: none is known. Any thread.
@@ -100,7 +101,7 @@ class SelfRepair {
   datadir::RepairHistory history_;
   // Computed once, because the history's times may lie in the future of a clock that was set back.
   const base::Instant backs_off_until_ = clock_.now() + history_.backoff(clock_.unix_ns() / 1'000'000);
-  const std::optional<datadir::DamageMark> earlier_mark_;  // from before this member was opened
+  const std::optional<std::string> earlier_mark_;  // from before this member was opened
   // The start could not repair this diverged store, so another one would not either, unless the member was alone.
   const bool was_declined_;
   Scrubber scrubber_;

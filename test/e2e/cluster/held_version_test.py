@@ -91,7 +91,7 @@ class HeldVersion(unittest.TestCase):
         with DisguisedCluster("3.5.37", HOLD) as cluster:
             wait_until("version 3.5", lambda: cluster_versions(cluster) == {"3.5.0"})
             member = cluster.ours
-            (store_damage.store_of(member) / "DAMAGED").write_text("data diverged from the majority at log index 9")
+            (store_damage.store_of(member) / "DIVERGED").write_text("data diverged from the majority at log index 9")
             member.stop()
             with self.assertRaises(subprocess.CalledProcessError) as refused:
                 migrate(member, "--target-version=3.5")

@@ -60,7 +60,7 @@ def data_files(member):
     """The start of each file that holds data. Only the reserved space of the log is left out that way."""
     files = {}
     for path in member.data_dir.glob("member/*/*"):
-        if path.name not in ("LOCK", "DAMAGED", ".touch"):
+        if path.name not in ("LOCK", "DIVERGED", ".touch"):
             with open(path, "rb") as file:
                 files[path] = file.read(1 << 20)
     return files
@@ -430,7 +430,7 @@ class Repair(unittest.TestCase):
             member.stop()
             altered = database_of(member).read_bytes().replace(b"right", b"wrong")
             database_of(member).write_bytes(altered)
-            (store_of(member) / "DAMAGED").write_text("data diverged from the majority at log index 9")
+            (store_of(member) / "DIVERGED").write_text("data diverged from the majority at log index 9")
             wait_until_repaired(member.launch())
             self.assertEqual(contents(member), {b"key": b"right"})
             self.assertTrue(database_of(member).with_name("db.outdated").read_bytes() == altered)

@@ -202,7 +202,7 @@ class PlainFlags(LineageCase):
             alter(altered, "key", "VALUE")
             (altered.data_dir / "member/LINEAGE").unlink()
             wait_for_line(altered.launch(), KEPT)
-            self.assertFalse((altered.data_dir / "member/store/DAMAGED").exists())
+            self.assertFalse((altered.data_dir / "member/store/DIVERGED").exists())
             self.assertNotIn("it repairs itself", cluster.leader().ctl("doctor", check=False).stdout)
 
     def test_a_new_member_takes_the_lineage_of_its_cluster(self):

@@ -133,7 +133,7 @@ class Lifecycle(unittest.TestCase):
             member.resume()
             self.assertEqual(member.wait(), 1)
             self.assertIn("was replaced while the member ran", member.log.lines[-1])
-            self.assertFalse((store_of(member) / "DAMAGED").exists())
+            self.assertFalse((store_of(member) / "DIVERGED").exists())
 
     def test_damage_on_a_full_disk_is_repaired_once_there_is_room(self):
         disk = FaultyDisk(self.folder())
@@ -160,10 +160,10 @@ class Lifecycle(unittest.TestCase):
             stop(member)
             subprocess.run([harness.PROGRAMS / "alter_store_client", store_of(member), "key1", "another value"], check=True,
                            capture_output=True)
-            (store_of(member) / "DAMAGED.tmp").mkdir()  # Only the write of the mark fails.
+            (store_of(member) / "DIVERGED.tmp").mkdir()  # Only the write of the mark fails.
             wait_for_line(member.launch(), "cannot mark the store for a repair")
             self.assertIsNone(contents(member))
-            (store_of(member) / "DAMAGED.tmp").rmdir()
+            (store_of(member) / "DIVERGED.tmp").rmdir()
             wait_until_repaired(member)
             self.check_data(member, data)
 

@@ -194,7 +194,7 @@ class PassingFaults(unittest.TestCase):
             except AssertionError as error:
                 raise AssertionError(f"{error}{site.logs()}") from None
             self.assertEqual(site.wrong_reads, [])
-            self.assertEqual([path for member in site.cluster.members for name in ("DAMAGED", "EXCLUDED", "DIFFERS")
+            self.assertEqual([path for member in site.cluster.members for name in ("DIVERGED", "EXCLUDED", "DIFFERS")
                               for path in member.data_dir.glob(f"member/**/{name}")], [])
 
 

@@ -11,7 +11,8 @@
 #include "datadir/data_dir.h"
 #include "datadir/lineage.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
+#include "datadir/repair/store_finding.h"
 #include "datadir/small_files.h"
 #include "io/tree.h"
 #include "lifecycle/steps.h"
@@ -173,7 +174,7 @@ void Host::carry_out() {
       case State::kServing:
         return serve();
       case State::kRecording: {
-        const Status marked = datadir::write_damage_mark(*volume_.disk, config_.member_dir(), machine_->verdict());
+        const Status marked = datadir::write_divergence_mark(*volume_.disk, config_.member_dir(), machine_->verdict());
         return finish_step(marked.ok() ? lifecycle::Event(event::Done()) : lifecycle::Failure{marked});
       }
       case State::kRepairing:
@@ -248,7 +249,7 @@ void Host::serve() {
   process.auto_member->set_start_over([this] { close(event::Removed{true}); });
   site_.apply_partitions();
   node()->components().repair.set_restart(
-      [this](const datadir::DamageMark& cause) { close(event::Damaged{cause, /*can_serve=*/!cause.is_divergence}); });
+      [this](const datadir::StoreFinding& cause) { close(event::Damaged{cause, /*can_serve=*/!cause.is_divergence}); });
   node()->set_on_removed([this] {
     recovery::check_forced_out(lifecycle::removal_parts(*node()),
                                [this](bool is_forced_out) { close(event::Removed{is_forced_out}); });

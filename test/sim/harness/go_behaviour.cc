@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "cluster/conf_state_json.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
 #include "datadir/stopped_member.h"
 #include "io/tree.h"
 #include "raft/membership.h"
@@ -73,7 +73,7 @@ void GoBehaviour::alter_snapshot(raft::Message& message, std::string& database) 
 }
 
 void GoBehaviour::alter_directory(io::MemDisk& disk, const cluster::Config& config) {
-  if (!one_in(4) || datadir::read_damage_mark(disk, config.member_dir())) return;
+  if (!one_in(4) || datadir::read_divergence_mark(disk, config.member_dir())) return;
   auto member = datadir::StoppedMember::open_read_only(disk, config.data_dir, [] { return false; });
   if (!member.ok() || (*member)->is_database() || !(*member)->entries_not_applied().ok()) return;
   storage::Engine& store = (*member)->engine();

@@ -4,7 +4,7 @@
 #include <map>
 
 #include "datadir/data_dir.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/repair_history.h"
 #include "io/tree.h"
 #include "lifecycle/steps.h"
@@ -29,7 +29,7 @@ std::map<std::string, uint64_t> store_files(io::Disk& disk, const std::string& d
   std::map<std::string, uint64_t> files;
   for (const std::string& path : list_files(disk, dir)) {
     const std::string name = io::base_name(path);
-    if (name != "LOCK" && !name.starts_with("DAMAGED")) files[name] = disk.stat(path)->size_bytes;
+    if (name != "LOCK" && !name.starts_with("DIVERGED")) files[name] = disk.stat(path)->size_bytes;
   }
   return files;
 }
@@ -95,7 +95,7 @@ base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::
         break;
       }
       case State::kRecording:
-        machine.step(done_or_failed(datadir::write_damage_mark(disk, config.member_dir(), machine.verdict())));
+        machine.step(done_or_failed(datadir::write_divergence_mark(disk, config.member_dir(), machine.verdict())));
         break;
       case State::kRepairing: {
         const base::Status repaired = steps.repair(machine.plan());

@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 #include "cluster/conf_state_json.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
 #include "lifecycle/wiring.h"
 #include "member/leases.h"
 #include "member/node_wiring.h"
@@ -164,13 +164,13 @@ TEST_CASE("recovery: the members decide who votes if the stored configuration is
   }
 }
 
-TEST_CASE("recovery: a member without peers starts with a store that was marked as damaged, and clears the mark") {
+TEST_CASE("recovery: a member without peers starts with a store that was marked as diverged, and clears the mark") {
   LoneMember lone;
   lone.put_keys(3);
   lone.power_cut();
-  REQUIRE(datadir::write_damage_mark(lone.disk(), lone.member_dir(), "a read failed").ok());
+  REQUIRE(datadir::write_divergence_mark(lone.disk(), lone.member_dir(), datadir::divergence_cause(base::Index(3))).ok());
   REQUIRE(lone.boot().ok());
-  CHECK_FALSE(datadir::read_damage_mark(lone.disk(), lone.member_dir()).has_value());
+  CHECK_FALSE(datadir::read_divergence_mark(lone.disk(), lone.member_dir()).has_value());
   lone.put_keys(1);
   lone.check_keys();
 }

@@ -1,9 +1,10 @@
 // Repairs of a store from a peer, and what leads to them, in virtual time.
 #include <doctest/doctest.h>
 
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/repair_history.h"
 #include "datadir/repair/set_aside.h"
+#include "datadir/repair/store_finding.h"
 #include "member/leases.h"
 #include "member/repair/disk_liveness.h"
 #include "member/repair/self_repair.h"
@@ -223,7 +224,7 @@ TEST_CASE("repair: damaged members serve on and store nothing, until one of them
   for (const auto& machine : group.cluster.machines()) {
     CHECK(ScrubbingGroup::is_damaged(*machine));
     CHECK(machine->node().components().health.serving());
-    CHECK_FALSE(datadir::read_damage_mark(machine->disk(), machine->config().member_dir()).has_value());
+    CHECK_FALSE(datadir::read_divergence_mark(machine->disk(), machine->config().member_dir()).has_value());
   }
   group.put_keys(1);
 
@@ -289,10 +290,12 @@ TEST_CASE("repair: a verdict that cannot be written holds in memory, and is writ
   group.put_keys(3);
   Machine& machine = group.follower();
   group.cluster.world().run_for(5s);
-  const auto is_marked = [&] { return datadir::read_damage_mark(machine.disk(), machine.config().member_dir()).has_value(); };
+  const auto is_marked = [&] {
+    return datadir::read_divergence_mark(machine.disk(), machine.config().member_dir()).has_value();
+  };
   bool restarts = false;
   group.at(machine, [&](member::Node& node) {
-    node.components().repair.set_restart([&restarts](const datadir::DamageMark& cause) { restarts = cause.is_divergence; });
+    node.components().repair.set_restart([&restarts](const datadir::StoreFinding& cause) { restarts = cause.is_divergence; });
     machine.disk().set_capacity(0);
     node.components().repair.on_diverged(base::Index(7));
   });

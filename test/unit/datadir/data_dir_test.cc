@@ -123,9 +123,7 @@ TEST_CASE("data dir: an interrupted takeover leaves nothing behind") {
   const SilentLog silent;
   io::MemDisk disk;
   make_ours(disk);
-  for (const char* left : {"/data/member/store.importing", "/data/member/store.outdated"}) {
-    write_file(disk, io::join(left, "000005.ldb"), "rows");
-  }
+  write_file(disk, "/data/member/store.importing/000005.ldb", "rows");
   REQUIRE(start(disk).ok());
   CHECK(*disk.list("/data/member") == std::vector<std::string>{"LINEAGE", "snap", "store", "wal"});
 }

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
 #include "io/tree.h"
 #include "unit/stopped_data.h"
 
@@ -32,9 +32,7 @@ TEST_CASE("directory state: a store counts as damaged only with a mark of diverg
   CHECK_FALSE(sound.store_damage.has_value());
   CHECK_FALSE(classified(disk, {base::Code::kResourceExhausted, "no space left on device"}).store_damage.has_value());
   CHECK(classified(disk, {base::Code::kDataLoss, "a bad checksum"}).store_damage.value().cause == "a bad checksum");
-  REQUIRE(datadir::write_damage_mark(disk, "/data/member", "damage that an earlier release has marked").ok());
-  CHECK_FALSE(classified(disk).store_damage.has_value());
-  REQUIRE(datadir::write_damage_mark(disk, "/data/member", datadir::divergence_cause(base::Index(3))).ok());
+  REQUIRE(datadir::write_divergence_mark(disk, "/data/member", datadir::divergence_cause(base::Index(3))).ok());
   CHECK(classified(disk).store_damage.value().is_divergence);
 }
 

@@ -7,7 +7,8 @@
 #include <cctype>
 
 #include "datadir/directory_state.h"
-#include "datadir/repair/damage_mark.h"
+#include "datadir/repair/divergence_mark.h"
+#include "datadir/upgrade.h"
 #include "io/disk_wrappers.h"
 #include "raft/types.h"
 #include "storage/damage.h"
@@ -195,6 +196,7 @@ TEST_CASE("found store: a copy that release 5 or 6 made ahead of its store is no
     write_store(disk, rows_after("ab"), row.recorded);
     data::make_database(disk, rows_after("abcd"));
     data::write_file(disk, "/data/member/DB-COPY", row.list);
+    REQUIRE(datadir::upgrade_directory(disk, datadir::config_of_directory(data::kDataDir, "")).ok());
     CHECK(choose(disk) == row.expected);
   }
 }
@@ -227,7 +229,8 @@ TEST_CASE("found store: a database replaces an unreadable store only if it is so
     write_log(disk, "abc");
     write_store(disk, rows_after("abc"), "abc");
     data::write_file(disk, std::string(data::kStoreDir) + "/CURRENT", "damaged");
-    if (row.has_diverged) REQUIRE(datadir::write_damage_mark(disk, "/data/member", datadir::divergence_cause(Index(2))).ok());
+    if (row.has_diverged)
+      REQUIRE(datadir::write_divergence_mark(disk, "/data/member", datadir::divergence_cause(Index(2))).ok());
     data::make_database(disk, rows_after(row.database));
     CHECK(choose(disk) == row.expected);
   }
@@ -325,7 +328,7 @@ TEST_CASE("found store: a later database is not imported if its pages are damage
     data::make_database(disk, rows_with_long_values("abcdefghi"));
     REQUIRE(choose(disk) == "database");
     if (has_diverged) {
-      REQUIRE(datadir::write_damage_mark(disk, "/data/member", datadir::divergence_cause(Index(2))).ok());
+      REQUIRE(datadir::write_divergence_mark(disk, "/data/member", datadir::divergence_cause(Index(2))).ok());
     } else {
       const std::string path = "/data/member/snap/db";
       std::string file = io::read_file(disk, path, 1u << 20).value();

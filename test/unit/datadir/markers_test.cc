@@ -25,7 +25,7 @@ struct Directory {
 TEST_CASE("markers: an exclusion is read back, and can be removed") {
   Directory directory;
   for (const Exclusion& exclusion :
-       {Exclusion{Kind::kCopy, "why"}, Exclusion{Kind::kRolledBack, std::string(datadir::kLostEntriesText), base::Index(77)},
+       {Exclusion{Kind::kCopy, "why"}, Exclusion{Kind::kRolledBack, "why", base::Index(77)},
         Exclusion{Kind::kOtherHistory, "why", base::Index(0), {{"http://a:1", "http://a:2"}, {"https://b:1"}}}}) {
     REQUIRE(directory.markers.set_exclusion(exclusion).ok());
     CHECK((directory.markers.exclusion() == exclusion));
@@ -48,19 +48,16 @@ TEST_CASE("markers: an I/O error at any of them is reported, and their absence i
   FailingDisk disk(directory.disk);
   const datadir::Markers markers(disk, "/d/member");
   CHECK(markers.check_readable().ok());
-  for (const char* name : {"LINEAGE", "EXCLUDED", "DAMAGED", "DIFFERS"}) {
+  for (const char* name : {"LINEAGE", "EXCLUDED", "DIVERGED", "DIFFERS"}) {
     disk.name = name;
     CHECK(markers.check_readable().cause() == base::Cause::kIoError);
   }
 }
 
-TEST_CASE("markers: the exclusions of release 4 hold, and any other text refuses a start") {
+TEST_CASE("markers: an exclusion with any text refuses a start") {
   Directory directory;
-  CHECK(directory.with("EXCLUDED", "removed\nan HTTP 403\n").check_not_excluded().ok());
   CHECK_FALSE(directory.with("EXCLUDED", "removed\na member's report\nhttp://10.0.0.1:2380\n").check_not_excluded().ok());
   CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").exclusion() == Exclusion{Kind::kOtherHistory, "why"}));
-  const std::string lost = "the log of member 1 lacks entries that it has acknowledged";
-  CHECK((directory.with("EXCLUDED", "damaged\n" + lost + "\n").exclusion() == Exclusion{Kind::kRolledBack, lost}));
   for (const char* text : {"", "removed", "log\nwhy\n"}) {
     CHECK(directory.with("EXCLUDED", text).check_not_excluded().code() == base::Code::kFailedPrecondition);
   }

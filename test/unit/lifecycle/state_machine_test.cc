@@ -22,7 +22,7 @@ datadir::DirectoryState damaged_store() {
   directory.log = datadir::DirectoryState::Log::kSound;
   directory.self = base::NodeId(7);
   directory.peers.emplace_back();
-  directory.store_damage = datadir::DamageMark{"a bad checksum"};
+  directory.store_damage = datadir::StoreFinding{"a bad checksum"};
   return directory;
 }
 

@@ -7,11 +7,10 @@
 #include "base/text/clean_path.h"
 #include "datadir/data_dir.h"
 #include "datadir/directory_state.h"
-#include "datadir/repair/damage_mark.h"
 #include "datadir/snapshot_file.h"
 #include "storage/wal/wal.h"
-#include "unit/stopped_data.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 
 namespace {
 
@@ -122,18 +121,6 @@ TEST_CASE("restore: a start names a restore that ended between its last renames"
       CHECK(datadir::classify_directory(config, *disk, nullptr)->log_damage.starts_with(expected));
       CHECK(datadir::open_data_dir(config, *disk, nullptr, nullptr).status().text().starts_with(expected));
     }
-  }
-}
-
-TEST_CASE("restore: the mark of a member whose directory was deleted does not count as data") {
-  const SilentLog quiet;
-  for (const bool has_data : {false, true}) {
-    const auto disk = disk_with_snapshot();
-    REQUIRE(io::make_dirs(*disk, "/data/member/store").ok());
-    REQUIRE(datadir::write_damage_mark(*disk, "/data/member", "the files are gone").ok());
-    if (has_data) write_file(*disk, "/data/member/store/CURRENT", "MANIFEST-000001");
-    CHECK(recovery::restore_snapshot(*disk, options()).ok() != has_data);
-    CHECK(datadir::read_damage_mark(*disk, "/data/member").has_value() == has_data);
   }
 }
 
