@@ -190,7 +190,9 @@ struct Candidates {
     if (database_fit.ok()) facts.database = database.head.index < log.start.index ? Database::kBeforeSnapshot : Database::kFits;
     facts.is_snapshot_file = database.is_snapshot_file;
     facts.database_is_complete = database.head.index >= log.state.commit && !log.is_shortened;
-    facts.store_has_diverged = read_divergence_mark(disk, config.member_dir()).has_value();
+    const Result<bool> has_diverged = io::exists(disk, divergence_mark_path(config.member_dir()));
+    if (!has_diverged.ok()) return has_diverged.status();
+    facts.store_has_diverged = *has_diverged;
     if (!ours.ok() && !storage::is_damage(ours.status())) facts.store = StoreFacts::Store::kUnreadable;
     if (database.is_store_damaged) return facts;
     facts.database_is_ahead = is_ahead;

@@ -295,7 +295,7 @@ Status StoppedMember::erase_copies() {
     return read_verdict(disk_, io::join(config.paths().store(), file)).has_value();
   };
   const bool is_trusted = !has_verdict(kCopyVerdictFile) && !has_verdict(kDivergenceVerdictFile) &&
-                          !read_divergence_mark(disk_, config.member_dir()) && entries_not_applied().ok();
+                          !read_verdict(disk_, divergence_mark_path(config.member_dir())) && entries_not_applied().ok();
   if (const MemberDatabase database = member_database(); done.ok() && is_trusted && is_earlier_state(database.head(), *head)) {
     const Result<bool> is_own = has_earlier_rows(disk_, database.path(), *engine_);
     if (is_own.ok() && *is_own) {

@@ -23,6 +23,8 @@ std::unique_ptr<Verdict> hold_divergence_mark(io::Disk& disk, base::Loop& loop, 
 
 std::optional<std::string> read_divergence_mark(io::Disk& disk, const std::string& member_dir) {
   const std::string path = divergence_mark_path(member_dir);
+  // A passing I/O error must not make a sound store count as diverged. Markers::check_readable() fails the start for it.
+  if (!disk.stat(path).ok()) return std::nullopt;
   std::optional<std::string> cause = read_verdict(disk, path);
   if (cause && cause->empty()) return "the store is marked as diverged by " + path;
   return cause;

@@ -184,6 +184,7 @@ TEST_CASE("found store: a record does not count once an earlier release has move
 }
 
 TEST_CASE("found store: a copy that release 5 or 6 made ahead of its store is not imported") {
+  const QuietLog quiet;
   struct Case {
     const char *rule, *list, *recorded, *expected;
   };
