@@ -15,6 +15,7 @@
 #include "storage/leveldb/leveldb_engine.h"
 #include "unit/backup/temporary_folder.h"
 #include "unit/quiet_log.h"
+#include "unit/sized.h"
 #include "unit/stopped_data.h"
 
 namespace upgrade_test {
@@ -31,11 +32,12 @@ constexpr const char* kDiverged = "data diverged from the majority at log index 
 cluster::Config config() { return datadir::config_of_directory(data::kDataDir, ""); }
 base::Status upgrade(io::Disk& disk) { return datadir::upgrade_directory(disk, config()); }
 
-// Runs `work` on copies of `disk`: with a power cut at each of its writes, after which it is run again, and with one after it.
-void cut_power_at_each_write(const io::MemDisk& disk, const std::function<base::Status(io::Disk&)>& work,
-                             const std::function<void(io::Disk&)>& check) {
+// Runs `work` on copies of `disk`: with a power cut at every `step`th write, after which it is run again, and with one after
+// it.
+void cut_power(const io::MemDisk& disk, uint64_t step, const std::function<base::Status(io::Disk&)>& work,
+               const std::function<void(io::Disk&)>& check) {
   base::Rng rng(1);
-  for (uint64_t write = 0;; ++write) {
+  for (uint64_t write = 0;; write += step) {
     CAPTURE(write);
     const std::unique_ptr<io::MemDisk> copy = disk.clone();
     copy->lose_power_after(write);
@@ -53,6 +55,40 @@ std::unique_ptr<datadir::StoppedMember> read_only(io::Disk& disk) {
   auto member = datadir::StoppedMember::open_read_only(disk, data::kDataDir, [] { return false; });
   REQUIRE_MESSAGE(member.ok(), member.status().to_string());
   return std::move(*member);
+}
+
+// The archive has member/store as each release left it. The revisions and hashes are what a member then reported.
+TEST_CASE("upgrade: the store of every release keeps its data") {
+  const SilentLog silent;
+  const backup::TemporaryFolder folder;
+  // NOLINTNEXTLINE(bugprone-command-processor): the path is our own
+  REQUIRE(std::system(("tar -xJf test/unit/datadir/released_stores.tar.xz -C " + folder.path).c_str()) == 0);
+  struct Release {
+    std::string name;
+    int64_t revision;
+    uint32_t hash;
+  };
+  const auto upgrade_and_open = [](io::Disk& disk) {
+    const base::Status upgraded = upgrade(disk);
+    return upgraded.ok() ? storage::LevelDbEngine::open(disk, data::kStoreDir).status() : upgraded;
+  };
+  for (const Release& release : {Release{"1", 747, 3325652365}, Release{"2", 696, 568857635}, Release{"3", 552, 2552862079},
+                                 Release{"4a", 593, 3564655661}, Release{"4", 583, 386626879}, Release{"5", 583, 1801335031},
+                                 Release{"6", 583, 1301203453}, Release{"7", 583, 2886811535}, Release{"8", 583, 210507233}}) {
+    CAPTURE(release.name);
+    io::RealDisk real;
+    io::MemDisk old;
+    for (const auto& [path, bytes] : data::files_of(real, io::join(folder.path, release.name))) {
+      data::write_file(old, io::join(data::kStoreDir, io::base_name(path)), bytes);
+    }
+    data::write_file(old, kMark, kDiverged);
+    cut_power(old, sized(7, 1), upgrade_and_open, [&](io::Disk& disk) {
+      const mvcc::KeyHash found = read_only(disk)->hash(0).value();
+      CHECK(found.revision == release.revision);
+      CHECK(found.hash == release.hash);
+      CHECK(datadir::read_divergence_mark(disk, kMember).has_value());
+    });
+  }
 }
 
 TEST_CASE("upgrade: every verdict is kept, and what was none is deleted") {
@@ -81,7 +117,7 @@ TEST_CASE("upgrade: every verdict is kept, and what was none is deleted") {
     CHECK(datadir::needs_upgrade(*old, config()).value());
     CHECK(read_only(*old)->revision().value() == 1 + data::kKeys);
     CHECK(old->changes() == changes);
-    cut_power_at_each_write(*old, upgrade, [&](io::Disk& disk) {
+    cut_power(*old, 1, upgrade, [&](io::Disk& disk) {
       CHECK((datadir::Markers(disk, kMember).exclusion() == row.exclusion));
       CHECK((datadir::read_divergence_mark(disk, kMember) == row.divergence));
       CHECK(read_only(disk)->revision().value() == 1 + data::kKeys);
@@ -106,7 +142,7 @@ TEST_CASE("upgrade: a listed copy that is ahead of the store is set aside, unles
     data::make_database(old);  // at index 100
     data::write_file(old, "/data/member/DB-COPY", "copy 64-1f2e\n");
     if (is_damaged) data::write_file(old, "/data/member/store/CURRENT", "nonsense");
-    cut_power_at_each_write(old, upgrade, [&](io::Disk& disk) {
+    cut_power(old, 1, upgrade, [&](io::Disk& disk) {
       CHECK(disk.stat("/data/member/snap/db").ok() == is_damaged);
       CHECK(disk.stat("/data/member/snap/db.outdated").ok() != is_damaged);
     });
