@@ -27,27 +27,15 @@ void AppliedChecksums::add(uint64_t number) {
 void AppliedChecksums::finish_entry(base::Index index, const std::map<base::NodeId, cluster::Member>& members) {
   if (index != end()) {
     checksums_.clear();
-    memberships_.clear();
     first_ = index;
   }
   add(index.value());
-  checksums_.push_back(static_cast<uint32_t>(std::exchange(current_, 0)));
+  const uint64_t entry = std::exchange(current_, 0);
   for (const auto& [id, member] : members) add(member.is_learner ? ~id.value() : id.value());
-  const auto membership = static_cast<uint32_t>(std::exchange(current_, 0));
-  if (memberships_.empty() || memberships_.rbegin()->second != membership) memberships_[index] = membership;
+  checksums_.push_back(static_cast<uint32_t>(entry ^ std::exchange(current_, 0)));
   if (checksums_.size() > kEntriesMax) {
     checksums_.pop_front();
     ++first_;
-    if (memberships_.size() > 1 && std::next(memberships_.begin())->first <= first_) memberships_.erase(memberships_.begin());
-  }
-}
-
-void AppliedChecksums::add_membership_to(ChecksumRun& run) const {
-  auto next = memberships_.begin();
-  uint32_t membership = 0;
-  for (size_t i = 0; i < run.checksums.size(); ++i) {
-    for (; next != memberships_.end() && next->first <= run.first + i; ++next) membership = next->second;
-    run.checksums[i] ^= membership;
   }
 }
 

@@ -4,7 +4,7 @@
 //   - its effects: the status code, the branches that a transaction took, and each key that was written or deleted, with its
 //     revisions and the revision that it replaced
 //   - a summary of the state afterwards, so that a difference in state shows at every later entry too, also after a restart
-//   - the member list, which is kept apart because earlier releases do not cover it
+//   - the member list
 // It covers nothing that depends on flags (lease TTLs), timing (physical compaction) or earlier checksums. A member can
 // therefore start at any index, and nothing is stored on disk or in the log.
 #pragma once
@@ -47,16 +47,13 @@ class AppliedChecksums final : public mvcc::Observer {
 
   base::Index first() const { return first_; }
   base::Index end() const { return first_ + checksums_.size(); }  // one past the last entry
-  // All that are kept from `from` on, without the member list.
+  // All that are kept from `from` on.
   ChecksumRun since(base::Index from) const;
-  // Adds this member's list, as of each entry.
-  void add_membership_to(ChecksumRun& run) const;
 
  private:
   uint64_t current_ = 0;
   base::Index first_;
   std::deque<uint32_t> checksums_;
-  std::map<base::Index, uint32_t> memberships_;  // the checksum of the member list from that entry on
 };
 
 }  // namespace member

@@ -187,8 +187,7 @@ void serve_hash(const member::Components& parts, const Call& call) {
   });
 }
 
-void serve_checksums(const member::Components& parts, const Call& call, member::ChecksumsVersion version,
-                     std::string_view from_text) {
+void serve_checksums(const member::Components& parts, const Call& call, std::string_view from_text) {
   if (!require_method(*call, "GET")) return;
   const std::optional<uint64_t> from = base::parse_hex(from_text);
   if (!from) return send_error(parts, *call, 400, "the index is not a hexadecimal number");
@@ -197,9 +196,7 @@ void serve_checksums(const member::Components& parts, const Call& call, member::
     const std::optional<uint64_t> index = base::parse_hex(target.substr(query + member::kDisputeQuery.size()));
     if (index) parts.divergence.on_dispute_notice(base::Index(*index));
   }
-  std::optional<std::string> body = parts.divergence.serve_checksums(version, base::Index(*from));
-  if (!body) return send_error(parts, *call, 404, "this member's store is a copy that has not been compared yet");
-  send_response(parts, *call, 200, "application/octet-stream", std::move(*body));
+  send_response(parts, *call, 200, "application/octet-stream", parts.divergence.serve_checksums(base::Index(*from)));
 }
 
 void serve_fitness(const member::Components& parts, const Call& call, std::string_view path) {
@@ -237,9 +234,7 @@ bool serve_member_page(const member::Components& parts, const Call& call, const 
   } else if (path == "/members/hashkv") {
     serve_hash(parts, call);
   } else if (path.starts_with(member::kChecksumsPage)) {
-    serve_checksums(parts, call, member::ChecksumsVersion::kV2, std::string_view(path).substr(member::kChecksumsPage.size()));
-  } else if (path.starts_with(member::kChecksumsPageV1)) {
-    serve_checksums(parts, call, member::ChecksumsVersion::kV1, std::string_view(path).substr(member::kChecksumsPageV1.size()));
+    serve_checksums(parts, call, std::string_view(path).substr(member::kChecksumsPage.size()));
   } else if (path == member::kLineagePage) {
     if (require_method(*call, "GET")) {
       parts.lineage.page(call->request().target,

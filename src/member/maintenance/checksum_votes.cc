@@ -10,36 +10,30 @@ namespace {
 using base::Index;
 using base::NodeId;
 
-constexpr size_t kChecksumsHeaderBytesV1 = 24, kChecksumsHeaderBytes = 36, kChecksumBytes = 4;
+constexpr size_t kChecksumsHeaderBytes = 36, kChecksumBytes = 4;
 
 }  // namespace
 
-std::string encode_checksums(ChecksumsVersion version, uint64_t cluster_id, NodeId member, const ChecksumReport& report) {
+std::string encode_checksums(uint64_t cluster_id, NodeId member, const ChecksumReport& report) {
   std::string body;
   body.reserve(kChecksumsHeaderBytes + kChecksumBytes * report.run.checksums.size());
   for (const uint64_t number : {cluster_id, member.value(), report.run.first.value()}) base::append_be64(body, number);
-  if (version == ChecksumsVersion::kV2) {
-    base::append_be64(body, static_cast<uint64_t>(report.revision));
-    base::append_be32(body, static_cast<uint32_t>(report.standing));
-  }
+  base::append_be64(body, static_cast<uint64_t>(report.revision));
+  base::append_be32(body, static_cast<uint32_t>(report.standing));
   for (const uint32_t checksum : report.run.checksums) base::append_be32(body, checksum);
   return body;
 }
 
-std::optional<ChecksumReport> decode_checksums(ChecksumsVersion version, uint64_t cluster_id, NodeId member,
-                                               std::string_view body) {
-  const size_t header_bytes = version == ChecksumsVersion::kV2 ? kChecksumsHeaderBytes : kChecksumsHeaderBytesV1;
-  if (body.size() < header_bytes || body.size() % kChecksumBytes != 0) return std::nullopt;
+std::optional<ChecksumReport> decode_checksums(uint64_t cluster_id, NodeId member, std::string_view body) {
+  if (body.size() < kChecksumsHeaderBytes || body.size() % kChecksumBytes != 0) return std::nullopt;
   if (base::load_be64(&body[0]) != cluster_id || base::load_be64(&body[8]) != member.value()) return std::nullopt;
   ChecksumReport report;
   report.run.first = Index(base::load_be64(&body[16]));
-  if (version == ChecksumsVersion::kV2) {
-    report.revision = static_cast<int64_t>(base::load_be64(&body[24]));
-    const uint32_t standing = base::load_be32(&body[32]);
-    if (standing > static_cast<uint32_t>(Standing::kDiverged)) return std::nullopt;
-    report.standing = static_cast<Standing>(standing);
-  }
-  for (size_t at = header_bytes; at < body.size(); at += kChecksumBytes) {
+  report.revision = static_cast<int64_t>(base::load_be64(&body[24]));
+  const uint32_t standing = base::load_be32(&body[32]);
+  if (standing > static_cast<uint32_t>(Standing::kDiverged)) return std::nullopt;
+  report.standing = static_cast<Standing>(standing);
+  for (size_t at = kChecksumsHeaderBytes; at < body.size(); at += kChecksumBytes) {
     report.run.checksums.push_back(base::load_be32(&body[at]));
   }
   return report;

@@ -5,8 +5,7 @@
 //   cluster id | member id | first index | revision | standing | one checksum per entry      big-endian
 //        8           8            8            8          4            4 each
 //
-// The version in the path changes whenever what the checksums cover does. Version 1 has no revision and no standing, and its
-// checksums do not cover the membership.
+// The version in the path changes whenever what the checksums cover does.
 #pragma once
 
 #include <optional>
@@ -19,8 +18,6 @@
 
 namespace member {
 
-enum class ChecksumsVersion { kV1, kV2 };
-inline constexpr std::string_view kChecksumsPageV1 = "/members/checksums/v1/";
 inline constexpr std::string_view kChecksumsPage = "/members/checksums/v2/";
 // Tells the member that is asked that the sender's data differs from its own.
 inline constexpr std::string_view kDisputeQuery = "?disputed=";
@@ -34,13 +31,12 @@ enum class Standing : uint32_t {
 
 struct ChecksumReport {
   ChecksumRun run;
-  int64_t revision = 0;  // of its store; 0: unknown
+  int64_t revision = 0;  // of its store
   Standing standing = Standing::kWitness;
 };
-std::string encode_checksums(ChecksumsVersion version, uint64_t cluster_id, base::NodeId member, const ChecksumReport& report);
+std::string encode_checksums(uint64_t cluster_id, base::NodeId member, const ChecksumReport& report);
 // nullopt: malformed, or from another member than the one asked.
-std::optional<ChecksumReport> decode_checksums(ChecksumsVersion version, uint64_t cluster_id, base::NodeId member,
-                                               std::string_view body);
+std::optional<ChecksumReport> decode_checksums(uint64_t cluster_id, base::NodeId member, std::string_view body);
 
 // What another voter answered.
 struct VoterChecksums {

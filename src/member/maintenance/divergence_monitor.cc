@@ -115,16 +115,11 @@ Status DivergenceMonitor::check_source() {
   return Status(base::Code::kUnavailable, "it has not compared its data with the other members' yet");
 }
 
-std::optional<std::string> DivergenceMonitor::serve_checksums(ChecksumsVersion version, Index from) const {
+std::string DivergenceMonitor::serve_checksums(Index from) const {
   ChecksumReport report{checksums_.since(std::max(from, store_from_)), store_.current_revision(), Standing::kWitness};
   if (is_copy()) report.standing = Standing::kCopy;
   if (has_diverged()) report.standing = Standing::kDiverged;
-  if (version == ChecksumsVersion::kV2) {
-    checksums_.add_membership_to(report.run);
-  } else if (is_copy()) {
-    return std::nullopt;  // An earlier release would count it as a vote.
-  }
-  return encode_checksums(version, membership_.cluster_id(), membership_.self(), report);
+  return encode_checksums(membership_.cluster_id(), membership_.self(), report);
 }
 
 // --- the schedule ---
@@ -185,11 +180,6 @@ void DivergenceMonitor::check_hashes() {
 
 // --- checksums of entries ---
 
-struct DivergenceMonitor::ChecksumReply {
-  VoterChecksums checksums;
-  ChecksumsVersion version;
-};
-
 void DivergenceMonitor::request_checksums() {
   std::vector<NodeId> voters;
   for (const auto& [id, member] : membership_.members()) {
@@ -199,42 +189,31 @@ void DivergenceMonitor::request_checksums() {
   // At least the last entry, so that each answer shows whether its sender agrees.
   const Index from = std::max({std::min(undecided_from_, last_index()), checksums_.first(), store_from_});
   checksums_running_ = true;
-  const auto ask = [&](NodeId id, const auto& reply) { ask_for_checksums(id, from, ChecksumsVersion::kV2, reply); };
-  base::gather<ChecksumReply>(voters, ask, [this, from](auto replies) { finish_checksums(from, std::move(replies)); });
+  const auto ask = [&](NodeId id, const auto& reply) { ask_for_checksums(id, from, reply); };
+  base::gather<VoterChecksums>(voters, ask, [this, from](const auto& others) { finish_checksums(from, others); });
 }
 
-void DivergenceMonitor::ask_for_checksums(NodeId id, Index from, ChecksumsVersion version, base::Reply<ChecksumReply> reply) {
+void DivergenceMonitor::ask_for_checksums(NodeId id, Index from, base::Reply<VoterChecksums> reply) {
   peer::Question question;
-  question.target = std::string(version == ChecksumsVersion::kV2 ? kChecksumsPage : kChecksumsPageV1);
-  question.target += base::hex(from.value());
+  question.target = std::string(kChecksumsPage) + base::hex(from.value());
   if (opponents_.contains(id)) question.target += std::string(kDisputeQuery) + base::hex(state_.index.value());
-  const auto on_answer = [this, id, from, version, reply](const Result<peer::Answer>& answer) {
+  const auto on_answer = [this, id, reply](const Result<peer::Answer>& answer) {
     if (stopped_) return;
     const bool lacks_page = answer.ok() && answer->status == 404;
-    if (lacks_page && version == ChecksumsVersion::kV2 && membership_.find(id) != nullptr) {
-      return ask_for_checksums(id, from, ChecksumsVersion::kV1, reply);
-    }
     VoterChecksums other{id, false, std::nullopt};
     if (answer.ok() && answer->status == 200) {
-      other.report = decode_checksums(version, membership_.cluster_id(), id, answer->body);
+      other.report = decode_checksums(membership_.cluster_id(), id, answer->body);
     }
     other.reachable = other.report.has_value() || lacks_page;
-    reply({std::move(other), version});
+    reply(std::move(other));
   };
   environment_.members->ask(*membership_.find(id), std::move(question), kChecksumsTimeout, on_answer);
 }
 
-void DivergenceMonitor::finish_checksums(Index from, std::vector<ChecksumReply> replies) {
+void DivergenceMonitor::finish_checksums(Index from, const std::vector<VoterChecksums>& others) {
   checksums_running_ = false;
   has_asked_ = true;
-  std::vector<VoterChecksums> others;
-  for (auto& [other, version] : replies) {
-    // An earlier release says nothing about its membership, so it is taken to have ours.
-    if (other.report && version == ChecksumsVersion::kV1) checksums_.add_membership_to(other.report->run);
-    others.push_back(std::move(other));
-  }
-  ChecksumRun own = checksums_.since(std::max(from, store_from_));
-  checksums_.add_membership_to(own);
+  const ChecksumRun own = checksums_.since(std::max(from, store_from_));
   update_peers(own, others);
   // A new member that replays the log still has an old membership, whose majority proves nothing.
   const cluster::Member* self = membership_.find(membership_.self());
@@ -263,10 +242,8 @@ void DivergenceMonitor::update_peers(const ChecksumRun& own, const std::vector<V
   for (const VoterChecksums& other : others) {
     if (other.reachable && !other.report) go_voters_.push_back(other.id);
     if (!other.report || other.report->standing == Standing::kDiverged) continue;
-    Peer peer{other.report->standing, compare_checksums(own, other.report->run), other.report->revision,
-              other.report->revision != 0};
+    Peer peer{other.report->standing, compare_checksums(own, other.report->run), other.report->revision};
     const auto known = before.find(other.id);
-    if (known != before.end() && !peer.reports_revision) peer.revision = known->second.revision;
     if (known != before.end() && peer.checksums == Agreement::kUnknown) peer.checksums = known->second.checksums;
     has_news = has_news || known == before.end() || known->second.standing != peer.standing ||
                known->second.checksums != peer.checksums;
@@ -328,7 +305,7 @@ void DivergenceMonitor::request_hashes(HashPoint point) {
   // For the compacted revision itself a member may answer with a cached hash from before that compaction; for 0 it never does.
   const int64_t revision = point.revision > store_.compact_revision() ? point.revision : 0;
   const auto request = [&](NodeId id, const base::Reply<HashReply>& reply) {
-    id == membership_.self() ? hash_own_store(round, revision, reply) : ask_for_hash(id, round->step, revision, reply);
+    id == membership_.self() ? hash_own_store(round, revision, reply) : ask_for_hash(id, revision, reply);
   };
   base::gather<HashReply>(members, request, [this, round](std::vector<HashReply> replies) {
     round->is_finished = true;
@@ -348,18 +325,11 @@ void DivergenceMonitor::hash_own_store(const std::shared_ptr<HashRound>& round, 
   });
 }
 
-void DivergenceMonitor::ask_for_hash(NodeId id, HashStep step, int64_t revision, base::Reply<HashReply> reply) {
+void DivergenceMonitor::ask_for_hash(NodeId id, int64_t revision, base::Reply<HashReply> reply) {
   const Standing standing = peers_.at(id).standing;
-  const auto on_answer = [this, id, step, revision, standing, reply](const Result<peer::Answer>& answer) {
+  const auto on_answer = [this, id, standing, reply](const Result<peer::Answer>& answer) {
     if (stopped_) return;
-    const Result<HashAnswer> hash = parse_hash_answer(answer);
-    if (const auto asked = peers_.find(id); asked != peers_.end() && !asked->second.reports_revision) {
-      if (hash.ok()) asked->second.revision = hash->current_revision;
-      // It may lag behind that revision. Its latest hash shows at which one it can be compared.
-      const bool may_lag = answer.ok() && !hash.ok() && revision != 0 && step == HashStep::kAllPeers;
-      if (may_lag && membership_.find(id) != nullptr) return ask_for_hash(id, step, 0, reply);
-    }
-    reply({id, standing, hash});
+    reply({id, standing, parse_hash_answer(answer)});
   };
   const base::Duration timeout = kHashTimeout + base::read_time_max(store_.row_bytes());
   environment_.members->ask(*membership_.find(id), hash_question(membership_.cluster_id(), revision), timeout, on_answer);

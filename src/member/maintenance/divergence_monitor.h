@@ -102,19 +102,17 @@ class DivergenceMonitor {
   base::Status check_verdict() const;
   // Ok if the store may be sent to another member now. If it only lacks a comparison, that is sped up.
   base::Status check_source();
-  // The body of a response to a checksums page. nullopt: answer as a member that keeps no checksums.
-  std::optional<std::string> serve_checksums(ChecksumsVersion version, base::Index from) const;
+  // The body of a response to a checksums page.
+  std::string serve_checksums(base::Index from) const;
 
  private:
-  struct ChecksumReply;
   struct HashReply;
   struct HashRound;
   // A voter that sent checksums in the last round, and has not diverged.
   struct Peer {
     Standing standing;
     Agreement checksums;
-    int64_t revision;       // 0: unknown
-    bool reports_revision;  // An earlier release does not, so its HashKV has to show it.
+    int64_t revision;
   };
   // A revision at which keys existed. Without any, HashKV depends on how far a compaction has got.
   struct HashPoint {
@@ -135,13 +133,13 @@ class DivergenceMonitor {
   void check();
   void check_hashes();
   void request_checksums();
-  void ask_for_checksums(base::NodeId id, base::Index from, ChecksumsVersion version, base::Reply<ChecksumReply> reply);
-  void finish_checksums(base::Index from, std::vector<ChecksumReply> replies);
+  void ask_for_checksums(base::NodeId id, base::Index from, base::Reply<VoterChecksums> reply);
+  void finish_checksums(base::Index from, const std::vector<VoterChecksums>& others);
   void update_peers(const ChecksumRun& own, const std::vector<VoterChecksums>& others);
   std::vector<base::NodeId> hash_targets();
   void request_hashes(HashPoint point);
   void hash_own_store(const std::shared_ptr<HashRound>& round, int64_t revision, base::Reply<HashReply> reply);
-  void ask_for_hash(base::NodeId id, HashStep step, int64_t revision, base::Reply<HashReply> reply);
+  void ask_for_hash(base::NodeId id, int64_t revision, base::Reply<HashReply> reply);
   void finish_hashes(const HashRound& round, std::vector<HashReply> replies);
   std::optional<int64_t> older_revision(int64_t below) const;
   bool accept_agreement(const std::set<base::NodeId>& agreeing);

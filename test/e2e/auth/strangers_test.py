@@ -39,8 +39,7 @@ OPEN_PEER_PAGES = {"/members/auto": "GET", "/members/auto/join": "POST", "/membe
 MEMBER_PAGES = {
     "/members/snapshot/v1/": "GET 0", "/members/state": "GET", "/members/history": "GET ?range_s=60", "/members/backup": "POST",
     "/members/fitness": "GET", "/members/priority": "GET", "/members/link-move": "GET", "/members/offer": "GET",
-    "/members/entry/": "GET 9", "/members/checksums/v1/": "GET 1", "/members/checksums/v2/": "GET 1",
-    "/members/logout": "POST",
+    "/members/entry/": "GET 9", "/members/checksums/v2/": "GET 1", "/members/logout": "POST",
 }
 CLIENT_PAGES = {
     "/health": "GET", "/livez": "GET ?verbose", "/readyz": "GET ?verbose&peers", "/metrics": "GET", "/health/report": "GET",

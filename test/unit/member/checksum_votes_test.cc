@@ -60,24 +60,21 @@ TEST_CASE("divergence: only a majority of at least two voters convicts a member"
 }
 
 TEST_CASE("divergence: checksums count only if they come from the member and the cluster that were asked") {
-  for (const ChecksumsVersion version : {ChecksumsVersion::kV1, ChecksumsVersion::kV2}) {
-    const bool is_v2 = version == ChecksumsVersion::kV2;
-    const std::string body = encode_checksums(version, 7, base::NodeId(2), {run_of(" bc"), 9, Standing::kCopy});
-    CHECK(body.size() == (is_v2 ? 44 : 32));
-    const std::optional<ChecksumReport> report = decode_checksums(version, 7, base::NodeId(2), body);
-    REQUIRE(report.has_value());
-    CHECK(report->run.first.value() == 2);
-    CHECK((report->run.checksums == std::vector<uint32_t>{'b', 'c'}));
-    CHECK(report->revision == (is_v2 ? 9 : 0));
-    CHECK((report->standing == (is_v2 ? Standing::kCopy : Standing::kWitness)));
-    CHECK_FALSE(decode_checksums(version, 8, base::NodeId(2), body).has_value());
-    CHECK_FALSE(decode_checksums(version, 7, base::NodeId(3), body).has_value());
-    CHECK_FALSE(decode_checksums(version, 7, base::NodeId(2), body + "x").has_value());
-    CHECK_FALSE(decode_checksums(version, 7, base::NodeId(2), "").has_value());
-  }
+  const std::string body = encode_checksums(7, base::NodeId(2), {run_of(" bc"), 9, Standing::kCopy});
+  CHECK(body.size() == 44);
+  const std::optional<ChecksumReport> report = decode_checksums(7, base::NodeId(2), body);
+  REQUIRE(report.has_value());
+  CHECK(report->run.first.value() == 2);
+  CHECK((report->run.checksums == std::vector<uint32_t>{'b', 'c'}));
+  CHECK(report->revision == 9);
+  CHECK((report->standing == Standing::kCopy));
+  CHECK_FALSE(decode_checksums(8, base::NodeId(2), body).has_value());
+  CHECK_FALSE(decode_checksums(7, base::NodeId(3), body).has_value());
+  CHECK_FALSE(decode_checksums(7, base::NodeId(2), body + "x").has_value());
+  CHECK_FALSE(decode_checksums(7, base::NodeId(2), "").has_value());
 }
 
-TEST_CASE("applied checksums: the member list shows from the entry on at which it differs, and not in version 1") {
+TEST_CASE("applied checksums: the member list shows from the entry on at which it differs") {
   const std::map<base::NodeId, cluster::Member> voter{{base::NodeId(1), {}}};
   std::map<base::NodeId, cluster::Member> learner = voter;
   learner.begin()->second.is_learner = true;
@@ -86,10 +83,7 @@ TEST_CASE("applied checksums: the member list shows from the entry on at which i
     a.finish_entry(index, voter);
     b.finish_entry(index, index < base::Index(3) ? voter : learner);
   }
-  ChecksumRun of_a = a.since(base::Index(2)), of_b = b.since(base::Index(2));
-  CHECK((compare_checksums(of_a, of_b) == Agreement::kAgrees));
-  a.add_membership_to(of_a);
-  b.add_membership_to(of_b);
+  const ChecksumRun of_a = a.since(base::Index(2)), of_b = b.since(base::Index(2));
   for (base::Index index(2); index <= base::Index(4); ++index) CHECK((of_a.at(index) == of_b.at(index)) == (index.value() < 3));
 }
 
