@@ -32,7 +32,6 @@ class FieldReader {
   }
   std::string text_or_empty(const char* key) { return object_.contains(key) ? text(key) : std::string(); }
   uint64_t hex(const char* key) { return hex_of(text(key), key); }
-  uint64_t hex_or_zero(const char* key) { return object_.contains(key) ? hex(key) : 0; }
   std::set<base::NodeId> ids(const char* key) {
     std::set<base::NodeId> out;
     for (const nlohmann::json& item : array(key))

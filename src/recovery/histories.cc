@@ -45,7 +45,7 @@ bool is_configured_with(const Report& own, const Contact& contact) {
   const bool has_our_name = !name.empty() && (name == contact.founder_name || (expected != nullptr && name == expected->name));
   if (is_plain) return has_our_name;
   // Names are often alike, and a stale DNS record or proxy may lead to a member that does not claim the address.
-  const bool is_misrouted = !other.peer_urls.empty() && !share_address(other.peer_urls, contact.urls);
+  const bool is_misrouted = !share_address(other.peer_urls, contact.urls);
   return other.token_digest == own.token_digest &&
          ((has_our_name && !is_misrouted) || other.founders_digest == own.founders_digest);
 }

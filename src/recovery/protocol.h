@@ -43,7 +43,7 @@ struct Report {
   uint64_t cluster_id = 0;           // 0: it has no log that could run
   uint64_t proposed_cluster_id = 0;  // kEmpty: the cluster that it agrees to found; 0: none
 
-  // With a sound log. Earlier releases leave some of these out.
+  // With a sound log.
   base::Term term;
   base::Term last_term;  // of the last entry
   base::Index last_index;

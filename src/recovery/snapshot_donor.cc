@@ -50,7 +50,6 @@ Status check_own_data(const DonorParts& parts) {
 asio::awaitable<Status> stream_database(const DonorParts& parts, std::shared_ptr<Donation> donation,
                                         std::shared_ptr<member::StallDetector> stall) {
   const Status abandoned(base::Code::kCancelled, "the receiver has stopped reading");
-  const bool accepts_filler = !donation->call->request().headers.find(kRepairFillerHeader).empty();
   for (bool more = true; more;) {
     if (donation->database == nullptr || donation->call->closed()) co_return abandoned;
     const bool is_measuring = !donation->database->measured();
@@ -64,7 +63,7 @@ asio::awaitable<Status> stream_database(const DonorParts& parts, std::shared_ptr
       if (Status status = check_own_data(parts); !status.ok()) co_return status;
       chunk += database.digest();
     }
-    if (is_measuring && accepts_filler) chunk += kRepairFiller;
+    if (is_measuring) chunk += kRepairFiller;
     if (chunk.empty()) continue;
     stall->begin_wait();
     const Status written = co_await donation->call->write(std::move(chunk));

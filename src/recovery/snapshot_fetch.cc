@@ -29,8 +29,6 @@ using Outcome = RepairResult::Outcome;
 
 constexpr base::Duration kPeerResponseTimeout = std::chrono::seconds(3);
 constexpr base::Duration kTransferStallMax = std::chrono::seconds(60);
-// Earlier releases, which are asked on the client port, read their whole store before the first byte.
-constexpr base::Duration kClientStallMax = std::chrono::hours(1);
 constexpr base::Duration kClientKeepalive = std::chrono::seconds(15);
 constexpr size_t kDownloadWriteBytes = 1u << 20;
 constexpr size_t kErrorBodyBytesMax = 512;
@@ -194,7 +192,7 @@ Result<Term> fetch_from_client_port(io::Disk& disk, const std::string& url, clie
     return response.ParseFromString(message) ? download.add(response.blob()) : Status(Code::kInternal, "malformed response");
   };
   Status done = (*client)->read_stream("/etcdserverpb.Maintenance/Snapshot", etcdserverpb::SnapshotRequest(), std::nullopt,
-                                       on_message, kClientStallMax);
+                                       on_message, kTransferStallMax);
   if (done.ok()) done = download.finish();
   if (!done.ok()) return done;
   return term_of_healthy_member(**client, clock, request.plan.cluster_id);

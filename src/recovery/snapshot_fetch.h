@@ -1,6 +1,5 @@
 // Fetches a database from another member for a repair. Our members serve it on their peer port, with or without a quorum. Go
-// etcd and earlier releases are asked through Maintenance.Snapshot on their client port, which authentication may forbid.
-// Blocking.
+// etcd is asked through Maintenance.Snapshot on its client port, which authentication may forbid. Blocking.
 #pragma once
 
 #include <string_view>
@@ -20,8 +19,8 @@ namespace recovery {
 inline constexpr std::string_view kRepairSnapshotPage = "/members/snapshot/v1/";
 inline constexpr std::string_view kRemovedText = "this member was removed from the cluster";
 inline constexpr std::string_view kRepairTermHeader = "x-raft-term";
-// If the request has this header, the body begins with one kRepairFiller for each step in which the sender measures its store,
-// so that a slow sender is not silent. A database begins with a zero byte.
+// The body begins with one kRepairFiller for each step in which the sender measures its store, so that a slow sender is not
+// silent. A database begins with a zero byte. Release 8 sends them only if the request has this header.
 inline constexpr std::string_view kRepairFillerHeader = "x-accept-filler";
 inline constexpr char kRepairFiller = '.';
 

@@ -34,9 +34,9 @@ std::string to_json(const Announcement& announcement) {
             {"reach", announcement.reach.value()},
             {"writer", announcement.writer.value()},
             {"follower", !announcement.leads},
+            {"key", announcement.key_id},
             {"newest_write_ms", announcement.newest_write_ms},
             {"error", announcement.error.substr(0, kErrorBytesMax)}};
-  if (announcement.key_id) json["key"] = *announcement.key_id;
   if (announcement.timeline) json["timeline"] = timeline_text(*announcement.timeline);
   return base::dump_json(json);
 }
@@ -51,7 +51,7 @@ std::optional<Announcement> parse_announcement(std::string_view text) {
   out.reach = base::Index(number_field<uint64_t>(json, "reach"));
   out.writer = base::NodeId(number_field<uint64_t>(json, "writer"));
   out.leads = !is_true(json, "follower");
-  if (json.contains("key")) out.key_id = number_field<uint32_t>(json, "key");
+  out.key_id = number_field<uint32_t>(json, "key");
   out.timeline = parse_timeline(text_field(json, "timeline"));
   out.newest_write_ms = number_field<int64_t>(json, "newest_write_ms");
   out.error = text_field(json, "error");

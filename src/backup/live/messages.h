@@ -1,7 +1,4 @@
 // The JSON messages that members post to each other's member::kBackupPage. Pure.
-//
-// Older members send announcements with only cluster, term and reach, and accept ours. Their orders name no key and use other
-// field names, so neither version accepts the other's orders, and the member that needs a full copy then writes it itself.
 #pragma once
 
 #include <optional>
@@ -20,7 +17,7 @@ struct Announcement {
   base::Index reach;  // the chunks hold all entries up to here
   base::NodeId writer;
   bool leads = true;
-  std::optional<uint32_t> key_id;  // 0: no encryption; nullopt: from an older member
+  uint32_t key_id = 0;  // 0: no encryption
   std::optional<TimelineId> timeline;
   int64_t newest_write_ms = 0;
   std::string error;  // why the backup is not restorable; empty if it is

@@ -61,9 +61,9 @@ void WriterRole::announce(const Announcement& own) {
 bool WriterRole::receive(const Announcement& announcement) {
   const LocalMemberState state = member_.state();
   if (announcement.cluster_id != member_.cluster_id()) return false;
-  if (announcement.key_id.value_or(0) != 0) peer_has_key_until_ = member_.now() + kPeerKeyTimeout;
+  if (announcement.key_id != 0) peer_has_key_until_ = member_.now() + kPeerKeyTimeout;
   // The reply makes a sender without a key give up the role.
-  if (announcement.term < state.term || (has_key_ && announcement.key_id == 0u)) return false;
+  if (announcement.term < state.term || (has_key_ && announcement.key_id == 0)) return false;
   if (claims_ && !lacks_key()) {
     const bool sender_wins = announcement.leads || (!claims_as_leader_ && announcement.writer < member_.id());
     if (!sender_wins) return false;

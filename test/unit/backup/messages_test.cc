@@ -7,18 +7,14 @@
 
 namespace backup {
 
-TEST_CASE("backup messages: an announcement keeps its fields, and an older member's has no key") {
+TEST_CASE("backup messages: an announcement keeps its fields") {
   const Announcement sent{
-      UINT64_MAX, base::Term(3), base::Index(9), base::NodeId(UINT64_MAX), false, 0, TimelineId{base::Term(2), base::Index(5)},
+      UINT64_MAX, base::Term(3), base::Index(9), base::NodeId(UINT64_MAX), false, 4, TimelineId{base::Term(2), base::Index(5)},
       77,         "disk full"};
   const Announcement got = parse_announcement(to_json(sent)).value();
   CHECK(std::tie(got.cluster_id, got.term, got.reach, got.writer, got.leads, got.key_id, got.timeline, got.newest_write_ms,
                  got.error) == std::tie(sent.cluster_id, sent.term, sent.reach, sent.writer, sent.leads, sent.key_id,
                                         sent.timeline, sent.newest_write_ms, sent.error));
-  const Announcement older = parse_announcement(R"({"cluster":"1f","term":3,"reach":9})").value();
-  CHECK(older.cluster_id == 31);
-  CHECK(older.leads);
-  CHECK_FALSE(older.key_id.has_value());
 }
 
 TEST_CASE("backup messages: an error text that is not UTF-8 is still delivered") {

@@ -294,20 +294,6 @@ TEST_CASE("scheduler: a member without a key does not write before a slow member
   }
 }
 
-TEST_CASE("scheduler: an order of an older member, which names no key, is not accepted") {
-  SimWorld world;
-  SimCluster cluster(world, world.storage, 2);
-  cluster.start(1);
-  CHECK_FALSE(cluster[1].scheduler->answer(R"({"cluster":"5","line_term":1,"line_behind":1,"new_line":true,"after":0})").ok());
-  // Its announcements keep this member from taking over.
-  for (int i = 0; i < 6; ++i) {
-    CHECK(cluster[1].scheduler->answer(R"({"cluster":"5","term":1,"reach":10})").ok());
-    world.run(5s);
-  }
-  CHECK(world.storage.memory.files.empty());
-  check_unhealthy(cluster, 1, "not at this member's --backup-url");
-}
-
 TEST_CASE("scheduler: a changed key file takes effect, and a broken one is reported") {
   SimWorld world;
   SimCluster cluster(world, world.storage, 1);

@@ -4,7 +4,7 @@
 
 namespace recovery {
 
-TEST_CASE("auto start protocol: the report of an earlier release is read, and each of its fields is required") {
+TEST_CASE("auto start protocol: the report of release 8 is read, and each of its fields is required") {
   const std::vector<std::string> fields{R"("state":"running")",
                                         R"("id":"ffffffffffffffff")",
                                         R"("name":"m1")",
@@ -15,6 +15,13 @@ TEST_CASE("auto start protocol: the report of an earlier release is read, and ea
                                         R"("leader":"2")",
                                         R"("removed":["a"])",
                                         R"("term":"10")",
+                                        R"("lastTerm":"f")",
+                                        R"("lastIndex":"20")",
+                                        R"("lineage":"")",
+                                        R"("superseded":"")",
+                                        R"("peerURLs":"http://a:1")",
+                                        R"("revision":"5")",
+                                        R"("lastWrite":"1e")",
                                         R"("acknowledged":{"2":"ff"})",
                                         R"("members":[{"id":9,"peerURLs":["http://b:1"]},{"id":2,"peerURLs":["http://a:1"]}])"};
   const auto without = [&fields](size_t omitted) {
@@ -26,7 +33,7 @@ TEST_CASE("auto start protocol: the report of an earlier release is read, and ea
   CHECK(report.state == Report::State::kRunning);
   CHECK(report.id == base::NodeId(UINT64_MAX));
   CHECK(report.term == base::Term(16));
-  CHECK(report.last_index == base::Index(0));
+  CHECK(report.last_index == base::Index(32));
   CHECK(report.acknowledged.at(base::NodeId(2)) == base::Index(255));
   CHECK(report.members.at(0).id == base::NodeId(2));
   for (size_t i = 0; i < fields.size(); ++i) CHECK_MESSAGE(!without(i).ok(), fields[i]);
