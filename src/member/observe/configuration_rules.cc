@@ -36,7 +36,6 @@ std::string certificate_text(std::string_view use) {
 
 // A quarter of its life. Automatic issuers such as cert-manager renew when a third is left.
 int64_t renewal_notice_s(const browsepb::Certificate& certificate) {
-  if (certificate.not_before() == 0) return kRenewalNoticeSecondsMax;
   return std::min((certificate.not_after() - certificate.not_before()) / 4, kRenewalNoticeSecondsMax);
 }
 

@@ -97,7 +97,6 @@ constexpr int64_t kSecondsPerDay = 86'400;
 constexpr uint64_t kLagEntriesMax = 5'000;   // beyond this a member refuses writes
 constexpr uint64_t kRepeatedRepairsMin = 3;  // in a day
 constexpr int64_t kRepairShownDays = 7;
-constexpr int64_t kBackupBehindMsMax = 10'000;
 constexpr int64_t kQuotaPercentMax = 80, kFdPercentMax = 80;
 constexpr int64_t kUnusedBytesMin = 100 << 20;       // less is not worth a defragmentation
 constexpr uint64_t kDiskFreeBytesMin = 200'000'000;  // three WAL segments
@@ -615,10 +614,6 @@ class Assessment {
             "cluster was meant to start over or to go back");
       } else if (!backup.error().empty()) {
         add("backup_failing", name_of(state), "the backup is failing: " + backup.error(), advice);
-      } else if (backup.behind_ms() > kBackupBehindMsMax) {  // older releases report no error
-        add("backup_failing", name_of(state),
-            "the backup is failing: it lacks the writes of the last " + base::pluralize(backup.behind_ms() / 1000, "second"),
-            advice);
       }
     }
   }

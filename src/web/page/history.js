@@ -68,7 +68,6 @@ function samples_of(member, now) {
 }
 
 /**
- * Only a recent release of this program reports more of its state than its version.
  * @param {Message} member
  * @param {Message[]} states
  * @returns {Absence | null}
@@ -77,8 +76,7 @@ function absence_of({ id, error, unsupported }, states) {
   if (error) return { text: 'down', detail: bytes_of(error), is_down: true };
   if (!unsupported) return null;
   const status = states.find((state) => state.member.ID === id)?.status;
-  const program = status?.header ? 'older release' : 'Go etcd or an older release';
-  return { text: `${program}, keeps no history`, detail: status?.version, is_down: false };
+  return { text: 'Go etcd, keeps no history', detail: status?.version, is_down: false };
 }
 
 /** @param {string} base64 */

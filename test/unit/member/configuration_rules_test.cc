@@ -56,7 +56,6 @@ TEST_CASE("configuration rules: a certificate is judged by the share of its life
       {90 * kDay, 25 * kDay, ""},
       {365 * kDay, 27 * kDay, "certificate_expiring"},
       {3650 * kDay, 60 * kDay, ""},
-      {0, 7 * kDay, "certificate_expiring"},
       {7 * kDay, 0, "certificate_expired"},
       {7 * kDay, 8 * kDay, "certificate_expired"},
   };
@@ -67,7 +66,7 @@ TEST_CASE("configuration rules: a certificate is judged by the share of its life
     browsepb::Certificate& certificate = *members[0].add_certificates();
     certificate.set_use("clients");
     certificate.set_not_after(kNow + row.left);
-    if (row.life != 0) certificate.set_not_before(kNow + row.left - row.life);
+    certificate.set_not_before(kNow + row.left - row.life);
     const std::string text = observed(members);
     CHECK(text.substr(0, text.find(' ')) == row.check);
   }

@@ -280,8 +280,6 @@ TEST_CASE("health model: each fault of one member in three is reported exactly o
        "m2: the file of its peer certificate is missing or unreadable"},
       {[](ClusterFacts&, MemberState& m) { m.mutable_backup()->set_error("disk full"); },
        "m2: the backup is failing: disk full"},
-      {[](ClusterFacts&, MemberState& m) { m.mutable_backup()->set_behind_ms(40'000); },
-       "m2: the backup is failing: it lacks the writes of the last 40 seconds"},
       {[](ClusterFacts&, MemberState& m) { m.mutable_condition()->set_stopping(true); }, "m2: is stopping", 0},
       {[](ClusterFacts&, MemberState& m) { m.mutable_repair()->set_store_damage("x"); }, "m2: its store is damaged: x", 0},
       {[](ClusterFacts&, MemberState& m) { m.mutable_status()->add_errors("memberID:3 alarm:CORRUPT "); },

@@ -354,11 +354,6 @@ class ClusterSurvey {
       state = direct;
       if (!certificates.empty()) *state.mutable_certificates() = certificates;
     }
-    // Older releases report the file, which may not be what they serve, and omit when its validity began.
-    const auto served = std::ranges::find(*state.mutable_certificates(), "clients", &browsepb::Certificate::use);
-    if (served != state.mutable_certificates()->end() && served->not_before() == 0 && !direct.certificates().empty()) {
-      *served = direct.certificates(0);
-    }
     *state.mutable_member() = seen.member();
     state.set_endpoint(probe->url());
     state.set_clock_ahead_ms(direct.clock_ahead_ms());

@@ -80,7 +80,6 @@ std::string release_text(const browsepb::MemberState& state, std::string_view co
   if (state.release() != 0) return "C++ " + std::to_string(state.release());
   const std::string version = escape_name(state.status().version());
   if (compiler.starts_with("go")) return version.empty() ? "Go" : "Go " + version;
-  if (!compiler.empty() || state.unix_ms() != 0) return "C++ <6";  // These do not report their number.
   return version.empty() ? "unknown" : version;
 }
 

@@ -23,7 +23,7 @@ struct MetricsFacts {
 };
 MetricsFacts parse_metrics_facts(std::string_view page);
 
-// "C++ 6", "C++ <6" or "Go 3.6.5"; only the version if the implementation is unknown. `compiler` may be empty.
+// "C++ 9" or "Go 3.6.5"; only the version if the implementation is unknown. `compiler` may be empty.
 std::string release_text(const browsepb::MemberState& state, std::string_view compiler);
 
 // The upper bound, in seconds, of the bucket that holds the quantile; nullopt without observations.
