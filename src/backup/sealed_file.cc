@@ -21,7 +21,7 @@ using base::Result;
 using base::Status;
 using base::Term;
 
-constexpr std::string_view kMagic = "etcdbak2", kMagicV1 = "etcdbak1";
+constexpr std::string_view kMagic = "etcdbak2";
 constexpr size_t kSaltBytes = 16, kTagBytes = 16, kNonceBytes = 12, kBlockHeadBytes = 12;
 constexpr size_t kHeaderNumbers = 13;
 constexpr size_t kLastChunkDigestOffset = kHeaderNumbers * 8 + kDigestBytes + kSaltBytes;
@@ -276,7 +276,7 @@ Result<Header> Reader::peek(std::unique_ptr<Source> source, const std::string& n
 Result<std::string> Reader::read_header() {
   const Result<std::string> bytes = read(kMagic.size() + kHeaderBytes);
   if (!bytes.ok()) return bytes.status();
-  if (!bytes->starts_with(kMagic) && !bytes->starts_with(kMagicV1)) return damaged("its magic number is wrong");
+  if (!bytes->starts_with(kMagic)) return damaged("its magic number is wrong");
   digest_.add(*bytes);
   std::string fields = bytes->substr(kMagic.size());
   header_ = decode(fields);

@@ -51,8 +51,7 @@ struct Header {
   uint64_t level = 0;
   // Merged chunk: the digest of its last original chunk, which the next chunk refers to.
   std::string last_chunk_digest = std::string(kDigestBytes, '\0');
-  // Rises each time the clock goes back, so `unix_ms` never decreases among a timeline's chunks of one epoch. 0: written by an
-  // older version, without that guarantee.
+  // Rises each time the clock goes back, so `unix_ms` never decreases among a timeline's chunks of one epoch.
   uint64_t clock_epoch = 0;
 
   friend bool operator==(const Header&, const Header&) = default;

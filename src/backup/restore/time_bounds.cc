@@ -68,7 +68,7 @@ class MarkSampler {
     return first.ok() ? read_marks(0) : first.status();
   }
 
-  // Looks at the chunks after `low`, up to `high`. Within one clock epoch the times ascend; epoch 0 promises nothing.
+  // Looks at the chunks after `low`, up to `high`. Within one clock epoch the times ascend.
   Status bisect(size_t low, size_t high, int64_t unix_ms) {
     if (low == high) return {};
     const Result<Header> first = header_of(low);
@@ -77,7 +77,7 @@ class MarkSampler {
     const bool passes = first->unix_ms <= unix_ms && unix_ms < last->unix_ms;
     const bool steps = first->clock_epoch != last->clock_epoch || last->unix_ms < first->unix_ms;
     if (high == low + 1) return passes || steps ? read_marks(high) : Status();
-    if (!passes && !steps && last->clock_epoch != 0) return {};
+    if (!passes && !steps) return {};
     const size_t middle = low + (high - low) / 2;
     const Status lower = bisect(low, middle, unix_ms);
     return lower.ok() ? bisect(middle, high, unix_ms) : lower;

@@ -34,7 +34,7 @@ void fill(TestBackup& backup, const std::vector<int64_t>& seconds,
   backup.written = kCopyAt;
   int64_t last = 0;
   for (const int64_t second : seconds) {
-    if (backup.clock_epoch > 0 && second < last) ++backup.clock_epoch;
+    if (second < last) ++backup.clock_epoch;
     backup.add_chunk(1000 * second, revision);
     last = second;
   }
@@ -89,21 +89,17 @@ TEST_CASE("replay: the state of a time is the last one that existed by then") {
            Row{"after the times in doubt", {101, 140, 130, 150, 160}, 150, 8},
            Row{"the members' clocks differ a little", {101, 103, 102, 104}, 102, 2},
        }) {
-    for (const uint64_t clock_epoch : {0, 1}) {  // 0: as older versions wrote
-      CAPTURE(row.what);
-      CAPTURE(clock_epoch);
-      TestBackup backup({}, 0);
-      backup.clock_epoch = clock_epoch;
-      fill(backup, row.seconds);
-      const TemporaryFolder folder;
-      io::RealDisk disk;
-      const base::Result<ReplayResult> replayed = replay(backup.archive, *backup.archive.cluster(""), {{}, 1000 * row.at},
-                                                         folder.path + "/scratch", disk, folder.path + "/out.db");
-      REQUIRE_MESSAGE(replayed.ok(), replayed.status().to_string());
-      CHECK(replayed->entries == row.entries);
-      CHECK(std::filesystem::exists(folder.path + "/out.db"));
-      CHECK_FALSE(std::filesystem::exists(folder.path + "/scratch"));
-    }
+    CAPTURE(row.what);
+    TestBackup backup({}, 0);
+    fill(backup, row.seconds);
+    const TemporaryFolder folder;
+    io::RealDisk disk;
+    const base::Result<ReplayResult> replayed = replay(backup.archive, *backup.archive.cluster(""), {{}, 1000 * row.at},
+                                                       folder.path + "/scratch", disk, folder.path + "/out.db");
+    REQUIRE_MESSAGE(replayed.ok(), replayed.status().to_string());
+    CHECK(replayed->entries == row.entries);
+    CHECK(std::filesystem::exists(folder.path + "/out.db"));
+    CHECK_FALSE(std::filesystem::exists(folder.path + "/scratch"));
   }
 }
 
@@ -121,15 +117,12 @@ TEST_CASE("replay: a time that a step of the clock leaves in doubt is refused") 
            Row{"the time may be during a boot in the past", {101, -kYear, 120}, 110, 101, -kYear},
            Row{"the time may be during a boot in the future", {101, kYear, 120}, 110, kYear, 120},
        }) {
-    for (const uint64_t clock_epoch : {0, 1}) {
-      CAPTURE(row.what);
-      TestBackup backup({}, 0);
-      backup.clock_epoch = clock_epoch;
-      fill(backup, row.seconds);
-      check_refused(
-          backup, {{}, 1000 * row.at},
-          "the clock went back between " + revision_text(41, 1000 * row.from) + " and " + revision_text(41, 1000 * row.to));
-    }
+    CAPTURE(row.what);
+    TestBackup backup({}, 0);
+    fill(backup, row.seconds);
+    check_refused(
+        backup, {{}, 1000 * row.at},
+        "the clock went back between " + revision_text(41, 1000 * row.from) + " and " + revision_text(41, 1000 * row.to));
   }
 }
 
@@ -153,7 +146,6 @@ TEST_CASE("replay: a timeline that began with its clock behind does not pass for
 
 TEST_CASE("replay: a time is found among thousands of chunks without opening each") {
   TestBackup backup({}, 0);
-  backup.clock_epoch = 1;
   std::vector<int64_t> seconds;
   for (int64_t i = 0; i < 3000; ++i) seconds.push_back(101 + (i < 2000 ? i : i - 500));  // set back once, by 500 s
   fill(backup, seconds);

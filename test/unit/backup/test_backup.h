@@ -20,7 +20,7 @@ struct TestBackup {
   Archive archive{std::unique_ptr<ObjectStore>(store), Keys()};
   TimelineId timeline{base::Term(1), base::Index(0)};
   uint64_t written = 0;  // entries
-  uint64_t clock_epoch = 0;
+  uint64_t clock_epoch = 1;
   std::string digest = std::string(kDigestBytes, '\0');
 
   TestBackup(std::initializer_list<uint64_t> copies, uint64_t chunks) {
