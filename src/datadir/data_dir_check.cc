@@ -190,15 +190,10 @@ class Check {
     std::string row;
     const Result<bool> sealed = engine_->get(storage::kSealKey, &row);
     if (!sealed.ok()) return problem(std::string(sealed.status().text()));
-    const IndexSeal seal = parse_index_seal(*sealed ? row : std::string());
+    const std::vector<IndexFile> files = parse_index_seal(*sealed ? row : std::string());
     const std::string name = "saved index in " + member_dir_;
-    if (seal.files.empty()) return fact(name + ": none");
-    const SavedIndex saved = load_saved_index(view, disk_, member_dir_, seal.files);
-    if (seal.is_legacy) {
-      fact(name + ": written by an earlier release; the next start reads all keys");
-      // That release also wrote valid files that fail to load, so only a complete chain is compared.
-      if (saved.files.size() != seal.files.size()) return;
-    }
+    if (files.empty()) return fact(name + ": none");
+    const SavedIndex saved = load_saved_index(view, disk_, member_dir_, files);
     for (const Status& damage : saved.damage) {
       problem(std::string(damage.text()) + "; no data is lost, the next start reads these keys from the store");
     }

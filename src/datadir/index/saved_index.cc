@@ -18,9 +18,8 @@ using base::Result;
 using base::Status;
 
 // The first byte of a seal. After it come varints for each file: number, bytes, crc, versions, last.main, last.sub,
-// compact_min, compact_max. The legacy format lacks the last two.
+// compact_min, compact_max.
 constexpr char kSealFormat = 'v';
-constexpr char kLegacySealFormat = 't';
 
 // The store's current revision. `compactions` is from the same view.
 int64_t find_current_revision(const storage::View& view, const mvcc::StoreImage& compactions) {
@@ -171,23 +170,22 @@ std::string encode_index_seal(const std::vector<IndexFile>& files) {
   return out;
 }
 
-IndexSeal parse_index_seal(std::string_view seal) {
-  IndexSeal parsed;
-  parsed.is_legacy = seal.starts_with(kLegacySealFormat);
-  if (!parsed.is_legacy && !seal.starts_with(kSealFormat)) return {};
+std::vector<IndexFile> parse_index_seal(std::string_view seal) {
+  if (!seal.starts_with(kSealFormat)) return {};
+  std::vector<IndexFile> files;
   wire::Reader in(seal.substr(1), 0);
   while (in.more()) {
-    IndexFile& file = parsed.files.emplace_back();
+    IndexFile& file = files.emplace_back();
     file.number = static_cast<uint32_t>(in.take_varint());
     file.digest.bytes = in.take_varint();
     file.digest.crc = static_cast<uint32_t>(in.take_varint());
     file.versions = in.take_varint();
     file.last.main = in.take_int64();
     file.last.sub = in.take_int64();
-    file.compact_min = parsed.is_legacy ? -1 : in.take_int64();
-    file.compact_max = parsed.is_legacy ? file.last.main : in.take_int64();
+    file.compact_min = in.take_int64();
+    file.compact_max = in.take_int64();
   }
-  return in.ok() ? parsed : IndexSeal();
+  return in.ok() ? files : std::vector<IndexFile>();
 }
 
 std::string index_file_path(const std::string& dir, uint32_t number) {

@@ -43,16 +43,10 @@ struct IndexFile {
   bool survives_compaction(int64_t revision) const { return revision <= compact_max; }
 };
 
-struct IndexSeal {
-  std::vector<IndexFile> files;  // oldest first
-  // Written by a release that did not check rule 4, so the files may list deleted keys. A member never loads them.
-  bool is_legacy = false;
-};
-
 // Empty if there are no files.
 std::string encode_index_seal(const std::vector<IndexFile>& files);
-// A seal of an unknown format has no files.
-IndexSeal parse_index_seal(std::string_view seal);
+// Oldest first. A seal of an unknown format has no files.
+std::vector<IndexFile> parse_index_seal(std::string_view seal);
 
 std::string index_file_path(const std::string& dir, uint32_t number);
 // Checks the block headers against the seal. `disk` outlives the result.

@@ -113,7 +113,7 @@ IndexFiles::~IndexFiles() = default;
 // --- at the start ---
 
 std::optional<IndexFiles::Sealed> IndexFiles::open_sealed(io::Disk& disk, const std::string& dir, std::string_view seal) {
-  const std::vector<IndexFile> files = datadir::parse_index_seal(seal).files;
+  const std::vector<IndexFile> files = datadir::parse_index_seal(seal);
   if (files.empty()) return std::nullopt;
   Sealed sealed;
   for (const IndexFile& file : files) {
@@ -129,12 +129,8 @@ std::unique_ptr<mvcc::StoreImage> IndexFiles::load() {
   const storage::View view({}, backend_.engine(), backend_.engine().snapshot());
   std::string row;
   const Result<bool> sealed = backend_.engine().get(storage::kSealKey, &row);
-  datadir::IndexSeal seal = datadir::parse_index_seal(sealed.ok() && *sealed ? row : std::string());
-  if (seal.is_legacy) {
-    base::log::info("ignoring the index that an earlier release saved; reading keys from the store", {{"path", dir_}});
-    seal.files.clear();
-  }
-  datadir::SavedIndex saved = datadir::load_saved_index(view, disk_, dir_, std::move(seal.files), options_.load);
+  std::vector<IndexFile> listed = datadir::parse_index_seal(sealed.ok() && *sealed ? row : std::string());
+  datadir::SavedIndex saved = datadir::load_saved_index(view, disk_, dir_, std::move(listed), options_.load);
   for (const Status& error : saved.damage) {
     base::log::warn("cannot use the index; reading keys from the store", {{"path", dir_}, {"error", error}});
   }

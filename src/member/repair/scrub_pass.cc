@@ -43,7 +43,7 @@ Result<std::vector<datadir::IndexFile>> sealed_index_files(const storage::Engine
   std::string seal;
   const Result<bool> found = store.get(storage::kSealKey, &seal);
   if (!found.ok()) return found.status();
-  return *found ? datadir::parse_index_seal(seal).files : std::vector<datadir::IndexFile>();
+  return *found ? datadir::parse_index_seal(seal) : std::vector<datadir::IndexFile>();
 }
 
 }  // namespace

@@ -82,13 +82,12 @@ TEST_CASE("index files: they are not used if a row is missing behind them") {
 
 TEST_CASE("index files: those that an earlier release sealed are deleted, and the rows rebuild the index") {
   IndexedStore store;
-  const datadir::IndexFile first = datadir::parse_index_seal(store.seal()).files.front();
+  const datadir::IndexFile first = datadir::parse_index_seal(store.seal()).front();
   std::string legacy = "t";
   for (const uint64_t field : {uint64_t{first.number}, first.digest.bytes, uint64_t{first.digest.crc}, first.versions,
                                static_cast<uint64_t>(first.last.main), static_cast<uint64_t>(first.last.sub)}) {
     base::append_varint(legacy, field);
   }
-  REQUIRE(datadir::parse_index_seal(legacy).is_legacy);
   storage::WriteBatch sealing;
   sealing.put(storage::kSealKey, legacy);
   REQUIRE(store.db.engine.write(sealing, true).ok());
