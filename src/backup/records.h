@@ -4,7 +4,7 @@
 //   entry: type 1 (0 normal, 1 conf change) | term 8 | size 4 | data        indexes are consecutive
 //   mark:  'm' | unix time in ms 8 | revision 8                             applies to the entries before it
 //
-// A late mark is written twice in a row, which older versions accept.
+// A late mark is written twice in a row.
 #pragma once
 
 #include <cstdint>

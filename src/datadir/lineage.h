@@ -1,5 +1,5 @@
 // The identity of a cluster's history. Ids and tokens do not give one: a second founding or a restore with the same flags has
-// the same ids. Members of Go etcd and of earlier releases have no lineage, and nothing is concluded about them.
+// the same ids. Members of Go etcd have no lineage, and nothing is concluded about them.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,7 @@ struct Lineage {
   bool is_pending = false;  // a founder or a restored member that has not applied a publication yet
   uint64_t origin = 0;      // state_digest() of the store before that entry; 0: it was empty
   uint64_t source = 0;      // of a restore by this program: state_digest() before the revision was raised
-  // The founding, and a random id for each forced start since. Release 4 put the ids of the snapshot's history before them.
+  // The founding, and a random id for each forced start since.
   std::vector<uint64_t> chain;
   base::Index forced_after;  // the last entry that a forced start has taken over from the members that it removed; 0: unknown
 

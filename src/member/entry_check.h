@@ -15,8 +15,8 @@ namespace member {
 // other members, before they enter the log.
 bool can_apply(const raft::Entry& entry);
 
-// Rewrites a proposal from another member in the canonical encoding: earlier versions of this program forward the bytes of
-// their clients. False: it has no such encoding, and must not enter the log. REQUIRES: can_apply(entry).
+// Rewrites a proposal from another member in the canonical encoding: Go etcd forwards the unknown fields of its clients.
+// False: it has no such encoding, and must not enter the log. REQUIRES: can_apply(entry).
 bool canonicalize(raft::Entry& entry, wire::UnknownFields unknown);
 
 // Whether a follower may acknowledge this entry before the leader has applied it (wire-and-disk 4.12). That holds for writes of

@@ -1,7 +1,7 @@
 // Swaps a restore for an existing member. The restore is built in <data-dir>/member.restoring, and its log in
 // <wal-dir>/log.set-aside-new.tmp if --wal-dir is outside the member directory. A start never adopts those. Blocking.
 //
-// Invariant: wherever a swap is interrupted, a start of Go etcd or of any release finds the whole old member, finds the whole
+// Invariant: wherever a swap is interrupted, a start of Go etcd or of this program finds the whole old member, finds the whole
 // restored one, or fails.
 //
 // Usually the swap is one exchange of two directories. With a separate log, or on a file system without that call, it takes
@@ -16,8 +16,7 @@
 //
 // A start acts only if the barrier is there, which proves that no member has run since step 1.
 //
-// The `etcdutl restore` of earlier releases sets the barrier aside with the log, and then fails if it finds an unknown name,
-// which would leave an empty member. It ignores names with ".set-aside-", so every intermediate name has that.
+// The intermediate names must stay, because a start also finishes a swap that release 8 began.
 //
 // The invariant has one exception. If there is no exchange, and the member directory or its log is a link to another device,
 // the barrier cannot stay in place. The swap is then two renames, between which only refuse_unfinished_restore() stops a start.

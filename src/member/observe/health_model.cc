@@ -328,7 +328,7 @@ class Assessment {
     return state.read_stalled() && leader != nullptr && has_details(*leader) && !leader->read_stalled();
   }
 
-  // Go etcd and older releases report no condition, so the same facts are also taken from the rest of the state.
+  // Go etcd reports no condition, so the same facts are also taken from the rest of the state.
   browsepb::MemberFitness fitness_of(const MemberState& state) const {
     browsepb::Condition condition = state.condition();
     for (const std::string& error : state.status().errors()) {

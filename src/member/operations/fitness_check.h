@@ -3,7 +3,7 @@
 //   - completed a linearizable read, so it reaches a leader that has a quorum, and has applied all that was acknowledged;
 //   - those entries in its own WAL, so its disk works;
 //   - no known damage, and no shutdown in progress.
-// Go etcd and older releases are asked for a page that needs a linearizable read. Their disks are not checked.
+// Go etcd is asked for a page that needs a linearizable read. Its disk is not checked.
 // Owner: core loop.
 #pragma once
 

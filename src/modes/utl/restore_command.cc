@@ -162,7 +162,7 @@ Result<std::unique_ptr<io::DirectoryLock>> lock_out_member(const cluster::Config
                                                            const datadir::WaitForLock& wait) {
   for (;;) {
     auto lock = io::DirectoryLock::take(config.data_dir, io::DirectoryLock::Mode::kExclusive);
-    // Go etcd and earlier releases lock only their store.
+    // Go etcd locks only its store.
     if (lock.ok()) {
       const Status stopped = check_not_running(config, disk);
       if (!stopped.ok()) return stopped;

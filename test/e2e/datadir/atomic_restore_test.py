@@ -104,7 +104,6 @@ class InterruptedSwap(Restores):
                     subprocess.run(["cp", "-a", "--sparse=always", f"{folder}.original", folder], check=True)
                 fault = self.fault(len(outcomes) + 1, number) | ({} if can_exchange else {"NO_EXCHANGE": "1"})
                 done = self.restore(member, environment=fault)
-                self.check_earlier_restore_can_finish(folders)
                 found = self.run_other_program(member, log)
                 outcomes.append(contents(member.start()))
                 member.kill()
@@ -120,12 +119,6 @@ class InterruptedSwap(Restores):
             self.assertEqual(sorted(os.listdir(member.data_dir)), ["member", "member.set-aside-1"])
             original = Path(f"{member.data_dir}.original/member")
             self.assertEqual(files_in(member.data_dir / "member.set-aside-1"), files_in(original))
-
-    def check_earlier_restore_can_finish(self, folders):
-        """Earlier releases set the member and all segments aside, the barrier too, and then fail at any unknown name."""
-        for folder in folders:
-            for name in set(os.listdir(folder)) - set(os.listdir(f"{folder}.original")):
-                self.assertRegex(name, r"^member\.restoring$|\.set-aside-|\.wal$")
 
     def check_old_data_is_kept(self, member, log):
         self.assertTrue((member.data_dir / "member.set-aside-1/store/CURRENT").exists())

@@ -349,7 +349,7 @@ class ClusterSurvey {
       if (const MemberState* own = find_state(own_view, probe->id())) state = *own;
     }
     const MemberState& direct = probe->state();
-    if (state.unix_ms() == 0) {  // not a full report: Go etcd, an older release, or no login
+    if (state.unix_ms() == 0) {  // not a full report: Go etcd, or no login
       const auto certificates = state.certificates();
       state = direct;
       if (!certificates.empty()) *state.mutable_certificates() = certificates;

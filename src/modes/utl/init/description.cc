@@ -213,7 +213,7 @@ std::string description_text(const ClusterDescription& description) {
   for (const InitMember& member : description.members) text += "  - " + yaml_quoted(member.text()) + "\n";
   text += "extra-hosts:\n";
   for (const std::string& host : description.extra_hosts) text += "  - " + yaml_quoted(host) + "\n";
-  // Release 4 refuses these sections, so they are written only if they are needed.
+  // These sections are written only if they are needed.
   if (!description.member_hosts.empty()) text += "member-hosts:\n";
   for (const auto& [name, hosts] : description.member_hosts) {
     text += "  " + yaml_quoted(name) + ":\n";
