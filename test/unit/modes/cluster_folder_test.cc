@@ -154,7 +154,7 @@ TEST_CASE("cluster folder: later commands use the days and hosts that were chose
   CHECK(description->member_hosts.at("b") == Names{"b.example"});
 }
 
-TEST_CASE("cluster folder: a setting that an earlier release did not write is no edit") {
+TEST_CASE("cluster folder: a missing line that locks out removed members is no edit") {
   InitFolder folder;
   const std::string path = "/c/members/a/etcd.yml", line = "rejoin-after-removal: false\n", text = folder.files().at(path);
   REQUIRE(io::write_file_durably(folder.disk, path, std::string(text).erase(text.find(line), line.size())).ok());

@@ -25,7 +25,6 @@ constexpr int kAuthorityDays = 30 * 365;
 constexpr const char* kDescriptionFile = "cluster.yml";
 constexpr const char* kAppliedFile = "ca/applied.yml";
 constexpr const char* kLedgerFile = "ca/issued";
-constexpr const char* kOldMembersFile = "ca/members";
 constexpr std::array kLoopbackHosts{"localhost", "127.0.0.1", "::1"};  // for SSH tunnels
 constexpr std::array kGeneratedFiles{"etcd.yml",    "service.env", "ca.crt",      "ca.crl",      "server.crt",
                                      "server.key",  "peer-ca.crt", "peer-ca.crl", "peer.crt",    "peer.key",
@@ -54,10 +53,41 @@ std::string note_text(const Note& note) {
   return text;
 }
 
+// The oldest folders have only ca/members. This writes the description of one; the next operation generates all else that it
+// lacks. cluster.yml is written last, so an interrupted upgrade is repeated.
+Status upgrade_folder(StagedFolder files) {
+  const std::string list = "ca/members";
+  if (!files.exists(list)) return {};
+  files.remove(list);
+  if (files.exists(kDescriptionFile)) return files.commit();
+  const auto inspect = [&files](const std::string& path) -> std::optional<net::CertificateFacts> {
+    if (!files.exists(path)) return std::nullopt;
+    return files.take(net::inspect_certificate(files.read(path), files.read("ca/ca.crt")), path);
+  };
+  ClusterDescription old = ClusterDescription::initial();
+  old.members = files.take(parse_members({files.read(list)}), list);
+  for (const std::string& name : files.folders_in("clients")) {
+    if (const auto client = inspect("clients/" + name + "/client.crt")) old.clients[name] = !client->common_name.empty();
+  }
+  // The extra hosts are those in all server certificates.
+  bool is_first = true;
+  for (const InitMember& member : old.members) {
+    const auto server = inspect("members/" + member.name + "/server.crt");
+    if (!server) continue;
+    const HostList& hosts = server->hosts;
+    if (std::exchange(is_first, false)) old.extra_hosts = hosts;
+    std::erase_if(old.extra_hosts, [&](const std::string& host) {
+      return host == member.host || std::ranges::count(kLoopbackHosts, host) > 0 || std::ranges::count(hosts, host) == 0;
+    });
+  }
+  for (const char* path : {kAppliedFile, kDescriptionFile}) files.write(path, description_text(old));
+  return files.commit();
+}
+
 // One operation: open() or create(), changes to the description, and commit().
 class FolderUpdate {
  public:
-  FolderUpdate(io::Disk& disk, const IssueOptions& options) : files_(disk, options.folder), options_(options) {}
+  FolderUpdate(io::Disk& disk, const IssueOptions& options) : disk_(disk), files_(disk, options.folder), options_(options) {}
 
   void create() {
     if (files_.exists("ca") || files_.exists(kDescriptionFile) || !files_.folders_in("members").empty()) {
@@ -77,11 +107,14 @@ class FolderUpdate {
       return files_.fail(Code::kNotFound, options_.folder + " is not a folder from `etcdutl init`; name that with --dir, or " +
                                               "give the members of a new cluster as NAME=HOST, such as m1=10.0.0.1");
     }
+    if (const Status upgraded = upgrade_folder(StagedFolder(disk_, options_.folder)); !upgraded.ok()) {
+      return files_.fail(upgraded.code(), std::string(upgraded.text()));
+    }
     token_ = base::trimmed(files_.read("ca/token"));
-    const bool is_old = !files_.exists(kDescriptionFile) && files_.exists(kOldMembersFile);
-    description_ = is_old ? describe_old_folder() : read_description(kDescriptionFile);
-    if (!is_old) text_read_ = description_text(description_);
+    description_ = read_description(kDescriptionFile);
+    text_read_ = description_text(description_);
     if (files_.exists(kLedgerFile)) ledger_ = files_.take(CertificateLedger::parse(files_.read(kLedgerFile)), kLedgerFile);
+    // A new folder is written before the ledger, so an interrupted command may have left certificates that it lacks.
     for (const std::string& folder : folders_on_disk()) {
       for (const std::string& stem : stems_in(folder)) {
         if (files_.exists(stem + ".crt")) ledger_.add(CertificateLedger::State::kFound, inspect(stem).serial, stem);
@@ -202,27 +235,6 @@ class FolderUpdate {
   // --- the description ---
 
   ClusterDescription read_description(const char* path) { return files_.take(parse_description(files_.read(path)), path); }
-
-  ClusterDescription describe_old_folder() {
-    ClusterDescription old = ClusterDescription::initial();
-    old.members = files_.take(parse_members({files_.read(kOldMembersFile)}), kOldMembersFile);
-    for (const std::string& name : files_.folders_in("clients")) {
-      const std::string stem = "clients/" + name + "/client";
-      if (files_.exists(stem + ".crt")) old.clients[name] = !inspect(stem).common_name.empty();
-    }
-    // The extra hosts are those in all server certificates.
-    bool is_first = true;
-    for (const InitMember& member : old.members) {
-      if (!has_keys("members/" + member.name)) continue;
-      const HostList hosts = inspect("members/" + member.name + "/server").hosts;
-      if (std::exchange(is_first, false)) old.extra_hosts = hosts;
-      std::erase_if(old.extra_hosts, [&](const std::string& host) {
-        return host == member.host || std::ranges::count(kLoopbackHosts, host) > 0 || std::ranges::count(hosts, host) == 0;
-      });
-    }
-    files_.remove(kOldMembersFile);
-    return old;
-  }
 
   std::map<std::string, Settings> read_member_files() {
     std::map<std::string, Settings> settings;
@@ -472,6 +484,7 @@ class FolderUpdate {
                                         : client_environment(description_.members, files_.full(folder)));
   }
 
+  io::Disk& disk_;
   StagedFolder files_;
   const IssueOptions& options_;
   std::string token_;

@@ -7,7 +7,7 @@
 //   clients/NAME/  etcdctl.env ca.crt client.crt client.key browser.p12 browser.password
 //
 // Every operation reads the description, changes it, and brings all folders into line with it. A folder of an earlier release,
-// which has ca/members instead, gets its description then.
+// which has ca/members instead, gets its description first, even if the operation is then refused.
 //
 // Invariants:
 // - Peers have their own CA, so neither port accepts the other's certificates. No member's certificate has a common name, which

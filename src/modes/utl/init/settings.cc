@@ -57,7 +57,7 @@ std::string value_in(const Settings& settings, const std::string& key) {
 Settings edits_in(const Settings& file, const Settings& generated, const Settings& wanted) {
   Settings edits = file;
   for (const auto& [key, value] : generated) {
-    // Earlier releases did not write these.
+    // These lock out revoked and removed members, so only cluster.yml can drop them, and an outdated copy of a file cannot.
     if (!key.ends_with(".crl-file") && key != "rejoin-after-removal") edits.emplace(key, kNoValue);
   }
   std::erase_if(edits, [&](const auto& edit) {
