@@ -26,8 +26,8 @@ def helm(*arguments, values=None, check=True):
 
 
 def released_chart(folder):
-    """Unpacks version 1.0.0 of the chart, from which installations must upgrade in place."""
-    subprocess.run(["tar", "-C", folder, "-xzf", Path(__file__).with_name("etcd-1.0.0.tgz")], check=True)
+    """Unpacks version 1.5.0 of the chart, from which installations must upgrade in place."""
+    subprocess.run(["tar", "-C", folder, "-xzf", Path(__file__).with_name("etcd-1.5.0.tgz")], check=True)
     return Path(folder) / "etcd"
 
 
@@ -60,9 +60,6 @@ EVERYTHING = {
     "serviceAccount": {"annotations": {"example.test/role": "backup"}}, "podAnnotations": {"example.test/note": "1"},
     "flags": {"quota-backend-bytes": 8589934592, "auto-compaction-retention": "1h", "enable-console": False},
     "env": [{"name": "AWS_REGION", "value": "eu-west-1"}],
-}
-RELEASED_VALUES = dict(EVERYTHING)  # those that version 1.0.0 knows
-EVERYTHING |= {
-    "readyDelaySeconds": 10, "podLabels": {"team": "storage"}, "jobAnnotations": {"sidecar.istio.io/inject": "false"},
+    "podLabels": {"team": "storage"}, "jobAnnotations": {"sidecar.istio.io/inject": "false"},
     "extraVolumes": [{"name": "audit", "emptyDir": {}}], "extraVolumeMounts": [{"name": "audit", "mountPath": "/audit"}],
 }

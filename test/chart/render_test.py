@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 
 import yaml
-from helm import CHART, EVERYTHING, RELEASED_VALUES, helm, hooks, of_kind, released_chart, render, require
+from helm import CHART, EVERYTHING, helm, hooks, of_kind, released_chart, render, require
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
 from harness import container_image  # noqa: E402
@@ -36,7 +36,6 @@ REFUSED = [
     ({"backup": {"url": "file:///backup/../var/lib/etcd", "existingClaim": "shared"}}, "url"),
     ({"backup": {"keySecret": "keys"}}, "url"),
     ({"env": [{"name": "ETCD_FORCE_NEW_CLUSTER", "value": "true"}]}, "env"),
-    ({"readyDelaySeconds": -1}, "readyDelaySeconds"),
     ({"podLabels": {"app.kubernetes.io/component": "other"}}, "app.kubernetes.io/component"),
     ({"jobAnnotations": {"helm.sh/hook": "test"}}, "helm.sh/hook"),
     ({"extraVolumes": [{"name": "data", "emptyDir": {}}]}, "extraVolumes"),
@@ -128,7 +127,7 @@ class Chart(unittest.TestCase):
 
     def test_the_released_chart_upgrades_in_place(self):
         with tempfile.TemporaryDirectory() as folder:
-            old = render(RELEASED_VALUES, chart=released_chart(folder))
+            old = render(EVERYTHING, chart=released_chart(folder))
         new = render(EVERYTHING)
         specs = {(one["kind"], one["metadata"]["name"]): one.get("spec", one.get("data")) for one in new}
         for one in old:
@@ -145,12 +144,11 @@ class Chart(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             known = yaml.safe_load((released_chart(folder) / "values.yaml").read_text())
         added = yaml.safe_load((CHART / "values.yaml").read_text()).keys() - known.keys()
-        self.assertEqual(render(dict.fromkeys(added)), render({}))
+        self.assertEqual(render(known | dict.fromkeys(added) | {"image": {}}), render({}))
 
     def test_readiness_waits_for_the_peers_and_not_for_a_time(self):
         probe = member_container(render({}))["readinessProbe"]
         self.assertEqual((probe["httpGet"]["path"], probe.get("initialDelaySeconds")), ("/readyz?peers", None))
-        self.assertEqual(member_container(render({"readyDelaySeconds": 35}))["readinessProbe"]["initialDelaySeconds"], 35)
 
     def test_a_job_that_changes_gets_another_name(self):
         name = {"fullnameOverride": "e" * 52}
@@ -169,7 +167,8 @@ class Chart(unittest.TestCase):
             self.assertEqual(sizes["data"].get(reference["key"]), argument)
 
     def test_extra_labels_annotations_and_volumes(self):
-        objects = render({name: EVERYTHING[name] for name in EVERYTHING.keys() - RELEASED_VALUES.keys()})
+        extras = ("podLabels", "jobAnnotations", "extraVolumes", "extraVolumeMounts")
+        objects = render({name: EVERYTHING[name] for name in extras})
         pod, jobs = member_pod(objects), of_kind("Job", objects)
         self.assertEqual(pod["spec"]["volumes"], EVERYTHING["extraVolumes"])
         self.assertEqual(member_container(objects)["volumeMounts"][1:], EVERYTHING["extraVolumeMounts"])

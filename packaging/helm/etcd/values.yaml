@@ -6,10 +6,6 @@ replicas: 3
 # Whether an upgrade waits until the cluster can spare a member. Turn it off to upgrade a cluster that has no quorum.
 upgradeCheck: true
 
-# A member is ready once all running members have found its new address. Older images do not check that: with one, set this delay
-# above the time for which the cluster's DNS caches an address, which is 30 s with CoreDNS's stock settings.
-readyDelaySeconds: 0
-
 image:
   # No image is published. Build one from the Containerfile and push it to your registry.
   repository: localhost/etcd

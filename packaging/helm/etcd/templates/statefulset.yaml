@@ -153,9 +153,6 @@ spec:
             # Two new pods cannot connect while DNS has the old addresses of both, so a member is ready only once the others have
             # dialed it. That paces evictions too, which ignore minReadySeconds.
             httpGet: {path: "/readyz?peers", port: metrics}
-            {{- with .Values.readyDelaySeconds }}
-            initialDelaySeconds: {{ int . }}
-            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
