@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A cluster that mixes this server with Go etcd or an earlier release (5 or later) goes through a fixed plan, under load.
+"""A cluster that mixes this server with Go etcd or the previous release goes through a fixed plan, under load.
 
 usage: test/torture/mixed.py [--server PROGRAM] --other PROGRAM [--pre-vote true|false] [--seed N] [--size N] [--patience X]
                              [--out DIR] [--flag=--member-flag=x]...

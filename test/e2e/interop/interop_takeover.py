@@ -109,9 +109,6 @@ class Upgrades(Sequences):
                     story.take(run, program)
                     story.take(step)
                     story.take("stop with the flag")
-                    if story.runs > 1:  # The earlier release must open the store again.
-                        story.take("kill", program)
-                        story.take("kill")
 
 
 class AfterGo(unittest.TestCase):

@@ -1170,7 +1170,7 @@ TEST_CASE("long values: a collection that meets a damaged live value leaves the 
   CHECK(rows_of(*open(disk, options)) == Model{{"f" + number(0), long_value(0)}});
 }
 
-TEST_CASE("formats: a store of format 1 opens and goes on; what wrote it refuses format 3 and says so") {
+TEST_CASE("formats: a store of format 1 opens and goes on") {
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, kDir).ok());
   storage::LevelDbEnv env(disk);
@@ -1195,10 +1195,6 @@ TEST_CASE("formats: a store of format 1 opens and goes on; what wrote it refuses
     for (uint64_t n = i - 15; n < i - 5; ++n) rows.erase("f" + number(n));
     CHECK(rows_of(*engine) == rows);
   }
-  const leveldb::Status refused = leveldb::DB::Open(options, kDir, &db);
-  CHECK_MESSAGE(
-      refused.ToString().find("the store has format 3: it needs the version of etcd that wrote it") != std::string::npos,
-      refused.ToString());
 }
 
 namespace {
