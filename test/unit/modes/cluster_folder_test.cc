@@ -1,7 +1,11 @@
 #include "modes/utl/init/cluster_folder.h"
 
+#include <absl/strings/match.h>
 #include <doctest/doctest.h>
 
+#include <algorithm>
+
+#include "base/text/split.h"
 #include "io/mem_disk.h"
 #include "io/tree.h"
 #include "net/tls/issuer.h"
@@ -160,6 +164,51 @@ TEST_CASE("cluster folder: a missing line that locks out removed members is no e
   REQUIRE(io::write_file_durably(folder.disk, path, std::string(text).erase(text.find(line), line.size())).ok());
   CHECK(utl::apply_description(folder.disk, folder.options)->warnings.empty());
   CHECK(folder.files().at(path) == text);
+}
+
+// Writes those of `files` that the oldest format had, with a setting that was edited by hand.
+void write_old_folder(io::Disk& disk, const Files& files) {
+  for (const auto& [path, bytes] : files) {
+    std::string text = bytes;
+    if (path.ends_with("/etcd.yml")) {
+      text = "max-wals: 3\n";
+      for (const std::string& line : base::split(bytes, '\n')) {
+        if (!absl::StrContains(line, "crl-file") && !line.starts_with("rejoin-after-removal")) text += line + "\n";
+      }
+    } else if (path.ends_with(".crl") || path.ends_with(".yml") || path.ends_with("/issued")) {
+      continue;
+    }
+    REQUIRE(io::make_dirs(disk, io::parent(path)).ok());
+    REQUIRE(io::write_file_durably(disk, path, text).ok());
+  }
+  REQUIRE(io::write_file_durably(disk, "/c/ca/members", "a=10.0.0.1\n").ok());
+}
+
+TEST_CASE("cluster folder: the upgrade of an old folder can be repeated after a power cut at each write") {
+  const Files before = InitFolder().files();
+  bool was_cut = true;
+  for (uint64_t changes = 0; was_cut; ++changes) {
+    for (const bool keeps_unsynced : {false, true}) {
+      CAPTURE(changes);
+      CAPTURE(keeps_unsynced);
+      io::MemDisk disk;
+      write_old_folder(disk, before);
+      disk.lose_power_after(changes);
+      was_cut = !utl::apply_description(disk, {"/c"}).ok();
+      REQUIRE((was_cut || changes > 0));
+      disk.power_cut([keeps_unsynced] { return keeps_unsynced; });
+      REQUIRE(utl::apply_description(disk, {"/c"}).ok());
+      const Files after = datadir::stopped_data::files_of(disk, "/c");
+      CHECK_FALSE(after.contains("/c/ca/members"));
+      CHECK(after.at("/c/cluster.yml") == before.at("/c/cluster.yml") + "  max-wals: 3\n");
+      CHECK(absl::StrContains(after.at("/c/members/a/etcd.yml"), "peer-ca.crl"));
+      CHECK(after.at("/c/members/a/peer-ca.crl") == after.at("/c/ca/peer-ca.crl"));
+      CHECK(std::ranges::count(after.at("/c/ca/issued"), '\n') == 3);
+      for (const auto& [path, bytes] : before) {
+        if (path.ends_with(".key") || path.ends_with(".crt")) CHECK_MESSAGE(after.at(path) == bytes, path);
+      }
+    }
+  }
 }
 
 TEST_CASE("cluster folder: a refused operation writes nothing") {
