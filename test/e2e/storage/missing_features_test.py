@@ -19,7 +19,7 @@ OPTIONAL_CALLS = sorted(set(seccomp.NUMBERS) - {"fcntl", "prctl", "flock"})
 # From systemd's groups @resources, @memlock and @chown, and others that only tuning and profiling need.
 TUNING_CALLS = ("ioprio_set", "mbind", "sched_setaffinity", "sched_setattr", "sched_setparam", "sched_setscheduler",
                 "set_mempolicy", "setpriority", "setrlimit", "mlockall", "fchown", "sched_getattr", "mincore")
-# What release 5 calls, without its scheduling calls, which Go etcd does not make.
+# What release 8 calls, without its scheduling calls, which Go etcd does not make.
 RECORDED_CALLS = """
     accept4 access arch_prctl bind brk clock_gettime clone3 close connect epoll_create1 epoll_ctl epoll_pwait epoll_wait
     eventfd2 execve exit fallocate fcntl fdatasync flock fstatfs fsync ftruncate futex getcwd getdents64 geteuid getpid
@@ -145,7 +145,7 @@ class Calls(Host):
 
     @harness.only_ours("Hosts that lack")
     @unittest.skipUnless(platform.machine() == "x86_64", "the list was recorded there")
-    def test_an_allow_list_that_was_recorded_from_an_earlier_release(self):
+    def test_an_allow_list_that_was_recorded_from_the_previous_release(self):
         member = harness.Member(limits=seccomp.allowing_only(*RECORDED_CALLS, *LIBRARY_CALLS))
         self.addCleanup(member.remove)
         self.ctl(member.start(), "put", "small", "value")
