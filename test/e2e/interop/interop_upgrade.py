@@ -15,6 +15,7 @@ import harness
 from harness import Cluster, wait_until
 from harness.auth_client import User, enable
 from harness.downloads import fetch
+from harness.store_damage import DAMAGES, contents, fill, stop, wait_for_line, wait_until_repaired
 
 BUILD = harness.PROGRAMS / "go_load"
 ROOT = "--user=root:root"
@@ -59,6 +60,24 @@ class Upgrade(unittest.TestCase):
         self.assertEqual([failure for failure in failures if not is_at_restart(failure)], [])
         self.assertGreater(total["successes"], 1000)
         self.assertEqual(len(User(cluster.members[0], "root", "root").call("lease/leases")["leases"]), 4)
+
+    def test_both_releases_compare_their_data_and_repair_each_other(self):
+        earlier = os.environ.get("EARLIER")
+        for lone, others in ((None, earlier), (earlier, None)):
+            with self.subTest(lone=lone), Cluster(programs=[lone, others, others]) as cluster:
+                data = fill(cluster)
+                repaired = cluster.members[0]
+                stop(repaired)
+                DAMAGES["no CURRENT"](repaired)
+                repaired.launch()
+                wait_until_repaired(repaired)
+                cluster.put("key1", data[b"key1"].decode())
+                # A copy gets its vote only once its checksums and its hash equal those of both other members.
+                wait_for_line(repaired, "the stored data matches that of another member")
+                wait_until("a vote for the copy", lambda: not (repaired.data_dir / "member/store/COPY").exists())
+                for member in cluster.members:
+                    self.assertEqual(contents(member), data)
+                    self.assertNotIn("data differs", member.log.text())
 
 
 if __name__ == "__main__":
