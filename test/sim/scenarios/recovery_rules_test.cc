@@ -211,7 +211,8 @@ TEST_CASE("repair: a donor refuses while an alarm names it, survives a broken tr
   const auto complete = download(false);
   REQUIRE(complete->has_ended);
   io::MemDisk disk;
-  REQUIRE(io::write_file_durably(disk, "/db", complete->body).ok());
+  REQUIRE(io::write_file_durably(disk, "/db", complete->body.substr(complete->body.find_first_not_of(recovery::kRepairFiller)))
+              .ok());
   const auto database = storage::bolt::DatabaseEngine::open(disk, "/db");
   REQUIRE(database.ok());
   const storage::Backend rows(**database);

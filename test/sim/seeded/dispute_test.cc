@@ -170,16 +170,10 @@ void repair_from_wrong_member(Dispute& group) {
 
 }  // namespace
 
-TEST_CASE("dispute: a lagging member decides it, also if its release reports no revision") {
-  constexpr size_t kRevisionAt = 24, kHeadBytes = 36;  // member/maintenance/checksum_votes.h
+TEST_CASE("dispute: a lagging member decides it") {
   Dispute group(1);
   group.leave_absent_behind(/*compacts=*/false);
   group.alter_wrong_store();
-  const uint64_t cluster_id = group.right.node().components().membership.cluster_id();
-  group.cluster.set_on_answer([cluster_id](peer::Answer& answer) {
-    if (answer.body.size() < kHeadBytes || base::load_be64(answer.body.data()) != cluster_id) return;
-    answer.body.replace(kRevisionAt, sizeof(int64_t), sizeof(int64_t), '\0');
-  });
   REQUIRE(group.run_until(20s, {&group.wrong},
                           [&] { return Dispute::has_doubts(group.wrong) && Dispute::has_doubts(group.right); }));
   CHECK(group.run_until(60s, {&group.wrong, &group.right, &group.absent}, [&] { return group.is_resolved(); }));

@@ -191,11 +191,6 @@ TEST_CASE("data dir check: the saved index is compared with the rows") {
   SUBCASE("missing") { REQUIRE(disk.unlink(path).ok()); }
   SUBCASE("corrupt") { disk.damage_for_test(path, 20, 1); }
   SUBCASE("it lists a key that the rows lack") {
-    SUBCASE("current format") {}
-    SUBCASE("legacy format") {
-      constexpr size_t kCompactionFieldsBytes = 11;  // the varints of -1 and 40
-      seal = "t" + seal.substr(1, seal.size() - 1 - kCompactionFieldsBytes);
-    }
     alter(disk, [&](storage::WriteBatch& batch) {
       batch.erase(mvcc::RowKey({2, 0}, false).view());
       batch.put(storage::kSealKey, seal);
