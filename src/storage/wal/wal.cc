@@ -354,18 +354,9 @@ Status Wal::start(std::string_view metadata) {
   return cut(first);
 }
 
-struct Wal::Read {
-  std::vector<Segment> segments;  // locked
-  WalContents contents;
-  Index last_index;
-  uint32_t crc = 0;
-  uint64_t synced_offset = 0, end_offset = 0;  // in the last segment
-  bool ends_inside_record = false;
-};
-
 // `start`: as Collector.
 Result<Wal::Read> Wal::read(io::Disk& disk, const std::string& dir, std::span<const SegmentName> names,
-                            const std::optional<WalSnapshot>& start) {
+                            const std::optional<WalSnapshot>& start, const WalOptions& options) {
   Read out;
   std::vector<LogReader::Source> sources;
   for (const SegmentName& name : names) {
@@ -387,19 +378,31 @@ Result<Wal::Read> Wal::read(io::Disk& disk, const std::string& dir, std::span<co
   out.crc = reader.crc();
   out.synced_offset = reader.synced_offset();
   out.end_offset = reader.end_offset();
-  out.ends_inside_record = reader.ends_inside_record();
+  const Result<uint64_t> size = out.segments.back().file->size();
+  if (!size.ok()) return size.status();
+  out.contents.is_shortened = reader.ends_inside_record() && *size < options.segment_bytes;
   return out;
 }
 
 Result<Wal::Opened> Wal::open(io::Disk& disk, const std::string& dir, Index snapshot_index, Term snapshot_term,
                               const WalOptions& options, const Judge& judge) {
-  const Result<std::vector<SegmentName>> names = list_from(disk, dir, snapshot_index);
-  if (!names.ok()) return names.status();
-  Result<Read> found = read(disk, dir, *names, WalSnapshot{snapshot_index, snapshot_term, {}});
-  return found.ok() ? open(disk, dir, std::move(*found), options, judge) : found.status();
+  Result<Read> found = read_after(disk, dir, {snapshot_index, snapshot_term, {}}, options);
+  const Status judged = found.ok() && judge ? judge(found->contents) : found.status();
+  return judged.ok() ? open(disk, dir, std::move(*found), options) : judged;
 }
 
 Result<Wal::Opened> Wal::open_newest(io::Disk& disk, const std::string& dir, const WalOptions& options, const Judge& judge) {
+  Result<Read> found = read_newest(disk, dir, options);
+  const Status judged = found.ok() && judge ? judge(found->contents) : found.status();
+  return judged.ok() ? open(disk, dir, std::move(*found), options) : judged;
+}
+
+Result<Wal::Read> Wal::read_after(io::Disk& disk, const std::string& dir, const WalSnapshot& start, const WalOptions& options) {
+  const Result<std::vector<SegmentName>> names = list_from(disk, dir, start.index);
+  return names.ok() ? read(disk, dir, *names, WalSnapshot{start.index, start.term, {}}, options) : names.status();
+}
+
+Result<Wal::Read> Wal::read_newest(io::Disk& disk, const std::string& dir, const WalOptions& options) {
   const Result<std::vector<SegmentName>> names = list_segments(disk, dir);
   if (!names.ok()) return names.status();
   // A segment is longer than what is written between two snapshots, so one of the last two has the newest. Whatever is
@@ -407,23 +410,18 @@ Result<Wal::Opened> Wal::open_newest(io::Disk& disk, const std::string& dir, con
   for (size_t count = 1; count <= std::min<size_t>(names->size(), 2); ++count) {
     const std::span<const SegmentName> last(names->end() - static_cast<ptrdiff_t>(count), count);
     if (last.back().sequence != last.front().sequence + count - 1) break;
-    Result<Read> found = read(disk, dir, last, std::nullopt);
+    Result<Read> found = read(disk, dir, last, std::nullopt, options);
     if (!found.ok() && found.status().code() != Code::kNotFound) break;
     if (!found.ok()) continue;
     if (found->contents.start.index > found->contents.state.commit) break;
-    return open(disk, dir, std::move(*found), options, judge);
+    return found;
   }
   const Result<WalSnapshot> newest = newest_snapshot(disk, dir);
-  return newest.ok() ? open(disk, dir, newest->index, newest->term, options, judge) : newest.status();
+  return newest.ok() ? read_after(disk, dir, *newest, options) : newest.status();
 }
 
-Result<Wal::Opened> Wal::open(io::Disk& disk, const std::string& dir, Read read, const WalOptions& options,
-                              const Judge& judge) {
+Result<Wal::Opened> Wal::open(io::Disk& disk, const std::string& dir, Read read, const WalOptions& options) {
   WalContents& contents = read.contents;
-  const Result<uint64_t> size = read.segments.back().file->size();
-  if (!size.ok()) return size.status();
-  contents.is_shortened = read.ends_inside_record && *size < options.segment_bytes;
-  if (Status done = judge ? judge(contents) : Status(); !done.ok()) return done;
   std::unique_ptr<Wal> log(new Wal(disk, dir, options));
   log->segments_ = std::move(read.segments);
   log->metadata_ = contents.metadata;

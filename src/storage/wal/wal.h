@@ -103,6 +103,27 @@ struct WalEnd {
 
 class Wal {
  public:
+  struct Segment {
+    uint64_t sequence;
+    base::Index first_index;
+    std::string path;
+    std::unique_ptr<io::File> file;
+  };
+  // A log that is read and locked, but not changed yet. Only `contents` is for the caller.
+  struct Read {
+    WalContents contents;
+    std::vector<Segment> segments;
+    base::Index last_index;
+    uint32_t crc = 0;
+    uint64_t synced_offset = 0, end_offset = 0;  // in the last segment
+  };
+  using Opened = std::pair<std::unique_ptr<Wal>, WalContents>;
+  // The two halves of open() and open_newest() below.
+  static base::Result<Read> read_after(io::Disk& disk, const std::string& dir, const WalSnapshot& start,
+                                       const WalOptions& options);
+  static base::Result<Read> read_newest(io::Disk& disk, const std::string& dir, const WalOptions& options);
+  static base::Result<Opened> open(io::Disk& disk, const std::string& dir, Read read, const WalOptions& options);
+
   // Starts a log in `dir` (made when missing, 0700): metadata, and the record of the empty snapshot at index 0.
   // kAlreadyExists when the folder holds a log.
   static base::Result<std::unique_ptr<Wal>> create(io::Disk& disk, const std::string& dir, std::string_view metadata,
@@ -196,20 +217,10 @@ class Wal {
   static bool has_space_for_next(io::Disk& disk, const std::string& dir, bool purges);
 
  private:
-  struct Segment {
-    uint64_t sequence;
-    base::Index first_index;
-    std::string path;
-    std::unique_ptr<io::File> file;
-  };
   Wal(io::Disk& disk, std::string dir, const WalOptions& options);
 
-  using Opened = std::pair<std::unique_ptr<Wal>, WalContents>;
-  struct Read;  // segments and what is in them
   static base::Result<Read> read(io::Disk& disk, const std::string& dir, std::span<const wal::SegmentName> names,
-                                 const std::optional<WalSnapshot>& start);
-  static base::Result<Opened> open(io::Disk& disk, const std::string& dir, Read read, const WalOptions& options,
-                                   const Judge& judge);
+                                 const std::optional<WalSnapshot>& start, const WalOptions& options);
 
   // Home thread.
   void add_head(std::string& out);
