@@ -16,6 +16,12 @@ constexpr size_t kBackoffDoublingsMax = 5;
 
 std::string history_path(const std::string& member_dir) { return member_dir + "/repairs.json"; }
 
+base::Duration doubled(base::Duration took, int times) {
+  base::Duration pause = std::max(took, kBackoffUnitMin);
+  for (int i = 0; i < times && pause < kRepairBackoffMax; ++i) pause *= 2;
+  return std::min(pause, kRepairBackoffMax);
+}
+
 // 0 for anything but a number that is safe to convert to nanoseconds.
 int64_t number_in(const nlohmann::json& object, const char* name) {
   constexpr uint64_t kNumberMax = INT64_MAX / 1'000'000;
@@ -37,14 +43,15 @@ size_t RepairHistory::count_within(base::Duration span, int64_t now_unix_ms) con
   return static_cast<size_t>(std::ranges::count_if(recent, is_within));
 }
 
-base::Duration RepairHistory::backoff(int64_t now_unix_ms) const {
+base::Duration RepairHistory::backoff(int64_t now_unix_ms, const FailedRepairs& failed) const {
+  const base::Duration after_failure = failed.cost ? doubled(*failed.cost, failed.closings) : base::Duration(0);
   const size_t count = count_within(kBackoffWindow, now_unix_ms);
-  if (count == 0) return base::Duration(0);
+  if (count == 0) return after_failure;
   const RepairRecord& last = recent.back();
-  const base::Duration unit = std::clamp<base::Duration>(milliseconds(last.took_ms), kBackoffUnitMin, kRepairBackoffMax);
-  const base::Duration delay = std::min(unit * (int64_t{1} << std::min(count - 1, kBackoffDoublingsMax)), kRepairBackoffMax);
+  const base::Duration delay = doubled(milliseconds(last.took_ms), static_cast<int>(std::min(count - 1, kBackoffDoublingsMax)));
   // The clock may have been set back.
-  return delay - std::clamp<base::Duration>(milliseconds(now_unix_ms - last.unix_ms), base::Duration(0), delay);
+  const auto passed = std::clamp<base::Duration>(milliseconds(now_unix_ms - last.unix_ms), base::Duration(0), delay);
+  return std::max(after_failure, delay - passed);
 }
 
 RepairHistory load_repair_history(io::Disk& disk, const std::string& member_dir) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -27,15 +28,22 @@ struct RepairRecord {
   bool replays_log = false;  // the new store is older than the log's newest snapshot; see log_replay.h
 };
 
+// The tries of this process since its last repair that succeeded.
+struct FailedRepairs {
+  std::optional<base::Duration> cost;  // how long the last one kept a peer busy, or this member out of service
+  int closings = 0;                    // how often the member has left service for one
+};
+
 struct RepairHistory {
   uint64_t total = 0;
   std::vector<RepairRecord> recent;  // oldest first
 
   void add(RepairRecord repair);
   size_t count_within(base::Duration span, int64_t now_unix_ms) const;
-  // How long the next repair must wait. After one repair in the last hour, the delay is as long as that one took. The delay
-  // doubles with each further one, which bounds the share of the peers' time that a failing disk can take.
-  base::Duration backoff(int64_t now_unix_ms) const;
+  // The one pause before any repair of the store, which a member spends in service if it can. It is as long as the last repair
+  // or try took, and doubles with each further repair in the last hour, and with each closing in vain. That bounds the share
+  // of the peers' time, and of the member's own, that a failing disk can take.
+  base::Duration backoff(int64_t now_unix_ms, const FailedRepairs& failed = {}) const;
 };
 
 RepairHistory load_repair_history(io::Disk& disk, const std::string& member_dir);
