@@ -4,16 +4,14 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "base/verify.h"
 #include "cluster/descriptors.h"
 #include "cluster/memory_plan.h"
-#include "datadir/directory_state.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
 #include "datadir/markers.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/log_replay.h"
-#include "datadir/repair/repair_history.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/small_files.h"
 #include "datadir/snapshot_installer.h"
@@ -96,33 +94,20 @@ Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap 
   return out;
 }
 
-bool repair_needs_replay(const cluster::Config& config, io::Disk& disk) {
-  const RepairHistory history = load_repair_history(disk, config.member_dir());
-  return !history.recent.empty() && history.recent.back().replays_log;
-}
-
 Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, const FoundStore& store,
-                       LegacyStore* legacy) {
-  DataDir out;
-  const auto validate = [&](const storage::WalContents& log) {
-    Status checked = check_log_of_store(disk, config, store, log.start, log);
-    if (checked.ok()) checked = legacy->inspect(disk, config, ask, store, log);
-    return checked.ok() ? check_releases_for_takeover(disk, config, ask, store, log) : checked;
-  };
-  auto opened = storage::Wal::open_newest(disk, config.effective_wal_dir(), wal_options(config), validate);
-  if (!opened.ok() && repair_needs_replay(config, disk)) {
-    auto older = open_log_for_replay(config, disk, store.head.index, validate);
-    if (older.ok()) opened = std::move(older);
-  }
+                       storage::Wal::Read log, LegacyStore* legacy) {
+  Status checked = legacy->inspect(disk, config, ask, store, log.contents);
+  if (checked.ok()) checked = check_releases_for_takeover(disk, config, ask, store, log.contents);
+  if (!checked.ok()) return checked;
+  Result<storage::Wal::Opened> opened =
+      storage::Wal::open(disk, config.effective_wal_dir(), std::move(log), wal_options(config));
   if (!opened.ok()) return opened.status();
+  DataDir out;
   out.snapshot = opened->second.start;
   out.wal = std::move(opened->first);
   out.log = std::move(opened->second);
   etcdserverpb::Metadata metadata;
-  if (!metadata.ParseFromString(out.log.metadata) || metadata.nodeid() == 0) {
-    return Status(Code::kDataLoss, "wal: the metadata record in " + config.effective_wal_dir() + " does not name a member; " +
-                                       std::string(storage::kRecoveryAdvice));
-  }
+  VERIFY(metadata.ParseFromString(out.log.metadata));
   out.self = NodeId(metadata.nodeid());
   out.cluster_id = metadata.clusterid();
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
@@ -156,13 +141,13 @@ constexpr const char* kDisplacedSuffix = ".displaced";
 
 // Imports the database of a Go etcd into a new store. The store is renamed into place only when it is complete, and an older
 // store is set aside then. The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
-Status take_over(const FoundStore& database, io::Disk& disk, const std::string& store, LegacyStore* legacy) {
+Status take_over(const FoundStore& database, io::Disk& disk, const cluster::Paths& paths, LegacyStore* legacy) {
+  const std::string store = paths.store(), unfinished = paths.next_store();
   base::log::info("taking over the database of a Go etcd", {{"path", database.path}, base::log::shown()});
   Result<std::unique_ptr<io::File>> file = disk.open(database.path, io::OpenMode::kRead);
   if (!file.ok()) return file.status();
   Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
   if (!rows.ok()) return rows.status().with_context("cannot take over " + database.path);
-  const std::string unfinished = store + kImportingSuffix;
   Status done = io::remove_tree(disk, unfinished);
   if (!done.ok()) return done;
   const Result<uint64_t> count = import_database(**rows, disk, unfinished, legacy);
@@ -184,93 +169,6 @@ Status take_over(const FoundStore& database, io::Disk& disk, const std::string& 
   return done;
 }
 
-// A new member has neither a log nor a store. We create the log first, so a store without one has lost it: it was deleted, its
-// disk is not mounted, or --wal-dir changed. Bootstrapping on top of that store would serve data that no quorum agreed on. Go
-// etcd creates its database first, so an empty database may be left from a failed start.
-Status refuse_store_without_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store) {
-  if (const auto names = disk.list(config.member_dir()); names.ok() && !names->empty()) {
-    if (Status placed = refuse_half_placed_restore(config, disk); !placed.ok()) return placed;
-  }
-  if (store.kind == FoundStore::Kind::kNone) return refuse_unfinished_restore(config, disk);
-  if (store.kind == FoundStore::Kind::kDatabase && !store.head.holds_data()) return {};
-  std::string text = "no log in " + config.effective_wal_dir() + " though " + store.path + " holds a member's data: ";
-  const std::string default_wal_dir = config.paths().default_wal();
-  const Result<bool> has_default_log = storage::Wal::exists(disk, default_wal_dir);
-  if (!config.wal_dir.empty() && has_default_log.ok() && *has_default_log) {
-    text += "the log is in " + default_wal_dir + "; start without --wal-dir, or move it";
-  } else {
-    text += "set --wal-dir if the log is in a separate directory, mount its disk, or restore it; keep " + store.path +
-            " in any case, it may be the only copy";
-    if (store.kind == FoundStore::Kind::kDatabase) {
-      text += "; if the log is lost, use 'etcdutl snapshot restore --skip-hash-check " + store.path + "' with a new --data-dir";
-    }
-  }
-  return Status(Code::kDataLoss, std::move(text));
-}
-
-// etcd's manual rebuilds a member's data by moving member/snap, and the database in it, away: the next start replays the log.
-// Our store is outside that directory, so it is moved aside here. That is refused if the log does not start at the first entry,
-// or ends before the store does.
-Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk, FoundStore* store) {
-  if (store->kind != FoundStore::Kind::kOurs || config.force_new_cluster) return {};
-  const Result<bool> has_folder = io::exists(disk, config.snap_dir());
-  if (!has_folder.ok()) return has_folder.status();
-  if (*has_folder) return {};
-  base::Index begin;
-  Status checked;
-  const auto inspect = [&](const storage::WalContents& log) {
-    begin = log.start.index;
-    checked = check_log_of_store(disk, config, *store, log.start, log);
-    return Status();
-  };
-  if (Status inspected = visit_log(config, disk, inspect); !inspected.ok()) return inspected;
-  if (begin > base::Index(0)) {
-    return Status(Code::kDataLoss,
-                  config.snap_dir() + " is gone, which requests a rebuild from the log, but the log starts only after entry " +
-                      std::to_string(begin.value()) +
-                      ": if the data are damaged, remove this member from the cluster and add it again with a new data "
-                      "directory; if it was lost in a copy, create it again, empty, to continue with " +
-                      store->path + " as it is");
-  }
-  if (!checked.ok()) return checked;
-  const std::string aside = store->path + ".purged";
-  base::log::warn("the snap directory is missing; rebuilding the store from the log",
-                  {{"folder", config.snap_dir()}, {"data-of-before", aside}});
-  Status moved = disk.stat(aside).ok() ? set_aside(disk, aside).status() : Status();
-  if (moved.ok()) moved = disk.rename(store->path, aside);
-  if (moved.ok()) moved = disk.sync_dir(config.member_dir());
-  if (moved.ok()) *store = FoundStore{.path = store->path};
-  return moved;
-}
-
-// Runbooks reset a member by deleting or emptying member/wal and member/snap, which hold all the data of Go etcd. `rm snap/*`
-// leaves our hidden file, like a young member whose log is lost, so that counts only for a member that is to join.
-Status set_abandoned_store_aside(const cluster::Config& config, io::Disk& disk, FoundStore* store) {
-  const Result<std::vector<std::string>> names = disk.list(config.snap_dir());
-  const bool has_only_probe = names.ok() && names->size() == 1 && disk.stat(config.paths().probe()).ok();
-  const bool is_reset =
-      names.ok() ? names->empty() || (has_only_probe && config.existing_cluster) : names.status().code() == Code::kNotFound;
-  const Result<bool> has_default_log = storage::Wal::exists(disk, config.paths().default_wal());
-  if (store->kind != FoundStore::Kind::kOurs || !is_reset || config.force_new_cluster ||
-      (has_default_log.ok() && *has_default_log) || !refuse_half_placed_restore(config, disk).ok()) {
-    return {};
-  }
-  if (Status cleared = Markers(disk, config.member_dir()).set_exclusion(std::nullopt); !cleared.ok()) return cleared;
-  const Result<std::string> aside = set_aside(disk, store->path, store->path + kDisplacedSuffix);
-  if (!aside.ok()) return aside.status();
-  base::log::warn("the log and the snap directory were deleted; starting without the store, which was set aside",
-                  {{"path", *aside}});
-  *store = FoundStore{.path = store->path};
-  return {};
-}
-
-// Refuses a directory on which the member must not start.
-Status check_directory(const cluster::Config& config, io::Disk& disk, const FoundStore& store, bool had_log) {
-  Status checked = had_log ? Status() : refuse_store_without_log(config, disk, store);
-  if (checked.ok()) checked = check_versions(store.head);
-  return checked.ok() && !config.force_new_cluster ? Markers(disk, config.member_dir()).check_not_excluded() : checked;
-}
-
 Result<DataDir> create_first_log(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask) {
   Result<Bootstrap> identity = bootstrap(config, ask);
   if (!identity.ok()) return identity.status();
@@ -283,7 +181,7 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
                           LegacyStore* legacy, DataDir* out) {
   const std::string store_dir = config.paths().store();
   if (had_log && store.kind == FoundStore::Kind::kDatabase) {
-    if (Status taken = take_over(store, disk, store_dir, legacy); !taken.ok()) return taken;
+    if (Status taken = take_over(store, disk, config.paths(), legacy); !taken.ok()) return taken;
     if (config.db_file_interval.count() <= 0) {
       base::log::warn(
           "does any script, init container or backup look at member/snap/db? Then set --db-file-interval, or the "
@@ -295,7 +193,7 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   out->store = engine->get();
   out->engine = std::move(*engine);
   // Leftovers of an interrupted takeover or repair.
-  (void)io::remove_tree(disk, io::join(config.member_dir(), kFetchedDatabaseName));
+  (void)io::remove_tree(disk, config.paths().fetched_database());
   (void)io::remove_tree(disk, config.paths().next_store());
   const bool lacks_snapshot = store.head.is_installing || store.head.index < out->snapshot.index;
   if (Status marked = lacks_snapshot ? mark_store_as_copy(disk, store_dir) : Status(); !marked.ok()) return marked;
@@ -347,23 +245,41 @@ Result<bool> has_log(const cluster::Config& config, io::Disk& disk) {
   return storage::Wal::exists(disk, config.effective_wal_dir());
 }
 
-Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, const WaitForLock& wait) {
-  Result<bool> initialized = has_log(config, disk);
-  if (!initialized.ok()) return initialized.status();
-  if (Status readable = Markers(disk, config.member_dir()).check_readable(); !readable.ok()) return readable;
-  Result<FoundStore> store = find_store(disk, config, wait);
-  if (!store.ok()) return store.status();
-  Status status = *initialized ? Status() : set_abandoned_store_aside(config, disk, &*store);
-  if (status.ok()) status = check_directory(config, disk, *store, *initialized);
-  if (status.ok() && *initialized) status = set_purged_store_aside(config, disk, &*store);
-  if (status.ok()) status = make_member_dirs(config, disk);
+Status visit_log(const cluster::Config& config, io::Disk& disk, const storage::Wal::Judge& visit) {
+  const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk, config.effective_wal_dir(), wal_options(config));
+  return read.ok() ? visit(read->contents) : read.status();
+}
+
+Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk) {
+  const std::string store = config.paths().store(), aside = store + ".purged";
+  base::log::warn("the snap directory is missing; rebuilding the store from the log",
+                  {{"folder", config.snap_dir()}, {"data-of-before", aside}});
+  Status moved = disk.stat(aside).ok() ? set_aside(disk, aside).status() : Status();
+  if (moved.ok()) moved = disk.rename(store, aside);
+  return moved.ok() ? disk.sync_dir(config.member_dir()) : moved;
+}
+
+Status set_abandoned_store_aside(const cluster::Config& config, io::Disk& disk) {
+  if (Status cleared = Markers(disk, config.member_dir()).set_exclusion(std::nullopt); !cleared.ok()) return cleared;
+  const std::string store = config.paths().store();
+  const Result<std::string> aside = set_aside(disk, store, store + kDisplacedSuffix);
+  if (!aside.ok()) return aside.status();
+  base::log::warn("the log and the snap directory were deleted; starting without the store, which was set aside",
+                  {{"path", *aside}});
+  return {};
+}
+
+Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, SurveyedFiles files) {
+  Status status = make_member_dirs(config, disk);
   if (!status.ok()) return status;
   warn_of_unknown_files(config, disk);
+  const bool had_log = files.log.has_value();
   LegacyStore legacy;
-  Result<DataDir> out = *initialized ? reopen(config, disk, ask, *store, &legacy) : create_first_log(config, disk, ask);
-  status = out.ok() ? open_store_for_log(config, disk, *store, *initialized, &legacy, &*out) : out.status();
+  Result<DataDir> out =
+      had_log ? reopen(config, disk, ask, files.store, std::move(*files.log), &legacy) : create_first_log(config, disk, ask);
+  status = out.ok() ? open_store_for_log(config, disk, files.store, had_log, &legacy, &*out) : out.status();
   if (!status.ok()) return status;
-  const bool is_first_start = !out->bootstrap_members.empty() || !out->existing_members.empty() || !*initialized;
+  const bool is_first_start = !out->bootstrap_members.empty() || !out->existing_members.empty() || !had_log;
   if (is_first_start) {
     base::log::info("starting local member",
                     {{"local-member-id", base::hex(out->self.value())}, {"cluster-id", base::hex(out->cluster_id)}});

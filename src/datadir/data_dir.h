@@ -1,4 +1,4 @@
-// Opens or creates a member's directories, log and storage engine, and decides whether the member is new.
+// Opens or creates a member's directories, log and storage engine, once lifecycle/plan.h has decided that it may run on them.
 //   <data-dir>/member/wal        the Raft log, in etcd's format
 //   <data-dir>/member/snap       .snap files
 //   <data-dir>/member/store      LevelDB: all buckets (storage/keyspace.h)
@@ -17,7 +17,7 @@
 #include "cluster/config.h"
 #include "cluster/membership.h"
 #include "datadir/bootstrap.h"
-#include "datadir/locked_file.h"
+#include "datadir/survey.h"
 #include "io/disk.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/wal/wal.h"
@@ -39,9 +39,6 @@ struct DataDir {
   base::Index forced_after;       // --force-new-cluster has just removed the other members after this entry; 0: not so
 };
 
-inline constexpr const char* kFetchedDatabaseName = "store.fetched";  // of a repair
-inline constexpr const char* kImportingSuffix = ".importing";         // suffix of a store that is being imported
-
 // The options with which a member opens its log and its store.
 storage::WalOptions wal_options(const cluster::Config& config);
 storage::LevelDbOptions store_options(const cluster::Config& config);
@@ -51,9 +48,13 @@ constexpr uint64_t store_reserve_bytes(uint64_t store_bytes) { return std::min<u
 
 // Whether `config.data_dir` holds a member's log.
 base::Result<bool> has_log(const cluster::Config& config, io::Disk& disk);
-// Errors have etcd's texts; for corruption they name the file and the remedy. `ask` queries other members; `wait` is called
-// while another process has the store open.
-base::Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask,
-                                    const WaitForLock& wait = nullptr);
+// Errors have etcd's texts; for corruption they name the file and the remedy. `ask` queries other members.
+// REQUIRES: the survey that has read `files` has found no fault in them.
+base::Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, SurveyedFiles files);
+
+// For a store whose member/snap an operator has removed: the member is to rebuild its data from the log, as Go etcd would.
+base::Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk);
+// For a store whose log an operator has removed as well: the member is to begin as a new one.
+base::Status set_abandoned_store_aside(const cluster::Config& config, io::Disk& disk);
 
 }  // namespace datadir

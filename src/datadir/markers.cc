@@ -145,14 +145,6 @@ Status Markers::set_exclusion(const std::optional<Exclusion>& exclusion) const {
   return write(in_member(kExclusionFile), text + address_lines(exclusion->addresses));
 }
 
-Status Markers::check_not_excluded() const {
-  const std::optional<Exclusion> found = exclusion();
-  if (!found) return {};
-  return Status(base::Code::kFailedPrecondition,
-                found->reason + " (" + in_member(kExclusionFile) +
-                    "); start with --initial-cluster-state auto, or replace this member with an empty data directory");
-}
-
 Status Markers::check_readable() const {
   constexpr std::array<std::string_view, 7> kNames = {kLineageFile,     kExclusionFile,  kRenamedFile, kReplacesFile,
                                                       "store/DIVERGED", "store/DIFFERS", "store/COPY"};

@@ -82,8 +82,6 @@ class Markers {
 
   std::optional<Exclusion> exclusion() const;
   base::Status set_exclusion(const std::optional<Exclusion>& exclusion) const;
-  // kFailedPrecondition, with the reason, if there is one.
-  base::Status check_not_excluded() const;
 
   // An I/O error at a marker or at a verdict in the store; otherwise ok. Their readers cannot tell one from a file that makes
   // no sense, so a start calls this before and after them, and fails instead of acting on what it has not seen.

@@ -9,7 +9,7 @@
 #include "base/text/size_text.h"
 #include "base/verify.h"
 #include "cluster/paths.h"
-#include "datadir/directory_state.h"
+#include "datadir/member_log.h"
 #include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
 #include "datadir/received_database.h"

@@ -12,6 +12,8 @@
 namespace datadir {
 
 inline constexpr std::string_view kUnfinishedSuffix = ".restoring";  // of directories under construction
+// A directory with the name of the last possible segment. Both implementations then find a log, and cannot open it.
+inline constexpr std::string_view kLogBarrierName = "ffffffffffffffff-ffffffffffffffff.wal";
 
 // A target that exists may be a mount point, so its contents are built inside it.
 std::string unfinished_path(const std::string& target, bool target_exists);

@@ -1,9 +1,8 @@
 #include "lifecycle/directory_claim.h"
 
 #include "base/log.h"
-#include "datadir/upgrade.h"
+#include "datadir/repair/set_aside.h"
 #include "io/real_disk.h"
-#include "recovery/staged_restore.h"
 
 namespace lifecycle {
 
@@ -13,11 +12,12 @@ base::Status DirectoryClaim::take(const datadir::WaitForLock& wait) {
     base::Result<std::unique_ptr<io::DirectoryLock>> taken =
         io::DirectoryLock::take(config_.data_dir, io::DirectoryLock::Mode::kShared);
     if (taken.ok()) {
+      lock_ = std::move(*taken);
+      // A restore may have been killed between its exchange and the sync. A power cut must not undo that once the member has
+      // acted on it. Opening the data directory reports why it cannot be written.
       io::RealDisk disk;
-      base::Status settled = recovery::settle_interrupted_restore(config_, disk);
-      if (settled.ok()) settled = datadir::upgrade_directory(disk, config_, wait);
-      if (settled.ok()) lock_ = std::move(*taken);
-      return settled;
+      if (!datadir::newest_set_aside(disk, config_.member_dir()).empty()) (void)disk.sync_dir(config_.data_dir);
+      return {};
     }
     if (wait && is_first) base::log::info("waiting for a restore to end", {{"data-dir", config_.data_dir}, base::log::shown()});
     if (!wait || !wait()) return {base::Code::kUnavailable, "a restore is running in " + config_.data_dir};

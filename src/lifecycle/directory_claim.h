@@ -15,8 +15,7 @@ class DirectoryClaim {
   // `config` outlives this.
   explicit DirectoryClaim(const cluster::Config& config) : config_(config) {}
 
-  // Does nothing if it is held. Otherwise it also settles a restore that was interrupted, and upgrades the directory.
-  // kUnavailable: a restore is running, and `wait` is empty or has given up.
+  // Does nothing if it is held. kUnavailable: a restore is running, and `wait` is empty or has given up.
   base::Status take(const datadir::WaitForLock& wait);
   void release() { lock_.reset(); }
 

@@ -26,11 +26,6 @@ namespace {
 
 using recovery::RepairResult;
 
-constexpr base::Duration kRepairPauseMin = std::chrono::milliseconds(100), kRepairPauseMax = std::chrono::seconds(2);
-// Then the store is opened again, because its fault may have passed. A snapshot from a Go leader may need a transfer first.
-constexpr base::Duration kRepairPatience = std::chrono::seconds(5), kLeaderSnapshotPatience = std::chrono::seconds(15);
-constexpr size_t kRepairAttemptsMin = 2;  // the first accepts no peer that lags
-constexpr const char* kRepairFailed = "cannot repair the store";
 constexpr const char* kDisplacedAdvice =
     "if the cluster was restored without this member, its data is of another history: move the data directory away, and add "
     "the "
@@ -52,39 +47,37 @@ struct LeaderSnapshotSource {
   LeaderSnapshot snapshot;
 };
 
-class Repair {
+class Repair final : public RepairStep {
  public:
-  Repair(const StepContext& context, const recovery::RepairPlan& plan, bool can_serve)
-      : context_(context), plan_(plan), can_serve_(can_serve), standby_(context) {}
-  Event run();
+  Repair(const StepContext& context, recovery::RepairPlan plan)
+      : context_(context), plan_(std::move(plan)), standby_(context) {}
+  ~Repair() override { standby_.close(); }
+  Event run(const action::ReplaceStore& replace) override;
 
  private:
   web::Outage outage() const;
-  void start();
+  base::Status start(base::Duration pause);
   void attempt();
   void finish_attempt(const RepairResult& result, base::Duration took);
-  bool has_lost_patience() const;
   void serve_peers();
 
   const StepContext& context_;
-  const recovery::RepairPlan& plan_;
-  const bool can_serve_;
+  const recovery::RepairPlan plan_;
   const cluster::MemberProofs proofs_{plan_.self, random_secret()};
   Standby standby_;
   Runtime& runtime_ = standby_.runtime();
-  const base::Instant began_ = runtime_.clock().now();
   base::Worker& worker_ = runtime_.add_worker("etcd-helper");
   const datadir::RepairHistory history_ = datadir::load_repair_history(runtime_.disk(), context_.config.member_dir());
   std::unique_ptr<LeaderSnapshotSource> leader_;  // null: not needed so far
   size_t attempts_ = 0;
-  base::Duration pause_{0};
   std::string last_error_;  // why the last attempt failed
 };
 
-Event Repair::run() {
-  const base::Status served = context_.probes.answer(Probes::Clients::kReject, outage());
-  standby_.watch_directories();
-  return standby_.run([&] { served.ok() ? start() : standby_.finish(Failure{served, kRepairFailed}); });
+Event Repair::run(const action::ReplaceStore& replace) {
+  if (const base::Status started = replace.number == 0 ? start(replace.pause) : base::Status(); !started.ok()) {
+    return Failure{started, kRepairFailed};
+  }
+  return standby_.run_once([&] { runtime_.loop().after(replace.pause, [this] { attempt(); }); });
 }
 
 web::Outage Repair::outage() const {
@@ -94,23 +87,22 @@ web::Outage Repair::outage() const {
   return {reason, history_.total};
 }
 
-void Repair::start() {
+base::Status Repair::start(base::Duration pause) {
+  standby_.watch_directories();
   base::log::warn("starting the repair of the store",
                   {{"local-member-id", base::hex(plan_.self.value())}, {"cause", plan_.cause}, base::log::shown()});
   const int64_t now_ms = runtime_.clock().unix_ns() / 1'000'000;
-  const base::Duration backoff = history_.backoff(now_ms);
   if (const size_t recent = history_.count_within(std::chrono::hours(24), now_ms); recent > 0) {
     base::log::warn("the store needs repeated repairs; check this member's disk and memory",
                     {{"data-dir", context_.config.data_dir},
                      {"repairs-in-last-day", recent},
-                     base::log::Field::duration("backoff", backoff.count())});
+                     base::log::Field::duration("backoff", pause.count())});
   }
-  runtime_.loop().after(backoff, [this] { attempt(); });
+  return context_.probes.answer(Probes::Clients::kReject, outage());
 }
 
 void Repair::attempt() {
   if (standby_.is_finished()) return;
-  if (has_lost_patience()) return standby_.finish(event::NoSnapshot());
   if (attempts_ == 0) serve_peers();
   recovery::RepairPlan plan = plan_;
   recovery::FetchSnapshot fetch =
@@ -141,34 +133,22 @@ void Repair::attempt() {
 
 void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (result.ok()) return standby_.finish(event::Done());
-  if (plan_.peers.empty() && plan_.may_use_own_log) {
-    base::log::warn(kRepairFailed, {{"error", result.error}});
-    return standby_.finish(event::NoSnapshot());
-  }
-  // With `auto`, the waiting step finds that out too, and the member starts over as any removed one does.
-  if (result.outcome == RepairResult::Outcome::kRemoved && !context_.config.is_auto()) {
-    return standby_.finish(Failure{result.error, kRepairFailed});
-  }
+  if (plan_.peers.empty() && plan_.may_use_own_log) base::log::warn(kRepairFailed, {{"error", result.error}});
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) {
     leader_ = std::make_unique<LeaderSnapshotSource>(context_, runtime_, plan_);
   }
   const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
   context_.probes.set_outage(outage());
-  if (!plan_.peers.empty() && std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
+  const bool is_removed = result.outcome == RepairResult::Outcome::kRemoved && !context_.config.is_auto();
+  if (!plan_.peers.empty() && !is_removed &&
+      std::exchange(last_error_, std::string(result.error.text())) != result.error.text()) {
     const std::string advice = is_displaced ? kDisplacedAdvice
                                             : "start a member whose data is sound; if there is none, stop this one and " +
                                                   std::string(storage::kRecoveryAdvice);
     base::log::warn("waiting for a healthy member to repair the store from",
                     {{"cause", plan_.cause}, {"error", result.error}, {"advice", advice}});
   }
-  pause_ = std::clamp(2 * pause_, kRepairPauseMin, kRepairPauseMax);
-  // An attempt that fails late, as on a full disk, has cost a peer a whole snapshot.
-  runtime_.loop().after(can_serve_ ? pause_ : std::clamp(took, pause_, datadir::kRepairBackoffMax), [this] { attempt(); });
-}
-
-bool Repair::has_lost_patience() const {
-  if (attempts_ < kRepairAttemptsMin || (leader_ != nullptr && leader_->snapshot.is_on_its_way())) return false;
-  return runtime_.clock().now() - began_ >= (leader_ != nullptr ? kLeaderSnapshotPatience : kRepairPatience);
+  standby_.finish(event::StoreNotReplaced{result, took, leader_ != nullptr && leader_->snapshot.is_on_its_way()});
 }
 
 // A donor checks this member's proof at its peer URL, and a leader sends its snapshot there.
@@ -206,8 +186,8 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   return standby.run([] {});
 }
 
-Event repair(const StepContext& context, const recovery::RepairPlan& plan, bool can_serve) {
-  return Repair(context, plan, can_serve).run();
+std::unique_ptr<RepairStep> begin_repair(const StepContext& context, const recovery::RepairPlan& plan) {
+  return std::make_unique<Repair>(context, plan);
 }
 
 }  // namespace lifecycle

@@ -6,11 +6,11 @@
 
 #include "base/log.h"
 #include "base/os/cgroup.h"
-#include "base/verify.h"
 #include "datadir/member_database.h"
 #include "datadir/stopped_member.h"
 #include "io/real_disk.h"
 #include "lifecycle/directory_claim.h"
+#include "lifecycle/life.h"
 #include "lifecycle/ports.h"
 #include "lifecycle/probes.h"
 #include "lifecycle/service.h"
@@ -19,18 +19,36 @@
 namespace lifecycle {
 namespace {
 
-class Runner {
+void block_for(base::Duration time) {
+  asio::io_context loop;
+  asio::steady_timer(loop, time).wait();
+}
+
+class Runner final : public Shell {
  public:
   Runner(cluster::Config config, const Observer& observer, const std::stop_token& stop)
       : config_(std::move(config)), observer_(observer), context_{config_, ports_, probes_, claim_, stop, directories_} {}
-  void run(StateMachine& machine);
+  // The error is ok after a stop.
+  Failure live();
+
+  Event enter_directory(bool is_waiting) override;
+  io::Disk& disk() override { return disk_; }
+  const base::Clock& clock() override { return clock_; }
+  datadir::WaitForLock wait_for_store() override;
+  bool is_stopping() override { return context_.stop.stop_requested(); }
+  void announce(const Action& action) override;
+
+  void pause(base::Duration time, const Done& done) override;
+  void consult(const action::Consult& consult, const datadir::Survey& survey, const Done& done) override;
+  void record_divergence(const action::RecordDivergence& record, const Done& done) override;
+  void replace_store(const action::ReplaceStore& replace, const Done& done) override;
+  void run(const action::Run& run, datadir::SurveyedFiles files, const Done& done) override;
+  void await_deletion(const action::AwaitDeletion& await, const Done& done) override;
+  void halt(const action::Halt& halt, const Done& done) override;
 
  private:
-  std::optional<Event> prepare(State state);
-  base::Status hold_directories(State state);
-  Event carry_out(const StateMachine& machine);
+  base::Status hold_directories(bool holds);
   Failure hold_clients();
-  Event open(base::Duration repair_pause);
   Event serve();
   bool close();
   bool needs_database();
@@ -38,57 +56,51 @@ class Runner {
 
   cluster::Config config_;
   const Observer& observer_;
+  const base::RealClock clock_;
   std::shared_ptr<io::HeldDirectories> directories_;
   io::RealDisk disk_;  // on directories_
   Ports ports_;
   Probes probes_{config_, ports_};
   DirectoryClaim claim_{config_};
   const StepContext context_;
-  member::History history_;           // outlasts a repair
-  std::unique_ptr<Service> service_;  // from opening to the end of serving
+  member::History history_;  // outlasts a repair
+  // At most one of these three exists.
+  std::unique_ptr<ConsultStep> consulting_;
+  std::unique_ptr<RepairStep> repair_;
+  std::unique_ptr<Service> service_;
+  Failure failure_;
 };
 
-void Runner::run(StateMachine& machine) {
+Failure Runner::live() {
   config_.memory_limit_bytes = base::effective_memory_limit_bytes(config_.memory_limit_bytes);
   // Ports are bound before the data directory is touched, so a member that is started twice fails here and does no harm.
-  if (const Failure failure = ports_.bind(config_); !failure.error.ok()) return machine.step(failure);
+  if (Failure failure = ports_.bind(config_); !failure.error.ok()) return failure;
   ports_.fill_in_advertised(&config_.advertise_client_urls);
   config_.was_forced = config_.force_new_cluster;
-  if (machine.state() == State::kInspecting) {
-    if (const Failure failure = hold_clients(); !failure.error.ok()) return machine.step(failure);
-  }
-  while (!machine.has_ended()) {
-    observer_.on_state(machine.state(), machine.failure());
-    config_.force_new_cluster = machine.forces_new_cluster();
-    const std::optional<Event> refusal = prepare(machine.state());
-    machine.step(refusal ? *refusal : carry_out(machine));
-    // An open member closes itself, and a verdict is worth one attempt to write it.
-    const bool has_work = machine.state() == State::kServing || machine.state() == State::kRecording;
-    if (context_.stop.stop_requested() && !machine.has_ended() && !has_work) machine.step(event::Stopped());
-  }
+  if (Failure failure = config_.is_auto() ? Failure() : hold_clients(); !failure.error.ok()) return failure;
+  Life(config_, *this).run();
+  return failure_;
 }
 
-// The result of the step, if it cannot begin.
-std::optional<Event> Runner::prepare(State state) {
-  if (state == State::kHalted) {
-    claim_.release();
-    return std::nullopt;
+Event Runner::enter_directory(bool is_waiting) {
+  observer_.on_state(State::kOpening, {});
+  repair_.reset();
+  if (!is_waiting) consulting_.reset();
+  if (const base::Status held = hold_directories(!is_waiting); !held.ok()) return Failure{held, kDirectoryGone};
+  if (is_waiting && consulting_ == nullptr) {
+    const base::Status refusing = refuse_clients_while_waiting(context_, recovery::kFirstWaitingReason);
+    if (!refusing.ok()) return Failure{refusing};
   }
-  if (const base::Status held = hold_directories(state); !held.ok()) return Failure{held, kDirectoryGone};
-  if (state == State::kWaiting) return std::nullopt;
-  // A directory that did not exist at the start is claimed now, also by a member that is open already.
-  const base::Status claimed = claim_.take(state == State::kServing ? nullptr : context_.wait_for_store());
-  if (claimed.ok() || state == State::kServing) return std::nullopt;
-  return context_.stop.stop_requested() ? Event(event::Stopped()) : Failure{claimed};
+  const base::Status claimed = claim_.take(wait_for_store());
+  return !claimed.ok() && is_stopping() ? event::Stopped() : done_or_failed(claimed);
 }
 
 // A member that has closed goes on only if its directories are still at their paths. An open one has a FileWatch.
-base::Status Runner::hold_directories(State state) {
-  if (state == State::kServing || state == State::kSettling) return {};
+base::Status Runner::hold_directories(bool holds) {
   if (directories_ != nullptr) {
     if (base::Status in_place = directories_->check_in_place(); !in_place.ok()) return in_place;
   }
-  if (state == State::kWaiting) {
+  if (!holds) {
     directories_.reset();
   } else if (directories_ == nullptr) {
     // Not member/snap, which is reached through its parent: the scrub replaces it if it is lost.
@@ -99,42 +111,85 @@ base::Status Runner::hold_directories(State state) {
   return {};
 }
 
-Event Runner::carry_out(const StateMachine& machine) {
-  switch (machine.state()) {
-    case State::kWaiting:
-      return wait_until_startable(context_);
-    case State::kInspecting:
-      return inspect(config_, disk_, base::RealClock(), context_.wait_for_store(), machine.open_error());
-    case State::kOpening:
-      if (Failure failure = hold_clients(); !failure.error.ok()) return failure;
-      return open(machine.repair_pause());
-    case State::kServing:
-      return serve();
-    case State::kRecording:
-      return record_verdict(context_, machine.verdict());
-    case State::kRepairing:
-      return repair(context_, machine.plan(), machine.can_serve());
-    case State::kSettling:
-      return settle(context_, machine.verdict());
-    case State::kHalted:
-      return halt(context_, machine.verdict());
-    case State::kStopped:
-    case State::kFailed:
-      break;
+// As in etcd, waits for a store that another process has open, until a stop is requested.
+datadir::WaitForLock Runner::wait_for_store() {
+  static constexpr auto kPause = std::chrono::milliseconds(50);
+  static constexpr auto kLogAfter = std::chrono::seconds(10);
+  return [this, began = clock_.now(), logged = false]() mutable {
+    const base::Duration took = clock_.now() - began;
+    if (!logged && took >= kLogAfter) {
+      logged = true;
+      base::log::info("db file is flocked by another process, or taking too long",
+                      {{"path", config_.member_dir()}, base::log::Field::duration("took", took.count()), base::log::shown()});
+    }
+    block_for(kPause);
+    return !is_stopping();
+  };
+}
+
+void Runner::announce(const Action& action) {
+  const auto* const refusal = std::get_if<action::Refuse>(&action);
+  if (refusal != nullptr) failure_ = refusal->failure;
+  if (refusal != nullptr || std::holds_alternative<action::Stop>(action)) {
+    consulting_.reset();
+    return repair_.reset();
   }
-  base::fatal("a member that has ended has no step");
+  // These may move the directories.
+  if (std::holds_alternative<action::FinishSwap>(action) || std::holds_alternative<action::Upgrade>(action)) {
+    (void)hold_directories(false);
+  }
+}
+
+void Runner::pause(base::Duration time, const Done& done) {
+  block_for(time);
+  done(event::Done());
+}
+
+void Runner::consult(const action::Consult& consult, const datadir::Survey& survey, const Done& done) {
+  observer_.on_state(State::kWaiting, {});
+  if (consulting_ == nullptr) consulting_ = begin_consulting(context_);
+  done(consulting_->run(consult, survey));
+}
+
+void Runner::record_divergence(const action::RecordDivergence& record, const Done& done) {
+  observer_.on_state(State::kWaiting, {});
+  const base::Status held = hold_directories(true);
+  done(held.ok() ? record_verdict(context_, record.cause) : Failure{held, kDirectoryGone});
+}
+
+void Runner::replace_store(const action::ReplaceStore& replace, const Done& done) {
+  observer_.on_state(State::kRepairing, {});
+  if (repair_ == nullptr) repair_ = begin_repair(context_, replace.plan);
+  done(repair_->run(replace));
+}
+
+void Runner::run(const action::Run& run, datadir::SurveyedFiles files, const Done& done) {
+  if (Failure failure = hold_clients(); !failure.error.ok()) return done(failure);
+  service_ = std::make_unique<Service>(context_, history_);
+  const Event opened = service_->open(run, std::move(files));
+  if (!std::holds_alternative<event::Done>(opened)) {
+    service_.reset();
+    return done(opened);
+  }
+  (void)claim_.take(nullptr);  // of a directory that did not exist at the start
+  observer_.on_state(State::kServing, {});
+  done(serve());
+}
+
+void Runner::await_deletion(const action::AwaitDeletion& await, const Done& done) {
+  observer_.on_state(State::kWaiting, {});
+  done(settle(context_, await.loss));
+}
+
+void Runner::halt(const action::Halt& halt, const Done& done) {
+  observer_.on_state(State::kHalted, {});
+  claim_.release();
+  done(lifecycle::halt(context_, halt.loss));
 }
 
 Failure Runner::hold_clients() {
   const web::Outage outage{"etcdserver: this member is starting; it is opening or importing its data", std::nullopt};
   return {probes_.answer(Probes::Clients::kHold, outage), "listener failed"};
-}
-
-Event Runner::open(base::Duration repair_pause) {
-  service_ = std::make_unique<Service>(context_, history_);
-  Event result = service_->open(repair_pause);
-  if (!std::holds_alternative<event::Done>(result)) service_.reset();
-  return result;
 }
 
 Event Runner::serve() {
@@ -176,9 +231,8 @@ void Runner::write_database_for_downgrade() {
 }  // namespace
 
 void run(cluster::Config config, const Observer& observer, const std::stop_token& stop) {
-  StateMachine machine(config);
-  Runner(std::move(config), observer, stop).run(machine);
-  observer.on_state(machine.state(), machine.failure());
+  const Failure failure = Runner(std::move(config), observer, stop).live();
+  observer.on_state(failure.error.ok() ? State::kStopped : State::kFailed, failure);
 }
 
 }  // namespace lifecycle

@@ -1,4 +1,4 @@
-// The shell around state_machine.h: binds the ports, and carries out one step after the other.
+// The shell of life.h for a real member: its ports, threads and locks.
 #pragma once
 
 #include <stop_token>

@@ -111,7 +111,7 @@ Service::~Service() {
 
 // --- opening ---
 
-Event Service::open(base::Duration repair_pause) {
+Event Service::open(const action::Run& run, datadir::SurveyedFiles files) {
   base::Result<std::unique_ptr<Audit>> audit =
       Audit::open(config_.audit, cluster::plan_memory(config_).audit_queue, runtime_.clock(), metrics_.registry);
   if (!audit.ok()) return Failure{audit.status()};
@@ -119,11 +119,11 @@ Event Service::open(base::Duration repair_pause) {
   for (const Ports::Group& group : context_.ports.groups()) {
     if (Status listening = context_.ports.listen(group.kind); !listening.ok()) return Failure{listening};
   }
-  if (Status opened = open_node(); !opened.ok()) return event::OpenFailed{opened};
+  if (Status opened = open_node(std::move(files)); !opened.ok()) return event::OpenFailed{opened};
   if (had_log_ && config_.force_new_cluster && !config_.is_auto()) {
     datadir::warn_of_running_members(node_->components().membership, datadir::make_peer_getter(context_.ports.dial_options()));
   }
-  node_->components().repair.set_restart(std::bind_front(&Service::on_repair_due, this), repair_pause);
+  node_->components().repair.set_restart(std::bind_front(&Service::on_repair_due, this), run.failed_repairs);
   fatal_handler_.emplace([this] { return on_fatal_error(); });
   if (audit_ != nullptr) audit_->observe(node_->components().leases);
   if (Status opened = open_backup(); !opened.ok()) return Failure{opened, "cannot open the backup storage"};
@@ -133,10 +133,8 @@ Event Service::open(base::Duration repair_pause) {
   return checks ? check_initially() : event::Done();
 }
 
-Status Service::open_node() {
-  const base::Result<bool> has_log = datadir::has_log(config_, runtime_.disk());
-  if (!has_log.ok()) return has_log.status();
-  had_log_ = *has_log;
+Status Service::open_node(datadir::SurveyedFiles files) {
+  had_log_ = files.log.has_value();
   cluster::log_start(config_, had_log_, configured_initial_members());
   peer::DialOptions dial_options = context_.ports.dial_options();
   // SRV records may be forged, so a peer's certificate must be for the requested domain.
@@ -144,7 +142,7 @@ Status Service::open_node() {
   if (by_srv && config_.peer_tls.trusted_ca_file.empty()) dial_options.server_name = config_.discovery_srv;
   datadir::PeerGetter query = datadir::make_peer_getter(dial_options);
   if (!had_log_ && !config_.existing_cluster) query = refusing_peers_during(std::move(query));
-  base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, runtime_.disk(), query, context_.wait_for_store());
+  base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, runtime_.disk(), query, std::move(files));
   if (!data.ok()) return data.status();
 
   const uint64_t seed = random_seed();

@@ -1,4 +1,4 @@
-// The opening and serving steps of state_machine.h: one Node, with its threads, its transport and the servers on its ports. A
+// The action Run of life.h: one Node, with its threads, its transport and the servers on its ports. A
 // member that is opened again gets a new Service. Owner: core loop.
 #pragma once
 
@@ -37,7 +37,7 @@ class Service {
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;
 
-  Event open(base::Duration repair_pause);
+  Event open(const action::Run& run, datadir::SurveyedFiles files);
   // Returns when the member has stopped. REQUIRES: open() returned Done.
   Event serve(std::function<void()> on_ready, std::function<void()> on_catching_up);
   // After serve(): the data is sound, and the cluster has older members or is being downgraded.
@@ -55,7 +55,7 @@ class Service {
   };
 
   // --- opening ---
-  base::Status open_node();
+  base::Status open_node(datadir::SurveyedFiles files);
   net::UrlsMap configured_initial_members() const;
   datadir::PeerGetter refusing_peers_during(datadir::PeerGetter query);
   void start_side_workers();

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "cluster/config.h"
+#include "lifecycle/outcome.h"
 #include "lifecycle/server.h"
-#include "lifecycle/state_machine.h"
 
 namespace lifecycle {
 
@@ -16,9 +16,21 @@ struct BoundUrls {
   std::vector<std::string> client, client_http, peer, metrics;
 };
 
+// What a member is doing, as far as its program needs to know.
+enum class State {
+  kOpening,  // reads or changes its data directory
+  kWaiting,  // for other members or for its disk, and logs that
+  kServing,
+  kRepairing,
+  kHalted,
+  kStopped,
+  kFailed,
+};
+
 // Called on the member's thread, which waits meanwhile.
 struct Observer {
-  // Before each step. The last call, with kStopped or kFailed, comes when the ports and files are closed.
+  // Before each step. The last call, with kStopped or kFailed, comes when the ports and
+  // files are closed.
   std::function<void(State, const Failure&)> on_state = [](State, const Failure&) {};
   // The member serves clients. This happens again after each repair.
   std::function<void(const BoundUrls&)> on_ready = [](const BoundUrls&) {};

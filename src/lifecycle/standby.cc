@@ -42,26 +42,38 @@ void Standby::watch_directories() {
   });
 }
 
-Event Standby::run(std::function<void()> begin) {
+Event Standby::run_once(const std::function<void()>& begin) {
+  result_.reset();
+  // Before any queued handler, which could change what the plan has just seen.
+  begin();
   if (!serves_peers_) context_.ports.refuse(web::Port::kPeer);
-  {
-    runtime_.loop().post(std::move(begin));
-    const std::stop_callback on_stop(context_.stop, [this] { runtime_.loop().post([this] { finish(event::Stopped()); }); });
-    runtime_.run();
-  }
+  const std::stop_callback on_stop(context_.stop, [this] { runtime_.loop().post([this] { finish(event::Stopped()); }); });
+  if (!is_finished()) runtime_.run();
+  return result_.value();
+}
+
+void Standby::close() {
+  finish(event::Stopped());  // What is still queued must find the step finished.
+  if (on_close_) on_close_();
+  net::spawn(runtime_.home().get_executor(), "close the ports", close_ports());
+  runtime_.run();
   runtime_.drain();
   runtime_.discard();
-  return *result_;
+}
+
+Event Standby::run(const std::function<void()>& begin) {
+  Event result = run_once(begin);
+  close();
+  return result;
 }
 
 void Standby::finish(Event result) {
   if (is_finished()) return;
   result_ = std::move(result);
-  if (on_close_) on_close_();
-  net::spawn(runtime_.home().get_executor(), "close the ports", close());
+  runtime_.stop();
 }
 
-asio::awaitable<void> Standby::close() {
+asio::awaitable<void> Standby::close_ports() {
   co_await peer_server_.stop(kStandbyDrainTimeout);
   runtime_.stop();
 }

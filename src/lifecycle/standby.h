@@ -28,15 +28,18 @@ class Standby {
   // Fails the step as soon as one of the member's directories is no longer at its path.
   void watch_directories();
 
-  // Runs `begin` and then the loop, until finish() or a stop request. Afterwards no work is queued, so the objects that use the
-  // loop may be destroyed.
-  Event run(std::function<void()> begin);
+  // Runs `begin` and then the loop, until finish() or a stop request. The ports stay open for the next call.
+  Event run_once(const std::function<void()>& begin);
+  // Closes the ports. Afterwards no work is queued, so the objects that use the loop may be destroyed.
+  void close();
+  // Both of the above.
+  Event run(const std::function<void()>& begin);
   // The first result counts.
   void finish(Event result);
   bool is_finished() const { return result_.has_value(); }
 
  private:
-  asio::awaitable<void> close();
+  asio::awaitable<void> close_ports();
 
   const StepContext& context_;
   Runtime runtime_{0, context_.directories};

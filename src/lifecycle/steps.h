@@ -1,5 +1,4 @@
-// The steps of state_machine.h, except opening and serving, which are in service.h. Each blocks until it has a result, and
-// leaves no thread, timer or connection behind.
+// The actions of life.h that a real member carries out while it is closed. Each blocks until it has a result.
 #pragma once
 
 #include <functional>
@@ -7,10 +6,10 @@
 #include <stop_token>
 #include <string>
 
-#include "datadir/locked_file.h"
+#include "datadir/survey.h"
 #include "io/disk.h"
 #include "io/held_directories.h"
-#include "lifecycle/state_machine.h"
+#include "lifecycle/action.h"
 
 namespace lifecycle {
 
@@ -27,25 +26,29 @@ struct StepContext {
   std::stop_token stop;
   // The member's directories. Null while it waits, because an operator may then restore into them or replace them.
   const std::shared_ptr<io::HeldDirectories>& directories;
+};
 
-  // As in etcd, waits for a store that another process has open, until a stop is requested.
-  datadir::WaitForLock wait_for_store() const;
+// Has a loop and serves the peer port, from one action of its kind to the next. Its destructor leaves no thread, timer or
+// connection behind.
+template <class... Arguments>
+class RepeatedStep {
+ public:
+  virtual ~RepeatedStep() = default;
+  virtual Event run(const Arguments&... arguments) = 0;
 };
 
 // Asks the other members, and answers them on the peer port. The client ports refuse, so that clients use the other members.
-Event wait_until_startable(const StepContext& context);
-
-// Reads the log only if the store is suspect: opening reads it anyway. Done: it has repaired the log.
-Event inspect(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const datadir::WaitForLock& wait,
-              const base::Status& open_error);
+using ConsultStep = RepeatedStep<action::Consult, datadir::Survey>;
+std::unique_ptr<ConsultStep> begin_consulting(const StepContext& context);
+base::Status refuse_clients_while_waiting(const StepContext& context, const std::string& reason);
 
 // Retries until the mark of a diverged store is durable.
 Event record_verdict(const StepContext& context, const std::string& verdict);
 
-// Tries for some seconds to get a snapshot from a peer. The member neither votes nor accepts entries. The peer port answers
-// 503, so that the others treat it as down. `can_serve`: the member would serve without the repair, so it spends no long pause
-// here.
-Event repair(const StepContext& context, const recovery::RepairPlan& plan, bool can_serve);
+// Tries to get a snapshot from a peer. The member neither votes nor accepts entries. The peer port answers 503, so that the
+// others treat it as down.
+using RepairStep = RepeatedStep<action::ReplaceStore>;
+std::unique_ptr<RepairStep> begin_repair(const StepContext& context, const recovery::RepairPlan& plan);
 
 // Succeeds once the directory has stopped changing, if only the store is gone. Fails as soon as more is gone or replaced.
 Event settle(const StepContext& context, const std::string& loss);

@@ -7,7 +7,6 @@
 #include "base/key_file.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
-#include "datadir/data_dir.h"
 #include "lifecycle/audit.h"
 #include "lifecycle/directory_claim.h"
 #include "lifecycle/ports.h"
@@ -66,8 +65,7 @@ Status check_token_keys(const std::string& auth_token) {
 }
 
 // What a member opens only once it has a log. One that joined and then failed on it would keep the seat of the only learner.
-Status check_files_before_joining(const cluster::Config& config, io::Disk& disk) {
-  if (const Result<bool> has_log = datadir::has_log(config, disk); has_log.ok() && *has_log) return {};
+Status check_files_before_joining(const cluster::Config& config) {
   if (!config.backup_url.empty()) {
     const auto archive = backup::Archive::open(config.backup_url, config.backup_key_file);
     if (!archive.ok()) return archive.status();
@@ -80,7 +78,7 @@ Status check_files_before_joining(const cluster::Config& config, io::Disk& disk)
 
 web::Outage waiting_outage(const std::string& reason) { return {"waiting to start: " + reason, std::nullopt}; }
 
-class Waiting {
+class Waiting final : public ConsultStep {
  public:
   explicit Waiting(const StepContext& context)
       : context_(context),
@@ -89,9 +87,11 @@ class Waiting {
                  {runtime_.loop(), runtime_.disk(), members_, backup_reader(), random_seed(),
                   std::bind_front(&Waiting::show_reason, this), [&context] { return context.claim.take(nullptr); },
                   [&context] { context.claim.release(); }}) {}
-  Event run();
+  ~Waiting() override { standby_.close(); }
+  Event run(const action::Consult& consult, const datadir::Survey& survey) override;
 
  private:
+  Status begin(const datadir::Survey& survey);
   std::function<void(Starter::Listed)> backup_reader();
   void show_reason(const std::string& reason, bool meets_other_history);
   rpc::HttpResponse handle_peer_request(const rpc::HttpRequest& http);
@@ -101,6 +101,7 @@ class Waiting {
   Runtime& runtime_ = standby_.runtime();
   cluster::HttpMemberClient members_{runtime_.home(), runtime_.clock()};
   Starter starter_;
+  bool has_begun_ = false;
 };
 
 std::function<void(Starter::Listed)> Waiting::backup_reader() {
@@ -132,24 +133,33 @@ rpc::HttpResponse Waiting::handle_peer_request(const rpc::HttpRequest& http) {
   return web::plain_error(503, "the member has not started yet");
 }
 
-Event Waiting::run() {
+Status Waiting::begin(const datadir::Survey& survey) {
   members_.set_dialling(context_.ports.dial_options());
-  Status status = context_.probes.answer(Probes::Clients::kRefuse, waiting_outage(starter_.reason()));
-  if (status.ok()) status = check_files_before_joining(context_.config, runtime_.disk());
-  if (status.ok()) status = context_.claim.take(context_.wait_for_store());
-  if (status.ok()) status = starter_.open(context_.wait_for_store());
-  context_.claim.release();
-  if (context_.stop.stop_requested()) return event::Stopped();
+  Status status = survey.log.exists ? Status() : check_files_before_joining(context_.config);
+  if (status.ok()) status = starter_.open(survey);
   const auto handler = [this](const std::shared_ptr<rpc::HttpCall>& call) {
     call->finish(handle_peer_request(call->request()));
   };
-  if (status.ok()) status = standby_.serve_peers(handler);
-  const auto finish = [this](const Status& result) { standby_.finish(result.ok() ? Event(event::Done()) : Failure{result}); };
-  return standby_.run([&] { status.ok() ? starter_.start(finish) : finish(status); });
+  return status.ok() ? standby_.serve_peers(handler) : status;
+}
+
+Event Waiting::run(const action::Consult& consult, const datadir::Survey& survey) {
+  const Starter::Done finish = [this](const Result<Starter::Progress>& progress) {
+    standby_.finish(event_of(starter_, progress));
+  };
+  return standby_.run_once([&] {
+    if (consult.decision) return starter_.follow(*consult.decision, finish);
+    const Status opened = std::exchange(has_begun_, true) ? starter_.open(survey) : begin(survey);
+    opened.ok() ? starter_.ask(finish) : finish(opened);
+  });
 }
 
 }  // namespace
 
-Event wait_until_startable(const StepContext& context) { return Waiting(context).run(); }
+std::unique_ptr<ConsultStep> begin_consulting(const StepContext& context) { return std::make_unique<Waiting>(context); }
+
+Status refuse_clients_while_waiting(const StepContext& context, const std::string& reason) {
+  return context.probes.answer(Probes::Clients::kRefuse, waiting_outage(reason));
+}
 
 }  // namespace lifecycle

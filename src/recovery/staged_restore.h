@@ -28,14 +28,14 @@
 #include "base/status.h"
 #include "cluster/config.h"
 #include "datadir/restore_placeholder.h"
+#include "datadir/unfinished_restore.h"
 #include "io/disk.h"
 
 namespace recovery {
 
 // Both implementations ignore such a name beside a log.
 inline constexpr std::string_view kStagedLogName = "log.set-aside-new.tmp";
-// A directory with the name of the last possible segment. Both implementations then find a log, and cannot open it.
-inline constexpr std::string_view kLogBarrierName = "ffffffffffffffff-ffffffffffffffff.wal";
+using datadir::kLogBarrierName;
 
 // The error says whether the old data stays. REQUIRES, for both: no member has the directories of `config` open.
 base::Status swap_in_staged_restore(const cluster::Config& config, io::Disk& disk, const datadir::Exchange& exchange);

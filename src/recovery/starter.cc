@@ -82,21 +82,20 @@ void verify_bootstrap(const LocalState& local, const std::vector<Contact>& conta
 
 }  // namespace
 
-Status Starter::open(const datadir::WaitForLock& wait_for_lock) {
+Status Starter::open(const datadir::Survey& survey) {
+  if (started_at_) return inspect(survey);
   Result<net::UrlsMap> founders = parse_founders(config_.initial_cluster);
   if (!founders.ok()) return founders.status();
-  log_fingerprint_ = log_fingerprint(config_, parts_.disk);
   local_.founders = std::move(*founders);
   for (const auto& [name, urls] : local_.founders) contacts_.push_back({.founder_name = name, .urls = net::texts(urls)});
-  if (Status inspected = inspect(wait_for_lock); !inspected.ok()) return inspected;
-  for (const std::vector<std::string>& urls : markers_.seen_addresses()) add_contact(urls);
+  if (Status inspected = inspect(survey); !inspected.ok()) return inspected;
+  for (const std::vector<std::string>& urls : survey.marks.seen_addresses) add_contact(urls);
   contacts_saved_ = contacts_.size();
   return {};
 }
 
-Status Starter::inspect(const datadir::WaitForLock& wait_for_lock) {
-  const base::Clock& clock = parts_.loop.clock();
-  const base::Instant began = clock.now();
+Status Starter::inspect(const datadir::Survey& survey) {
+  const bool has_listened = local_.has_listened;
   const std::string earlier_damage = local_.damage;
   unsaved_.reset();
   local_ = {.own = {.name = config_.name,
@@ -110,13 +109,14 @@ Status Starter::inspect(const datadir::WaitForLock& wait_for_lock) {
             .wal_dir = datadir::place_in_member(config_.data_dir, config_.effective_wal_dir()).empty()
                            ? datadir::whole_path(config_.wal_dir)
                            : ""};
-  if (Status status = inspect_volume(config_, parts_.disk, clock, wait_for_lock, &local_); !status.ok()) return status;
-  if (local_.volume == VolumeState::kLog) log_fingerprint_ = log_fingerprint(config_, parts_.disk);  // It may be repaired.
-  next_inspection_ = clock.now() + std::max(kInspectionPauseMin, kInspectionPauseFactor * (clock.now() - began));
+  local_.has_listened = has_listened;
+  describe_volume(config_, survey, &local_);
+  log_fingerprint_ = survey.log.fingerprint;
+  next_inspection_ = parts_.loop.clock().now() + std::max(kInspectionPauseMin, kInspectionPauseFactor * survey.took);
   // A restore computes the ids from the flags, so each one would get the same. A forced start finds longer logs by that id.
   const size_t voters = local_.restored_voters.size();
   const bool needs_id = voters == 1 ? local_.own.cluster_id == cluster::cluster_id({local_.own.id})
-                                    : voters > 1 && !local_.is_forced && !markers_.is_renamed();
+                                    : voters > 1 && !local_.is_forced && !survey.marks.is_renamed;
   if (Status renamed = needs_id ? rename_cluster(rng_.next() | 1) : Status(); !renamed.ok()) return renamed;
   for (const cluster::Member& peer : local_.own.members) add_contact(peer.peer_urls);
   if (!local_.own.members.empty() && !share_address(local_.known_as.peer_urls, local_.own.peer_urls)) {
@@ -135,13 +135,14 @@ Status Starter::rename_cluster(uint64_t cluster_id) {
   if (Status renamed = rename_restored_cluster(config_, parts_.disk, cluster_id); !renamed.ok()) return renamed;
   base::log::info("gave the restored cluster a new id", {{"cluster-id", base::hex(cluster_id)}, base::log::shown()});
   local_.own.cluster_id = cluster_id;
-  log_fingerprint_ = log_fingerprint(config_, parts_.disk);
+  log_fingerprint_ = datadir::log_fingerprint(config_, parts_.disk);
   return {};
 }
 
-void Starter::start(Done done) {
+void Starter::ask(Done done) {
   VERIFY(report().id != base::kNoNode);
   done_ = std::move(done);
+  if (started_at_) return step();  // The answers of the last round are fresh.
   started_at_ = parts_.loop.clock().now();
   begin_round();
 }
@@ -156,9 +157,10 @@ void Starter::add_contact(const std::vector<std::string>& urls) {
 
 void Starter::begin_round() {
   VERIFY(reports_pending_ == 0);
+  parts_.release_directory();
   const base::Instant now = parts_.loop.clock().now();
-  local_.has_listened = now - started_at_ >= kElectionsToListen * std::chrono::milliseconds(config_.election_ms);
-  local_.has_paused = now - started_at_ >= kRollbackPause;
+  local_.has_listened = now - started_at_.value() >= kElectionsToListen * std::chrono::milliseconds(config_.election_ms);
+  local_.has_paused = now - started_at_.value() >= kRollbackPause;
   if (now - backup_read_at_ > kBackupAgeMax) local_.backup.reset();
   if (!parts_.read_backup) local_.backup = std::vector<BackedUpCluster>();
   contacts_asked_ = contacts_.size();
@@ -219,28 +221,23 @@ void Starter::on_report(size_t contact, Result<Report> answer) {
 
 // An operator may restore a backup into the directory of a waiting member, whether it was empty or its data was moved away. And
 // a log may have seemed damaged only because its storage failed for a moment.
-Status Starter::inspect_again_if_due() {
-  const std::string fingerprint = log_fingerprint(config_, parts_.disk);
+bool Starter::is_survey_outdated() {
+  const std::string fingerprint = datadir::log_fingerprint(config_, parts_.disk);
   const bool is_new = std::exchange(log_fingerprint_, fingerprint) != fingerprint;
-  const bool is_due = local_.volume == VolumeState::kDamaged && parts_.loop.clock().now() >= next_inspection_;
-  if (fingerprint.empty() || (!is_new && !is_due)) return {};
-  if (is_new) base::log::info("found a log in the data directory", {{"wal-dir", config_.effective_wal_dir()}});
-  const bool has_listened = local_.has_listened && !is_new;
-  Status inspected = inspect(nullptr);
-  local_.has_listened = has_listened;
-  return inspected;
+  if (fingerprint.empty()) return false;
+  if (is_new) {
+    base::log::info("found a log in the data directory", {{"wal-dir", config_.effective_wal_dir()}});
+    local_.has_listened = false;
+  }
+  return is_new || (local_.volume == VolumeState::kDamaged && parts_.loop.clock().now() >= next_inspection_);
 }
 
+// The directory stays claimed until the decision is carried out.
 void Starter::step() {
   if (const Status claimed = parts_.claim_directory(); !claimed.ok()) {
     return claimed.code() == Code::kUnavailable ? wait(std::string(claimed.text()), "") : finish(claimed);
   }
-  decide_and_act();
-  if (done_) parts_.release_directory();
-}
-
-void Starter::decide_and_act() {
-  if (Status inspected = inspect_again_if_due(); !inspected.ok()) return finish(inspected);
+  if (is_survey_outdated()) return report_progress(Progress::kDirectoryChanged);
   // What is known of the log would be written into a directory that the operator has cleared.
   if (local_.keeps_id() && log_fingerprint_.empty()) {
     return wait("the log in " + config_.effective_wal_dir() + " has disappeared",
@@ -256,7 +253,11 @@ void Starter::decide_and_act() {
   // A quorum may consist of members that the log does not know yet.
   if (local_.is_forced && contacts_asked_ < contacts_.size()) return begin_round();
   VERIFY(!unsaved_ && (local_.volume != VolumeState::kEmpty || contacts_saved_ == contacts_.size()));
-  const Decision decision = decide(local_, contacts_);
+  report_progress(Progress::kAnswered);
+}
+
+void Starter::follow(const Decision& decision, Done done) {
+  done_ = std::move(done);
   if (decision.action != Decision::Action::kReadBackup) {
     local_.proposed_cluster_id = decision.action == Decision::Action::kWait ? decision.cluster_id : 0;
     local_.gave_way = decision.gives_way ? decision.reason : "";
@@ -291,6 +292,7 @@ void Starter::decide_and_act() {
     case Decision::Action::kReadBackup:
       if (!parts_.read_backup) return begin_round();
       set_reason("reading the backup");
+      parts_.release_directory();
       return parts_.read_backup([this](const BackupListing& backup) {
         if (!backup.ok() && local_.keeps_id()) {
           base::log::warn("cannot read the backup to check that this restore is the latest", {{"error", backup.status()}});
@@ -325,6 +327,7 @@ void Starter::send_join_request(const Decision& decision) {
     const std::string why(answer.ok() ? base::trimmed(answer->body).substr(0, kRefusalBytesMax) : answer.status().text());
     wait("not admitted by " + url + " yet: " + why, "if this lasts, check 'etcdctl member list' and the log of that member");
   };
+  parts_.release_directory();
   parts_.members.ask(member_with_urls(decision.urls), std::move(question), kJoinRequestTimeout, on_response);
 }
 
@@ -385,6 +388,7 @@ void Starter::wait(const std::string& reason, const std::string& remedy, bool me
     logged_reason_ = wording;
     logged_at_ = now;
   }
+  parts_.release_directory();
   parts_.loop.after(kRoundInterval, [this] { begin_round(); });
 }
 
@@ -394,7 +398,7 @@ void Starter::finish(Status status) {
     (void)markers_.set_seen_addresses({});
     status = markers_.discard_next_member_id();
   }
-  std::exchange(done_, nullptr)(status);
+  report_progress(status.ok() ? Result<Progress>(Progress::kHasLog) : status);
 }
 
 }  // namespace recovery

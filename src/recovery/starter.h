@@ -1,17 +1,18 @@
-// Runs before a member with --initial-cluster-state auto starts: asks the other members in rounds and carries out what decide()
-// says, until the data directory has a log to start on. All I/O comes in through Parts, so the simulator runs this class
-// unchanged. Owner: its loop.
+// The dealings of a member with --initial-cluster-state auto with the others, until it has a log to start on: asks them in
+// rounds, and carries out what decide() makes of their answers. All I/O comes in through Parts, so the simulator runs this
+// class unchanged. Owner: its loop.
 #pragma once
 
 #include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/loop.h"
 #include "base/rng.h"
 #include "cluster/member_client.h"
-#include "datadir/locked_file.h"
+#include "datadir/survey.h"
 #include "io/disk.h"
 #include "recovery/decision.h"
 
@@ -20,9 +21,17 @@ namespace recovery {
 // Addresses that are asked besides the founders.
 inline constexpr size_t kLearnedContactsMax = 32;
 
+inline constexpr const char* kFirstWaitingReason = "asking the other members";
+
 class Starter {
  public:
-  using Done = std::function<void(const base::Status&)>;
+  enum class Progress {
+    kAnswered,          // local() and contacts() are ready for decide()
+    kDirectoryChanged,  // open() needs a new survey
+    kHasLog,            // the member may run
+  };
+  // Runs once, when no request is in flight. Until then the loop must not run without this object.
+  using Done = std::function<void(const base::Result<Progress>&)>;
   using Listed = std::function<void(const BackupListing&)>;
   // All of it outlives the Starter.
   struct Parts {
@@ -41,11 +50,15 @@ class Starter {
 
   Starter(const cluster::Config& config, Parts parts) : config_(config), parts_(std::move(parts)), rng_(parts_.seed) {}
 
-  // Reads the flags and the data directory. Blocking.
-  base::Status open(const datadir::WaitForLock& wait);
-  // `done` runs once, when no request is in flight; ok: open_data_dir() may be called. Until then the loop must not run without
-  // this object. REQUIRES: open() succeeded.
-  void start(Done done);
+  // Takes in the flags and the survey. Blocking.
+  base::Status open(const datadir::Survey& survey);
+  // Gets answers to that survey. REQUIRES: open() succeeded.
+  void ask(Done done);
+  // Carries out the decision, and then asks again if that is needed. REQUIRES: it is about the answers just given.
+  void follow(const Decision& decision, Done done);
+
+  const LocalState& local() const { return local_; }
+  const std::vector<Contact>& contacts() const { return contacts_; }
 
   // The answer to GET kReportPath.
   Report report() const { return local_.report(); }
@@ -55,16 +68,15 @@ class Starter {
   const std::string& reason() const { return reason_; }
 
  private:
-  base::Status inspect(const datadir::WaitForLock& wait);
+  base::Status inspect(const datadir::Survey& survey);
   base::Status rename_cluster(uint64_t cluster_id);
   void add_contact(const std::vector<std::string>& urls);
   void begin_round();
   void request_report(size_t contact, std::string_view path);
   void ask_if_removed(size_t contact, Report report);
   void on_report(size_t contact, base::Result<Report> answer);
-  base::Status inspect_again_if_due();
+  bool is_survey_outdated();
   void step();
-  void decide_and_act();
   void send_join_request(const Decision& decision);
   base::Status save_markers();
   base::Status take_next_id();
@@ -72,6 +84,7 @@ class Starter {
   void set_reason(const std::string& reason, bool meets_other_history = false);
   void wait(const std::string& reason, const std::string& remedy, bool meets_other_history = false);
   void finish(base::Status status);
+  void report_progress(const base::Result<Progress>& progress) { std::exchange(done_, nullptr)(progress); }
 
   const cluster::Config& config_;
   Parts parts_;
@@ -86,8 +99,9 @@ class Starter {
   std::string log_fingerprint_;    // of the log that was last inspected
   size_t reports_pending_ = 0;
   std::vector<BackedUpCluster> last_listing_;
-  base::Instant started_at_{}, backup_read_at_{}, logged_at_{}, next_inspection_{};
-  std::string reason_ = "asking the other members", logged_reason_;
+  std::optional<base::Instant> started_at_;  // nullopt: nobody was asked yet
+  base::Instant backup_read_at_{}, logged_at_{}, next_inspection_{};
+  std::string reason_ = kFirstWaitingReason, logged_reason_;
 };
 
 }  // namespace recovery

@@ -75,10 +75,11 @@ class StoreReplacement {
     return done;
   }
 
-  // Leaves no store, so that the start applies the log from its first entry.
+  // Leaves no store, so that the start applies the log from its first entry. Only beside a running Go member that cannot give
+  // a snapshot: a replay need not repeat the results of the first time, and only a comparison with a peer shows that.
   Status from_own_log() {
     VERIFY(!plan_.has_diverged);
-    const Result<datadir::OpenedLog> log = datadir::open_log_for_replay(config_, disk_, Index(0), nullptr);
+    const Result<storage::Wal::Read> log = datadir::read_log_for_replay(config_, disk_, Index(0));
     if (!log.ok()) return log.status();
     stage_ = Stage::kHasReplacement;
     Status done = lock_old_store();
@@ -101,11 +102,13 @@ class StoreReplacement {
     bool is_removed = false;
     const Result<storage::SnapFile> fetched = describe_database(&is_removed);
     if (!fetched.ok()) return {is_removed ? Outcome::kRemoved : Outcome::kFailed, fetched.status()};
-    const auto validate = [&](const storage::WalContents& log) { return check_same_history(log, *fetched); };
-    const Result<datadir::OpenedLog> log =
-        fetched->index < plan_.log_start
-            ? datadir::open_log_for_replay(config_, disk_, fetched->index, validate)
-            : storage::Wal::open_newest(disk_, config_.effective_wal_dir(), datadir::wal_options(config_), validate);
+    const std::string wal_dir = config_.effective_wal_dir();
+    const storage::WalOptions options = datadir::wal_options(config_);
+    Result<storage::Wal::Read> read = fetched->index < plan_.log_start
+                                          ? datadir::read_log_for_replay(config_, disk_, fetched->index)
+                                          : storage::Wal::read_newest(disk_, wal_dir, options);
+    if (Status same = read.ok() ? check_same_history(read->contents, *fetched) : read.status(); !same.ok()) return same;
+    const Result<storage::Wal::Opened> log = storage::Wal::open(disk_, wal_dir, std::move(*read), options);
     if (!log.ok()) return log.status();
     Status done = import();
     if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
@@ -153,7 +156,7 @@ class StoreReplacement {
     VERIFY(stage_ == Stage::kHasReplacement);
     if (disk_.stat(store_).ok()) {
       Result<std::unique_ptr<io::File>> lock =
-          datadir::open_locked(disk_, io::join(store_, "LOCK"), io::OpenMode::kCreate, nullptr);
+          datadir::open_locked(disk_, config_.paths().store_lock(), io::OpenMode::kCreate, nullptr);
       if (!lock.ok()) return lock.status();
       store_lock_ = std::move(*lock);
     }
@@ -222,8 +225,8 @@ class StoreReplacement {
   const RepairPlan& plan_;
   const base::Instant started_at_ = clock_.now();
   const std::string store_ = config_.paths().store();
-  const std::string importing_ = store_ + datadir::kImportingSuffix;
-  const std::string fetched_ = io::join(config_.member_dir(), datadir::kFetchedDatabaseName);
+  const std::string importing_ = config_.paths().next_store();
+  const std::string fetched_ = config_.paths().fetched_database();
   Stage stage_ = Stage::kBegun;
   std::string cluster_version_;           // in the fetched database
   std::unique_ptr<io::File> store_lock_;  // null: there is no old store
@@ -257,10 +260,7 @@ RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const b
   const bool will_be_compared = has_running_peer || has_unconfirmed_peer;
   if ((will_be_compared || plan.may_use_own_log) && !plan.has_diverged) {
     Status done = StoreReplacement(config, disk, clock, plan).in_place();
-    if (!done.ok()) {
-      done = will_be_compared ? Status() : datadir::check_whole_log_replay(config, disk, plan.last_index);
-      if (done.ok()) done = StoreReplacement(config, disk, clock, plan).from_own_log();
-    }
+    if (!done.ok() && will_be_compared) done = StoreReplacement(config, disk, clock, plan).from_own_log();
     if (done.ok()) return done;
     reasons += (reasons.empty() ? "" : "; ") + std::string(datadir::kOwnLogSource) + ": " + datadir::cause_of(done);
   }

@@ -36,7 +36,7 @@ struct RepairPlan {
   bool has_diverged = false;
   datadir::Lineage lineage = {};
   base::Index last_index{};
-  bool may_use_own_log = false;  // also without a running peer
+  bool may_use_own_log = false;  // for the damaged parts, also without a running peer
 };
 
 // The result of fetching a snapshot, or of a whole attempt to repair.

@@ -5,9 +5,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "datadir/data_dir.h"
-#include "datadir/directory_state.h"
 #include "datadir/member_log.h"
-#include "datadir/repair/log_repair.h"
 #include "datadir/repair/set_aside.h"
 #include "recovery/staged_restore.h"
 #include "storage/recovery_advice.h"
@@ -19,8 +17,6 @@ using base::Code;
 using base::Result;
 using base::Status;
 using Names = std::vector<std::string>;
-
-constexpr size_t kFingerprintBytes = 4096;
 
 Result<Names> list_if_present(io::Disk& disk, const std::string& dir) {
   Result<Names> names = disk.list(dir);
@@ -93,44 +89,40 @@ Status set_log_aside(io::Disk& disk, const std::string& wal_dir, const std::stri
   return rename_log_files(disk, wal_dir, suffix);
 }
 
-Status inspect_volume(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const datadir::WaitForLock& wait,
-                      LocalState* local) {
-  const datadir::Markers markers(disk, config.member_dir());
-  if (Status readable = markers.check_readable(); !readable.ok()) return readable;
-  Result<datadir::DirectoryState> state = datadir::classify_directory(config, disk, wait);
-  if (datadir::repair_log_if_damaged(config, disk, clock, wait, state)) state = datadir::classify_directory(config, disk, wait);
-  if (!state.ok()) return state.status();
-  using Log = datadir::DirectoryState::Log;
-  local->is_forced = config.force_new_cluster && (state->log == Log::kSound || state->log == Log::kDamaged);
-  local->log_is_empty = state->log_is_empty;
-  local->own.lineage = state->lineage;
-  if (state->log == Log::kNone) {
+void describe_volume(const cluster::Config& config, const datadir::Survey& found, LocalState* local) {
+  using LogState = datadir::Survey::Log::State;
+  const datadir::Survey::Log& log = found.log;
+  local->is_forced = config.force_new_cluster && (log.state == LogState::kSound || log.state == LogState::kDamaged);
+  local->log_is_empty = log.is_empty;
+  local->own.lineage = found.marks.lineage;
+  if (log.state == LogState::kNone) {
     local->volume = VolumeState::kEmpty;
-  } else if (state->log != Log::kSound) {
-    mark_damaged(local, state->log_damage);
-    if (state->has_unfinished_restore) local->damage = state->log_damage;  // It names its own remedy.
-  } else if (state->log_is_empty && !markers.first_start().ok()) {
+  } else if (log.state != LogState::kSound) {
+    mark_damaged(local, log.error.text());
+    // An unfinished restore names its own remedy.
+    if (log.error.code() == Code::kFailedPrecondition) local->damage = log.error.text();
+  } else if (log.is_empty && !found.marks.has_first_start) {
     mark_damaged(local, "the log in " + config.effective_wal_dir() + " is empty");
   } else {
     local->volume = VolumeState::kLog;
+    const datadir::StoreHead& head = found.store.head;
     Report& own = local->own;
-    own.id = state->self;
-    own.cluster_id = state->cluster_id;
-    own.term = state->term;
-    own.last_index = state->last_index;
-    own.last_term = state->last_term;
-    own.last_write = state->last_write;
-    own.revision = state->revision;
-    own.members = state->peers;
+    own.id = log.self;
+    own.cluster_id = log.cluster_id;
+    own.term = log.term;
+    own.last_index = log.last_index;
+    own.last_term = log.last_term;
+    own.last_write = log.last_write;
+    own.revision = head.revision;
+    own.members = log.peers;
     std::erase_if(own.members, [](const cluster::Member& peer) { return peer.id == base::kNoNode || peer.peer_urls.empty(); });
-    local->known_as = state->known_as;
-    if (markers.first_start().ok()) own.lineage.is_pending = false;
-    if (own.lineage.is_pending) local->restored_voters = state->restored_voters;
-    if (!local->is_forced) local->exclusion = markers.exclusion();
-    if (!local->is_forced && state->is_removed) local->exclusion = removal_of(own.id);
-    local->replaced_clusters = markers.replaced_clusters(config.backup_url);
+    local->known_as = log.known_as;
+    if (found.marks.has_first_start) own.lineage.is_pending = false;
+    if (own.lineage.is_pending) local->restored_voters = log.restored_voters;
+    const bool is_removed = head.removed.contains(own.id) && !head.members.contains(own.id);
+    if (!local->is_forced) local->exclusion = is_removed ? removal_of(own.id) : found.marks.exclusion;
+    local->replaced_clusters = found.marks.replaced_clusters;
   }
-  return markers.check_readable();
 }
 
 Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const datadir::Bootstrap& bootstrap) {
@@ -138,20 +130,6 @@ Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const 
   if (done.ok()) done = datadir::Markers(disk, config.member_dir()).set_first_start(bootstrap);
   if (done.ok()) done = datadir::create_empty_log(config, disk, bootstrap.self, bootstrap.cluster_id);
   return done;
-}
-
-// The first records of a log name its member and its cluster, and a restored one is renamed when it is inspected.
-std::string log_fingerprint(const cluster::Config& config, io::Disk& disk) {
-  const Result<Names> names = list_if_present(disk, config.effective_wal_dir());
-  std::string fingerprint;
-  for (const std::string& name : names.ok() ? *names : Names()) {
-    if (!name.ends_with(".wal")) continue;
-    fingerprint += name;
-    const auto file = disk.open(io::join(config.effective_wal_dir(), name), io::OpenMode::kRead);
-    std::string head(kFingerprintBytes, '\0');
-    if (file.ok() && (*file)->read_at(0, head.data(), head.size()).ok()) fingerprint += head;
-  }
-  return fingerprint;
 }
 
 }  // namespace recovery

@@ -1,4 +1,4 @@
-// Reads a volume for the decision, sets old data aside and creates the log of a new member. Blocking. Every step may be
+// Describes a volume for the decision, sets old data aside and creates the log of a new member. Blocking. Every step may be
 // interrupted by a power failure and repeated.
 //
 //   <data-dir>/member.set-aside-N        an earlier member directory; files in a separate --wal-dir get the same suffix
@@ -7,15 +7,14 @@
 #include <string>
 #include <string_view>
 
-#include "datadir/locked_file.h"
+#include "datadir/survey.h"
 #include "io/disk.h"
 #include "recovery/decision.h"
 
 namespace recovery {
 
-// Fills in the volume's part of `local`. Repairs a damaged log if it can. A damaged store with a sound log is kLog.
-base::Status inspect_volume(const cluster::Config& config, io::Disk& disk, const base::Clock& clock,
-                            const datadir::WaitForLock& wait, LocalState* local);
+// Fills in the volume's part of `local`. A damaged store with a sound log is kLog. REQUIRES: the log's state is known.
+void describe_volume(const cluster::Config& config, const datadir::Survey& found, LocalState* local);
 
 // Renames the member directory and the files of a separate --wal-dir, if there are any.
 base::Status set_member_aside(const cluster::Config& config, io::Disk& disk);
@@ -24,8 +23,5 @@ base::Status set_log_aside(io::Disk& disk, const std::string& wal_dir, const std
 // Renames what is left of an earlier member, and creates an empty log for `bootstrap`.
 // REQUIRES: the volume is empty, or a cluster has admitted this member.
 base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const datadir::Bootstrap& bootstrap);
-
-// Differs between two logs, and is empty without one. A waiting member notices a restore into its directory by it.
-std::string log_fingerprint(const cluster::Config& config, io::Disk& disk);
 
 }  // namespace recovery

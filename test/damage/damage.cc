@@ -25,7 +25,6 @@
 #include "datadir/data_dir.h"
 #include "datadir/small_files.h"
 #include "io/mem_disk.h"
-#include "lifecycle/steps.h"
 #include "member/maintenance/database_export.h"
 #include "member/metrics.h"
 #include "member/node.h"
@@ -34,6 +33,7 @@
 #include "sim/harness/sim_loop.h"
 #include "storage/bolt/buckets.h"
 #include "unit/sized.h"
+#include "unit/start.h"
 
 namespace {
 
@@ -83,9 +83,15 @@ class Machine {
   Machine(io::Disk& disk, uint64_t seed) : rng_(seed), config_(config()), disk_(disk) {}
 
   Status boot() {
-    using namespace std::chrono_literals;
+    const auto repair = [this](const recovery::RepairPlan& plan) {
+      return recovery::repair_store(config_, disk_, base::RealClock(), plan, nullptr, 0).error;
+    };
+    return StartShell::start(config_, disk_,
+                             {[this](const cluster::Config&, auto files) { return open(std::move(files)); }, repair});
+  }
+  Status open(datadir::SurveyedFiles files) {
     metrics_ = std::make_unique<member::Metrics>(config_);
-    Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::PeerGetter());
+    Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::PeerGetter(), std::move(files));
     if (!data.ok()) return data.status();
     auto node =
         member::Node::open(config_, {loop_, disk_worker_, helper_worker_, disk_, rng_.next(), *metrics_}, std::move(*data));
@@ -342,21 +348,9 @@ Flip choose(base::Rng& rng, const Image& image) {
   return {file->path, rng.below(reach), static_cast<uint8_t>(1u << rng.below(8))};
 }
 
-// The steps of a start that has failed with `error`, up to the next attempt to open the member.
-bool repair(io::Disk& disk, const Status& error) {
-  const base::RealClock clock;
-  lifecycle::StateMachine start(config());
-  start.step(lifecycle::event::Inspected());
-  start.step(lifecycle::event::OpenFailed{error});
-  start.step(lifecycle::inspect(config(), disk, clock, nullptr, error));
-  if (start.state() != lifecycle::State::kRepairing) return !start.has_ended();
-  return recovery::repair_store(config(), disk, clock, start.plan(), nullptr, 0).ok();
-}
-
 void start_member(io::Disk& disk, FILE* out) {
   auto* machine = new Machine(disk, 1);
-  Status booted = machine->boot();
-  if (!booted.ok() && repair(disk, booted)) booted = machine->boot();
+  const Status booted = machine->boot();
   if (!booted.ok()) {
     std::fprintf(out, "REFUSED %s\n", std::string(booted.text()).c_str());
     return;

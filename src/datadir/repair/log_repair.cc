@@ -14,6 +14,7 @@
 #include "datadir/data_dir.h"
 #include "datadir/found_store.h"
 #include "datadir/markers.h"
+#include "datadir/member_log.h"
 #include "datadir/proof/same_history.h"
 #include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/repair_history.h"
@@ -181,33 +182,6 @@ Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clo
                                        base::log::Field::duration("took", took.count()),
                                        base::log::shown()});
   return {};
-}
-
-Status check_log_repair(const cluster::Config& config, io::Disk& disk) {
-  io::OverlayDisk unchanged(disk);
-  return LogRepair(config, unchanged).examine(nullptr);
-}
-
-bool repair_log_if_damaged(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
-                           const Result<DirectoryState>& directory) {
-  const bool is_damaged =
-      directory.ok() ? directory->log == DirectoryState::Log::kDamaged : directory.status().cause() == base::Cause::kIoError;
-  if (!is_damaged || !config.self_repair) return false;
-  if (!directory.ok()) {
-    const auto is_unreadable = [&] {
-      return visit_log(config, disk, [](const storage::WalContents&) { return Status(); }).cause() == base::Cause::kIoError;
-    };
-    if (!wait || !is_unreadable()) return false;
-    base::log::warn("cannot read the log; trying again before it counts as damaged", {{"error", directory.status()}});
-    for (const base::Instant end = clock.now() + storage::kIoErrorPatience; clock.now() < end;) {
-      if (!wait()) return false;
-      if (!is_unreadable()) return true;
-    }
-  }
-  const Status damage = directory.ok() ? Status(Code::kDataLoss, directory->log_damage) : directory.status();
-  const Status repaired = repair_log(config, disk, clock, wait, cause_of(damage));
-  if (!repaired.ok()) base::log::info("cannot repair the log from the store", {{"reason", cause_of(repaired)}});
-  return repaired.ok();
 }
 
 void set_old_segments_aside(io::Disk& disk, const std::string& wal_dir) {

@@ -13,7 +13,6 @@
 
 #include "base/clock.h"
 #include "cluster/config.h"
-#include "datadir/directory_state.h"
 #include "datadir/locked_file.h"
 #include "io/disk.h"
 
@@ -22,14 +21,6 @@ namespace datadir {
 // `cause` is for the log and the history. An error says why the log cannot be repaired, or that it is sound.
 base::Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
                         const std::string& cause);
-
-// Ok if repair_log() would succeed. Changes nothing.
-base::Status check_log_repair(const cluster::Config& config, io::Disk& disk);
-
-// For a start, with what classify_directory() has returned. True if the log was repaired, or can be read again
-// after an I/O error, for which it calls `wait`. Otherwise it logs why not.
-bool repair_log_if_damaged(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
-                           const base::Result<DirectoryState>& directory);
 
 // After Wal::encode_restart(): moves all segments but the last to `wal_dir`/damaged.set-aside-N. Failures are logged.
 void set_old_segments_aside(io::Disk& disk, const std::string& wal_dir);

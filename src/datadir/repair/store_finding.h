@@ -11,7 +11,6 @@ namespace datadir {
 struct StoreFinding {
   std::string cause;
   bool is_divergence = false;  // the store is readable, but its data differs from the majority
-  bool has_no_donor = false;   // a running member has asked its peers already
 };
 
 // The text of an error about damage, without its advice for a manual recovery.

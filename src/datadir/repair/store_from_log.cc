@@ -8,10 +8,8 @@
 
 #include "cluster/paths.h"
 #include "datadir/data_dir.h"
-#include "datadir/directory_state.h"
 #include "datadir/found_store.h"
-#include "datadir/markers.h"
-#include "datadir/member_database.h"
+#include "datadir/member_log.h"
 #include "datadir/proof/logged_puts.h"
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/set_aside.h"
@@ -28,15 +26,6 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kRewrittenValuesMax = 100'000;  // at a time
-// A replay writes all history again, and may be faster than its compactions free space. The rows of very short keys and values
-// take more than twice the bytes of their entries.
-constexpr uint64_t kReplayRoomFactor = 3;
-
-bool is_request_of_member_or_client(const storage::WalEntry& entry) {
-  if (entry.type != storage::kEntryNormal || entry.data == nullptr || entry.data->empty()) return false;
-  wire::InternalRequest request;
-  return !wire::parse(*entry.data, request) || request.op != wire::Op::kClusterVersionSet;
-}
 
 // LevelDB's own logs hold the writes that are not in a table yet.
 enum class Cut { kAtDamage, kAllRecentWrites };
@@ -94,8 +83,8 @@ Result<Index> repair_with(const cluster::Config& config, io::Disk& disk, Cut cut
     if (!*was_cut && *rewritten == 0) return Status(Code::kFailedPrecondition, "its recent writes and its values are sound");
     return store.head.index;
   }
-  io::OverlayDisk unchanged(disk);
-  const Status replayed = open_log_for_replay(config, unchanged, store.head.index, fits).status();
+  const Result<storage::Wal::Read> older = read_log_for_replay(config, disk, store.head.index);
+  const Status replayed = older.ok() ? fits(older->contents) : older.status();
   return replayed.ok() ? Result<Index>(store.head.index) : replayed;
 }
 
@@ -156,34 +145,6 @@ Result<Index> repair_store_in_place(const cluster::Config& config, io::Disk& dis
     if (error.code() == Code::kFailedPrecondition) break;
   }
   return error;
-}
-
-Status check_whole_log_replay(const cluster::Config& config, io::Disk& disk, Index last) {
-  const Status not_whole(Code::kFailedPrecondition, "the log is not known to be whole");
-  const Lineage lineage = Markers(disk, config.member_dir()).lineage(base::kNoNode);
-  if (!lineage.has_begun() || lineage.is_restored() || MemberDatabase(disk, config.member_dir()).has_outdated())
-    return not_whole;
-  Index next(1);
-  storage::WalEntry first_request;
-  uint64_t bytes = 0;
-  const auto on_entry = [&](const storage::WalEntry& entry) -> Result<bool> {
-    if (entry.index > next) return Status(Code::kNotFound, "a received snapshot has left a gap");
-    if (entry.index <= first_request.index) first_request = {};  // A later leader has replaced it.
-    if (first_request.data == nullptr && is_request_of_member_or_client(entry)) first_request = entry;
-    bytes += entry.data != nullptr ? entry.data->size() : 0;
-    next = entry.index + 1;
-    return next > last;
-  };
-  if (!storage::Wal::scan(disk, config.effective_wal_dir(), Index(0), {on_entry, [](const storage::WalSnapshot&) {}}).ok()) {
-    return not_whole;
-  }
-  // A lineage that began later, as after Go etcd, does not know what the store held before the first entry.
-  if (first_request.data == nullptr || digest_of_entry(*first_request.data) != lineage.founding) return not_whole;
-  const Result<uint64_t> room = disk.free_bytes(config.member_dir());
-  const uint64_t needed = kReplayRoomFactor * bytes + store_reserve_bytes(kReplayRoomFactor * bytes);
-  if (!room.ok() || *room >= needed) return room.status();
-  return Status(Code::kResourceExhausted, "the log can rebuild the store without loss once the disk has " +
-                                              std::to_string(needed / 1'000'000 + 1) + " MB free");
 }
 
 }  // namespace datadir

@@ -26,9 +26,4 @@ base::Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& dis
 // it. kFailedPrecondition: no such damage was found.
 base::Result<base::Index> repair_store_in_place(const cluster::Config& config, io::Disk& disk);
 
-// Ok if the log has every entry from an empty store up to `last`, and no Go etcd has applied any of them. Our replay of Go's
-// entries need not give Go's results, and only a peer could show that. kResourceExhausted: only disk space is lacking. The
-// member may be running.
-base::Status check_whole_log_replay(const cluster::Config& config, io::Disk& disk, base::Index last);
-
 }  // namespace datadir

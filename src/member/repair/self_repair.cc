@@ -26,10 +26,7 @@ constexpr base::Duration kCorruptAlarmRestartDelay = std::chrono::seconds(10);
 constexpr int kDonorPauseFactor = 10;
 constexpr base::Duration kDonorPauseMin = std::chrono::seconds(1), kDonorPauseMax = std::chrono::seconds(60);
 constexpr base::Duration kDonorHashTimeout = std::chrono::seconds(5);  // plus the time to read the store
-// The peers get this long to answer for a hash. Each member waits for the next step of this before it replays its own log, so
-// that they do not all close at once.
-constexpr base::Duration kDonorPatience = std::chrono::seconds(3), kReplayStagger = std::chrono::seconds(10);
-constexpr base::Duration kReplayRetryPause = std::chrono::seconds(10);  // for want of disk space
+constexpr base::Duration kDonorPatience = std::chrono::seconds(3);     // for an answer, before the own log is tried
 constexpr uint64_t kRewrittenRangeBytes = 64u << 20;  // of the values after a damaged one, which may share its block
 constexpr std::string_view kStoreDamageState = "store damage";
 
@@ -51,8 +48,9 @@ SelfRepair::SelfRepair(Parts parts)
   environment_.metrics.repairs.set_total(history_.total);
 }
 
-void SelfRepair::set_restart(Restart restart, base::Duration pause) {
+void SelfRepair::set_restart(Restart restart, const datadir::FailedRepairs& failed) {
   restart_ = std::move(restart);
+  const base::Duration pause = history_.backoff(clock_.unix_ns() / 1'000'000, failed);
   restart_not_before_ = std::max(restart_not_before_, clock_.now() + pause);
 }
 
@@ -117,7 +115,6 @@ void SelfRepair::on_still_damaged(const base::Status& damage, const DamagedValue
 
 void SelfRepair::on_sound() {
   is_confirmed_ = false;
-  replay_at_ = base::Instant::max();
   tried_damage_.clear();
   failing_since_.reset();
   logged_value_ = {};
@@ -147,21 +144,20 @@ std::optional<datadir::StoreFinding> SelfRepair::repair_cause() const {
 void SelfRepair::tick(base::Instant now) {
   if (is_ending_) return;
   if (now >= check_log_again_at_) scrubber_.check_log();
-  if (wants_own_log(now)) try_own_log();
+  if (wants_own_log(now)) rewrite_values();
   if (now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
   if (divergence_ != nullptr && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart();
   if (!wants_donor()) return;
-  if (now >= replay_at_) return restart(/*has_no_donor=*/true);
   for (const cluster::Member& peer : cluster::other_members(membership_)) {
     if (now >= next_hash_at_[peer.id] && environment_.peers->active_since(peer.id)) ask_for_hash(peer);
   }
 }
 
-// A member with a damaged log would not come back. A back-off is spent in service.
+// A member with a damaged log would not come back.
 bool SelfRepair::wants_donor() const {
   return is_confirmed_ && divergence_ == nullptr && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
-         parts_.has_room_for_copy() && clock_.now() >= backs_off_until_;
+         parts_.has_room_for_copy();
 }
 
 // Go etcd and earlier releases have this page too. A peer that does not know of its own damage finds it here.
@@ -177,54 +173,34 @@ void SelfRepair::ask_for_hash(const cluster::Member& peer) {
   fetch_hash(*environment_.members, membership_.cluster_id(), peer, 0, timeout, on_answer);
 }
 
-// Once for each damage unless space is lacking, and only while no peer is about to answer.
+// Once for each damage, and only while no peer is about to answer.
 bool SelfRepair::wants_own_log(base::Instant now) const {
-  if (!is_confirmed_ || !config_.self_repair || divergence_ != nullptr || now < try_own_log_at_ || parts_.store == nullptr)
+  if (!is_confirmed_ || !config_.self_repair || divergence_ != nullptr || is_rewriting_ || damaged_value_.row.empty())
     return false;
   const auto is_asked = [](const auto& peer) { return peer.second == base::Instant::max(); };
   const bool awaits_peer = now < confirmed_at_ + kDonorPatience || std::ranges::any_of(next_hash_at_, is_asked);
   return (membership_.members().size() <= 1 || !awaits_peer) && tried_damage_ != store_damage();
 }
 
-void SelfRepair::try_own_log() {
-  struct Found {
-    size_t rewritten = 0;
-    base::Status replay{base::Code::kAborted, "not needed"};
-  };
-  const auto found = std::make_shared<Found>();
+void SelfRepair::rewrite_values() {
+  const auto rewritten = std::make_shared<size_t>(0);
   tried_damage_ = store_damage();
-  try_own_log_at_ = base::Instant::max();
-  scrub_worker(environment_)
-      .submit(
-          [found, &config = config_, &disk = environment_.files, &store = *parts_.store, row = damaged_value_.row,
-           last = parts_.saved_index()] {
-            const base::Result<size_t> rewritten =
-                row.empty() ? size_t{0}
-                            : datadir::rewrite_values(store, disk, config.effective_wal_dir(), row, kRewrittenRangeBytes);
-            found->rewritten = rewritten.ok() ? *rewritten : 0;
-            if (found->rewritten == 0) found->replay = datadir::check_whole_log_replay(config, disk, last);
-          },
-          [this, found] {
-            try_own_log_at_ = clock_.now();
-            const auto& members = membership_.members();
-            const auto rank = std::distance(members.begin(), members.lower_bound(membership_.self()));
-            const base::Instant turn = std::min(replay_at_, clock_.now() + rank * kReplayStagger);
-            replay_at_ = found->replay.ok() && is_confirmed_ ? turn : base::Instant::max();
-            if (found->replay.code() == base::Code::kResourceExhausted) {
-              base::log::warn("cannot repair the store yet", {{"error", found->replay}});
-              tried_damage_.clear();
-              try_own_log_at_ += kReplayRetryPause;
-            }
-            if (is_ending_ || found->rewritten == 0) return;
-            on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, datadir::kOwnLogSource);
-          });
+  is_rewriting_ = true;
+  const auto rewrite = [rewritten, &disk = environment_.files, &store = *parts_.store, row = damaged_value_.row,
+                        wal_dir = config_.effective_wal_dir()] {
+    const base::Result<size_t> count = datadir::rewrite_values(store, disk, wal_dir, row, kRewrittenRangeBytes);
+    if (count.ok()) *rewritten = *count;
+  };
+  scrub_worker(environment_).submit(rewrite, [this, rewritten] {
+    is_rewriting_ = false;
+    if (is_ending_ || *rewritten == 0) return;
+    on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, datadir::kOwnLogSource);
+  });
 }
 
-void SelfRepair::restart(bool has_no_donor) {
+void SelfRepair::restart() {
   is_ending_ = true;
-  datadir::StoreFinding cause = repair_cause().value_or(datadir::StoreFinding());
-  cause.has_no_donor = has_no_donor;
-  environment_.loop.post([this, cause] { restart_(cause); });
+  environment_.loop.post([this, cause = repair_cause().value_or(datadir::StoreFinding())] { restart_(cause); });
 }
 
 // --- other files ---

@@ -4,8 +4,7 @@
 //                2. The store is read again (store_check.h). The finding ends when all of it can be read.
 //                3. While the damage lasts, the peers are asked for a hash, which makes them read all of their values.
 //                4. When one has answered, the lifecycle closes the member and repairs the store (recovery/store_repair.h).
-//                   If none answers, the member's own log is tried: a value is written again at once, and for other damage
-//                   the member closes if its log is whole (datadir/repair/store_from_log.h).
+//                   If none answers, damaged values are written again from the member's own log (store_from_log.h).
 //   damaged log  The log in memory is written to a new segment, and the older ones are set aside.
 //   divergence   The verdict is recorded (datadir/repair/divergence_mark.h), the member refuses clients, and step 4 follows.
 //
@@ -55,9 +54,9 @@ class SelfRepair {
 
   explicit SelfRepair(Parts parts);
 
-  // `restart` is called once, for step 4, and not before `pause` is over. Without it, damage is only reported.
+  // `restart` is called once, for step 4, and not before the back-off is over. Without it, damage is only reported.
   using Restart = std::function<void(const datadir::StoreFinding& cause)>;
-  void set_restart(Restart restart, base::Duration pause = {});
+  void set_restart(Restart restart, const datadir::FailedRepairs& failed = {});
   // False if the store carries the verdict of an earlier run that it has diverged.
   bool start();
   void stop();
@@ -90,8 +89,8 @@ class SelfRepair {
   bool wants_donor() const;
   void ask_for_hash(const cluster::Member& peer);
   bool wants_own_log(base::Instant now) const;
-  void try_own_log();
-  void restart(bool has_no_donor = false);
+  void rewrite_values();
+  void restart();
 
   const Parts parts_;
   const cluster::Config& config_ = parts_.config;
@@ -99,8 +98,6 @@ class SelfRepair {
   const base::Clock& clock_ = environment_.loop.clock();
   const cluster::Membership& membership_ = parts_.membership;
   datadir::RepairHistory history_;
-  // Computed once, because the history's times may lie in the future of a clock that was set back.
-  const base::Instant backs_off_until_ = clock_.now() + history_.backoff(clock_.unix_ns() / 1'000'000);
   const std::optional<std::string> earlier_mark_;  // from before this member was opened
   // The start could not repair this diverged store, so another one would not either, unless the member was alone.
   const bool was_declined_;
@@ -119,8 +116,7 @@ class SelfRepair {
   DamagedValue damaged_value_, logged_value_;
   std::string tried_damage_;                                 // the last one for which the own log was tried
   base::Instant check_log_again_at_ = base::Instant::max();  // after an I/O error
-  base::Instant try_own_log_at_{};
-  base::Instant replay_at_ = base::Instant::max();  // this member's turn, once its log was found whole
+  bool is_rewriting_ = false;
   std::map<base::NodeId, base::Instant> next_hash_at_;
 
   std::unique_ptr<datadir::Verdict> divergence_;  // null: the member has not diverged

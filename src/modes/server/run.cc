@@ -50,7 +50,7 @@ class Process {
   asio::io_context loop_;
   asio::signal_set signals_{loop_, SIGINT, SIGTERM};
   asio::steady_timer extension_timer_{loop_}, ready_file_timer_{loop_}, slow_start_timer_{loop_};
-  std::atomic<State> state_{State::kInspecting};
+  std::atomic<State> state_{State::kOpening};
   std::atomic<bool> was_ready_{false};
   lifecycle::Failure failure_;  // read after the member's thread has ended
   base::Status ready_file_error_;
@@ -59,6 +59,7 @@ class Process {
 
 void Process::on_state(State state, const lifecycle::Failure& failure) {
   const State before = state_.exchange(state);
+  if (state == before) return;
   if (state == State::kRepairing) (void)notify_service_manager("STATUS=repairing the store from a peer");
   if (state == State::kHalted) (void)notify_service_manager("STATUS=the data directory is gone; see the log");
   if (before == State::kRepairing) (void)notify_service_manager("STATUS=");
@@ -93,8 +94,7 @@ void Process::extend_start_timeout() {
   extension_timer_.async_wait([this](const asio::error_code& error) {
     if (error || was_ready_) return;
     const State state = state_;
-    if (state == State::kInspecting || state == State::kOpening || state == State::kRepairing)
-      (void)notify_service_manager(kExtension);
+    if (state == State::kOpening || state == State::kRepairing) (void)notify_service_manager(kExtension);
     extend_start_timeout();
   });
 }
@@ -106,7 +106,7 @@ void Process::explain_slow_start(std::string_view last_reason) {
     if (error || was_ready_) return;
     const State state = state_;
     std::string_view reason = last_reason;
-    if (state == State::kInspecting || state == State::kOpening) reason = "still opening the data directory";
+    if (state == State::kOpening) reason = "still opening the data directory";
     if (state == State::kServing) reason = "waiting for a majority of the members, or catching up with them";
     if (reason != last_reason) base::log::notice(reason);
     explain_slow_start(reason);

@@ -4,8 +4,8 @@
 #include "cli/progress_line.h"
 #include "datadir/data_dir_check.h"
 #include "datadir/found_store.h"
-#include "datadir/repair/start_prediction.h"
 #include "io/real_disk.h"
+#include "lifecycle/prediction.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
 
@@ -49,9 +49,8 @@ Exit run_check(const Invocation& invocation, std::string wal_dir) {
     invocation.terminal.out << "ok\n";
     return Exit();
   }
-  if (const std::string start = datadir::predict_start(datadir::config_of_directory(data_dir, wal_dir), disk); !start.empty()) {
-    invocation.terminal.out << "next start: " << start << "\n";
-  }
+  invocation.terminal.out << "next start: " << lifecycle::predict_start(datadir::config_of_directory(data_dir, wal_dir), disk)
+                          << "\n";
   return fail(kExitError, "check of " + data_dir + " found " + std::to_string(report->problems.size()) + " problems");
 }
 

@@ -22,7 +22,7 @@
 #include "base/log.h"
 #include "cli/progress_line.h"
 #include "datadir/data_dir.h"
-#include "datadir/directory_state.h"
+#include "datadir/survey.h"
 #include "io/directory_lock.h"
 #include "io/real_disk.h"
 #include "io/tree.h"

@@ -187,34 +187,14 @@ class OneMember(unittest.TestCase):
         wait_until("the end of the finding", lambda: ("damaged", member.name) not in doctor(member))
         self.check_goes_on()
 
-    def test_a_whole_log_rebuilds_the_store(self):
-        member = self.start(*SMALL_LOG)
-        stop(member)
-        stop(member.start())  # The start writes a table.
-        overwrite(store_of(member), self.data[b"key13"], "*.ldb")
-        member.start()
-        self.assertEqual(wait_until("all data", lambda: contents(member)), self.data)
-        self.assertEqual((repairs_of(member), set_aside(member)), (["its own log"], ["store.set-aside-1"]))
-        self.check_goes_on()
-
-    def test_a_log_that_is_not_whole_does_not(self):
+    def test_a_lost_store_is_not_rebuilt_even_from_a_whole_log(self):
         member = self.start()
-        drop_from_log(member, self.data[b"key20"])
         stop(member)
         (store_of(member) / "CURRENT").unlink()
         self.assertIn("needs another member", next_start(member))
         self.check_refuses()
+        self.assertIn("etcdutl salvage", member.log.text())
         self.assertEqual(set_aside(member), [])
-
-    def test_a_log_that_is_older_than_its_lineage_does_not(self):
-        """As after Go etcd, which may have begun that log on a database with data."""
-        member = self.start()
-        stop(member)
-        (member.data_dir / "member/LINEAGE").unlink()
-        wait_for_line(member.start(), "history has a lineage")
-        stop(member)
-        (store_of(member) / "CURRENT").unlink()
-        self.check_refuses()
 
     def test_a_read_error_that_passes_costs_no_log(self):
         member = self.start("--scrub-interval=1s")

@@ -104,13 +104,6 @@ class WithSavedIndex(unittest.TestCase):
             self.assertIn("etcdutl salvage", doctor(member)["damaged", member.name]["advice"])
             self.assertEqual(member.ctl("get", "k00006").stdout, "k00006\nv\n")
 
-    def test_a_lone_member_with_a_wrong_row_rebuilds_its_store_from_its_whole_log(self):
-        member = self.copy()
-        alter(member, "k00005", "--erase")
-        member.start().ctl("get", "k00005", check=False)
-        self.assertEqual(wait_until_repaired(member)["source"], "its own log")
-        self.assertEqual(member.ctl("get", "k00005").stdout, "k00005\nv\n")
-
     def test_the_scrub_finds_a_malformed_row(self):
         member = self.copy(FREQUENT_SCRUB)
         alter(member, "k00005", "--garble")

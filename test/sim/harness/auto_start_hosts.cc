@@ -15,7 +15,6 @@
 #include "datadir/repair/store_finding.h"
 #include "datadir/small_files.h"
 #include "io/tree.h"
-#include "lifecycle/steps.h"
 #include "lifecycle/wiring.h"
 #include "member/lineage_keeper.h"
 #include "member/maintenance/database_export.h"
@@ -140,9 +139,9 @@ void Host::answer(const peer::Question& question, const std::function<void(peer:
 
 void Host::start(uint64_t changes_until_power_cut) {
   VERIFY(!is_up());
-  machine_.emplace(config_);
   volume_.disk->lose_power_after(changes_until_power_cut);
-  begin();
+  process_ = std::make_unique<Process>(*this);
+  life_.emplace(config_, static_cast<Shell&>(*this)).run();
 }
 
 void Host::terminate() {
@@ -152,67 +151,67 @@ void Host::terminate() {
 
 // --- the steps ---
 
-void Host::begin() {
+lifecycle::Event Host::enter_directory(bool is_waiting) {
+  if (!is_waiting) process_->starter.reset();
+  if (node() == nullptr && !process_->is_repairing) return event::Done();
   stop();
   process_ = std::make_unique<Process>(*this);
-  carry_out();
+  return event::Done();
 }
 
-void Host::carry_out() {
-  using lifecycle::State;
-  for (;;) {
-    config_.force_new_cluster = machine_->forces_new_cluster();
-    switch (machine_->state()) {
-      case State::kWaiting:
-        return wait();
-      case State::kInspecting:
-        machine_->step(lifecycle::inspect(config_, *volume_.disk, loop().clock(), nullptr, machine_->open_error()));
-        break;
-      case State::kOpening:
-        machine_->step(open());
-        break;
-      case State::kServing:
-        return serve();
-      case State::kRecording: {
-        const Status marked = datadir::write_divergence_mark(*volume_.disk, config_.member_dir(), machine_->verdict());
-        return finish_step(marked.ok() ? lifecycle::Event(event::Done()) : lifecycle::Failure{marked});
-      }
-      case State::kRepairing:
-        return attempt_repair(0);
-      case State::kSettling:
-      case State::kHalted:
-      case State::kStopped:
-        return kill();
-      case State::kFailed:
-        return on_failed(machine_->failure().error);
-    }
-    wait_for_leveldb();
-  }
+void Host::announce(const lifecycle::Action& action) {
+  ++actions_;
+  if (!std::holds_alternative<lifecycle::action::Consult>(action) || !is_waiting()) wait_for_leveldb();
+  if (std::holds_alternative<lifecycle::action::Stop>(action)) return kill();
+  const auto* const refusal = std::get_if<lifecycle::action::Refuse>(&action);
+  if (refusal != nullptr) volume_.disk->lost_power() ? cut_power() : on_failed(refusal->failure.error);
 }
 
 // In a later turn, because the step's objects are destroyed.
 void Host::finish_step(lifecycle::Event result) {
-  loop().post([this, step = machine_->state(), result = std::move(result)] {
+  loop().post([this, action = actions_, result = std::move(result)] {
     if (volume_.disk->lost_power()) return cut_power();
-    if (step != machine_->state()) return;  // The first result counts.
+    if (action != actions_ && !std::holds_alternative<event::Stopped>(result)) return;  // The first result counts.
     volume_.disk->lose_power_after(io::MemDisk::kNever);
-    machine_->step(result);
-    if (step != lifecycle::State::kWaiting || machine_->state() != lifecycle::State::kInspecting) return begin();
-    process_->starter.reset();
-    carry_out();
+    const Done done = done_;  // The next action replaces it.
+    done(result);
   });
 }
 
-void Host::wait() {
-  recovery::Starter::Parts parts{loop(), *volume_.disk, *process_->client, nullptr, site_.world_.rng().next()};
-  if (site_.has_backup_) parts.read_backup = [this](auto done) { site_.read_backup(*this, std::move(done)); };
-  process_->starter = std::make_unique<recovery::Starter>(config_, std::move(parts));
-  const auto finish = [this](const Status& status) {
-    finish_step(status.ok() ? lifecycle::Event(event::Done()) : lifecycle::Failure{status});
+void Host::pause(base::Duration time, const Done& done) {
+  done_ = done;
+  loop().after(time, [this] { finish_step(event::Done()); });
+}
+
+void Host::consult(const lifecycle::action::Consult& consult, const datadir::Survey& survey, const Done& done) {
+  done_ = done;
+  const recovery::Starter::Done finish = [this, done](const Result<recovery::Starter::Progress>& progress) {
+    lifecycle::Event result = lifecycle::event_of(starter(), progress);
+    const bool goes_on = progress.ok() && *progress != recovery::Starter::Progress::kHasLog && !volume_.disk->lost_power();
+    // No request may come between the answers and the decision.
+    goes_on && *progress == recovery::Starter::Progress::kAnswered ? done(result) : finish_step(std::move(result));
   };
-  const Status opened = starter().open(nullptr);
+  if (consult.decision) return starter().follow(*consult.decision, finish);
+  if (!is_waiting()) {
+    recovery::Starter::Parts parts{loop(), *volume_.disk, *process_->client, nullptr, site_.world_.rng().next()};
+    if (site_.has_backup_) parts.read_backup = [this](auto listed) { site_.read_backup(*this, std::move(listed)); };
+    process_->starter = std::make_unique<recovery::Starter>(config_, std::move(parts));
+  }
+  const Status opened = starter().open(survey);
   wait_for_leveldb();
-  opened.ok() ? starter().start(finish) : finish(opened);
+  opened.ok() ? starter().ask(finish) : finish(opened);
+}
+
+void Host::record_divergence(const lifecycle::action::RecordDivergence& record, const Done& done) {
+  done_ = done;
+  finish_step(lifecycle::done_or_failed(datadir::write_divergence_mark(*volume_.disk, config_.member_dir(), record.cause)));
+}
+
+void Host::run(const lifecycle::action::Run& run, datadir::SurveyedFiles files, const Done& done) {
+  done_ = done;
+  const lifecycle::Event opened = open(std::move(files));
+  wait_for_leveldb();
+  std::holds_alternative<event::Done>(opened) ? serve(run.failed_repairs) : done(opened);
 }
 
 // A failure is expected only of a forced start, or with a damaged log, when the member knows no peer to rejoin.
@@ -222,8 +221,8 @@ void Host::on_failed(const Status& error) {
   kill();
 }
 
-lifecycle::Event Host::open() {
-  Result<datadir::DataDir> data = datadir::open_data_dir(config_, *volume_.disk, datadir::PeerGetter());
+lifecycle::Event Host::open(datadir::SurveyedFiles files) {
+  Result<datadir::DataDir> data = datadir::open_data_dir(config_, *volume_.disk, datadir::PeerGetter(), std::move(files));
   if (!data.ok()) return event::OpenFailed{data.status()};
   site_.check_start(*this, *data);
   if (config_.force_new_cluster) volume_.incarnation = ++site_.incarnation_;
@@ -243,13 +242,14 @@ lifecycle::Event Host::open() {
   return event::Done();
 }
 
-void Host::serve() {
+void Host::serve(const datadir::FailedRepairs& failed) {
+  config_.force_new_cluster = false;  // The test may restart this host with the same configuration.
   Process& process = *process_;
   process.auto_member = lifecycle::make_auto_member(*process.node);
   process.auto_member->set_start_over([this] { close(event::Removed{true}); });
   site_.apply_partitions();
   node()->components().repair.set_restart(
-      [this](const datadir::StoreFinding& cause) { close(event::Damaged{cause, /*can_serve=*/!cause.is_divergence}); });
+      [this](const datadir::StoreFinding& cause) { close(event::Damaged{cause, /*can_serve=*/!cause.is_divergence}); }, failed);
   node()->set_on_removed([this] {
     recovery::check_forced_out(lifecycle::removal_parts(*node()),
                                [this](bool is_forced_out) { close(event::Removed{is_forced_out}); });
@@ -267,15 +267,14 @@ void Host::close(const lifecycle::Event& result) {
   });
 }
 
-void Host::attempt_repair(size_t attempt) {
-  using Outcome = recovery::RepairResult::Outcome;
-  const recovery::RepairResult result = recovery::repair_store(config_, *volume_.disk, loop().clock(), machine_->plan(),
-                                                               std::bind_front(&Host::fetch, this), attempt);
-  wait_for_leveldb();
-  if (result.ok()) return finish_step(event::Done());
-  loop().after(500ms, [this, attempt, outcome = result.outcome] {
-    outcome == Outcome::kFailed && !machine_->plan().peers.empty() ? attempt_repair(attempt + 1)
-                                                                   : finish_step(event::NoSnapshot());
+void Host::replace_store(const lifecycle::action::ReplaceStore& replace, const Done& done) {
+  done_ = done;
+  process_->is_repairing = true;
+  loop().after(replace.pause, [this, replace] {
+    const recovery::RepairResult result = recovery::repair_store(config_, *volume_.disk, loop().clock(), replace.plan,
+                                                                 std::bind_front(&Host::fetch, this), replace.number);
+    wait_for_leveldb();
+    finish_step(result.ok() ? lifecycle::Event(event::Done()) : event::StoreNotReplaced{result});
   });
 }
 

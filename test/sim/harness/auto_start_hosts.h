@@ -1,4 +1,4 @@
-// Hosts that run members with --initial-cluster-state auto, in virtual time: the production state machine of a member's life,
+// Hosts that run members with --initial-cluster-state auto, in virtual time: the production loop of a member's life,
 // with the production Starter, repair, Node and AutoMember as its steps. Unlike a Machine of cluster.h, a host keeps its
 // address while its volume and member id change.
 #pragma once
@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "io/mem_disk.h"
-#include "lifecycle/state_machine.h"
+#include "lifecycle/life.h"
 #include "member/metrics.h"
 #include "member/node.h"
 #include "recovery/auto_member.h"
@@ -36,7 +36,7 @@ struct Backup {
   std::vector<std::string> keys;  // that were acknowledged, and are in it
 };
 
-class Host {
+class Host final : private lifecycle::Shell {
  public:
   Host(Site& site, cluster::Config config) : site_(site), config_(std::move(config)) {}
   ~Host() { stop(); }
@@ -60,7 +60,7 @@ class Host {
 
   bool is_up() const { return process_ != nullptr; }
   bool is_waiting() const { return is_up() && process_->starter != nullptr; }
-  bool is_repairing() const { return is_up() && machine_->state() == lifecycle::State::kRepairing; }
+  bool is_repairing() const { return is_up() && process_->is_repairing; }
   bool is_voter() const;
   member::Node* node() const { return is_up() ? process_->node.get() : nullptr; }
   recovery::Starter& starter() const { return *process_->starter; }
@@ -79,7 +79,7 @@ class Host {
  private:
   friend class Site;
   class Client;
-  // What the steps from one beginning of the state machine to the next use.
+  // What the steps from one survey to the next use, except that a wait for the others goes on.
   struct Process {
     explicit Process(Host& host);
     MachineLoop loop;
@@ -90,20 +90,27 @@ class Host {
     std::unique_ptr<SimTransport> transport;
     std::unique_ptr<recovery::AutoMember> auto_member;
     std::unique_ptr<member::Node> node;  // last: its waiters use the members above
-    bool is_ready = false, is_closing = false;
+    bool is_ready = false, is_closing = false, is_repairing = false;
   };
 
   void restore_as_one_of(const std::string& initial_cluster, const Backup& backup);
   void write_restored_volume(const std::string& initial_cluster, const Backup& backup);
-  // --- the steps, as in lifecycle/runner.cc ---
-  void begin();
-  void carry_out();
+  // --- the shell, as in lifecycle/runner.cc ---
+  lifecycle::Event enter_directory(bool is_waiting) override;
+  io::Disk& disk() override { return *volume_.disk; }
+  const base::Clock& clock() override { return loop().clock(); }
+  void announce(const lifecycle::Action& action) override;
+  void pause(base::Duration time, const Done& done) override;
+  void consult(const lifecycle::action::Consult& consult, const datadir::Survey& survey, const Done& done) override;
+  void record_divergence(const lifecycle::action::RecordDivergence& record, const Done& done) override;
+  void replace_store(const lifecycle::action::ReplaceStore& replace, const Done& done) override;
+  void run(const lifecycle::action::Run& run, datadir::SurveyedFiles files, const Done& done) override;
+  void await_deletion(const lifecycle::action::AwaitDeletion& /*await*/, const Done& /*done*/) override { kill(); }
+  void halt(const lifecycle::action::Halt& /*halt*/, const Done& /*done*/) override { kill(); }
   void finish_step(lifecycle::Event result);
-  void wait();
-  lifecycle::Event open();
-  void serve();
+  lifecycle::Event open(datadir::SurveyedFiles files);
+  void serve(const datadir::FailedRepairs& failed);
   void close(const lifecycle::Event& result);
-  void attempt_repair(size_t attempt);
   recovery::RepairResult fetch(const recovery::SnapshotRequest& request);
   void on_failed(const base::Status& error);
 
@@ -115,7 +122,9 @@ class Host {
   Site& site_;
   cluster::Config config_;
   Volume volume_;
-  std::optional<lifecycle::StateMachine> machine_;
+  std::optional<lifecycle::Life> life_;
+  Done done_;  // of the action that is under way
+  uint64_t actions_ = 0;
   std::unique_ptr<Process> process_;
   std::string refusal_;  // of the last forced start
 };

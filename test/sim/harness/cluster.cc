@@ -20,6 +20,7 @@
 #include "sim/harness/repair.h"
 #include "sim/harness/thresholds.h"
 #include "wire/codec.h"
+#include "unit/start.h"
 
 namespace sim {
 
@@ -274,9 +275,8 @@ bool Machine::start(std::string* why) {
     probe("a member started with a database that was not taken over");
   }
   if (!damaged_) cluster_.go_behaviour().alter_directory(*disk_, config_);
-  base::Result<datadir::DataDir> data = Status(base::Code::kInternal, "not opened");
-  const auto open = [&] { return (data = datadir::open_data_dir(config_, *disk_, ask)).status(); };
-  if (const Status started = start_member(config_, *disk_, {open}); !started.ok()) return fails(started);
+  base::Result<datadir::DataDir> data = start_on(config_, *disk_, ask);
+  if (!data.ok()) return fails(data.status());
   id_ = data->self;
   transport_ = std::make_unique<SimTransport>(
       cluster_.network(), *loop_, id_, [this](raft::Message message, std::string database, std::function<void(bool)> done) {

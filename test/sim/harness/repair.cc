@@ -7,11 +7,11 @@
 #include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/repair_history.h"
 #include "io/tree.h"
-#include "lifecycle/steps.h"
 #include "member/maintenance/database_export.h"
 #include "recovery/store_repair.h"
 #include "sim/harness/files.h"
 #include "sim/harness/probe.h"
+#include "unit/start.h"
 
 namespace sim {
 namespace {
@@ -61,10 +61,6 @@ base::Status repair_once(Cluster& cluster, Machine& machine, const recovery::Rep
   return {};
 }
 
-lifecycle::Event done_or_failed(const base::Status& status) {
-  return status.ok() ? lifecycle::Event(lifecycle::event::Done()) : lifecycle::Failure{status};
-}
-
 }  // namespace
 
 base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const recovery::SnapshotRequest& request) {
@@ -79,46 +75,6 @@ base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const 
   if (!database.status().ok()) return database.status();
   const base::Status written = io::write_file_durably(to, request.path, database.buffer());
   return written.ok() ? base::Result<base::Term>(donor.term()) : written;
-}
-
-base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::Config& config, io::Disk& disk,
-                               const StartSteps& steps) {
-  using lifecycle::State;
-  for (;;) {
-    switch (machine.state()) {
-      case State::kInspecting:
-        machine.step(lifecycle::inspect(config, disk, base::RealClock(), nullptr, machine.open_error()));
-        break;
-      case State::kOpening: {
-        const base::Status opened = steps.open();
-        machine.step(opened.ok() ? lifecycle::Event(lifecycle::event::Done()) : lifecycle::event::OpenFailed{opened});
-        break;
-      }
-      case State::kRecording:
-        machine.step(done_or_failed(datadir::write_divergence_mark(disk, config.member_dir(), machine.verdict())));
-        break;
-      case State::kRepairing: {
-        const base::Status repaired = steps.repair(machine.plan());
-        const bool is_alone = machine.plan().peers.empty();
-        machine.step(!repaired.ok() && is_alone ? lifecycle::event::NoSnapshot() : done_or_failed(repaired));
-        break;
-      }
-      case State::kServing:
-      case State::kFailed:
-        return machine.failure().error;
-      case State::kWaiting:
-      case State::kSettling:
-      case State::kHalted:
-      case State::kStopped:
-        VERIFY(false);
-    }
-  }
-}
-
-base::Status start_member(cluster::Config config, io::Disk& disk, const StartSteps& steps) {
-  config.self_repair = config.self_repair && steps.repair != nullptr;
-  lifecycle::StateMachine machine(config);
-  return run_until_serving(machine, config, disk, steps);
 }
 
 void lose_current_file(io::Disk& disk, const std::string& member_dir) {
@@ -175,12 +131,14 @@ base::Status repair_if_damaged(Cluster& cluster, Machine& machine, bool has_wait
   const datadir::PeerGetter silent = [](const net::Url&, const std::string&, base::Duration) {
     return base::Status(base::Code::kUnavailable, "connection refused");
   };
-  const StartSteps steps{[&] { return datadir::open_data_dir(machine.config(), machine.disk(), silent).status(); },
-                         [&](recovery::RepairPlan plan) {
-                           plan.may_use_own_log = plan.may_use_own_log || has_waited;
-                           return repair_once(cluster, machine, plan);
-                         }};
-  return start_member(machine.config(), machine.disk(), steps);
+  const auto open = [&](const cluster::Config& config, datadir::SurveyedFiles files) {
+    return datadir::open_data_dir(config, machine.disk(), silent, std::move(files)).status();
+  };
+  const auto repair = [&](recovery::RepairPlan plan) {
+    plan.may_use_own_log = plan.may_use_own_log || has_waited;
+    return repair_once(cluster, machine, plan);
+  };
+  return StartShell::start(machine.config(), machine.disk(), {open, repair});
 }
 
 }  // namespace sim

@@ -1,4 +1,4 @@
-// Starts and repairs members with the production state machine (lifecycle/state_machine.h), and damages the store of a member
+// Starts and repairs members with the production loop (lifecycle/life.h), and damages the store of a member
 // that is down. The transfer over HTTP is not simulated: a peer's database is copied at once.
 #pragma once
 
@@ -6,26 +6,13 @@
 #include <string>
 
 #include "base/rng.h"
-#include "lifecycle/state_machine.h"
+#include "recovery/store_repair.h"
 #include "sim/harness/cluster.h"
 
 namespace sim {
 
-// How a simulated member carries out the steps that need its machine.
-struct StartSteps {
-  std::function<base::Status()> open;
-  // One attempt. Null: the member runs as with --self-repair=false.
-  std::function<base::Status(const recovery::RepairPlan&)> repair = nullptr;
-};
-
 // Writes the database of `donor` to the requested path, and returns its term.
 base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const recovery::SnapshotRequest& request);
-
-// Steps `machine` until the member serves or has failed. REQUIRES: it is not waiting.
-base::Status run_until_serving(lifecycle::StateMachine& machine, const cluster::Config& config, io::Disk& disk,
-                               const StartSteps& steps);
-// The same for a new process.
-base::Status start_member(cluster::Config config, io::Disk& disk, const StartSteps& steps);
 
 void lose_current_file(io::Disk& disk, const std::string& member_dir);
 // Deletes, truncates or alters a file that every start reads, or removes the whole store. Returns what was done.

@@ -21,6 +21,7 @@
 #include "sim/harness/repair.h"
 #include "sim/harness/sim_loop.h"
 #include "sim/harness/world.h"
+#include "unit/start.h"
 
 namespace sim {
 
@@ -53,7 +54,7 @@ class SimMember {
     disk_worker_ = std::make_unique<SimWorker>(*loop_, rng_, 2ms);
     helper_worker_ = std::make_unique<SimWorker>(*loop_, rng_, 30ms);
     metrics_ = std::make_unique<member::Metrics>(config_);
-    if (base::Status started = start_member(config_, disk_, {[this] { return open(); }}); !started.ok()) return started;
+    if (base::Status started = open(); !started.ok()) return started;
     REQUIRE(compare_state_with_rows(*node_) == "");
     bool ready = false;
     node_->start([&ready] { ready = true; });
@@ -86,7 +87,7 @@ class SimMember {
 
  protected:
   base::Status open() {
-    base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::PeerGetter());
+    base::Result<datadir::DataDir> data = start_on(config_, disk_);
     if (!data.ok()) return data.status();
     auto opened = member::Node::open(
         config_, member::Environment{*loop_, *disk_worker_, *helper_worker_, disk_, rng_.next(), *metrics_}, std::move(*data));

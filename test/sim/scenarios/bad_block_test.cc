@@ -2,10 +2,9 @@
 #include <doctest/doctest.h>
 
 #include "datadir/data_dir.h"
+#include "datadir/repair/log_repair.h"
 #include "datadir/repair/repair_history.h"
-#include "datadir/repair/store_from_log.h"
 #include "datadir/small_files.h"
-#include "lifecycle/steps.h"
 #include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "sim/harness/repair.h"
@@ -118,48 +117,21 @@ TEST_CASE("bad block: a log that may have lost an entry or a vote is not repaire
   CHECK(BadBlocks::repairs_of(machine) == 0);
 }
 
-TEST_CASE("bad block: whole logs are replayed in turn once the disks have the room that the message names") {
+TEST_CASE("bad block: members that no peer can repair serve on, also if their logs are whole") {
   for (const size_t members : {1, 3}) {
     BadBlocks group(members);
-    for (const char filler : {'a', 'b', 'c', 'd'}) group.put(std::string(100'000, filler));
-    group.cluster.world().run_for(10s);
-    const auto set_free = [&group](uint64_t bytes) {
-      for (const auto& machine : group.cluster.machines()) {
-        io::MemDisk& disk = machine->disk();
-        disk.set_capacity(io::MemDisk::kDefaultCapacityBytes);
-        disk.set_capacity(io::MemDisk::kDefaultCapacityBytes - *disk.free_bytes(machine->config().member_dir()) + bytes);
-      }
-    };
-    for (const auto& from : group.cluster.machines()) {  // No peer can give a snapshot.
+    for (const auto& from : group.cluster.machines()) {
       for (const auto& to : group.cluster.machines()) group.cluster.network().cut(from->id(), to->id());
     }
-    set_free(500'000);
-    group.cluster.world().run_for(10s);  // The members measure their disks.
     size_t closed = 0;
     for (const auto& machine : group.cluster.machines()) {
-      const base::Index last = machine->node().components().driver.applied();
-      const base::Status replay = datadir::check_whole_log_replay(machine->config(), machine->disk(), last);
-      CHECK(replay.code() == base::Code::kResourceExhausted);
-      CHECK(replay.text().ends_with("has 7 MB free"));
       group.at(*machine, [&closed](member::Node& node) {
         node.components().repair.set_restart([&closed](const auto&) { ++closed; });
         node.components().repair.on_damage({base::Code::kDataLoss, "a row is missing"}, storage::Evidence::kWrongRow);
       });
     }
-    group.cluster.world().run_for(40s);
+    group.cluster.world().run_for(60s);
     CHECK(closed == 0);
-    set_free(7'000'000);
-    for (size_t turn = 1; turn <= std::min<size_t>(members, 2); ++turn) {
-      CHECK(group.cluster.world().run_while_not(15s, [&] { return closed >= turn; }));
-      group.cluster.world().run_for(5s);
-      CHECK(closed == turn);
-    }
-    // The last of three serves on while the room is gone again.
-    set_free(500'000);
-    group.cluster.world().run_for(20s);
-    CHECK(closed == std::min<size_t>(members, 2));
-    set_free(7'000'000);
-    CHECK(group.cluster.world().run_while_not(15s, [&] { return closed == members; }));
   }
 }
 
@@ -173,7 +145,7 @@ TEST_CASE("bad block: a power cut at any step of the repair of a log is harmless
     group.kill_all();
     BadBlocks::damage(machine, "early");
     machine.disk().lose_power_after(step);
-    (void)lifecycle::inspect(machine.config(), machine.disk(), base::RealClock(), nullptr, {base::Code::kDataLoss, "damage"});
+    (void)datadir::repair_log(machine.config(), machine.disk(), base::RealClock(), nullptr, "damage");
     is_interrupted = machine.disk().lost_power();
     base::Rng rng(step);
     machine.disk().power_cut(rng);

@@ -11,6 +11,7 @@
 #include "sim/harness/repair.h"
 #include "sim/harness/seeds.h"
 #include "unit/sized.h"
+#include "unit/start.h"
 
 namespace sim {
 namespace {
@@ -548,7 +549,7 @@ TEST_CASE("forced start: the old leader is ignored before the removals are appli
     Host& forced = *hosts[0];
     forced.config().force_new_cluster = true;
     if (is_restarted) {  // The first process ends when it has written the removals.
-      REQUIRE(datadir::open_data_dir(forced.config(), *forced.volume().disk, datadir::PeerGetter()).ok());
+      REQUIRE(start_on(forced.config(), *forced.volume().disk).ok());
       forced.config().force_new_cluster = false;
     }
     bool is_ignored = false;

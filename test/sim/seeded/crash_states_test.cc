@@ -21,6 +21,7 @@
 #include "sim/harness/files.h"
 #include "sim/harness/sim_member.h"
 #include "unit/sized.h"
+#include "unit/start.h"
 
 namespace {
 
@@ -130,7 +131,7 @@ class CrashMachine final : public sim::SimMember {
     disk_worker_ = std::make_unique<sim::SimWorker>(*loop_, rng_, 2ms);
     helper_worker_ = std::make_unique<sim::SimWorker>(*loop_, rng_, 30ms);
     metrics_ = std::make_unique<member::Metrics>(config_);
-    base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::PeerGetter());
+    base::Result<datadir::DataDir> data = start_on(config_, disk_);
     if (!data.ok()) return false;
     const member::Environment environment{*loop_, *disk_worker_, *helper_worker_, disk_, rng_.next(), *metrics_};
     auto node = member::Node::open(config_, environment, std::move(*data));

@@ -10,6 +10,7 @@
 #include "io/tree.h"
 #include "raft.pb.h"
 #include "unit/quiet_log.h"
+#include "unit/start.h"
 #include "unit/stopped_data.h"
 
 namespace {
@@ -30,7 +31,7 @@ Result<DataDir> start(io::Disk& disk, bool force_new_cluster = false) {
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = kDataDir;
   config.force_new_cluster = force_new_cluster;
-  return datadir::open_data_dir(config, disk, datadir::PeerGetter());
+  return start_on(config, disk);
 }
 
 void change_store(io::Disk& disk, const std::function<void(storage::WriteBatch&)>& change) {

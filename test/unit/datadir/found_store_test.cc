@@ -6,7 +6,7 @@
 #include <atomic>
 #include <cctype>
 
-#include "datadir/directory_state.h"
+#include "datadir/member_log.h"
 #include "datadir/repair/divergence_mark.h"
 #include "datadir/upgrade.h"
 #include "io/disk_wrappers.h"

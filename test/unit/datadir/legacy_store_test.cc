@@ -14,6 +14,7 @@
 #include "storage/memory_engine.h"
 #include "storage/snap/snap.h"
 #include "unit/quiet_log.h"
+#include "unit/start.h"
 #include "unit/stopped_data.h"
 #include "wire/codec.h"
 
@@ -90,7 +91,7 @@ Result<DataDir> start_old(io::Disk& disk, const std::string& neighbours_version 
   cluster::Config config = cluster::Config::defaults();
   config.enable_v2 = enable_v2;
   config.data_dir = kDataDir;
-  return datadir::open_data_dir(config, disk, [&](const net::Url&, const std::string& path, base::Duration) {
+  return start_on(config, disk, [&](const net::Url&, const std::string& path, base::Duration) {
     CHECK(path == "/version");
     peer::Answer answer;
     answer.body = "{\"etcdserver\":\"" + neighbours_version + "\",\"etcdcluster\":\"3.4.0\"}";
@@ -203,7 +204,7 @@ TEST_CASE("legacy store: the way back to 3.4 is not promised") {
   cluster::Config config = cluster::Config::defaults();
   config.data_dir = kDataDir;
   config.hold_cluster_version = true;
-  const Status refused = datadir::open_data_dir(config, disk, nullptr).status();
+  const Status refused = start_on(config, disk, nullptr).status();
   CHECK(refused.text().find("cannot keep the way back: the cluster version is 3.4.0") != std::string::npos);
   CHECK((files_of(disk, kDataDir) == before));
 }

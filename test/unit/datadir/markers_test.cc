@@ -31,7 +31,7 @@ TEST_CASE("markers: an exclusion is read back, and can be removed") {
     CHECK((directory.markers.exclusion() == exclusion));
   }
   REQUIRE(directory.markers.set_exclusion(std::nullopt).ok());
-  CHECK(directory.markers.check_not_excluded().ok());
+  CHECK_FALSE(directory.markers.exclusion().has_value());
 }
 
 TEST_CASE("markers: an I/O error at any of them is reported, and their absence is not") {
@@ -56,10 +56,10 @@ TEST_CASE("markers: an I/O error at any of them is reported, and their absence i
 
 TEST_CASE("markers: an exclusion with any text refuses a start") {
   Directory directory;
-  CHECK_FALSE(directory.with("EXCLUDED", "removed\na member's report\nhttp://10.0.0.1:2380\n").check_not_excluded().ok());
+  CHECK(directory.with("EXCLUDED", "removed\na member's report\nhttp://10.0.0.1:2380\n").exclusion().has_value());
   CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").exclusion() == Exclusion{Kind::kOtherHistory, "why"}));
   for (const char* text : {"", "removed", "log\nwhy\n"}) {
-    CHECK(directory.with("EXCLUDED", text).check_not_excluded().code() == base::Code::kFailedPrecondition);
+    CHECK(directory.with("EXCLUDED", text).exclusion().has_value());
   }
 }
 

@@ -8,6 +8,7 @@
 #include "datadir/received_database.h"
 #include "io/tree.h"
 #include "unit/quiet_log.h"
+#include "unit/start.h"
 #include "unit/stopped_data.h"
 
 namespace {
@@ -25,7 +26,7 @@ cluster::Config config_with_wal(const std::string& wal_dir = "") {
 }
 
 Status start_with_wal(io::Disk& disk, const std::string& wal_dir = "") {
-  return datadir::open_data_dir(config_with_wal(wal_dir), disk, datadir::PeerGetter()).status();
+  return start_on(config_with_wal(wal_dir), disk).status();
 }
 
 constexpr std::string_view kTooNew = "invalid downgrade; server version is lower than determined cluster version";

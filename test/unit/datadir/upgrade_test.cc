@@ -6,11 +6,11 @@
 #include <cstdlib>
 #include <functional>
 
-#include "datadir/directory_state.h"
 #include "datadir/found_store.h"
 #include "datadir/markers.h"
 #include "datadir/repair/divergence_mark.h"
 #include "datadir/stopped_member.h"
+#include "datadir/survey.h"
 #include "io/real_disk.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "unit/backup/temporary_folder.h"
@@ -177,7 +177,7 @@ TEST_CASE("upgrade: a member that has lost all files but its mark does not begin
   cluster::Config automatic = config();
   automatic.initial_cluster_state = "auto";
   REQUIRE(datadir::upgrade_directory(disk, automatic).ok());
-  CHECK(datadir::classify_directory(automatic, disk, nullptr)->log == datadir::DirectoryState::Log::kLost);
+  CHECK(datadir::survey(automatic, disk, base::RealClock(), nullptr).log.state == datadir::Survey::Log::State::kLost);
 }
 
 }  // namespace

@@ -6,10 +6,11 @@
 #include "base/log.h"
 #include "base/text/clean_path.h"
 #include "datadir/data_dir.h"
-#include "datadir/directory_state.h"
+#include "datadir/survey.h"
 #include "datadir/snapshot_file.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
+#include "unit/start.h"
 #include "unit/stopped_data.h"
 
 namespace {
@@ -118,8 +119,8 @@ TEST_CASE("restore: a start names a restore that ended between its last renames"
       disk->power_cut([] { return true; });
       if (*datadir::has_log(config, *disk)) continue;
       const std::string expected = "a restore into /data has not finished";
-      CHECK(datadir::classify_directory(config, *disk, nullptr)->log_damage.starts_with(expected));
-      CHECK(datadir::open_data_dir(config, *disk, nullptr, nullptr).status().text().starts_with(expected));
+      CHECK(datadir::survey(config, *disk, base::RealClock(), nullptr).log.error.text().starts_with(expected));
+      CHECK(start_on(config, *disk).status().text().starts_with(expected));
     }
   }
 }

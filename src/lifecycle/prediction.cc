@@ -1,0 +1,103 @@
+#include "lifecycle/prediction.h"
+
+#include <absl/strings/str_join.h>
+
+#include <vector>
+
+#include "base/log.h"
+#include "datadir/repair/store_from_log.h"
+#include "io/overlay_disk.h"
+#include "lifecycle/life.h"
+#include "storage/leveldb/leveldb_engine.h"
+
+namespace lifecycle {
+namespace {
+
+class Prediction final : public Shell {
+ public:
+  Prediction(cluster::Config& config, io::Disk& disk) : config_(config), trial_(disk) {}
+
+  std::string tell() {
+    life_.run();
+    return "it " + absl::StrJoin(steps_, "; then it ");
+  }
+
+  io::Disk& disk() override { return trial_; }
+  const base::Clock& clock() override { return clock_; }
+
+  void announce(const Action& action) override {
+    const base::Status& log_repair = life_.attempts().start.log_repair_error;
+    if (std::exchange(is_restarting_log_, std::holds_alternative<action::RestartLog>(action))) {
+      steps_.push_back(log_repair.ok() ? "repairs the log from the store, and nothing is lost"
+                                       : "cannot repair the log: " + datadir::cause_of(log_repair));
+    }
+    if (std::holds_alternative<action::FinishSwap>(action)) steps_.emplace_back("finishes or undoes an interrupted restore");
+    if (std::holds_alternative<action::SetStoreAside>(action))
+      steps_.emplace_back("sets the store aside, as member/snap is gone");
+    if (const auto* const refusal = std::get_if<action::Refuse>(&action)) {
+      steps_.push_back("exits: " + datadir::cause_of(refusal->failure.error));
+    }
+  }
+
+  void pause(base::Duration /*time*/, const Done& done) override { done(event::Done()); }
+
+  void replace_store(const action::ReplaceStore& replace, const Done& done) override {
+    if (replace.plan.has_diverged) return end("needs another member, because its store has diverged", done);
+    const base::Status repaired = datadir::repair_store_in_place(config_, trial_).status();
+    if (repaired.ok()) return end("repairs the store from its own log if no other member can, and nothing is lost", done);
+    end(replace.plan.peers.empty() ? "needs another member with a sound store, but has none; use `etcdutl salvage`"
+                                   : "needs another member with a sound store: " + replace.plan.cause,
+        done);
+  }
+
+  // A running member finds the damage that a start does not read.
+  void run(const action::Run& /*run*/, datadir::SurveyedFiles files, const Done& done) override {
+    if (files.store.kind == datadir::FoundStore::Kind::kDatabase) return end("tries to import " + files.store.path, done);
+    const bool has_store = files.store.kind == datadir::FoundStore::Kind::kOurs;
+    files = {};
+    const base::Status read = has_store ? read_store() : base::Status();
+    if (read.ok()) return end("runs, and needs none of the damaged parts", done);
+    steps_.emplace_back("runs, unless it needs the damaged part of the store");
+    done(event::Damaged{{datadir::cause_of(read)}});
+  }
+
+  // The default flags lead to none of these.
+  void consult(const action::Consult& /*consult*/, const datadir::Survey& /*survey*/, const Done& done) override {
+    end("waits", done);
+  }
+  void record_divergence(const action::RecordDivergence& /*record*/, const Done& done) override { end("waits", done); }
+  void await_deletion(const action::AwaitDeletion& /*await*/, const Done& done) override { end("waits", done); }
+  void halt(const action::Halt& /*halt*/, const Done& done) override { end("waits", done); }
+
+ private:
+  base::Status read_store() {
+    io::OverlayDisk unchanged(disk());
+    const auto engine = storage::LevelDbEngine::open(unchanged, config_.paths().store());
+    return engine.ok() ? datadir::check_all_rows(**engine) : engine.status();
+  }
+
+  void end(std::string step, const Done& done) {
+    steps_.push_back(std::move(step));
+    done(event::Stopped());
+  }
+
+  cluster::Config& config_;
+  io::OverlayDisk trial_;
+  const base::RealClock clock_;
+  Life life_{config_, *this};
+  std::vector<std::string> steps_;
+  bool is_restarting_log_ = false;
+};
+
+}  // namespace
+
+std::string predict_start(cluster::Config config, io::Disk& disk) {
+  // The trial must not log repairs that have not happened.
+  const base::log::Level level = base::log::level();
+  base::log::set_level(base::log::Level::kFatal);
+  std::string sentence = Prediction(config, disk).tell();
+  base::log::set_level(level);
+  return sentence;
+}
+
+}  // namespace lifecycle
