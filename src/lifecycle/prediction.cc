@@ -53,9 +53,11 @@ class Prediction final : public Shell {
   // A running member finds the damage that a start does not read.
   void run(const action::Run& /*run*/, datadir::SurveyedFiles files, const Done& done) override {
     if (files.store.kind == datadir::FoundStore::Kind::kDatabase) return end("tries to import " + files.store.path, done);
-    const bool has_store = files.store.kind == datadir::FoundStore::Kind::kOurs;
     files = {};
-    const base::Status read = has_store ? read_store() : base::Status();
+    io::OverlayDisk unchanged(disk());
+    const auto store = storage::LevelDbEngine::open(unchanged, config_.paths().store());
+    if (!store.ok()) return done(event::OpenFailed{store.status()});
+    const base::Status read = datadir::check_all_rows(**store);
     if (read.ok()) return end("runs, and needs none of the damaged parts", done);
     steps_.emplace_back("runs, unless it needs the damaged part of the store");
     done(event::Damaged{{datadir::cause_of(read)}});
@@ -70,12 +72,6 @@ class Prediction final : public Shell {
   void halt(const action::Halt& /*halt*/, const Done& done) override { end("waits", done); }
 
  private:
-  base::Status read_store() {
-    io::OverlayDisk unchanged(disk());
-    const auto engine = storage::LevelDbEngine::open(unchanged, config_.paths().store());
-    return engine.ok() ? datadir::check_all_rows(**engine) : engine.status();
-  }
-
   void end(std::string step, const Done& done) {
     steps_.push_back(std::move(step));
     done(event::Stopped());
