@@ -45,9 +45,7 @@ class Prediction final : public Shell {
     if (replace.plan.has_diverged) return end("needs another member, because its store has diverged", done);
     const base::Status repaired = datadir::repair_store_in_place(config_, trial_).status();
     if (repaired.ok()) return end("repairs the store from its own log if no other member can, and nothing is lost", done);
-    end(replace.plan.peers.empty() ? "needs another member with a sound store, but has none; use `etcdutl salvage`"
-                                   : "needs another member with a sound store: " + replace.plan.cause,
-        done);
+    end("needs another member with a sound store, or else `etcdutl salvage`: " + replace.plan.cause, done);
   }
 
   // A running member finds the damage that a start does not read.
