@@ -35,6 +35,7 @@ struct RecordDivergence {
 };
 struct WaitForLog {  // whose reads fail
   base::Duration pause;
+  base::Duration survey_took;  // A read that fails may take long.
 };
 struct RestartLog {  // from the store
   base::Status damage;

@@ -38,7 +38,7 @@ void Attempts::record(const Action& action, const Event& outcome) {
   closed.reset();
   answers.reset();
   const auto* const wait = std::get_if<action::WaitForLog>(&action);
-  waited_for_log = wait != nullptr ? waited_for_log + wait->pause : base::Duration(0);
+  waited_for_log = wait != nullptr ? waited_for_log + wait->pause + wait->survey_took : base::Duration(0);
 
   if (const auto* const answered = std::get_if<event::Answered>(&outcome)) {
     answers = *answered;

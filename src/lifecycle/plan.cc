@@ -147,7 +147,8 @@ class Planner {
 
   std::optional<Action> repair_log() const {
     if (!config_.self_repair || !start_.log_repair_error.ok() || log_.misfit.ok() || is_store_in_doubt()) return std::nullopt;
-    if (log_.has_io_error && attempts_.waited_for_log < storage::kIoErrorPatience) return action::WaitForLog{kLogRetryPause};
+    if (log_.has_io_error && attempts_.waited_for_log < storage::kIoErrorPatience)
+      return action::WaitForLog{kLogRetryPause, survey_.took};
     if (log_.has_io_error || log_.state == LogState::kDamaged) return action::RestartLog{log_.error};
     return std::nullopt;
   }
