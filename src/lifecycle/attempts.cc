@@ -20,12 +20,16 @@ void record_giving_up(Attempts& attempts) {
 }
 
 void record_closing(const Event& outcome, Attempts& attempts) {
-  attempts.forces_new_cluster = attempts.has_replaced_store = false;
-  attempts.repairs_given_up = 0;
+  const auto* const damaged = std::get_if<event::Damaged>(&outcome);
+  if (damaged == nullptr || damaged->was_open) {
+    attempts.has_replaced_store = false;
+    attempts.repairs_given_up = 0;
+  }
+  attempts.forces_new_cluster = false;
   attempts.start.log_repair_error = {};
   if (const auto* const lost = std::get_if<event::FilesLost>(&outcome)) attempts.closed = *lost;
   if (const auto* const removed = std::get_if<event::Removed>(&outcome)) attempts.closed = *removed;
-  if (const auto* const damaged = std::get_if<event::Damaged>(&outcome)) {
+  if (damaged != nullptr) {
     if (damaged->found.is_divergence) attempts.closed = *damaged;
     attempts.start.store_error = {base::Code::kDataLoss, damaged->found.cause};
     attempts.start.can_serve = damaged->can_serve;

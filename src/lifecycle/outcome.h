@@ -50,6 +50,7 @@ struct OpenFailed {  // the files may be at fault
 struct Damaged {  // or diverged
   datadir::StoreFinding found;
   bool can_serve = false;  // the member was closed for the repair, and not because it could not go on
+  bool was_open = true;    // false: its initial corruption check has found this
 };
 struct FilesLost {
   base::Status error;

@@ -166,7 +166,8 @@ void Runner::replace_store(const action::ReplaceStore& replace, const Done& done
 void Runner::run(const action::Run& run, datadir::SurveyedFiles files, const Done& done) {
   if (Failure failure = hold_clients(); !failure.error.ok()) return done(failure);
   service_ = std::make_unique<Service>(context_, history_);
-  const Event opened = service_->open(run, std::move(files));
+  Event opened = service_->open(run, std::move(files));
+  if (auto* const damaged = std::get_if<event::Damaged>(&opened)) damaged->was_open = false;
   if (!std::holds_alternative<event::Done>(opened)) {
     service_.reset();
     return done(opened);

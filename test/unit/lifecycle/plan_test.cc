@@ -129,6 +129,16 @@ TEST_CASE("plan: the own log is used after the peers have had a try, and after a
   }
 }
 
+TEST_CASE("plan: damage that each initial check finds again leads on to the own log") {
+  Walk walk;
+  const event::Damaged damaged{.found = {"a bad checksum"}, .was_open = false};
+  walk.take<action::Run>(damaged);
+  walk.fail_repair();
+  walk.take<action::GiveUpRepair>();
+  walk.take<action::Run>(damaged);
+  CHECK(walk.take<action::ReplaceStore>().plan.may_use_own_log);
+}
+
 TEST_CASE("plan: which failed openings lead to a repair") {
   struct Row {
     const char* rule;
