@@ -13,6 +13,7 @@
 #include "datadir/unfinished_restore.h"
 #include "datadir/upgrade.h"
 #include "etcdserver.pb.h"
+#include "storage/damage.h"
 #include "storage/recovery_advice.h"
 #include "storage/snap/snap.h"
 #include "wire/codec.h"
@@ -136,6 +137,8 @@ class Surveyor {
   void read_store(const WaitForLock& wait) {
     if (out_.marks.error.ok()) out_.marks.error = markers_.check_readable();
     Result<FoundStore> found = find_store(disk_, config_, wait);
+    // One read that fails must not cost a sound store.
+    if (!found.ok() && storage::is_unreadable(found.status())) found = find_store(disk_, config_, wait);
     out_.store = {.error = found.status(), .has_folder = disk_.stat(paths_.store()).ok()};
     if (!found.ok()) return;
     files_.store = std::move(*found);

@@ -14,6 +14,7 @@
 #include "storage/damage.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "unit/quiet_log.h"
+#include "unit/start.h"
 #include "unit/stopped_data.h"
 #include "wire/codec.h"
 
@@ -421,6 +422,26 @@ TEST_CASE("found store: the record is left out of databases") {
     exported[{std::string(rows->bucket()), std::string(rows->key())}] = rows->value();
   }
   CHECK((exported == rows_after("ab")));
+}
+
+TEST_CASE("found store: one read that fails never leads to a repair") {
+  const SilentLog silent;
+  io::MemDisk sound;
+  data::make_ours(sound, data::content(), "default=http://localhost:2380,b=http://localhost:2381");
+  const cluster::Config config = datadir::config_of_directory(data::kDataDir, "");
+  for (int call = 0;; ++call) {
+    CAPTURE(call);
+    const std::unique_ptr<io::MemDisk> copy = sound.clone();
+    FailingDisk disk(*copy, call, 1);
+    const auto open = [](const cluster::Config&, datadir::SurveyedFiles) { return base::Status(); };
+    const auto repair = [](const recovery::RepairPlan& plan) {
+      FAIL_CHECK("a repair because of ", plan.cause);
+      return base::Status(base::Code::kUnavailable, "no peer");
+    };
+    (void)StartShell::start(config, disk, {open, repair});
+    CHECK(datadir::load_repair_history(*copy, config.member_dir()).total == 0);
+    if (!disk.has_failed()) break;
+  }
 }
 
 }  // namespace
