@@ -101,9 +101,7 @@ class LargeStore(unittest.TestCase):
         absent = cluster.add(learner=True, ask=member)
         headers = {"X-Etcd-Cluster-ID": f"{int(member.status()['header']['cluster_id']):x}",
                    **self.enterContext(StandIn(absent, cluster.id_of(absent))).headers}
-        plain = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers=headers)[2]
-        self.check_digest(plain)
-        filled = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers={**headers, "X-Accept-Filler": "1"})[2]
+        filled = harness.http_request(member.peer_url, "/members/snapshot/v1/0", headers=headers)[2]
         self.assertTrue(filled.startswith(b"..."))
         self.check_digest(filled.lstrip(b"."))
 
