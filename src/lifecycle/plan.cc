@@ -147,8 +147,10 @@ class Planner {
 
   std::optional<Action> repair_log() const {
     if (!config_.self_repair || !start_.log_repair_error.ok() || log_.misfit.ok() || is_store_in_doubt()) return std::nullopt;
+    // The first survey may have spent its time before the error began, as in a wait for the store's lock.
+    const base::Duration took = attempts_.waited_for_log > base::Duration(0) ? survey_.took : base::Duration(0);
     if (log_.has_io_error && attempts_.waited_for_log < storage::kIoErrorPatience)
-      return action::WaitForLog{kLogRetryPause, survey_.took};
+      return action::WaitForLog{kLogRetryPause, took};
     if (log_.has_io_error || log_.state == LogState::kDamaged) return action::RestartLog{log_.error};
     return std::nullopt;
   }

@@ -176,8 +176,9 @@ TEST_CASE("plan: a log that cannot be read is restarted only after the error has
   Walk walk;
   walk.survey.log = {
       .state = PlanLog::kUnknown, .exists = true, .error = kUnreadable, .misfit = kUnreadable, .has_io_error = true};
-  walk.survey.took = 750ms;
-  base::Duration waited{0};
+  walk.survey.took = 60s;  // It has waited for the store.
+  base::Duration waited = walk.take<action::WaitForLog>().pause;
+  walk.survey.took = 1225ms;
   while (walk.wants<action::WaitForLog>()) waited += walk.take<action::WaitForLog>().pause + walk.survey.took;
   CHECK((waited == storage::kIoErrorPatience));
   walk.take<action::RestartLog>(event::LogNotRepaired{kCorrupt});
