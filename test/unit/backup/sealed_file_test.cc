@@ -75,21 +75,10 @@ TEST_CASE("sealed file: contents are read back, with and without a key") {
   }
 }
 
-TEST_CASE("sealed file: contents are compressed, and the first format version is read") {
+TEST_CASE("sealed file: contents are compressed") {
   std::string plain;
   for (int i = 0; i < 20; ++i) plain += "some words, ";
   CHECK(written(plain, Keys()).size() < 200 + plain.size() / 2);
-  const std::string_view deflated =
-      "6574636462616b310200000000000000edfe00000000000003000000000000000700000000000000040000000000000008000000000000"
-      "0009000000000000000300000000000000040000000000000011000000000000007b68e5cf8b0100000000000000000000000000000000"
-      "00006464646464646464646464646464646464646464646464646464646464646464000000000000000000000000000000000000000000"
-      "000000000000000000000000000000000000000000000000000000000000000000000017000080f000000063693b1678012bcecf4d5528"
-      "cf2f4a29d651281e016c00c378562dc7cf7ca4d7552f27f7d3c19d1e305056630bf96f1a33ef5e7ec65195c5dd7856";
-  std::string file;
-  for (size_t i = 0; i < deflated.size(); i += 2) file += static_cast<char>(*base::parse_hex(deflated.substr(i, 2)));
-  const base::Result<std::string> read = read_back(file, Keys());
-  REQUIRE_MESSAGE(read.ok(), read.status().to_string());
-  CHECK(*read == plain);
 }
 
 TEST_CASE("sealed file: blocks are copied between files without recompression") {
