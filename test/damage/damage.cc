@@ -401,10 +401,12 @@ std::string line_of(const std::string& output, const std::string& word) {
   return at == std::string::npos ? "" : output.substr(at, output.find('\n', at) - at);
 }
 
-// By the rules of a repair without a peer. The log of these members is whole, so it can rebuild the store. Their stores have
-// applied the put of kLastApplied, and its record or the next one is the first that they need, apart from a hard state.
+// By the rules of a repair without a peer. The log makes up for a store's recent writes and long values only. These stores
+// have applied the put of kLastApplied, and its record or the next one is the first that they need, apart from a hard state.
 bool must_start(const Subject& image, const Flip& flip) {
-  if (image.start != start_member || !flip.path.ends_with(".wal")) return image.start == start_member;
+  if (image.start != start_member) return false;
+  if (flip.path.find("/store/") != std::string::npos) return flip.path.ends_with(".recent") || flip.path.ends_with(".values");
+  if (!flip.path.ends_with(".wal")) return true;
   for (const ImageFile& file : image.files) {
     const size_t applied = file.path.ends_with(".wal") ? file.bytes.find(kLastApplied) : std::string::npos;
     if (applied == std::string::npos) continue;
