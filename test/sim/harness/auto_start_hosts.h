@@ -39,7 +39,7 @@ struct Backup {
 class Host final : private lifecycle::Shell {
  public:
   Host(Site& site, cluster::Config config) : site_(site), config_(std::move(config)) {}
-  ~Host() { stop(); }
+  ~Host() override { stop(); }
 
   // `changes_until_power_cut`: the power fails in that disk operation, unless the Starter has finished by then.
   void start(uint64_t changes_until_power_cut = io::MemDisk::kNever);
