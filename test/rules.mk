@@ -98,7 +98,7 @@ sized_memory_test.py := DifferentResponses.test_one_member DifferentResponses.te
 sized_backup_s3_test.py := test_writes_during_an_outage
 sized_catch_up_test.py := test_one_snapshot_although
 sized_watch_test.py := test_a_crowd_of_watchers
-test-full-size: test-programs  ## the tests that have two sizes, at the larger one
+test-full-size: test-programs deps-browser  ## the tests that have two sizes, at the larger one
 	@$(E2E_ENV) FULL_SIZE=1 test/run $(patsubst %,"$(SIM) -sf=*%",$(call with_sizes,test/sim)) \
 	  $(patsubst %,"$(UNIT) -sf=*%",$(call with_sizes,test/unit)) $(INPUT_TESTS) \
 	  $(foreach file,$(call with_sizes,test/e2e),"$(strip $(file) $(sized_$(notdir $(file))))")
