@@ -238,7 +238,7 @@ void finish(Config& config);
 // retention into their fields. kInvalidArgument: the error text of the fatal log line.
 base::Status check_start(Config& config);
 
-// Whether --discovery-srv, --discovery-endpoints or --discovery is set; see datadir/discovery.h.
+// Whether --discovery-srv, --discovery-endpoints or --discovery is set; see discovery/discovery.h.
 bool wants_discovery(const Config& config);
 
 // "10.0.0.1:2380" for "name:2380"; blocking.

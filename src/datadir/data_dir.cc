@@ -81,7 +81,7 @@ std::string metadata_of(NodeId self, uint64_t cluster) {
 uint64_t g_wal_segment_bytes = storage::kWalSegmentBytes;
 storage::LevelDbOptions g_store_options;
 
-Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap identity) {
+Result<DataDir> create(const cluster::Config& config, io::Disk& disk, discovery::Bootstrap identity) {
   DataDir out;
   out.self = identity.self;
   out.cluster_id = identity.cluster_id;
@@ -94,7 +94,7 @@ Result<DataDir> create(const cluster::Config& config, io::Disk& disk, Bootstrap 
   return out;
 }
 
-Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, const FoundStore& store,
+Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask, const FoundStore& store,
                        storage::Wal::Read log, LegacyStore* legacy) {
   Status checked = legacy->inspect(disk, config, ask, store, log.contents);
   if (checked.ok()) checked = check_releases_for_takeover(disk, config, ask, store, log.contents);
@@ -112,8 +112,9 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const Peer
   out.cluster_id = metadata.clusterid();
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
     // The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
-    Result<Bootstrap> identity =
-        config.is_auto() ? Markers(disk, config.member_dir()).first_start() : bootstrap(config, ask, nullptr, LogState::kEmpty);
+    Result<discovery::Bootstrap> identity = config.is_auto()
+                                                ? Markers(disk, config.member_dir()).first_start()
+                                                : discovery::bootstrap(config, ask, nullptr, discovery::LogState::kEmpty);
     if (!identity.ok()) return identity.status();
     if (identity->self != out.self || identity->cluster_id != out.cluster_id) {
       return Status(Code::kInvalidArgument,
@@ -169,8 +170,8 @@ Status take_over(const FoundStore& database, io::Disk& disk, const cluster::Path
   return done;
 }
 
-Result<DataDir> create_first_log(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask) {
-  Result<Bootstrap> identity = bootstrap(config, ask);
+Result<DataDir> create_first_log(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask) {
+  Result<discovery::Bootstrap> identity = discovery::bootstrap(config, ask);
   if (!identity.ok()) return identity.status();
   if (Status safe = check_releases_for_join(config, ask, *identity); !safe.ok()) return safe;
   return create(config, disk, std::move(*identity));
@@ -269,7 +270,8 @@ Status set_abandoned_store_aside(const cluster::Config& config, io::Disk& disk) 
   return {};
 }
 
-Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, SurveyedFiles files) {
+Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask,
+                              SurveyedFiles files) {
   Status status = make_member_dirs(config, disk);
   if (!status.ok()) return status;
   warn_of_unknown_files(config, disk);

@@ -16,8 +16,8 @@
 #include "base/status.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
-#include "datadir/bootstrap.h"
 #include "datadir/survey.h"
+#include "discovery/bootstrap.h"
 #include "io/disk.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/wal/wal.h"
@@ -50,7 +50,8 @@ constexpr uint64_t store_reserve_bytes(uint64_t store_bytes) { return std::min<u
 base::Result<bool> has_log(const cluster::Config& config, io::Disk& disk);
 // Errors have etcd's texts; for corruption they name the file and the remedy. `ask` queries other members.
 // REQUIRES: the survey that has read `files` has found no fault in them.
-base::Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const PeerGetter& ask, SurveyedFiles files);
+base::Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask,
+                                    SurveyedFiles files);
 
 // For a store whose member/snap an operator has removed: the member is to rebuild its data from the log, as Go etcd would.
 base::Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk);

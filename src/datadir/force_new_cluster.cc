@@ -232,12 +232,12 @@ Status force_new_cluster(DataDir* data) {
   return {};
 }
 
-void warn_of_running_members(const cluster::Membership& before, const PeerGetter& ask) {
+void warn_of_running_members(const cluster::Membership& before, const discovery::PeerGetter& ask) {
   for (const auto& [id, member] : before.members()) {
     const Result<net::Urls> urls = net::parse_urls(member.peer_urls);
     if (id == before.self() || !urls.ok() || urls->empty()) continue;
-    const Result<peer::Answer> answer = ask(urls->front(), "/members", kBootstrapPeerTimeout);
-    const Result<PeerMemberList> listed = answer.ok() ? parse_members_response(*answer) : answer.status();
+    const Result<peer::Answer> answer = ask(urls->front(), "/members", discovery::kBootstrapPeerTimeout);
+    const Result<discovery::PeerMemberList> listed = answer.ok() ? discovery::parse_members_response(*answer) : answer.status();
     if (!listed.ok() || listed->cluster_id != before.cluster_id()) continue;
     base::log::error("forcing a new cluster although a member of the old one is running; writes that only it has are lost",
                      {{"member-id", base::hex(id.value())},

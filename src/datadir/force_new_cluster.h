@@ -10,8 +10,8 @@
 
 #include "base/ids.h"
 #include "cluster/membership.h"
-#include "datadir/bootstrap.h"
 #include "datadir/data_dir.h"
+#include "discovery/bootstrap.h"
 #include "raft/types.h"
 #include "storage/raft_state.h"
 
@@ -31,6 +31,6 @@ base::Status force_new_cluster(DataDir* data);
 
 // Logs an error for each member of `before`, the list before the forced start, that still runs. It is no reason to refuse: etcd
 // does not, and a copy of a running cluster's data is commonly started this way. Blocks for a second for each silent member.
-void warn_of_running_members(const cluster::Membership& before, const PeerGetter& ask);
+void warn_of_running_members(const cluster::Membership& before, const discovery::PeerGetter& ask);
 
 }  // namespace datadir

@@ -91,11 +91,11 @@ Status Markers::set_seen_addresses(const Addresses& addresses) const {
   return write(beside_member(kSeenClusterFile), address_lines(addresses));
 }
 
-Result<Bootstrap> Markers::first_start() const {
+Result<discovery::Bootstrap> Markers::first_start() const {
   const Result<std::string> text = io::read_file(disk_, in_member(kFirstStartFile), kFirstStartBytesMax);
   if (!text.ok()) return text.status();
   FieldReader fields(*text);
-  Bootstrap out;
+  discovery::Bootstrap out;
   out.self = NodeId(fields.hex("id"));
   out.cluster_id = fields.hex("clusterID");
   out.founders = fields.members("founders");
@@ -105,7 +105,7 @@ Result<Bootstrap> Markers::first_start() const {
   return out;
 }
 
-Status Markers::set_first_start(const Bootstrap& bootstrap) const {
+Status Markers::set_first_start(const discovery::Bootstrap& bootstrap) const {
   nlohmann::json out;
   out["id"] = base::hex(bootstrap.self.value());
   out["clusterID"] = base::hex(bootstrap.cluster_id);

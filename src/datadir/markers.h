@@ -20,8 +20,8 @@
 #include <vector>
 
 #include "base/rng.h"
-#include "datadir/bootstrap.h"
 #include "datadir/lineage.h"
+#include "discovery/bootstrap.h"
 #include "io/disk.h"
 
 namespace datadir {
@@ -71,8 +71,8 @@ class Markers {
   Addresses seen_addresses() const;
   base::Status set_seen_addresses(const Addresses& addresses) const;
 
-  base::Result<Bootstrap> first_start() const;
-  base::Status set_first_start(const Bootstrap& bootstrap) const;
+  base::Result<discovery::Bootstrap> first_start() const;
+  base::Status set_first_start(const discovery::Bootstrap& bootstrap) const;
 
   // The file names its member, because an operator may delete a log and leave the file. kNoNode matches any.
   Lineage lineage(base::NodeId self) const;

@@ -7,8 +7,8 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/config.h"
-#include "datadir/bootstrap.h"
 #include "datadir/received_database.h"
+#include "discovery/bootstrap.h"
 #include "storage/keyspace.h"
 
 namespace datadir {
@@ -19,7 +19,7 @@ using base::Result;
 using base::Status;
 using storage::Bucket;
 
-constexpr MinorVersion kOldestStorage{3, 5};
+constexpr discovery::MinorVersion kOldestStorage{3, 5};
 
 using RowVisitor = std::function<void(std::string_view key, std::string_view value)>;
 
@@ -72,8 +72,8 @@ Result<StoreHead> read_store_head(const storage::Engine& engine) {
 }
 
 Status check_versions(const StoreHead& head) {
-  const MinorVersion ours = *parse_minor_version(cluster::kVersion);
-  const std::optional<MinorVersion> storage = parse_minor_version(head.storage_version);
+  const discovery::MinorVersion ours = *discovery::parse_minor_version(cluster::kVersion);
+  const std::optional<discovery::MinorVersion> storage = discovery::parse_minor_version(head.storage_version);
   if (!head.storage_version.empty() && !storage) {
     return unsupported_store("the storage version \"" + head.storage_version + "\" is no version");
   }
@@ -83,14 +83,15 @@ Status check_versions(const StoreHead& head) {
                      {{"storage-version", storage->text()}, {"target-storage-version", ours.text()}});
     unsupported = unsupported_store("changing major storage version is not supported");
   } else if (storage && (*storage > ours || *storage < kOldestStorage)) {
-    const MinorVersion unknown = *storage > ours ? *storage : MinorVersion{storage->major, storage->minor + 1};
+    const discovery::MinorVersion unknown =
+        *storage > ours ? *storage : discovery::MinorVersion{storage->major, storage->minor + 1};
     unsupported = unsupported_store("version \"" + unknown.text() + "\" is not supported");
   }
   if (!unsupported.ok()) {
     base::log::error("Failed to validate schema", {{"error", unsupported}});
     return unsupported;
   }
-  const std::optional<MinorVersion> cluster = parse_minor_version(head.cluster_version);
+  const std::optional<discovery::MinorVersion> cluster = discovery::parse_minor_version(head.cluster_version);
   if (!cluster || *cluster <= ours) return {};
   constexpr const char* kTooLow = "invalid downgrade; server version is lower than determined cluster version";
   base::log::write(base::log::Level::kPanic, kTooLow,

@@ -121,7 +121,8 @@ Event Service::open(const action::Run& run, datadir::SurveyedFiles files) {
   }
   if (Status opened = open_node(std::move(files)); !opened.ok()) return event::OpenFailed{opened};
   if (had_log_ && config_.force_new_cluster && !config_.is_auto()) {
-    datadir::warn_of_running_members(node_->components().membership, datadir::make_peer_getter(context_.ports.dial_options()));
+    datadir::warn_of_running_members(node_->components().membership,
+                                     discovery::make_peer_getter(context_.ports.dial_options()));
   }
   node_->components().repair.set_restart(std::bind_front(&Service::on_repair_due, this), run.failed_repairs);
   fatal_handler_.emplace([this] { return on_fatal_error(); });
@@ -140,7 +141,7 @@ Status Service::open_node(datadir::SurveyedFiles files) {
   // SRV records may be forged, so a peer's certificate must be for the requested domain.
   const bool by_srv = !had_log_ && !config_.discovery_srv.empty();
   if (by_srv && config_.peer_tls.trusted_ca_file.empty()) dial_options.server_name = config_.discovery_srv;
-  datadir::PeerGetter query = datadir::make_peer_getter(dial_options);
+  discovery::PeerGetter query = discovery::make_peer_getter(dial_options);
   if (!had_log_ && !config_.existing_cluster) query = refusing_peers_during(std::move(query));
   base::Result<datadir::DataDir> data = datadir::open_data_dir(config_, runtime_.disk(), query, std::move(files));
   if (!data.ok()) return data.status();
@@ -175,7 +176,7 @@ net::UrlsMap Service::configured_initial_members() const {
 
 // The initial members query each other, and none serves before it has the responses. Started simultaneously, all would wait
 // for their timeouts, so each refuses peer connections during a query, as if it had not started.
-datadir::PeerGetter Service::refusing_peers_during(datadir::PeerGetter query) {
+discovery::PeerGetter Service::refusing_peers_during(discovery::PeerGetter query) {
   return
       [&ports = context_.ports, ask = std::move(query)](const net::Url& url, const std::string& path, base::Duration timeout) {
         ports.refuse(web::Port::kPeer);
@@ -553,8 +554,8 @@ void Service::end_after(base::Duration timeout) {
 }
 
 bool Service::may_be_downgraded() const {
-  const auto cluster = datadir::parse_minor_version(node_->components().membership.cluster_version());
-  return !is_halted_ && cluster.has_value() && *cluster < *datadir::parse_minor_version(cluster::kVersion);
+  const auto cluster = discovery::parse_minor_version(node_->components().membership.cluster_version());
+  return !is_halted_ && cluster.has_value() && *cluster < *discovery::parse_minor_version(cluster::kVersion);
 }
 
 // The helper reads values for snapshots. Nothing that it writes is needed to recover the applied state.

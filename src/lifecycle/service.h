@@ -57,7 +57,7 @@ class Service {
   // --- opening ---
   base::Status open_node(datadir::SurveyedFiles files);
   net::UrlsMap configured_initial_members() const;
-  datadir::PeerGetter refusing_peers_during(datadir::PeerGetter query);
+  discovery::PeerGetter refusing_peers_during(discovery::PeerGetter query);
   void start_side_workers();
   base::Worker* add_read_worker();
   base::Status open_backup();

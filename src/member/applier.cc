@@ -6,7 +6,7 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/membership.h"
 #include "cluster/v2_store.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 #include "etcdserver.pb.h"
 #include "member/alarms.h"
 #include "member/applied_checksums.h"
@@ -107,8 +107,8 @@ std::string_view op_name(wire::Op op) {
 }
 
 mvcc::Rules rules_of(const cluster::Membership& membership) {
-  const std::optional<datadir::MinorVersion> version = datadir::parse_minor_version(membership.cluster_version());
-  return version && *version < datadir::MinorVersion{3, 7} ? mvcc::Rules::kUpTo36 : mvcc::Rules::kSince37;
+  const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(membership.cluster_version());
+  return version && *version < discovery::MinorVersion{3, 7} ? mvcc::Rules::kUpTo36 : mvcc::Rules::kSince37;
 }
 
 void Applier::apply(base::Index index, base::Term term, const std::shared_ptr<const std::string>& data) {
@@ -314,8 +314,8 @@ void Applier::apply_legacy_request(base::Index index, base::Term term, std::stri
     return;
   }
   // A later version that was set by a v3 request stays.
-  const std::optional<datadir::MinorVersion> version = datadir::parse_minor_version(request->value);
-  const std::optional<datadir::MinorVersion> current = datadir::parse_minor_version(parts_.membership.cluster_version());
+  const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(request->value);
+  const std::optional<discovery::MinorVersion> current = discovery::parse_minor_version(parts_.membership.cluster_version());
   if (version && (!current || *current < *version)) parts_.apply_cluster_version(index, request->value);
 }
 

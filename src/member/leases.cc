@@ -11,7 +11,7 @@
 #include "cluster/config.h"
 #include "cluster/member_client.h"
 #include "cluster/membership.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 #include "lease.pb.h"
 #include "member/errors.h"
 #include "member/metrics.h"
@@ -33,8 +33,8 @@ constexpr size_t kDeleteUnits = 4;  // see Fiber::worked()
 Status lease_not_found() { return Status(Code::kNotFound, "etcdserver: requested lease not found"); }
 
 bool at_least_3_6(const std::string& version) {
-  const std::optional<datadir::MinorVersion> parsed = datadir::parse_minor_version(version);
-  return parsed && *parsed >= datadir::MinorVersion{3, 6};
+  const std::optional<discovery::MinorVersion> parsed = discovery::parse_minor_version(version);
+  return parsed && *parsed >= discovery::MinorVersion{3, 6};
 }
 
 // A request in the log parsed when it was proposed, so a failure means corruption.

@@ -39,7 +39,7 @@ void Node::apply_cluster_version(base::Index index, const std::string& version) 
   const std::string before = membership_.cluster_version();
   if (!versions_->adopt(version)) return;
   leases_->on_cluster_version();
-  if (datadir::parse_minor_version(version) < datadir::parse_minor_version(before)) {
+  if (discovery::parse_minor_version(version) < discovery::parse_minor_version(before)) {
     base::log::info("Cluster version downgrade detected, forcing snapshot",
                     {{"prev-cluster-version", before}, {"new-cluster-version", version}});
     driver_->force_snapshot(index);

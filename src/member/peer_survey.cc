@@ -15,8 +15,9 @@ void PeerSurvey::ask(const cluster::Member& member, base::Duration timeout, base
   question.target = "/version";
   const base::Instant sent = environment_.loop.clock().now();
   const auto on_response = [this, id = member.id, sent, reply = std::move(done)](const base::Result<peer::Answer>& response) {
-    const VersionAnswer answer = response.ok() ? VersionAnswer{id, response->status, datadir::parse_version_response(*response)}
-                                               : VersionAnswer{id, 0, response.status()};
+    const VersionAnswer answer = response.ok()
+                                     ? VersionAnswer{id, response->status, discovery::parse_version_response(*response)}
+                                     : VersionAnswer{id, 0, response.status()};
     record(answer, sent);
     reply(answer);
   };

@@ -14,7 +14,7 @@
 #include "base/ids.h"
 #include "base/status.h"
 #include "cluster/membership.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 #include "member/environment.h"
 
 namespace member {
@@ -22,13 +22,13 @@ namespace member {
 struct VersionAnswer {
   base::NodeId member;
   int http_status = 0;  // 0: it did not respond
-  base::Result<datadir::PeerVersions> versions;
+  base::Result<discovery::PeerVersions> versions;
 };
 
 class PeerSurvey {
  public:
   struct Facts {
-    datadir::PeerVersions versions;
+    discovery::PeerVersions versions;
     base::Instant as_of;        // when the request was sent
     bool is_confirmed = false;  // no request has failed since
   };

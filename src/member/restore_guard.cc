@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "cluster/member_client.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 #include "member/maintenance/peer_hash.h"
 #include "mvcc/request.h"
 
@@ -51,8 +51,8 @@ void RestoreGuard::ask(const cluster::Member& member) {
   environment_.members->ask(
       member, std::move(question), kGuardListTimeout, [this, member](const base::Result<peer::Answer>& answer) {
         if (consensus_.stopping()) return;
-        const base::Result<datadir::PeerMemberList> list =
-            answer.ok() ? datadir::parse_members_response(*answer) : answer.status();
+        const base::Result<discovery::PeerMemberList> list =
+            answer.ok() ? discovery::parse_members_response(*answer) : answer.status();
         const Peer& peer = peers_[member.id];
         if (!list.ok() || peer.sender == Sender::kRestoredAlike) return finish(member.id, peer.sender);
         const auto self = std::ranges::find(list->members, membership_.self(), &cluster::Member::id);

@@ -555,7 +555,7 @@ std::optional<Decision> founding_blocker(const LocalState& local, const Contact&
 }
 
 Decision decide_founding(const LocalState& local, const Contacts& contacts) {
-  datadir::Bootstrap bootstrap;
+  discovery::Bootstrap bootstrap;
   bootstrap.self = local.next_id;
   std::vector<base::NodeId> ids;
   for (const Contact& contact : contacts) {

@@ -83,7 +83,7 @@ struct Decision {
   std::string reason, remedy;
   bool meets_other_history = false;  // kWait
   bool gives_way = false;            // kWait: it will not run by itself, so the others need not wait for it
-  datadir::Bootstrap bootstrap;
+  discovery::Bootstrap bootstrap;
   uint64_t cluster_id = 0;  // kWait: the cluster that this member agrees to found; 0: none
   std::vector<std::string> urls;
   datadir::Exclusion exclusion;

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/bytes.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 #include "member/maintenance/peer_hash.h"
 #include "peer/fetch.h"
 
@@ -34,11 +34,11 @@ Result<peer::Answer> ask_member(const peer::DialOptions& dial_options, const clu
   return answer;
 }
 
-Result<datadir::PeerMemberList> members_known_to(const peer::DialOptions& dial_options, const cluster::Member& member) {
+Result<discovery::PeerMemberList> members_known_to(const peer::DialOptions& dial_options, const cluster::Member& member) {
   peer::Question question;
   question.target = "/members";
   const Result<peer::Answer> answer = ask_member(dial_options, member, std::move(question), kWitnessListTimeout);
-  return answer.ok() ? datadir::parse_members_response(*answer) : answer.status();
+  return answer.ok() ? discovery::parse_members_response(*answer) : answer.status();
 }
 
 }  // namespace
@@ -48,7 +48,7 @@ Status find_witness(const peer::DialOptions& dial_options, const RepairPlan& pla
     return member::parse_hash_answer(
         ask_member(dial_options, member, member::hash_question(plan.cluster_id, revision), kWitnessHashTimeout));
   };
-  const Result<datadir::PeerMemberList> listed = members_known_to(dial_options, donor);
+  const Result<discovery::PeerMemberList> listed = members_known_to(dial_options, donor);
   if (!listed.ok()) return listed.status();
   std::optional<Result<member::HashAnswer>> of_donor;
   std::string reasons;

@@ -114,7 +114,7 @@ Result<Report> parse_report(std::string_view text) {
 }
 
 Result<Report> plain_report(const peer::Answer& answer) {
-  Result<datadir::PeerMemberList> cluster = datadir::parse_members_response(answer);
+  Result<discovery::PeerMemberList> cluster = discovery::parse_members_response(answer);
   if (!cluster.ok()) return cluster.status();
   Report out;
   out.state = Report::State::kPlain;

@@ -17,8 +17,8 @@
 #include "base/status.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
-#include "datadir/bootstrap.h"
 #include "datadir/lineage.h"
+#include "discovery/bootstrap.h"
 
 namespace recovery {
 

@@ -6,11 +6,11 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "client/client.h"
-#include "datadir/bootstrap.h"
-#include "datadir/client_identities.h"
 #include "datadir/received_database.h"
 #include "datadir/sha256.h"
 #include "datadir/snapshot_file.h"
+#include "discovery/bootstrap.h"
+#include "discovery/client_identities.h"
 #include "net/run_until.h"
 #include "peer/handshake.h"
 #include "peer/http_client.h"
@@ -148,7 +148,7 @@ base::NodeId id_at(const peer::DialOptions& dial_options, const std::string& pee
   const Result<net::Url> url = net::parse_url(peer_url);
   if (peer.id != base::kNoNode || !url.ok()) return peer.id;
   const std::string page = std::string(cluster::kProofPage) + "0";
-  const Result<peer::Answer> answer = datadir::make_peer_getter(dial_options)(*url, page, kPeerResponseTimeout);
+  const Result<peer::Answer> answer = discovery::make_peer_getter(dial_options)(*url, page, kPeerResponseTimeout);
   return answer.ok() && answer->status == 200 ? cluster::sender_of_proof(answer->body) : base::kNoNode;
 }
 
@@ -203,9 +203,9 @@ RepairResult fetch_through_client_urls(const cluster::Config& config, io::Disk& 
                                        const std::string& peer_url, const SnapshotRequest& request) {
   const Result<net::Url> url = net::parse_url(peer_url);
   if (!url.ok()) return url.status();
-  const Result<peer::Answer> answer = datadir::make_peer_getter(dial_options)(*url, "/members", kPeerResponseTimeout);
+  const Result<peer::Answer> answer = discovery::make_peer_getter(dial_options)(*url, "/members", kPeerResponseTimeout);
   if (!answer.ok()) return answer.status();
-  const Result<datadir::PeerMemberList> listed = datadir::parse_members_response(*answer);
+  const Result<discovery::PeerMemberList> listed = discovery::parse_members_response(*answer);
   if (!listed.ok()) return listed.status();
   if (listed->cluster_id != request.plan.cluster_id) {
     return {Outcome::kOtherCluster, Status(Code::kUnavailable, "it belongs to another cluster")};
@@ -216,7 +216,7 @@ RepairResult fetch_through_client_urls(const cluster::Config& config, io::Disk& 
     if (Status confirmed = find_witness(dial_options, request.plan, member); !confirmed.ok())
       return {Outcome::kUnconfirmed, confirmed};
     for (const std::string& client_url : member.client_urls) {
-      for (client::TlsFiles& tls : datadir::client_identities(config, client_url)) {
+      for (client::TlsFiles& tls : discovery::client_identities(config, client_url)) {
         Result<Term> fetched = fetch_from_client_port(disk, client_url, std::move(tls), request);
         if (fetched.ok() || fetched.status().code() == Code::kResourceExhausted) return fetched;
         why = client_url + " gives no snapshot: " + std::string(fetched.status().text());

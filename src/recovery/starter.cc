@@ -59,7 +59,7 @@ Result<net::UrlsMap> parse_founders(const std::string& initial_cluster) {
 }
 
 // Checks the invariants of README.md independently of decide(), before old data is set aside and a log is created.
-void verify_bootstrap(const LocalState& local, const std::vector<Contact>& contacts, const datadir::Bootstrap& bootstrap) {
+void verify_bootstrap(const LocalState& local, const std::vector<Contact>& contacts, const discovery::Bootstrap& bootstrap) {
   VERIFY(!local.keeps_id() && !local.is_forced);
   const auto has_admitted_it = [&](const Contact& contact) {
     const Result<Report>& report = contact.answer;
@@ -363,7 +363,7 @@ Status Starter::take_next_id() {
   return id.status();
 }
 
-Status Starter::prepare_start(const datadir::Bootstrap& bootstrap) {
+Status Starter::prepare_start(const discovery::Bootstrap& bootstrap) {
   verify_bootstrap(local_, contacts_, bootstrap);
   base::log::info(bootstrap.founders.empty() ? "joining the cluster" : "founding the cluster",
                   {{"local-member-id", base::hex(bootstrap.self.value())},

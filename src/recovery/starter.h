@@ -80,7 +80,7 @@ class Starter {
   void send_join_request(const Decision& decision);
   base::Status save_markers();
   base::Status take_next_id();
-  base::Status prepare_start(const datadir::Bootstrap& bootstrap);
+  base::Status prepare_start(const discovery::Bootstrap& bootstrap);
   void set_reason(const std::string& reason, bool meets_other_history = false);
   void wait(const std::string& reason, const std::string& remedy, bool meets_other_history = false);
   void finish(base::Status status);

@@ -125,7 +125,7 @@ void describe_volume(const cluster::Config& config, const datadir::Survey& found
   }
 }
 
-Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const datadir::Bootstrap& bootstrap) {
+Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const discovery::Bootstrap& bootstrap) {
   Status done = set_member_aside(config, disk);
   if (done.ok()) done = datadir::Markers(disk, config.member_dir()).set_first_start(bootstrap);
   if (done.ok()) done = datadir::create_empty_log(config, disk, bootstrap.self, bootstrap.cluster_id);

@@ -22,6 +22,6 @@ base::Status set_member_aside(const cluster::Config& config, io::Disk& disk);
 base::Status set_log_aside(io::Disk& disk, const std::string& wal_dir, const std::string& member_copy);
 // Renames what is left of an earlier member, and creates an empty log for `bootstrap`.
 // REQUIRES: the volume is empty, or a cluster has admitted this member.
-base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const datadir::Bootstrap& bootstrap);
+base::Status prepare_first_start(const cluster::Config& config, io::Disk& disk, const discovery::Bootstrap& bootstrap);
 
 }  // namespace recovery

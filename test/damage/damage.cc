@@ -91,7 +91,7 @@ class Machine {
   }
   Status open(datadir::SurveyedFiles files) {
     metrics_ = std::make_unique<member::Metrics>(config_);
-    Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, datadir::PeerGetter(), std::move(files));
+    Result<datadir::DataDir> data = datadir::open_data_dir(config_, disk_, discovery::PeerGetter(), std::move(files));
     if (!data.ok()) return data.status();
     auto node =
         member::Node::open(config_, {loop_, disk_worker_, helper_worker_, disk_, rng_.next(), *metrics_}, std::move(*data));

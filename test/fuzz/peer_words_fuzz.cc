@@ -8,7 +8,7 @@
 #include "base/verify.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/membership.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 #include "member/maintenance/peer_hash.h"
 #include "peer/handshake.h"
 
@@ -25,8 +25,8 @@ void fuzz_answer(uint8_t which, std::string_view in) {
   answer.status = which & 0x80 ? 400 : 200;
   answer.fields.emplace_back("x-etcd-cluster-id", take_line(&in));
   answer.body = in;
-  (void)datadir::parse_members_response(answer);
-  (void)datadir::parse_version_response(answer);
+  (void)discovery::parse_members_response(answer);
+  (void)discovery::parse_version_response(answer);
   (void)member::parse_hash_answer(answer);
 }
 
@@ -79,7 +79,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       break;
     default:
       (void)peer::parse_peer_url(in);
-      (void)datadir::parse_minor_version(in);
+      (void)discovery::parse_minor_version(in);
       (void)peer::compare_minor(in, "3.7.1");
   }
   return 0;

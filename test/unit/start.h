@@ -67,7 +67,7 @@ class StartShell final : public lifecycle::Shell {
 
 // Starts without repairs, and returns the open directory or the refusal.
 inline base::Result<datadir::DataDir> start_on(const cluster::Config& config, io::Disk& disk,
-                                               const datadir::PeerGetter& ask = nullptr) {
+                                               const discovery::PeerGetter& ask = nullptr) {
   base::Result<datadir::DataDir> data = base::Status(base::Code::kInternal, "not opened");
   const auto open = [&](const cluster::Config& current, datadir::SurveyedFiles files) {
     data = datadir::open_data_dir(current, disk, ask, std::move(files));

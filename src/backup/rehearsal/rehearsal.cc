@@ -12,11 +12,11 @@
 #include "base/bytes.h"
 #include "cluster/v2_store.h"
 #include "cluster/v2_store_json.h"
-#include "datadir/bootstrap.h"
 #include "datadir/snapshot_file.h"
 #include "datadir/stopped_member.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/peer_releases.h"
+#include "discovery/bootstrap.h"
 #include "io/tree.h"
 #include "member/applier.h"
 #include "member/entry_check.h"
@@ -360,9 +360,9 @@ class Rehearser {
   // Such a transaction shifts all later revisions, so it explains any difference in the keys from its own revision on.
   Status find_ambiguous_entry() {
     const std::optional<RowDifference>& row = result_.comparison.difference;
-    const std::optional<datadir::MinorVersion> version = datadir::parse_minor_version(result_.cluster_version);
+    const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(result_.cluster_version);
     if (!result_.difference || (row && row->bucket != storage::Bucket::kKey)) return {};
-    if (!version || *version >= datadir::MinorVersion{3, 7}) return {};
+    if (!version || *version >= discovery::MinorVersion{3, 7}) return {};
     const Index last = row ? entry_of(row->revision) : result_.later_index;
     if (last == result_.first_index) return {};
     const auto visit = [&](const storage::WalEntry& entry) {

@@ -53,7 +53,8 @@ Result<etcdserverpb::Metadata> identity_without_log(const cluster::Config& confi
     if (markers.lineage(id).is_known()) identity.set_nodeid(id.value());
     if (cluster::member_id(member.peer_urls, config.initial_cluster_token) == id) founders.push_back(id);
   }
-  if (const Result<Bootstrap> first = markers.first_start(); first.ok() && first->self.value() == identity.nodeid()) {
+  if (const Result<discovery::Bootstrap> first = markers.first_start();
+      first.ok() && first->self.value() == identity.nodeid()) {
     identity.set_clusterid(first->cluster_id);
   } else if (founders.size() == membership.members().size() && membership.removed().empty() && !config.is_auto()) {
     identity.set_clusterid(cluster::cluster_id(founders));

@@ -1,7 +1,7 @@
 #include "datadir/takeover/downgrade_guard.h"
 
 #include "base/log.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 #include "io/tree.h"
 
 namespace datadir {
@@ -15,8 +15,8 @@ constexpr std::string_view kGuardText =
 
 // A new cluster reports 3.0 until all members have answered; that is no sign of older members.
 bool admits_older_members(std::string_view cluster_version) {
-  const std::optional<MinorVersion> version = parse_minor_version(cluster_version);
-  return version && *version >= MinorVersion{3, 5} && *version < *parse_minor_version(cluster::kVersion);
+  const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(cluster_version);
+  return version && *version >= discovery::MinorVersion{3, 5} && *version < *discovery::parse_minor_version(cluster::kVersion);
 }
 
 void place_guard(io::Disk& disk, const std::string& snap_dir) {

@@ -5,8 +5,8 @@
 #include "base/log.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/v2_store_json.h"
-#include "datadir/bootstrap.h"
 #include "datadir/store_head.h"
+#include "discovery/bootstrap.h"
 #include "membership.pb.h"
 #include "storage/keyspace.h"
 #include "storage/snap/snap.h"
@@ -19,12 +19,12 @@ namespace {
 using base::Result;
 using base::Status;
 
-bool sets_version_above(const storage::WalEntry& entry, MinorVersion version) {
+bool sets_version_above(const storage::WalEntry& entry, discovery::MinorVersion version) {
   if (entry.type != storage::kEntryNormal || entry.data == nullptr) return false;
   wire::InternalRequest request;
   if (!wire::parse(*entry.data, request) || request.op != wire::Op::kClusterVersionSet) return false;
   membershippb::ClusterVersionSetRequest set;
-  return set.ParseFromString(std::string(request.body)) && parse_minor_version(set.ver()) > version;
+  return set.ParseFromString(std::string(request.body)) && discovery::parse_minor_version(set.ver()) > version;
 }
 
 Result<storage::SnapFile> snapshot_at(storage::Engine& store, const storage::WalEntry& applied) {
@@ -44,8 +44,8 @@ Status snapshot_after_downgrade(io::Disk& disk, storage::Engine& store, const st
                                 const std::string& snap_dir) {
   const Result<StoreHead> head = read_store_head(store);
   if (!head.ok()) return head.status();
-  const std::optional<MinorVersion> version = parse_minor_version(head->cluster_version);
-  if (!version || *version >= *parse_minor_version(cluster::kVersion)) return {};
+  const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(head->cluster_version);
+  if (!version || *version >= *discovery::parse_minor_version(cluster::kVersion)) return {};
   Result<bool> has_wal = io::exists(disk, wal_dir);
   if (has_wal.ok() && *has_wal) has_wal = storage::Wal::exists(disk, wal_dir);
   if (!has_wal.ok() || !*has_wal) return has_wal.status();

@@ -27,8 +27,8 @@ using base::Result;
 using base::Status;
 using storage::Bucket;
 
-constexpr MinorVersion kFirstLogCompatible{3, 5};  // older members stop at the entries that we write
-constexpr MinorVersion kFirstWithoutV2{3, 6};      // older members serve v2 keys and ignore our changes to them
+constexpr discovery::MinorVersion kFirstLogCompatible{3, 5};  // older members stop at the entries that we write
+constexpr discovery::MinorVersion kFirstWithoutV2{3, 6};      // older members serve v2 keys and ignore our changes to them
 
 // The state machine of an old member's v2 store. Rows stay pending until they are committed to `engine`.
 struct Replay {
@@ -122,7 +122,8 @@ Status check_v2_keys(const cluster::Config& config, const cluster::V2Store& keys
 }
 
 // --hold-cluster-version promises that the old etcd starts again with all its data.
-Status check_way_back(const cluster::Config& config, std::optional<MinorVersion> version, const cluster::V2Store* keys) {
+Status check_way_back(const cluster::Config& config, std::optional<discovery::MinorVersion> version,
+                      const cluster::V2Store* keys) {
   std::string obstacle;
   if (keys != nullptr && keys->has_keys()) obstacle = "this member holds keys of the v2 API, which Go etcd would not get back";
   if (keys != nullptr && keys->has_legacy_auth()) obstacle = "v2 authentication is enabled, which Go etcd would not get back";
@@ -137,14 +138,15 @@ Status check_way_back(const cluster::Config& config, std::optional<MinorVersion>
 }
 
 // Refuses if another member answers with a version below `oldest`.
-Status check_peer_versions(const PeerGetter& ask, const cluster::Membership& membership, const storage::WalContents& log,
-                           MinorVersion oldest) {
+Status check_peer_versions(const discovery::PeerGetter& ask, const cluster::Membership& membership,
+                           const storage::WalContents& log, discovery::MinorVersion oldest) {
   etcdserverpb::Metadata metadata;
   if (!metadata.ParseFromString(log.metadata)) return {};  // reported when the log is opened
   for (const auto& [id, member] : membership.members()) {
     if (id == NodeId(metadata.nodeid())) continue;
-    const Result<PeerVersions> answer = fetch_versions(ask, member, kBootstrapPeerTimeout);
-    const std::optional<MinorVersion> version = answer.ok() ? parse_minor_version(answer->server) : std::nullopt;
+    const Result<discovery::PeerVersions> answer = discovery::fetch_versions(ask, member, discovery::kBootstrapPeerTimeout);
+    const std::optional<discovery::MinorVersion> version =
+        answer.ok() ? discovery::parse_minor_version(answer->server) : std::nullopt;
     if (!version || *version >= oldest) continue;
     const char* problem = *version < kFirstLogCompatible ? "cannot read what this version writes to the log"
                                                          : "would not see this version's changes to the v2 keys";
@@ -234,16 +236,16 @@ Status write_v2_rows(storage::Backend& store, const storage::Backend& rebuilt, b
 
 }  // namespace
 
-Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask, const FoundStore& store,
-                            const storage::WalContents& log) {
+Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const discovery::PeerGetter& ask,
+                            const FoundStore& store, const storage::WalContents& log) {
   const StoreHead& head = store.head;
   const storage::WalSnapshot& start = log.start;
   const bool is_empty = head.index == Index(0) && head.members.empty();
   is_3_4_ = !head.has_conf_state && !is_empty && (start.index == Index(0) || start.conf_state.voters.empty());
   if (!is_3_4_ && !store.follows_go()) {
     // A restored store has the version of its snapshot. 3.0 is that of a new cluster of ours.
-    const std::optional<MinorVersion> version = parse_minor_version(head.cluster_version);
-    return version > MinorVersion{3, 0} ? check_way_back(config, version, nullptr) : Status();
+    const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(head.cluster_version);
+    return version > discovery::MinorVersion{3, 0} ? check_way_back(config, version, nullptr) : Status();
   }
 
   // 1. The .snap file. Since 3.6 it holds no keys that are still served, so only unapplied entries are looked at.
@@ -274,8 +276,8 @@ Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const
   // 3. The rest of the log, only for the checks. These changes are never committed.
   Status done = replay.apply(log, head.index, log.entries.empty() ? start.index : log.entries.back().index);
   if (done.ok() && store.follows_go()) {
-    const std::optional<MinorVersion> logged = parse_minor_version(replay.membership.cluster_version());
-    done = check_way_back(config, std::max(parse_minor_version(head.cluster_version), logged), &replay.keys);
+    const std::optional<discovery::MinorVersion> logged = discovery::parse_minor_version(replay.membership.cluster_version());
+    done = check_way_back(config, std::max(discovery::parse_minor_version(head.cluster_version), logged), &replay.keys);
   }
   if (done.ok()) done = check_v2_keys(config, replay.keys);
   if (done.ok() && (is_3_4_ || replay.keys.has_keys())) {

@@ -10,9 +10,9 @@
 #include <memory>
 
 #include "cluster/config.h"
-#include "datadir/bootstrap.h"
 #include "datadir/data_dir.h"
 #include "datadir/found_store.h"
+#include "discovery/bootstrap.h"
 #include "storage/backend.h"
 #include "storage/memory_engine.h"
 
@@ -24,7 +24,7 @@ class LegacyStore {
   // kFailedPrecondition: there are v2 keys but no --enable-v2, v2 authentication is enabled, another member still runs a
   // version that cannot share a log with us, or --hold-cluster-version asks for a way back that does not exist.
   // kDataLoss: the .snap file is missing or corrupt.
-  base::Status inspect(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask, const FoundStore& store,
+  base::Status inspect(io::Disk& disk, const cluster::Config& config, const discovery::PeerGetter& ask, const FoundStore& store,
                        const storage::WalContents& log);
   // Writes the rebuilt state into the inspected store. Does nothing for newer stores, or when called again.
   base::Status complete(storage::Engine& engine);

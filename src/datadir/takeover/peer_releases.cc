@@ -7,8 +7,8 @@
 #include "base/log.h"
 #include "client/client.h"
 #include "cluster/leftover_settings.h"
-#include "datadir/client_identities.h"
 #include "datadir/member_database.h"
+#include "discovery/client_identities.h"
 #include "etcdserver.pb.h"
 #include "rpc.pb.h"
 #include "storage/bolt/database_engine.h"
@@ -27,12 +27,12 @@ constexpr base::Duration kReleaseTimeout = std::chrono::seconds(3);
 
 using Releases = std::map<NodeId, std::string>;
 
-Releases fetch_releases(const PeerGetter& ask, const std::vector<cluster::Member>& members, NodeId self) {
+Releases fetch_releases(const discovery::PeerGetter& ask, const std::vector<cluster::Member>& members, NodeId self) {
   Releases releases;
   if (ask == nullptr) return releases;
   for (const cluster::Member& member : members) {
     if (member.id == self) continue;
-    const Result<PeerVersions> versions = fetch_versions(ask, member, kReleaseTimeout);
+    const Result<discovery::PeerVersions> versions = discovery::fetch_versions(ask, member, kReleaseTimeout);
     if (versions.ok()) releases[member.id] = versions->server;
   }
   return releases;
@@ -82,7 +82,7 @@ std::optional<bool> ask_auth_status(const std::string& url, client::TlsFiles tls
 std::optional<bool> is_auth_enabled(const cluster::Config& config, const std::vector<cluster::Member>& members) {
   for (const cluster::Member& member : members) {
     for (const std::string& url : member.client_urls) {
-      for (client::TlsFiles& tls : client_identities(config, url)) {
+      for (client::TlsFiles& tls : discovery::client_identities(config, url)) {
         if (const std::optional<bool> enabled = ask_auth_status(url, std::move(tls))) return enabled;
       }
     }
@@ -102,7 +102,7 @@ Result<cluster::ClusterUse> read_cluster_use(const storage::Backend& rows) {
   return use;
 }
 
-Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask,
+Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config, const discovery::PeerGetter& ask,
                                    const FoundStore& store, const storage::WalContents& log) {
   if (!store.follows_go()) return {};
   // The takeover reports an unreadable log or database.
@@ -124,7 +124,8 @@ Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config
   return check_releases(fetch_releases(ask, members, NodeId(metadata.nodeid())), *use);
 }
 
-Status check_releases_for_join(const cluster::Config& config, const PeerGetter& ask, const Bootstrap& identity) {
+Status check_releases_for_join(const cluster::Config& config, const discovery::PeerGetter& ask,
+                               const discovery::Bootstrap& identity) {
   const Releases releases = fetch_releases(ask, identity.existing, identity.self);
   Status with_auth = check_releases(releases, {.auth = true, .v2 = config.enable_v2});
   if (with_auth.ok()) return {};

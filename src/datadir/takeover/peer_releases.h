@@ -6,8 +6,8 @@
 
 #include "cluster/config.h"
 #include "cluster/go_releases.h"
-#include "datadir/bootstrap.h"
 #include "datadir/found_store.h"
+#include "discovery/bootstrap.h"
 #include "storage/backend.h"
 #include "storage/wal/wal.h"
 
@@ -18,11 +18,12 @@ base::Result<cluster::ClusterUse> read_cluster_use(const storage::Backend& rows)
 
 // For the takeover of a Go etcd's database; accepts any other store. kFailedPrecondition names the release to upgrade to.
 // Also logs the settings that this Go etcd ignored (cluster/leftover_settings.h).
-base::Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config, const PeerGetter& ask,
+base::Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config, const discovery::PeerGetter& ask,
                                          const FoundStore& store, const storage::WalContents& log);
 
 // For a new member of a running cluster; accepts a founder. If a member's release is unsafe with authentication, the client
 // ports are asked whether it is enabled. Errors as above.
-base::Status check_releases_for_join(const cluster::Config& config, const PeerGetter& ask, const Bootstrap& identity);
+base::Status check_releases_for_join(const cluster::Config& config, const discovery::PeerGetter& ask,
+                                     const discovery::Bootstrap& identity);
 
 }  // namespace datadir

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 
 namespace member {
 
@@ -23,8 +23,8 @@ void ReleaseMonitor::stop() {
 }
 
 void ReleaseMonitor::poll(base::Duration age_max, std::function<void()> done) {
-  const std::optional<datadir::MinorVersion> version = datadir::parse_minor_version(membership_.cluster_version());
-  if (environment_.members == nullptr || !version || version >= datadir::parse_minor_version(cluster::kVersion)) {
+  const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(membership_.cluster_version());
+  if (environment_.members == nullptr || !version || version >= discovery::parse_minor_version(cluster::kVersion)) {
     tracking_since_.reset();
     return done();
   }

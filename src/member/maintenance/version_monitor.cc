@@ -17,13 +17,13 @@ using base::NodeId;
 using base::Result;
 using base::Status;
 
-constexpr datadir::MinorVersion kUnknownClusterVersion{3, 0};  // of a new cluster in which a member does not answer
+constexpr discovery::MinorVersion kUnknownClusterVersion{3, 0};  // of a new cluster in which a member does not answer
 // The first election can end before all founders serve, so they get some time before that version is proposed.
 constexpr base::Duration kFoundersWait = std::chrono::seconds(2), kFoundersPollInterval = std::chrono::milliseconds(50);
-constexpr datadir::MinorVersion kStorageVersionSince{3, 6};
-constexpr datadir::MinorVersion kOldestHeldVersion{3, 5};
+constexpr discovery::MinorVersion kStorageVersionSince{3, 6};
+constexpr discovery::MinorVersion kOldestHeldVersion{3, 5};
 
-std::string minor_text(const datadir::MinorVersion& version) {
+std::string minor_text(const discovery::MinorVersion& version) {
   return std::to_string(version.major) + "." + std::to_string(version.minor);
 }
 
@@ -31,17 +31,17 @@ std::string without_patch(const std::string& version) { return version.substr(0,
 
 }  // namespace
 
-std::optional<datadir::MinorVersion> decide_cluster_version(
-    std::optional<datadir::MinorVersion> current, const std::map<NodeId, std::optional<datadir::MinorVersion>>& servers,
-    std::optional<datadir::MinorVersion> downgrade, bool is_held) {
-  std::optional<datadir::MinorVersion> lowest;
+std::optional<discovery::MinorVersion> decide_cluster_version(
+    std::optional<discovery::MinorVersion> current, const std::map<NodeId, std::optional<discovery::MinorVersion>>& servers,
+    std::optional<discovery::MinorVersion> downgrade, bool is_held) {
+  std::optional<discovery::MinorVersion> lowest;
   for (const auto& [id, version] : servers) {
     if (!version) return current ? std::nullopt : std::optional(kUnknownClusterVersion);
     if (!lowest || *version < *lowest) lowest = version;
   }
   if (!current) return lowest ? lowest : kUnknownClusterVersion;
   if (downgrade) {
-    const datadir::MinorVersion above{downgrade->major, downgrade->minor + 1};
+    const discovery::MinorVersion above{downgrade->major, downgrade->minor + 1};
     return *current == above && lowest == above ? downgrade : std::nullopt;
   }
   if (is_held && *current >= kOldestHeldVersion) return std::nullopt;
@@ -49,7 +49,7 @@ std::optional<datadir::MinorVersion> decide_cluster_version(
   return std::nullopt;
 }
 
-bool all_run_version(datadir::MinorVersion version, const std::map<NodeId, std::optional<datadir::MinorVersion>>& servers) {
+bool all_run_version(discovery::MinorVersion version, const std::map<NodeId, std::optional<discovery::MinorVersion>>& servers) {
   return std::all_of(servers.begin(), servers.end(), [version](const auto& server) { return server.second == version; });
 }
 
@@ -63,12 +63,12 @@ Status VersionMonitor::recover() {
 }
 
 bool VersionMonitor::adopt(const std::string& version) {
-  const std::optional<datadir::MinorVersion> parsed = datadir::parse_minor_version(version);
+  const std::optional<discovery::MinorVersion> parsed = discovery::parse_minor_version(version);
   if (!parsed) {
     base::log::warn("ignored a malformed cluster version in the log", {{"version", version}});
     return false;
   }
-  if (*parsed > *datadir::parse_minor_version(cluster::kVersion)) {
+  if (*parsed > *discovery::parse_minor_version(cluster::kVersion)) {
     base::fatal("invalid downgrade; server version is lower than determined cluster version: " + version);
   }
   const bool first = membership_.cluster_version().empty();
@@ -126,7 +126,7 @@ void VersionMonitor::check() {
   if (!first_check_) first_check_ = environment_.loop.clock().now();
   const bool is_settled =
       membership_.downgrade_target().empty() &&
-      datadir::parse_minor_version(membership_.cluster_version()) == datadir::parse_minor_version(cluster::kVersion);
+      discovery::parse_minor_version(membership_.cluster_version()) == discovery::parse_minor_version(cluster::kVersion);
   const auto on_answers = [this, members = cluster::all_members(membership_)](const std::vector<VersionAnswer>& answers) {
     polling_ = false;
     if (!stopped_) decide(members, answers);
@@ -139,13 +139,13 @@ bool VersionMonitor::waits_for_founders() const {
 }
 
 void VersionMonitor::decide(const std::vector<cluster::Member>& members, const std::vector<VersionAnswer>& answers) {
-  const datadir::MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
-  std::map<NodeId, std::optional<datadir::MinorVersion>> servers;
+  const discovery::MinorVersion own = *discovery::parse_minor_version(cluster::kVersion);
+  std::map<NodeId, std::optional<discovery::MinorVersion>> servers;
   for (const auto& member : members) servers[member.id] = member.id == membership_.self() ? std::optional(own) : std::nullopt;
   bool is_held = config_.hold_cluster_version;
   for (const VersionAnswer& answer : answers) {
     if (answer.versions.ok()) {
-      servers[answer.member] = datadir::parse_minor_version(answer.versions->server);
+      servers[answer.member] = discovery::parse_minor_version(answer.versions->server);
       is_held |= answer.versions->holds_cluster_version;
     } else if (!waits_for_founders()) {
       base::log::warn(
@@ -160,9 +160,9 @@ void VersionMonitor::decide(const std::vector<cluster::Member>& members, const s
                                                              {"remote-member-id", base::hex(id.value())},
                                                              {"remote-member-version", version->text()}});
   }
-  const std::optional<datadir::MinorVersion> target = datadir::parse_minor_version(membership_.downgrade_target());
-  const std::optional<datadir::MinorVersion> next =
-      decide_cluster_version(datadir::parse_minor_version(membership_.cluster_version()), servers, target, is_held);
+  const std::optional<discovery::MinorVersion> target = discovery::parse_minor_version(membership_.downgrade_target());
+  const std::optional<discovery::MinorVersion> next =
+      decide_cluster_version(discovery::parse_minor_version(membership_.cluster_version()), servers, target, is_held);
   if (next == kUnknownClusterVersion && waits_for_founders()) {
     environment_.loop.cancel(founders_timer_);
     founders_timer_ = environment_.loop.after(kFoundersPollInterval, [this] { check(); });
@@ -173,13 +173,13 @@ void VersionMonitor::decide(const std::vector<cluster::Member>& members, const s
   if (target && may_end && all_run_version(*target, servers)) end_downgrade(*target);
 }
 
-void VersionMonitor::propose(datadir::MinorVersion version) {
+void VersionMonitor::propose(discovery::MinorVersion version) {
   const std::string& current = membership_.cluster_version();
   if (current.empty()) {
     base::log::info("setting up initial cluster version using v3 API", {{"cluster-version", minor_text(version)}});
   } else {
     base::log::info("updating cluster version using v3 API",
-                    {{"from", minor_text(*datadir::parse_minor_version(current))}, {"to", minor_text(version)}});
+                    {{"from", minor_text(*discovery::parse_minor_version(current))}, {"to", minor_text(version)}});
   }
   proposing_ = true;
   membershippb::ClusterVersionSetRequest request;
@@ -196,21 +196,21 @@ void VersionMonitor::propose(datadir::MinorVersion version) {
 
 // --- downgrades ---
 
-void VersionMonitor::read_cluster_version(DowngradeDone done, std::function<void(datadir::MinorVersion)> next) {
+void VersionMonitor::read_cluster_version(DowngradeDone done, std::function<void(discovery::MinorVersion)> next) {
   // Without a cluster version there may be no leader either, so the barrier would only time out.
   if (membership_.cluster_version().empty()) return done(errors::no_cluster_version());
   consensus_.linearizable_barrier([this, done = std::move(done), next = std::move(next)](const Status& read) {
     if (!read.ok()) return done(read);
-    const std::optional<datadir::MinorVersion> current = datadir::parse_minor_version(membership_.cluster_version());
+    const std::optional<discovery::MinorVersion> current = discovery::parse_minor_version(membership_.cluster_version());
     current ? next(*current) : done(errors::no_cluster_version());
   });
 }
 
 void VersionMonitor::validate_downgrade(std::string_view target, DowngradeDone done) {
-  std::optional<datadir::MinorVersion> requested = datadir::parse_minor_version(target);
-  if (!requested) requested = datadir::parse_minor_version(std::string(target) + ".0");
+  std::optional<discovery::MinorVersion> requested = discovery::parse_minor_version(target);
+  if (!requested) requested = discovery::parse_minor_version(std::string(target) + ".0");
   if (!requested) return done(errors::wrong_downgrade_format());
-  read_cluster_version(done, [this, requested = *requested, done](datadir::MinorVersion current) {
+  read_cluster_version(done, [this, requested = *requested, done](discovery::MinorVersion current) {
     if (requested.major != current.major || requested.minor != current.minor - 1) {
       return done(errors::invalid_downgrade_target());
     }
@@ -223,13 +223,13 @@ void VersionMonitor::enable_downgrade(std::string_view target, DowngradeDone don
   validate_downgrade(target, [this, done = std::move(done)](const Result<std::string>& valid) {
     if (!valid.ok()) return done(valid.status());
     // The target was just validated to be one minor version below the cluster's.
-    const datadir::MinorVersion current = *datadir::parse_minor_version(membership_.cluster_version());
-    set_downgrade(datadir::MinorVersion{current.major, current.minor - 1}.text(), done);
+    const discovery::MinorVersion current = *discovery::parse_minor_version(membership_.cluster_version());
+    set_downgrade(discovery::MinorVersion{current.major, current.minor - 1}.text(), done);
   });
 }
 
 void VersionMonitor::cancel_downgrade(DowngradeDone done) {
-  read_cluster_version(done, [this, done](datadir::MinorVersion) {
+  read_cluster_version(done, [this, done](discovery::MinorVersion) {
     if (membership_.downgrade_target().empty()) return done(errors::no_downgrade());
     set_downgrade("", done);
   });
@@ -241,11 +241,11 @@ void VersionMonitor::set_downgrade(const std::string& target, DowngradeDone done
   request.set_ver(target);
   consensus_.propose_message(wire::Op::kDowngradeInfoSet, request, [this, done = std::move(done)](const Status& set) {
     if (!set.ok()) return done(set);
-    done(minor_text(*datadir::parse_minor_version(membership_.cluster_version())));
+    done(minor_text(*discovery::parse_minor_version(membership_.cluster_version())));
   });
 }
 
-void VersionMonitor::end_downgrade(datadir::MinorVersion target) {
+void VersionMonitor::end_downgrade(discovery::MinorVersion target) {
   base::log::info("the cluster has been downgraded", {{"cluster-version", target.text()}});
   proposing_ = true;
   set_downgrade("", [this](const Result<std::string>& ended) {

@@ -18,7 +18,7 @@
 #include "base/status.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/peer_survey.h"
@@ -32,13 +32,14 @@ inline constexpr base::Duration kSettledVersionAgeMax = std::chrono::minutes(1);
 // The cluster version to propose, if any, for these server versions (nullopt: the member did not respond). `downgrade`: the
 // target of a running downgrade, one minor version below the cluster and its lowest member. `is_held`: a version from
 // 3.5 on does not rise; there is no way back to an older one.
-std::optional<datadir::MinorVersion> decide_cluster_version(
-    std::optional<datadir::MinorVersion> current, const std::map<base::NodeId, std::optional<datadir::MinorVersion>>& servers,
-    std::optional<datadir::MinorVersion> downgrade = std::nullopt, bool is_held = false);
+std::optional<discovery::MinorVersion> decide_cluster_version(
+    std::optional<discovery::MinorVersion> current,
+    const std::map<base::NodeId, std::optional<discovery::MinorVersion>>& servers,
+    std::optional<discovery::MinorVersion> downgrade = std::nullopt, bool is_held = false);
 
 // All members are servers of this version.
-bool all_run_version(datadir::MinorVersion version,
-                     const std::map<base::NodeId, std::optional<datadir::MinorVersion>>& servers);
+bool all_run_version(discovery::MinorVersion version,
+                     const std::map<base::NodeId, std::optional<discovery::MinorVersion>>& servers);
 
 class VersionMonitor {
  public:
@@ -73,14 +74,14 @@ class VersionMonitor {
  private:
   bool waits_for_founders() const;
   void decide(const std::vector<cluster::Member>& members, const std::vector<VersionAnswer>& answers);
-  void propose(datadir::MinorVersion version);
+  void propose(discovery::MinorVersion version);
   void schedule_check();
   void schedule_downgrade_check();
-  void end_downgrade(datadir::MinorVersion target);
+  void end_downgrade(discovery::MinorVersion target);
   // An empty `target` ends the downgrade.
   void set_downgrade(const std::string& target, DowngradeDone done);
   // Runs `next` with the cluster version after a read barrier; on failure, `done` gets the error.
-  void read_cluster_version(DowngradeDone done, std::function<void(datadir::MinorVersion current)> next);
+  void read_cluster_version(DowngradeDone done, std::function<void(discovery::MinorVersion current)> next);
 
   const cluster::Config& config_;
   const Environment& environment_;

@@ -400,7 +400,7 @@ MemberState parse_state(const Components& parts, const cluster::Member& member, 
   return state;
 }
 
-MemberState go_state(const cluster::Member& member, const base::Result<datadir::PeerVersions>& versions) {
+MemberState go_state(const cluster::Member& member, const base::Result<discovery::PeerVersions>& versions) {
   if (!versions.ok() || versions->server.empty()) return failed_state(member, "the server there reports no etcd version");
   MemberState state;
   state.mutable_status()->set_version(versions->server);

@@ -8,8 +8,8 @@
 #include "base/json/document.h"
 #include "base/log.h"
 #include "cluster/transport_security.h"
-#include "datadir/bootstrap.h"
-#include "datadir/discovery.h"
+#include "discovery/bootstrap.h"
+#include "discovery/discovery.h"
 #include "io/real_disk.h"
 #include "modes/gateway/gateway_main.h"
 #include "modes/server/read_only_proxy.h"
@@ -50,7 +50,7 @@ class MemberUrls {
     if (!peers_.empty()) return {};
     std::string cluster = config.initial_cluster;
     if (cluster::wants_discovery(config)) {
-      const Result<datadir::Discovered> found = datadir::discover(config, datadir::DiscoveryRole::kObserver);
+      const Result<discovery::Discovered> found = discovery::discover(config, discovery::DiscoveryRole::kObserver);
       if (!found.ok()) return found.status();
       cluster = found->initial_cluster;
     }
@@ -87,9 +87,9 @@ class MemberUrls {
       request.address = *address;
       request.target = "/members";
       const Result<peer::Answer> response = co_await peer::fetch(loop, dial_options_, std::move(request),
-                                                                 base::RealClock().now() + datadir::kBootstrapPeerTimeout);
-      const Result<datadir::PeerMemberList> cluster =
-          response.ok() ? datadir::parse_members_response(*response) : response.status();
+                                                                 base::RealClock().now() + discovery::kBootstrapPeerTimeout);
+      const Result<discovery::PeerMemberList> cluster =
+          response.ok() ? discovery::parse_members_response(*response) : response.status();
       if (cluster.ok() && !cluster->members.empty()) co_return update(cluster->members);
       error = Status(Code::kUnavailable,
                      "no member returned the member list: " + url + ": " + std::string(cluster.status().text()));

@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "cli/notify.h"
 #include "cli/stop_signal.h"
-#include "datadir/discovery.h"
+#include "discovery/discovery.h"
 #include "lifecycle/server.h"
 #include "lifecycle/settings.h"
 #include "modes/server/owner_advice.h"
@@ -124,7 +124,7 @@ void Process::on_signal(int signal) {
 }
 
 void Process::report_failure() const {
-  if (!datadir::is_discovery_failure(failure_.error)) {
+  if (!discovery::is_discovery_failure(failure_.error)) {
     return base::log::write(base::log::Level::kFatal, failure_.message,
                             {{"error", with_owner_advice(failure_.error, config_)}});
   }
@@ -157,7 +157,7 @@ void Process::run() {
 
   if (!ready_file_error_.ok()) failure_ = {ready_file_error_, kReadyFileFailed};
   if (failure_.error.ok()) end_process(stop_signal_, 0);
-  if (datadir::is_full_cluster(failure_.error) && config_.discovery.fallback == "proxy") {
+  if (discovery::is_full_cluster(failure_.error) && config_.discovery.fallback == "proxy") {
     return base::log::info("discovery cluster full, falling back to proxy");
   }
   report_failure();

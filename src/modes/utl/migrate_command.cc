@@ -9,10 +9,10 @@
 #include "cli/progress_line.h"
 #include "cluster/config.h"
 #include "cluster/paths.h"
-#include "datadir/bootstrap.h"
 #include "datadir/stopped_member.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/downgrade_guard.h"
+#include "discovery/bootstrap.h"
 #include "io/overlay_disk.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
@@ -26,7 +26,7 @@ namespace {
 using base::Code;
 using base::Result;
 using base::Status;
-using datadir::MinorVersion;
+using discovery::MinorVersion;
 
 constexpr MinorVersion kOldest{3, 5};
 constexpr MinorVersion kVersionRowSince{3, 6};
@@ -65,7 +65,7 @@ Result<MinorVersion> version_of_store(const datadir::StoppedMember& member) {
   const auto row = member.meta("storageVersion");
   if (!row.ok()) return row.status();
   if (*row) {
-    if (const auto version = datadir::parse_minor_version(**row)) return *version;
+    if (const auto version = discovery::parse_minor_version(**row)) return *version;
     return undetected("invalid storage version " + base::flags::quote(**row));
   }
   const auto term = member.meta("term");
@@ -93,7 +93,7 @@ Result<MinorVersion> oldest_wal_reader(io::Disk& disk, const std::string& dir) {
   for (const storage::WalEntry& entry : wal->second.entries) {
     if (entry.type != storage::kEntryNormal || entry.data == nullptr) continue;
     if (!request.ParseFromString(*entry.data) || !request.has_downgrade_version_test()) continue;
-    const auto named = datadir::parse_minor_version(request.downgrade_version_test().ver());
+    const auto named = discovery::parse_minor_version(request.downgrade_version_test().ver());
     oldest = std::max({oldest, kVersionTestSince, named.value_or(kOldest)});
   }
   return oldest;
@@ -102,7 +102,7 @@ Result<MinorVersion> oldest_wal_reader(io::Disk& disk, const std::string& dir) {
 // Why the change needs --force; empty if it does not.
 std::string migration_obstacle(MinorVersion from, MinorVersion to, MinorVersion wal_reader) {
   if (from.major != to.major) return "cannot create migration plan: changing major storage version is not supported";
-  const MinorVersion own = *datadir::parse_minor_version(cluster::kVersion);
+  const MinorVersion own = *discovery::parse_minor_version(cluster::kVersion);
   if (std::max(from, to) > own) {
     const MinorVersion unknown = std::max(from, MinorVersion{own.major, own.minor + 1});
     return "cannot create migration plan: version \"" + unknown.text() + "\" is not supported";
@@ -151,7 +151,7 @@ Status check_cluster_version(datadir::StoppedMember& member, io::Disk& disk, con
   if (flags.force || member.is_database()) return {};
   const Result<datadir::StoreHead> head = datadir::read_store_head(member.engine());
   if (!head.ok()) return head.status();
-  if (datadir::parse_minor_version(head->cluster_version) <= target) return {};
+  if (discovery::parse_minor_version(head->cluster_version) <= target) return {};
   if (!datadir::has_downgrade_guard(disk, cluster::Paths::in(flags.data_dir).snap())) {
     base::log::warn("the cluster version is above the target version, so that version of etcd will refuse to start",
                     {{"cluster-version", head->cluster_version}, {"target-version", text_of(target)}});

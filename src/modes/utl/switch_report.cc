@@ -15,7 +15,7 @@
 #include "base/text/size_text.h"
 #include "cluster/go_releases.h"
 #include "cluster/leftover_settings.h"
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 
 namespace cli::utl {
 namespace {
@@ -27,8 +27,8 @@ using Verdict = SwitchReport::Verdict;
 std::string minor_of(const std::string& version) { return version.substr(0, version.find('.', version.find('.') + 1)); }
 
 bool needs_hold(const backup::Rehearsal& rehearsal) {
-  const std::optional<datadir::MinorVersion> version = datadir::parse_minor_version(rehearsal.cluster_version);
-  return version && *version < datadir::MinorVersion{3, 7};
+  const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(rehearsal.cluster_version);
+  return version && *version < discovery::MinorVersion{3, 7};
 }
 
 double seconds_of(base::Duration duration) { return std::chrono::duration<double>(duration).count(); }

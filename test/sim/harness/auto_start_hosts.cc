@@ -222,7 +222,7 @@ void Host::on_failed(const Status& error) {
 }
 
 lifecycle::Event Host::open(datadir::SurveyedFiles files) {
-  Result<datadir::DataDir> data = datadir::open_data_dir(config_, *volume_.disk, datadir::PeerGetter(), std::move(files));
+  Result<datadir::DataDir> data = datadir::open_data_dir(config_, *volume_.disk, discovery::PeerGetter(), std::move(files));
   if (!data.ok()) return event::OpenFailed{data.status()};
   site_.check_start(*this, *data);
   if (config_.force_new_cluster) volume_.incarnation = ++site_.incarnation_;

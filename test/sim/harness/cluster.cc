@@ -19,8 +19,8 @@
 #include "sim/harness/files.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/thresholds.h"
-#include "wire/codec.h"
 #include "unit/start.h"
+#include "wire/codec.h"
 
 namespace sim {
 
@@ -252,7 +252,8 @@ bool Machine::start(std::string* why) {
   read_workers_.clear();
   set_slowness(disk_slowness_, helper_slowness_);
   metrics_ = std::make_unique<member::Metrics>(config_);
-  const datadir::PeerGetter ask = [this](const net::Url& url, const std::string& path, Duration) -> base::Result<peer::Answer> {
+  const discovery::PeerGetter ask = [this](const net::Url& url, const std::string& path,
+                                           Duration) -> base::Result<peer::Answer> {
     Machine* other = cluster_.by_url(url.text);
     // Time stands still meanwhile: what does not answer at once counts as no answer.
     const auto got = std::make_shared<std::optional<rpc::HttpResponse>>();

@@ -128,7 +128,7 @@ std::string damage_block(io::MemDisk& disk, const std::string& member_dir, base:
 }
 
 base::Status repair_if_damaged(Cluster& cluster, Machine& machine, bool has_waited) {
-  const datadir::PeerGetter silent = [](const net::Url&, const std::string&, base::Duration) {
+  const discovery::PeerGetter silent = [](const net::Url&, const std::string&, base::Duration) {
     return base::Status(base::Code::kUnavailable, "connection refused");
   };
   const auto open = [&](const cluster::Config& config, datadir::SurveyedFiles files) {

@@ -49,7 +49,7 @@ struct TwoMembers {
   std::vector<cluster::Member> members{{NodeId(1), "a", {"http://127.0.0.1:1"}, {}},
                                        {NodeId(0x2f), "b", {"http://127.0.0.1:2"}, {}}};
   cluster::Config config;
-  datadir::PeerGetter ask;
+  discovery::PeerGetter ask;
   data::Content rows;
   datadir::FoundStore store;
   storage::WalContents log;

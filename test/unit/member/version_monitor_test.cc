@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 using base::NodeId;
-using datadir::MinorVersion;
+using discovery::MinorVersion;
 
 TEST_CASE("versions: the leader proposes the lowest member version and never lowers the cluster's") {
   using Servers = std::map<NodeId, std::optional<MinorVersion>>;

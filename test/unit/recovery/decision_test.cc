@@ -325,9 +325,9 @@ TEST_CASE("auto start: a clone does not reach its original cluster through anoth
 
 TEST_CASE("auto start: a late founder writes the same first entries as the first one") {
   Round round;
-  const datadir::Bootstrap first = decide(round.local, round.contacts).bootstrap;
+  const discovery::Bootstrap first = decide(round.local, round.contacts).bootstrap;
   round.runs(2, NodeId(1));
-  const datadir::Bootstrap late = decide(round.local, round.contacts).bootstrap;
+  const discovery::Bootstrap late = decide(round.local, round.contacts).bootstrap;
   CHECK(first.founders.size() == 3);
   CHECK(late.founders == first.founders);
   CHECK(late.cluster_id == first.cluster_id);

@@ -263,7 +263,7 @@ class World {
     return true;
   }
 
-  void bootstrap(size_t i, const datadir::Bootstrap& plan) {
+  void bootstrap(size_t i, const discovery::Bootstrap& plan) {
     replace_writes(i, 0);
     install(i, Kind::kEmpty);
     give_log(hosts_[i], plan.self, plan.cluster_id, plan.founders.empty() ? plan.existing : plan.founders);

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 
-namespace datadir {
+namespace discovery {
 
 inline constexpr int kRegistryDoublingsMax = 8;                                // pauses of 2, 4, ... 256 s, then 256 s
 inline constexpr auto kFoundersPollInterval = std::chrono::milliseconds(500);  // between polls
@@ -42,4 +42,4 @@ base::Result<std::string> join_registry(Registry& registry, const std::string& i
 // Waits for all founders and returns the same list, without registering.
 base::Result<std::string> read_registry(Registry& registry, const std::function<void(base::Duration)>& sleep);
 
-}  // namespace datadir
+}  // namespace discovery

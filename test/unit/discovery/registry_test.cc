@@ -1,4 +1,4 @@
-#include "datadir/registry.h"
+#include "discovery/registry.h"
 
 #include <doctest/doctest.h>
 
@@ -11,7 +11,7 @@ namespace {
 using base::Code;
 using base::Result;
 using base::Status;
-using datadir::Registry;
+using discovery::Registry;
 
 // A fake discovery service; other members register during a wait.
 class FakeRegistry final : public Registry {
@@ -63,7 +63,7 @@ Result<std::string> join(FakeRegistry& service, std::vector<std::string> later =
   base::log::Options quiet;
   quiet.outputs = {"/dev/null"};
   REQUIRE(base::log::configure(quiet).ok());
-  return datadir::join_registry(service, "1f", kOwn, [&](base::Duration pause) {
+  return discovery::join_registry(service, "1f", kOwn, [&](base::Duration pause) {
     if (seconds != nullptr) *seconds += static_cast<int>(pause / std::chrono::seconds(1));
     if (later.empty()) return;
     service.register_peer(later.front());
@@ -185,8 +185,8 @@ TEST_CASE("registry: an observer waits for all founders without registering") {
     service.register_peer("b=http://127.0.0.1:" + std::to_string(service.created + 1));
   };
   service.cluster_size = "2";
-  CHECK(*datadir::read_registry(service, on_wait) == "a=http://127.0.0.1:1,b=http://127.0.0.1:2");
+  CHECK(*discovery::read_registry(service, on_wait) == "a=http://127.0.0.1:1,b=http://127.0.0.1:2");
   CHECK(service.members.size() == 2);
   service.cluster_size = "x";
-  CHECK(datadir::read_registry(service, on_wait).status().text() == "discovery: size key is bad");
+  CHECK(discovery::read_registry(service, on_wait).status().text() == "discovery: size key is bad");
 }

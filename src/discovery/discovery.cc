@@ -1,4 +1,4 @@
-#include "datadir/discovery.h"
+#include "discovery/discovery.h"
 
 #include <algorithm>
 #include <array>
@@ -17,7 +17,7 @@
 #include "base/text/trimmed.h"
 #include "client/client.h"
 #include "cluster/membership.h"
-#include "datadir/registry.h"
+#include "discovery/registry.h"
 #include "net/dns.h"
 #include "net/run_until.h"
 #include "net/tls/tls.h"
@@ -27,7 +27,7 @@
 #include "rpc/client/http_tunnel.h"
 #include "wire/etcd_errors.h"
 
-namespace datadir {
+namespace discovery {
 namespace {
 
 using base::Code;
@@ -518,4 +518,4 @@ bool is_discovery_failure(const Status& status) {
 
 bool is_full_cluster(const Status& status) { return status.cause() == base::Cause::kClusterFull; }
 
-}  // namespace datadir
+}  // namespace discovery

@@ -10,7 +10,7 @@
 #include "base/status.h"
 #include "cluster/config.h"
 
-namespace datadir {
+namespace discovery {
 
 inline constexpr size_t kRegistryResponseBytesMax = 4u << 20;
 
@@ -27,4 +27,4 @@ base::Result<Discovered> discover(const cluster::Config& config, DiscoveryRole r
 bool is_discovery_failure(const base::Status& status);
 bool is_full_cluster(const base::Status& status);
 
-}  // namespace datadir
+}  // namespace discovery

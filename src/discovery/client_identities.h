@@ -7,7 +7,7 @@
 #include "client/client.h"
 #include "cluster/config.h"
 
-namespace datadir {
+namespace discovery {
 
 inline std::vector<client::TlsFiles> client_identities(const cluster::Config& config, const std::string& url) {
   if (!url.starts_with("https:") && !url.starts_with("unixs:")) return {client::TlsFiles()};
@@ -22,4 +22,4 @@ inline std::vector<client::TlsFiles> client_identities(const cluster::Config& co
   return identities;
 }
 
-}  // namespace datadir
+}  // namespace discovery

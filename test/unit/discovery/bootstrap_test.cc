@@ -1,4 +1,4 @@
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 
 #include <doctest/doctest.h>
 
@@ -10,9 +10,9 @@ using base::Code;
 using base::NodeId;
 using base::Result;
 using base::Status;
-using datadir::Bootstrap;
+using discovery::Bootstrap;
 using cluster::Config;
-using datadir::MinorVersion;
+using discovery::MinorVersion;
 
 constexpr const char* kTwo = "a=http://127.0.0.1:1,b=http://127.0.0.1:2";
 
@@ -37,7 +37,7 @@ peer::Answer answer(std::string body, std::string cluster = "2f") {
 }
 
 // Peers that all say the same; a body of "" is a member that cannot be reached.
-datadir::PeerGetter told(std::string members, std::string version = R"({"etcdserver":"3.7.1","etcdcluster":"3.7.0"})") {
+discovery::PeerGetter told(std::string members, std::string version = R"({"etcdserver":"3.7.1","etcdcluster":"3.7.0"})") {
   return [=](const net::Url&, const std::string& path, base::Duration) -> Result<peer::Answer> {
     const std::string body = path == "/members" ? members : path == "/version" ? version : "false";
     if (body.empty()) return Status(Code::kUnavailable, "connect: connection refused");
@@ -53,10 +53,10 @@ constexpr const char* kBoth =
 
 TEST_CASE("bootstrap: founders are the same on every member, ascending by id") {
   Config config = config_of(kTwo, false);
-  const Result<Bootstrap> a = datadir::bootstrap(config, told(""));
+  const Result<Bootstrap> a = discovery::bootstrap(config, told(""));
   config.name = "b";
   config.advertise_peer_urls = net::parse_url_list("http://127.0.0.1:2").value();
-  const Result<Bootstrap> b = datadir::bootstrap(config, told(""));
+  const Result<Bootstrap> b = discovery::bootstrap(config, told(""));
   REQUIRE(a.ok());
   REQUIRE(b.ok());
   CHECK(a->founders == b->founders);
@@ -67,7 +67,7 @@ TEST_CASE("bootstrap: founders are the same on every member, ascending by id") {
 }
 
 TEST_CASE("bootstrap: a joining member takes the ids from the running members") {
-  const Result<Bootstrap> joined = datadir::bootstrap(config_of(kTwo, true), told(kBoth));
+  const Result<Bootstrap> joined = discovery::bootstrap(config_of(kTwo, true), told(kBoth));
   REQUIRE(joined.ok());
   CHECK(joined->self == NodeId(7));
   CHECK(joined->cluster_id == 0x2f);
@@ -83,7 +83,7 @@ TEST_CASE("bootstrap: a joining member looks up only the URLs that are spelled d
     CHECK(!host_port.starts_with("gone"));
     return host_port == "b:2" ? "127.0.0.1:2" : host_port;
   };
-  const Result<Bootstrap> joined = datadir::bootstrap(config, told(kRunning), resolve);
+  const Result<Bootstrap> joined = discovery::bootstrap(config, told(kRunning), resolve);
   REQUIRE(joined.ok());
   CHECK(joined->self == NodeId(7));
 }
@@ -93,7 +93,7 @@ TEST_CASE("bootstrap: refusals have etcd's texts") {
     const char* rule;
     const char* initial_cluster;
     bool existing;
-    datadir::PeerGetter ask;
+    discovery::PeerGetter ask;
     const char* error;
   };
   const Row rows[] = {
@@ -116,13 +116,13 @@ TEST_CASE("bootstrap: refusals have etcd's texts") {
   };
   for (const Row& row : rows) {
     CAPTURE(row.rule);
-    const Result<Bootstrap> done = datadir::bootstrap(config_of(row.initial_cluster, row.existing), row.ask);
+    const Result<Bootstrap> done = discovery::bootstrap(config_of(row.initial_cluster, row.existing), row.ask);
     CHECK(done.status().text() == row.error);
   }
-  const Result<Bootstrap> founders = datadir::bootstrap(config_of(kTwo, false), told(""));
+  const Result<Bootstrap> founders = discovery::bootstrap(config_of(kTwo, false), told(""));
   const std::string known = "[{\"id\":" + std::to_string(founders->self.value()) +
                             ",\"peerURLs\":[\"http://127.0.0.1:1\"],\"clientURLs\":[\"http://x:1\"]}]";
-  const Result<Bootstrap> again = datadir::bootstrap(config_of(kTwo, false), told(known));
+  const Result<Bootstrap> again = discovery::bootstrap(config_of(kTwo, false), told(known));
   CHECK(again.status().text().find("has already been bootstrapped") != std::string::npos);
 }
 
@@ -130,19 +130,19 @@ TEST_CASE("bootstrap: a voter that has run cannot restart without its data") {
   struct Row {
     const char* rule;
     const char* self;  // as the others know it
-    datadir::LogState log_state;
+    discovery::LogState log_state;
     bool joins;
   };
   constexpr const char* kVoter = R"("clientURLs":["http://x:2"])";
   for (const Row& row :
-       {Row{"a voter that has published itself", kVoter, datadir::LogState::kAbsent, false},
-        Row{"its log is there, and empty: it never got further", kVoter, datadir::LogState::kEmpty, true},
-        Row{"a voter that was added and never started", R"("name":"")", datadir::LogState::kAbsent, true},
-        Row{"a learner", R"("clientURLs":["http://x:2"],"isLearner":true)", datadir::LogState::kAbsent, true}}) {
+       {Row{"a voter that has published itself", kVoter, discovery::LogState::kAbsent, false},
+        Row{"its log is there, and empty: it never got further", kVoter, discovery::LogState::kEmpty, true},
+        Row{"a voter that was added and never started", R"("name":"")", discovery::LogState::kAbsent, true},
+        Row{"a learner", R"("clientURLs":["http://x:2"],"isLearner":true)", discovery::LogState::kAbsent, true}}) {
     CAPTURE(row.rule);
     const std::string known = R"([{"id":8,"peerURLs":["http://127.0.0.1:2"],"name":"b","clientURLs":["http://x:1"]},)"
                               R"({"id":7,"peerURLs":["http://127.0.0.1:1"],)" + std::string(row.self) + "}]";
-    const Result<Bootstrap> done = datadir::bootstrap(config_of(kTwo, true), told(known), nullptr, row.log_state);
+    const Result<Bootstrap> done = discovery::bootstrap(config_of(kTwo, true), told(known), nullptr, row.log_state);
     CHECK(done.ok() == row.joins);
     if (!row.joins) CHECK(done.status().text().starts_with("member 7 has already been bootstrapped"));
   }
@@ -170,25 +170,25 @@ TEST_CASE("bootstrap: a joiner asks the next member when a list is outdated or u
                          Row{"an older list does not hide that we have run", has_run, added, false},
                          Row{"an unconfirmed list proves that we have run", unconfirmed(has_run), added, false}}) {
     CAPTURE(row.rule);
-    const datadir::PeerGetter ask = [&](const net::Url& url, const std::string& path, base::Duration timeout) {
+    const discovery::PeerGetter ask = [&](const net::Url& url, const std::string& path, base::Duration timeout) {
       const std::string& members = url.text.ends_with('2') ? row.first : row.second;
       Result<peer::Answer> got = told(members)(url, path, timeout);
       if (path == "/members" && members.starts_with('{')) got->status = 503;
       return got;
     };
     const Result<Bootstrap> done =
-        datadir::bootstrap(config_of("a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3", true), ask);
+        discovery::bootstrap(config_of("a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3", true), ask);
     REQUIRE(done.ok() == row.joins);
     if (row.joins) CHECK(done->self == NodeId(7));
   }
 }
 
 TEST_CASE("versions: parses the major and minor number") {
-  CHECK(datadir::parse_minor_version("3.7.1") == MinorVersion{3, 7});
-  CHECK(datadir::parse_minor_version("3.10.0-rc.1+git") == MinorVersion{3, 10});
+  CHECK(discovery::parse_minor_version("3.7.1") == MinorVersion{3, 7});
+  CHECK(discovery::parse_minor_version("3.10.0-rc.1+git") == MinorVersion{3, 10});
   for (const char* bad : {"", "3", "3.7", "3.7.", "a.b.c", "3.7.1.2", "not_decided", "-3.7.1", "3..1", "99999999.1.1"}) {
     CAPTURE(bad);
-    CHECK(!datadir::parse_minor_version(bad));
+    CHECK(!discovery::parse_minor_version(bad));
   }
 }
 
@@ -230,6 +230,6 @@ TEST_CASE("bootstrap: the cluster versions that a member joins") {
       if (text.empty()) return Status(Code::kUnavailable, "connect: connection refused");
       return answer(path == "/version" ? R"({"etcdcluster":")" + text + "\"}" : text);
     };
-    CHECK(datadir::bootstrap(config, ask).status().text() == (row.joins ? "" : "incompatible with current running cluster"));
+    CHECK(discovery::bootstrap(config, ask).status().text() == (row.joins ? "" : "incompatible with current running cluster"));
   }
 }

@@ -1,4 +1,4 @@
-#include "datadir/registry.h"
+#include "discovery/registry.h"
 
 #include <algorithm>
 #include <charconv>
@@ -8,7 +8,7 @@
 #include "base/text/trimmed.h"
 #include "net/url.h"
 
-namespace datadir {
+namespace discovery {
 namespace {
 
 using base::Code;
@@ -210,4 +210,4 @@ Result<std::string> read_registry(Registry& registry, const std::function<void(b
   return RegistryClient(registry, "", "", sleep).observe();
 }
 
-}  // namespace datadir
+}  // namespace discovery

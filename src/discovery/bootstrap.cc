@@ -1,4 +1,4 @@
-#include "datadir/bootstrap.h"
+#include "discovery/bootstrap.h"
 
 #include <algorithm>
 #include <map>
@@ -8,9 +8,9 @@
 #include "base/bytes.h"
 #include "base/json/document.h"
 #include "base/log.h"
-#include "datadir/discovery.h"
+#include "discovery/discovery.h"
 
-namespace datadir {
+namespace discovery {
 namespace {
 
 using base::Code;
@@ -411,4 +411,4 @@ Result<PeerVersions> fetch_versions(const PeerGetter& ask, const cluster::Member
   return ask_member(ask, member, "/version", timeout, parse_version_response);
 }
 
-}  // namespace datadir
+}  // namespace discovery

@@ -13,7 +13,7 @@
 #include "cluster/membership.h"
 #include "peer/fetch.h"
 
-namespace datadir {
+namespace discovery {
 
 inline constexpr base::Duration kBootstrapPeerTimeout = std::chrono::seconds(1);  // founders may all be down
 inline constexpr base::Duration kJoinPeerTimeout = std::chrono::seconds(10);
@@ -61,4 +61,4 @@ base::Result<PeerVersions> parse_version_response(const peer::Answer& answer);
 // Tries the member's peer URLs in order.
 base::Result<PeerVersions> fetch_versions(const PeerGetter& ask, const cluster::Member& member, base::Duration timeout);
 
-}  // namespace datadir
+}  // namespace discovery
