@@ -113,10 +113,10 @@ progress = $(if $(COUNTING),step,$(eval STARTED += x)[$(words $(STARTED))/$(STEP
 # --- programs ---
 # One library for each folder of src/. A module uses only modules before it; test/tidy has the exact table.
 MODULES := base wire io raft storage mvcc lease auth net cli http1 http2 rpc client peer cluster discovery datadir \
-  member recovery backup api web lifecycle proxy modes
+  offline member recovery backup api web lifecycle proxy modes
 $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$(m) := $(LIBS)))
 # No request spends its time in these folders, except in the files of HOT.
-COLD := $(addsuffix /%,$(addprefix src/,cluster discovery datadir recovery backup lifecycle cli modes) \
+COLD := $(addsuffix /%,$(addprefix src/,cluster discovery datadir offline recovery backup lifecycle cli modes) \
   $(addprefix src/member/,history maintenance observe operations repair))
 HOT := src/modes/benchmark/% src/modes/utl/snapshot_status_command.cc src/lifecycle/call_observer.cc \
   $(patsubst %,src/member/%.cc,$(addprefix maintenance/,checksum_votes maintainer quota) observe/request_log observe/traffic)

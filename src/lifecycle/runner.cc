@@ -7,7 +7,6 @@
 #include "base/log.h"
 #include "base/os/cgroup.h"
 #include "datadir/member_database.h"
-#include "datadir/stopped_member.h"
 #include "io/real_disk.h"
 #include "lifecycle/directory_claim.h"
 #include "lifecycle/life.h"
@@ -15,6 +14,7 @@
 #include "lifecycle/probes.h"
 #include "lifecycle/service.h"
 #include "lifecycle/steps.h"
+#include "offline/stopped_member.h"
 
 namespace lifecycle {
 namespace {
@@ -224,7 +224,7 @@ bool Runner::needs_database() {
 
 // Writes the store as a bbolt database, so that an older etcd can be started on the same directory.
 void Runner::write_database_for_downgrade() {
-  const auto member = datadir::StoppedMember::open(disk_, config_.data_dir, [] { return false; }, config_.wal_dir);
+  const auto member = offline::StoppedMember::open(disk_, config_.data_dir, [] { return false; }, config_.wal_dir);
   const base::Status written = member.ok() ? (*member)->leave_database() : member.status();
   if (!written.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", written}});
 }

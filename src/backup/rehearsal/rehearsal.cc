@@ -13,13 +13,13 @@
 #include "cluster/v2_store.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/snapshot_file.h"
-#include "datadir/stopped_member.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/peer_releases.h"
 #include "discovery/bootstrap.h"
 #include "io/tree.h"
 #include "member/applier.h"
 #include "member/entry_check.h"
+#include "offline/stopped_member.h"
 #include "raft.pb.h"
 #include "rpc.pb.h"
 #include "storage/backend.h"
@@ -311,11 +311,11 @@ class Rehearser {
   Status compare() {
     const auto no_wait = [] { return false; };
     progress_("comparing", 0, 3);
-    const Result<std::unique_ptr<datadir::StoppedMember>> store = datadir::StoppedMember::open(disk_, inputs_.scratch, no_wait);
+    const Result<std::unique_ptr<offline::StoppedMember>> store = offline::StoppedMember::open(disk_, inputs_.scratch, no_wait);
     const Result<mvcc::KeyHash> replayed = store.ok() ? (*store)->hash(0) : store.status();
     if (!replayed.ok()) return replayed.status();
     progress_("comparing", 1, 3);
-    const Result<mvcc::KeyHash> go = datadir::hash_of_file(disk_, inputs_.later_snapshot, 0, no_wait);
+    const Result<mvcc::KeyHash> go = offline::hash_of_file(disk_, inputs_.later_snapshot, 0, no_wait);
     if (!go.ok()) return go.status();
     progress_("comparing", 2, 3);
     Result<StoreComparison> comparison = compare_stores((*store)->engine(), *later_.database);

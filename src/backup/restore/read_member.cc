@@ -8,7 +8,7 @@
 namespace backup {
 namespace {
 
-base::Status apply_rest_of_log(datadir::StoppedMember& member) {
+base::Status apply_rest_of_log(offline::StoppedMember& member) {
   const auto entries = member.entries_not_applied();
   if (entries.status().code() == base::Code::kNotFound) {
     return {base::Code::kNotFound, std::string(entries.status().text()) +
@@ -28,9 +28,9 @@ base::Status apply_rest_of_log(datadir::StoppedMember& member) {
 
 }  // namespace
 
-base::Result<std::unique_ptr<datadir::StoppedMember>> read_member(io::Disk& disk, const MemberFiles& files,
+base::Result<std::unique_ptr<offline::StoppedMember>> read_member(io::Disk& disk, const MemberFiles& files,
                                                                   const datadir::WaitForLock& wait) {
-  auto member = datadir::StoppedMember::open_read_only(disk, files.data_dir, wait, files.wal_dir);
+  auto member = offline::StoppedMember::open_read_only(disk, files.data_dir, wait, files.wal_dir);
   if (!member.ok() || files.without_log) return member;
   const base::Status applied = apply_rest_of_log(**member);
   if (applied.ok()) return member;

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "datadir/locked_file.h"
-#include "datadir/stopped_member.h"
+#include "offline/stopped_member.h"
 
 namespace backup {
 
@@ -19,7 +19,7 @@ struct MemberFiles {
 };
 
 // Errors: those of StoppedMember::open() and entries_not_applied(). kFailedPrecondition: no member could apply an entry.
-base::Result<std::unique_ptr<datadir::StoppedMember>> read_member(io::Disk& disk, const MemberFiles& files,
+base::Result<std::unique_ptr<offline::StoppedMember>> read_member(io::Disk& disk, const MemberFiles& files,
                                                                   const datadir::WaitForLock& wait);
 
 }  // namespace backup

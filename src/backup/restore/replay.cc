@@ -13,9 +13,9 @@
 #include "base/log.h"
 #include "cluster/paths.h"
 #include "datadir/sha256.h"
-#include "datadir/stopped_member.h"
 #include "io/real_disk.h"
 #include "io/tree.h"
+#include "offline/stopped_member.h"
 #include "storage/bolt/reader.h"
 
 namespace backup {
@@ -151,7 +151,7 @@ class Replay {
     }
     member_->close();
     member_.reset();
-    Result<std::unique_ptr<datadir::StoppedMember>> member = datadir::StoppedMember::open(disk, scratch_, [] { return false; });
+    Result<std::unique_ptr<offline::StoppedMember>> member = offline::StoppedMember::open(disk, scratch_, [] { return false; });
     return member.ok() ? (*member)->save_snapshot(path, progress_) : member.status();
   }
 

@@ -98,7 +98,7 @@ std::optional<datadir::StoreHead> find_position(const storage::SalvageEngine& re
 }
 
 // Returns the index of the last entry that was applied.
-Result<Index> apply(datadir::Salvage& salvage, const datadir::StoreHead& head, std::span<const storage::WalEntry> entries) {
+Result<Index> apply(offline::Salvage& salvage, const datadir::StoreHead& head, std::span<const storage::WalEntry> entries) {
   const std::set<std::string> keys = salvage.keys_without_value();
   const auto changes = std::make_shared<storage::MemoryEngine>();
   const auto end = std::ranges::find_if(entries, [&keys](const storage::WalEntry& entry) { return needs_value(entry, keys); });
@@ -155,7 +155,7 @@ class LogRebuilder {
 };
 
 // Whether each row that was salvaged is in `rebuilt`, or was compacted since.
-bool contains_salvaged_rows(const storage::Engine& rebuilt, const datadir::Salvage& salvage) {
+bool contains_salvaged_rows(const storage::Engine& rebuilt, const offline::Salvage& salvage) {
   mvcc::StoreImage compactions;
   if (!mvcc::read_compactions(storage::View({}, rebuilt, rebuilt.snapshot()), &compactions).ok()) return false;
   const std::string begin = storage::row_key(Bucket::kKey, ""), end = storage::bucket_end(Bucket::kKey);
@@ -176,7 +176,7 @@ bool contains_salvaged_rows(const storage::Engine& rebuilt, const datadir::Salva
 }
 
 // A member whose log still has its first entry can be rebuilt from it.
-bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
+bool rebuild(offline::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
   if (!has_first_entry(disk, wal_dir)) return false;
   Index applied;
   {
@@ -203,7 +203,7 @@ bool rebuild(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_d
   return true;
 }
 
-void collect_writes(const etcdserverpb::DeleteRangeRequest& request, datadir::Salvage::Outdated& outdated) {
+void collect_writes(const etcdserverpb::DeleteRangeRequest& request, offline::Salvage::Outdated& outdated) {
   if (request.range_end().empty()) {
     outdated.keys.insert(request.key());
   } else {
@@ -211,7 +211,7 @@ void collect_writes(const etcdserverpb::DeleteRangeRequest& request, datadir::Sa
   }
 }
 
-void collect_writes(const etcdserverpb::TxnRequest& txn, datadir::Salvage::Outdated& outdated) {
+void collect_writes(const etcdserverpb::TxnRequest& txn, offline::Salvage::Outdated& outdated) {
   for (const auto* operations : {&txn.success(), &txn.failure()}) {
     for (const etcdserverpb::RequestOp& operation : *operations) {
       if (operation.has_request_put()) outdated.keys.insert(operation.request_put().key());
@@ -222,8 +222,8 @@ void collect_writes(const etcdserverpb::TxnRequest& txn, datadir::Salvage::Outda
 }
 
 // Reports the keys that entries after `applied` may write: the store may not have their newest values.
-void report_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, Index applied) {
-  datadir::Salvage::Outdated outdated;
+void report_outdated(offline::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, Index applied) {
+  offline::Salvage::Outdated outdated;
   outdated.why = {wal_dir, 0, "an entry is left out"};
   (void)storage::wal::visit_salvaged(
       disk, wal_dir, {[&](const storage::WalEntry& entry) {
@@ -239,7 +239,7 @@ void report_outdated(datadir::Salvage& salvage, io::Disk& disk, const std::strin
 }
 
 // Applies the log to the store. Returns descriptions of the parts of the log that could not be applied.
-std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir,
+std::vector<std::string> roll_forward(offline::Salvage& salvage, io::Disk& disk, const std::string& wal_dir,
                                       const std::string& scratch) {
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
   const Result<storage::wal::SalvagedWal> log = storage::wal::read_salvaged(disk, wal_dir, head ? head->index + 1 : Index(1));
@@ -269,7 +269,7 @@ std::vector<std::string> roll_forward(datadir::Salvage& salvage, io::Disk& disk,
 
 }  // namespace
 
-void apply_log(datadir::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
+void apply_log(offline::Salvage& salvage, io::Disk& disk, const std::string& wal_dir, const std::string& scratch) {
   if (!scratch.empty() && salvage.has_losses()) {
     if (rebuild(salvage, disk, wal_dir, scratch)) return;
     remove_salvage_files(disk, scratch);

@@ -11,7 +11,7 @@
 
 namespace backup {
 
-using KnownRows = datadir::Salvage::KnownRows;
+using KnownRows = offline::Salvage::KnownRows;
 
 std::optional<KnownRows> find_lost_rows(const storage::SalvageEngine& remains, io::Disk& disk, const std::string& member_dir) {
   std::string seal;

@@ -5,13 +5,13 @@
 #include <optional>
 #include <string>
 
-#include "datadir/salvage.h"
 #include "io/disk.h"
+#include "offline/salvage.h"
 
 namespace backup {
 
 // For Salvage::survey(). nullopt: there is no index, or it is damaged.
-std::optional<datadir::Salvage::KnownRows> find_lost_rows(const storage::SalvageEngine& remains, io::Disk& disk,
+std::optional<offline::Salvage::KnownRows> find_lost_rows(const storage::SalvageEngine& remains, io::Disk& disk,
                                                           const std::string& member_dir);
 
 }  // namespace backup

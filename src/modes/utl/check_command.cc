@@ -2,12 +2,12 @@
 
 #include "backup/restore/read_member.h"
 #include "cli/progress_line.h"
-#include "datadir/data_dir_check.h"
 #include "datadir/found_store.h"
 #include "io/real_disk.h"
 #include "lifecycle/prediction.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
+#include "offline/data_dir_check.h"
 
 namespace cli::utl {
 namespace {
@@ -20,7 +20,7 @@ constexpr const char* kCheckDetails =
 
 // Operators compare this revision to choose the member to recover from.
 void add_last_revision(const Invocation& invocation, io::Disk& disk, const backup::MemberFiles& files,
-                       datadir::DataDirReport& report) {
+                       offline::DataDirReport& report) {
   const auto member = backup::read_member(disk, files, wait_for_lock(lock_timeout(invocation.command)));
   const base::Result<int64_t> revision = member.ok() ? (*member)->revision() : member.status();
   report.facts.push_back("store and log together: " + (revision.ok() ? "revision " + std::to_string(*revision)
@@ -37,10 +37,10 @@ Exit run_check(const Invocation& invocation, std::string wal_dir) {
   const auto check = [&] {
     ProgressLine line(invocation.terminal.err, "checking");
     CountingDisk counted(disk, line);
-    return datadir::check_data_dir(counted, data_dir, wal_dir, wait_for_lock(lock_timeout(invocation.command)),
+    return offline::check_data_dir(counted, data_dir, wal_dir, wait_for_lock(lock_timeout(invocation.command)),
                                    line.progress());
   };
-  base::Result<datadir::DataDirReport> report = check();
+  base::Result<offline::DataDirReport> report = check();
   if (!report.ok()) return fail(kExitError, "cannot check " + data_dir + " (" + std::string(report.status().text()) + ")");
   if (report->problems.empty()) add_last_revision(invocation, disk, {data_dir, wal_dir}, *report);
   for (const std::string& line : report->facts) invocation.terminal.out << line << "\n";

@@ -1,10 +1,10 @@
 #include "base/os/owner.h"
 #include "cli/progress_line.h"
 #include "cluster/paths.h"
-#include "datadir/stopped_member.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
+#include "offline/stopped_member.h"
 
 namespace cli::utl {
 namespace {
@@ -25,7 +25,7 @@ Exit defragment_directory(const Invocation& invocation, const std::string& data_
   io::RealDisk disk;
   ProgressLine line(invocation.terminal.err, "defragmenting");
   line.count_seconds();
-  auto member = datadir::StoppedMember::open(disk, data_dir, wait_for_lock(lock_timeout(invocation.command)), wal_dir);
+  auto member = offline::StoppedMember::open(disk, data_dir, wait_for_lock(lock_timeout(invocation.command)), wal_dir);
   const base::Status done = member.ok() ? (*member)->defragment(line.progress()) : member.status();
   if (done.ok()) return Exit();
   return fail(kExitError, "Failed to defragment etcd data[" + data_dir + "] (" + std::string(done.text()) + ")");

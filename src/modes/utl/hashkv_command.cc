@@ -4,11 +4,11 @@
 #include "base/json/writer.h"
 #include "cli/progress_line.h"
 #include "cli/table.h"
-#include "datadir/stopped_member.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
 #include "modes/utl/log_flags.h"
+#include "offline/stopped_member.h"
 
 namespace cli::utl {
 namespace {
@@ -51,7 +51,7 @@ struct HashFlags {
 base::Result<mvcc::KeyHash> hash_of_path(io::Disk& disk, const std::string& path, HashFlags flags,
                                          const datadir::WaitForLock& wait) {
   const base::Result<io::FileInfo> info = disk.stat(path);
-  if (!info.ok() || !info->is_dir) return datadir::hash_of_file(disk, path, flags.revision, wait);
+  if (!info.ok() || !info->is_dir) return offline::hash_of_file(disk, path, flags.revision, wait);
   flags.files.data_dir = path;
   const auto member = backup::read_member(disk, flags.files, wait);
   return member.ok() ? (*member)->hash(flags.revision) : member.status();

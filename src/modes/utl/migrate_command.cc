@@ -9,7 +9,6 @@
 #include "cli/progress_line.h"
 #include "cluster/config.h"
 #include "cluster/paths.h"
-#include "datadir/stopped_member.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "discovery/bootstrap.h"
@@ -17,6 +16,7 @@
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
+#include "offline/stopped_member.h"
 #include "raft_internal.pb.h"
 #include "storage/wal/wal.h"
 
@@ -57,7 +57,7 @@ Result<MinorVersion> parse_target(std::string_view text) {
   return cannot_migrate("target version \"" + text_of(target) + "\" not supported. Minimal \"" + text_of(kOldest) + "\"");
 }
 
-Result<MinorVersion> version_of_store(const datadir::StoppedMember& member) {
+Result<MinorVersion> version_of_store(const offline::StoppedMember& member) {
   const auto undetected = [](const std::string& why) {
     base::log::error("failed to detect storage version. Please make sure you are using data dir from etcd v3.5 and older");
     return cannot_migrate(why);
@@ -113,7 +113,7 @@ std::string migration_obstacle(MinorVersion from, MinorVersion to, MinorVersion 
 }
 
 // The versions differ only in the version row, so one write covers any distance.
-Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target,
+Status migrate(offline::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target,
                const datadir::Progress& progress) {
   const Result<MinorVersion> stored = version_of_store(member);
   if (!stored.ok()) return stored.status();
@@ -147,7 +147,7 @@ Status migrate(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlag
 
 // An etcd that is older than the store's cluster version does not start. With the guard, a downgrade was enabled but the member
 // stopped before its store had the lower version. Otherwise the storage version is changed all the same, as Go's etcdutl does.
-Status check_cluster_version(datadir::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target) {
+Status check_cluster_version(offline::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target) {
   if (flags.force || member.is_database()) return {};
   const Result<datadir::StoreHead> head = datadir::read_store_head(member.engine());
   if (!head.ok()) return head.status();
@@ -167,7 +167,7 @@ Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
   if (!target.ok()) return fail(kExitBadArguments, std::string(target.status().text()));
   base::adopt_owner_of(cluster::Paths::in(flags.data_dir).member);
   io::RealDisk disk;
-  auto member = datadir::StoppedMember::open(disk, flags.data_dir, wait_for_lock(global_flags(invocation.command).lock_timeout),
+  auto member = offline::StoppedMember::open(disk, flags.data_dir, wait_for_lock(global_flags(invocation.command).lock_timeout),
                                              flags.wal_dir);
   ProgressLine line(invocation.terminal.err, "migrating");
   Status done = member.ok() ? check_cluster_version(**member, disk, flags, *target) : member.status();

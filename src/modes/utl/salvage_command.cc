@@ -10,13 +10,13 @@
 #include "base/text/quote.h"
 #include "cli/progress_line.h"
 #include "cluster/paths.h"
-#include "datadir/salvage.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
 #include "io/tree.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
 #include "net/interruption.h"
+#include "offline/salvage.h"
 
 namespace cli::utl {
 namespace {
@@ -37,9 +37,9 @@ struct SalvageFlags {
   bool keep_older = false, without_log = false;
 };
 
-void show_text(const datadir::SalvageReport& report, const std::string& path, bool keep_older, std::ostream& out) {
+void show_text(const offline::SalvageReport& report, const std::string& path, bool keep_older, std::ostream& out) {
   size_t readable = 0;
-  for (const datadir::LostKey& lost : report.lost) {
+  for (const offline::LostKey& lost : report.lost) {
     out << "lost: " << base::flags::quote(lost.key);
     if (lost.revision != 0) {
       out << ", value of revision " << lost.revision;
@@ -65,14 +65,14 @@ void show_text(const datadir::SalvageReport& report, const std::string& path, bo
   out << "\n";
 }
 
-void show_json(const datadir::SalvageReport& report, const std::string& path, std::ostream& out) {
+void show_json(const offline::SalvageReport& report, const std::string& path, std::ostream& out) {
   base::JsonWriter json;
   json.begin_object();
   json.field("path", path);
   json.field("revision", report.revision);
   json.field("keys", report.keys);
   json.key("lostKeys").begin_array();
-  for (const datadir::LostKey& lost : report.lost) {
+  for (const offline::LostKey& lost : report.lost) {
     json.begin_object();
     json.field("key", base::base64_encode(lost.key));
     json.field("revision", lost.revision);
@@ -117,10 +117,10 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
     if (interruption.interrupted()) return fail(kExitInterrupted, "interrupted");
     return fail(kExitError, "cannot salvage " + flags.data_dir + " (" + std::string(cause.text()) + ")");
   };
-  base::Result<std::unique_ptr<datadir::Salvage>> opened =
-      datadir::Salvage::open(disk, flags.data_dir, wait_for_lock(lock_timeout(invocation.command)), flags.wal_dir);
+  base::Result<std::unique_ptr<offline::Salvage>> opened =
+      offline::Salvage::open(disk, flags.data_dir, wait_for_lock(lock_timeout(invocation.command)), flags.wal_dir);
   if (!opened.ok()) return failed(opened.status());
-  datadir::Salvage& salvage = **opened;
+  offline::Salvage& salvage = **opened;
   base::Status status;
   {
     ProgressLine line(invocation.terminal.err, "reading");
@@ -139,7 +139,7 @@ Exit run_salvage(const Invocation& invocation, SalvageFlags flags) {
     (void)io::remove_tree(real_disk, scratch);
   }
   if (!status.ok()) return failed(status);
-  const datadir::SalvageReport& report = salvage.report();
+  const offline::SalvageReport& report = salvage.report();
   if (format == "json") {
     show_json(report, path, invocation.terminal.out);
   } else {

@@ -52,13 +52,13 @@ void damage(io::Disk& disk, const std::string& text, size_t bytes) {
   FAIL("no table has " << text);
 }
 
-datadir::SalvageReport salvage(io::Disk& disk, bool with_index) {
-  auto opened = datadir::Salvage::open(disk, kDataDir, nullptr);
+offline::SalvageReport salvage(io::Disk& disk, bool with_index) {
+  auto opened = offline::Salvage::open(disk, kDataDir, nullptr);
   REQUIRE_MESSAGE(opened.ok(), opened.status().to_string());
   const auto find = [&disk](const storage::SalvageEngine& remains) {
     return backup::find_lost_rows(remains, disk, kMemberDir);
   };
-  REQUIRE((*opened)->survey(nullptr, with_index ? datadir::Salvage::FindRows(find) : nullptr).ok());
+  REQUIRE((*opened)->survey(nullptr, with_index ? offline::Salvage::FindRows(find) : nullptr).ok());
   const base::Status saved = (*opened)->save(kOut, false, nullptr);
   REQUIRE_MESSAGE(saved.ok(), saved.to_string());
   return (*opened)->report();
@@ -70,10 +70,10 @@ TEST_CASE("salvage: with the key index, a damaged block loses only the keys that
   const QuietLog quiet;
   io::MemDisk disk;
   fill(disk);
-  const datadir::SalvageReport intact = salvage(disk, true);
+  const offline::SalvageReport intact = salvage(disk, true);
   CHECK(intact.is_complete());
   damage(disk, "value 700x", 300);
-  const datadir::SalvageReport without = salvage(disk, false), with = salvage(disk, true);
+  const offline::SalvageReport without = salvage(disk, false), with = salvage(disk, true);
   CHECK(without.lost.size() > 300);
   CHECK(without.other_losses.size() == 1);
   CHECK(with.other_losses.empty());
@@ -82,8 +82,8 @@ TEST_CASE("salvage: with the key index, a damaged block loses only the keys that
   CHECK(with.keys + with.lost.size() == intact.keys);
   CHECK(with.revision == intact.revision);
   int64_t expected = with.lost.front().revision;
-  for (const datadir::LostKey& lost : with.lost) expected = std::min(expected, lost.revision);
-  for (const datadir::LostKey& lost : with.lost) {
+  for (const offline::LostKey& lost : with.lost) expected = std::min(expected, lost.revision);
+  for (const offline::LostKey& lost : with.lost) {
     CHECK(lost.revision - expected < 80);
     CHECK(lost.key == key_of(static_cast<int>(lost.revision) - 2));
     CHECK(lost.readable == lost.revision - kKeys);

@@ -8,9 +8,9 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/v2_store.h"
 #include "cluster/v2_store_json.h"
-#include "datadir/stopped_member.h"
 #include "etcdserver.pb.h"
 #include "membership.pb.h"
+#include "offline/stopped_member.h"
 #include "storage/memory_engine.h"
 #include "storage/snap/snap.h"
 #include "unit/quiet_log.h"
@@ -328,7 +328,7 @@ TEST_CASE("downgrade: the database for an older etcd comes with a snapshot after
     batch.put(storage::row_key(Bucket::kCluster, "clusterVersion"), "3.6.0");
     REQUIRE(data->engine->write(batch, /*sync=*/true).ok());
   }
-  REQUIRE((*datadir::StoppedMember::open(disk, kDataDir, [] { return false; }))->leave_database().ok());
+  REQUIRE((*offline::StoppedMember::open(disk, kDataDir, [] { return false; }))->leave_database().ok());
   const auto file = storage::SnapDir(disk, "/data/member/snap").load_newest();
   CHECK(cluster::parse_v2_store_json((*file)->data)->cluster_version == "3.6.0");
   const Result<DataDir> data = start_old(disk);

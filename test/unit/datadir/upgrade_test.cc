@@ -9,9 +9,9 @@
 #include "datadir/found_store.h"
 #include "datadir/markers.h"
 #include "datadir/repair/divergence_mark.h"
-#include "datadir/stopped_member.h"
 #include "datadir/survey.h"
 #include "io/real_disk.h"
+#include "offline/stopped_member.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "unit/backup/temporary_folder.h"
 #include "unit/quiet_log.h"
@@ -51,8 +51,8 @@ void cut_power(const io::MemDisk& disk, uint64_t step, const std::function<base:
   }
 }
 
-std::unique_ptr<datadir::StoppedMember> read_only(io::Disk& disk) {
-  auto member = datadir::StoppedMember::open_read_only(disk, data::kDataDir, [] { return false; });
+std::unique_ptr<offline::StoppedMember> read_only(io::Disk& disk) {
+  auto member = offline::StoppedMember::open_read_only(disk, data::kDataDir, [] { return false; });
   REQUIRE_MESSAGE(member.ok(), member.status().to_string());
   return std::move(*member);
 }

@@ -5,7 +5,7 @@
 
 #include <set>
 
-#include "datadir/stopped_member.h"
+#include "offline/stopped_member.h"
 #include "unit/quiet_log.h"
 #include "unit/stopped_data.h"
 
@@ -28,7 +28,7 @@ class SwapTrial {
     disk->power_cut([] { return false; });
     CHECK_FALSE(has_barrier(*disk));
     restored_ = member_files(*disk);
-    const auto member = StoppedMember::open(*disk, config_.data_dir, [] { return false; });
+    const auto member = offline::StoppedMember::open(*disk, config_.data_dir, [] { return false; });
     REQUIRE(member.ok());
     CHECK(*(*member)->revision() == static_cast<int64_t>(1 + stopped_data::kKeys + kBump));
   }

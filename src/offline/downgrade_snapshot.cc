@@ -1,4 +1,4 @@
-#include "datadir/takeover/downgrade_snapshot.h"
+#include "offline/downgrade_snapshot.h"
 
 #include <algorithm>
 
@@ -13,7 +13,7 @@
 #include "storage/wal/wal.h"
 #include "wire/codec.h"
 
-namespace datadir {
+namespace offline {
 namespace {
 
 using base::Result;
@@ -42,7 +42,7 @@ Result<storage::SnapFile> snapshot_at(storage::Engine& store, const storage::Wal
 
 Status snapshot_after_downgrade(io::Disk& disk, storage::Engine& store, const std::string& wal_dir,
                                 const std::string& snap_dir) {
-  const Result<StoreHead> head = read_store_head(store);
+  const Result<datadir::StoreHead> head = datadir::read_store_head(store);
   if (!head.ok()) return head.status();
   const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(head->cluster_version);
   if (!version || *version >= *discovery::parse_minor_version(cluster::kVersion)) return {};
@@ -70,4 +70,4 @@ Status snapshot_after_downgrade(io::Disk& disk, storage::Engine& store, const st
   return wal.write(batch);
 }
 
-}  // namespace datadir
+}  // namespace offline

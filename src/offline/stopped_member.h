@@ -21,7 +21,7 @@
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/raft_state.h"
 
-namespace datadir {
+namespace offline {
 
 class StoppedMember {
  public:
@@ -46,16 +46,16 @@ class StoppedMember {
   // HashKV; `revision` 0: the newest. Memory: the index of the keys. Errors: etcd's for a future or compacted revision.
   base::Result<mvcc::KeyHash> hash(int64_t revision) const;
   // Empty: removes the row.
-  base::Status set_storage_version(const std::string& version, const Progress& progress = nullptr);
+  base::Status set_storage_version(const std::string& version, const datadir::Progress& progress = nullptr);
   // Rewrites everything, so that only the log holds what was erased. Old data that may be needed (repair/old_data.h) stays, and
   // is logged.
-  base::Status defragment(const Progress& progress = nullptr);
+  base::Status defragment(const datadir::Progress& progress = nullptr);
   // Atomically writes a snapshot file like that of a running member: all rows as a database, followed by a digest. It holds
   // only the applied entries. kFailedPrecondition: a snapshot installation is unfinished.
-  base::Status save_snapshot(const std::string& path, const Progress& progress = nullptr);
+  base::Status save_snapshot(const std::string& path, const datadir::Progress& progress = nullptr);
   // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
   // Writes nothing if the store already is such a database. A file that is ahead of the store is set aside. Errors as above.
-  base::Status leave_database(const Progress& progress = nullptr);
+  base::Status leave_database(const datadir::Progress& progress = nullptr);
   // The entries that the store has not applied, committed or not. kNotFound: there is no log.
   // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
   base::Result<std::vector<storage::WalEntry>> entries_not_applied() const;
@@ -67,21 +67,21 @@ class StoppedMember {
   StoppedMember(io::Disk& disk, std::string data_dir, const std::string& wal_dir)
       : disk_(disk), data_dir_(std::move(data_dir)), wal_dir_(cluster::Paths::in(data_dir_).wal(wal_dir)) {}
   base::Status open_store(io::OpenMode mode, const std::function<bool()>& wait);
-  base::Status try_open(const FoundStore& found, io::OpenMode mode);
+  base::Status try_open(const datadir::FoundStore& found, io::OpenMode mode);
   base::Status lock_database(io::OpenMode mode);
   // The rows to read: those of the overlay, our store or the database.
   base::Result<std::shared_ptr<storage::Engine>> rows() const;
   uint64_t store_bytes() const;
-  MemberDatabase member_database() const { return {disk_, cluster::Paths::in(data_dir_).member}; }
+  datadir::MemberDatabase member_database() const { return {disk_, cluster::Paths::in(data_dir_).member}; }
   std::string database_path() const { return member_database().path(); }
 
   using Change = std::function<std::unique_ptr<storage::bolt::Rows>(std::unique_ptr<storage::bolt::Reader>)>;
-  base::Status save(const DatabaseFile& file, const Progress& progress);
-  base::Status rewrite_store(const Progress& progress);
+  base::Status save(const datadir::DatabaseFile& file, const datadir::Progress& progress);
+  base::Status rewrite_store(const datadir::Progress& progress);
   base::Status erase_copies();
   // Call it at most once: the lock stays on the old file.
-  base::Status rewrite_database(const Change& change, const Progress& progress);
-  base::Status copy_database(const Change& change, const DatabaseFile& file, const Progress& progress);
+  base::Status rewrite_database(const Change& change, const datadir::Progress& progress);
+  base::Status copy_database(const Change& change, const datadir::DatabaseFile& file, const datadir::Progress& progress);
 
   io::Disk& disk_;
   const std::string data_dir_, wal_dir_;
@@ -99,4 +99,4 @@ class StoppedMember {
 base::Result<mvcc::KeyHash> hash_of_file(io::Disk& disk, const std::string& path, int64_t revision,
                                          const std::function<bool()>& wait);
 
-}  // namespace datadir
+}  // namespace offline

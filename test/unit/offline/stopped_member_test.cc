@@ -1,21 +1,21 @@
 // The store of a member that does not run, of either kind: what is read, changed, rewritten, and who is kept out meanwhile.
-#include "datadir/stopped_member.h"
+#include "offline/stopped_member.h"
 
 #include <doctest/doctest.h>
 
 #include "base/log.h"
 #include "io/tree.h"
 #include "storage/keyspace.h"
-#include "unit/stopped_data.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 
 namespace {
 
 using base::Code;
 using base::Result;
 using base::Status;
-using datadir::StoppedMember;
+using offline::StoppedMember;
 using namespace datadir::stopped_data;
 
 bool never_wait() { return false; }
@@ -83,7 +83,7 @@ TEST_CASE("stopped member: hashes of future or compacted revisions fail") {
     return std::string(open(disk)->hash(revision).status().text());
   };
   CHECK(refusal(2 + kKeys) == "mvcc: required revision is a future revision");
-  CHECK(datadir::hash_of_file(disk, "/nowhere", 0, never_wait).status().text() == "stat /nowhere: no such file or directory");
+  CHECK(offline::hash_of_file(disk, "/nowhere", 0, never_wait).status().text() == "stat /nowhere: no such file or directory");
 }
 
 TEST_CASE("stopped member: a server that runs is waited for, and kept out while it is open") {
@@ -120,7 +120,7 @@ TEST_CASE("stopped member: an etcd written in Go locks its database, wherever it
   REQUIRE(running.ok());
   REQUIRE((*running)->lock().ok());
   CHECK(StoppedMember::open(disk, kDataDir, never_wait).status().text().starts_with("timeout: "));
-  CHECK(datadir::hash_of_file(disk, "/data/member/snap/db", 0, never_wait).status().text().starts_with("timeout: "));
+  CHECK(offline::hash_of_file(disk, "/data/member/snap/db", 0, never_wait).status().text().starts_with("timeout: "));
   int tries = 0;
   const auto wait = [&] {
     if (++tries == 3) running->reset();

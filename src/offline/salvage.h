@@ -23,7 +23,7 @@
 #include "mvcc/revision.h"
 #include "storage/salvage/salvage_engine.h"
 
-namespace datadir {
+namespace offline {
 
 struct LostKey {
   std::string key;
@@ -44,8 +44,8 @@ struct SalvageReport {
 class Salvage {
  public:
   // Errors: as StoppedMember::open(); kUnimplemented: it is the database of an etcd written in Go.
-  static base::Result<std::unique_ptr<Salvage>> open(io::Disk& disk, const std::string& data_dir, const WaitForLock& wait,
-                                                     const std::string& wal_dir = "");
+  static base::Result<std::unique_ptr<Salvage>> open(io::Disk& disk, const std::string& data_dir,
+                                                     const datadir::WaitForLock& wait, const std::string& wal_dir = "");
 
   // Rows known from another source, such as a backup: all that existed up to `last`. They identify lost rows.
   struct KnownRows {
@@ -54,7 +54,7 @@ class Salvage {
   };
   using FindRows = std::function<std::optional<KnownRows>(const storage::SalvageEngine& remains)>;
   // Reads the whole store once; call it first. `find_rows` is called if rows are lost.
-  base::Status survey(const Progress& progress, const FindRows& find_rows = nullptr);
+  base::Status survey(const datadir::Progress& progress, const FindRows& find_rows = nullptr);
   // Looks for unreadable values in the Raft log, by their checksums. Call it after survey().
   void recover_values_from_log(const std::string& wal_dir);
   // The store as it was found. Values that cannot be read are empty in it.
@@ -83,7 +83,7 @@ class Salvage {
   void add_harmless(std::string what) { report_.harmless.push_back(std::move(what)); }
 
   // Writes the snapshot file; call it last. `keep_older`: a key whose newest value is lost gets its newest readable value.
-  base::Status save(const std::string& path, bool keep_older, const Progress& progress);
+  base::Status save(const std::string& path, bool keep_older, const datadir::Progress& progress);
   const SalvageReport& report() const { return report_; }
 
  private:
@@ -145,4 +145,4 @@ class Salvage {
   SalvageReport report_;
 };
 
-}  // namespace datadir
+}  // namespace offline

@@ -1,6 +1,6 @@
 // A data directory is looked through: a sound one has no problems, each kind of damage is told with its file, and nothing of
 // it is changed by looking.
-#include "datadir/data_dir_check.h"
+#include "offline/data_dir_check.h"
 
 #include <doctest/doctest.h>
 
@@ -9,24 +9,24 @@
 #include "base/log.h"
 #include "datadir/index/saved_index.h"
 #include "mvcc/revision.h"
-#include "unit/stopped_data.h"
 #include "storage/backend.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/leveldb/seal.h"
 #include "storage/wal/wal.h"
 #include "unit/quiet_log.h"
+#include "unit/stopped_data.h"
 
 namespace {
 
 using base::Result;
-using datadir::DataDirReport;
+using offline::DataDirReport;
 using storage::Bucket;
 using namespace datadir::stopped_data;
 
 bool do_not_wait() { return false; }
 
 DataDirReport check(io::Disk& disk) {
-  Result<DataDirReport> report = datadir::check_data_dir(disk, kDataDir, "", do_not_wait);
+  Result<DataDirReport> report = offline::check_data_dir(disk, kDataDir, "", do_not_wait);
   REQUIRE_MESSAGE(report.ok(), report.status().to_string());
   return std::move(*report);
 }
@@ -91,12 +91,12 @@ TEST_CASE("data dir check: sound directories of both kinds, unchanged by looking
 TEST_CASE("data dir check: what cannot be looked at") {
   const QuietLog quiet;
   io::MemDisk disk;
-  CHECK(datadir::check_data_dir(disk, kDataDir, "", do_not_wait).status().text() ==
+  CHECK(offline::check_data_dir(disk, kDataDir, "", do_not_wait).status().text() ==
         "stat /data/member/snap/db: no such file or directory");
   make_ours(disk);
   auto engine = storage::LevelDbEngine::open(disk, kStoreDir);
   REQUIRE(engine.ok());
-  CHECK(datadir::check_data_dir(disk, kDataDir, "", do_not_wait).status().text().starts_with("timeout: "));
+  CHECK(offline::check_data_dir(disk, kDataDir, "", do_not_wait).status().text().starts_with("timeout: "));
 }
 
 TEST_CASE("data dir check: rows that break a promise") {

@@ -1,4 +1,4 @@
-#include "datadir/salvage.h"
+#include "offline/salvage.h"
 
 #include <absl/container/flat_hash_map.h>
 #include <absl/container/flat_hash_set.h>
@@ -27,7 +27,7 @@
 #include "storage/wal/salvage_reader.h"
 #include "wire/codec.h"
 
-namespace datadir {
+namespace offline {
 namespace {
 
 using base::Code;
@@ -163,7 +163,7 @@ class Salvage::Rows final : public storage::bolt::Rows {
   Status status_;
 };
 
-Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string& data_dir, const WaitForLock& wait,
+Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string& data_dir, const datadir::WaitForLock& wait,
                                                const std::string& wal_dir) {
   const std::string member = cluster::Paths::in(data_dir).member;
   std::unique_ptr<Salvage> salvage(new Salvage(disk, cluster::Paths{member}.store()));
@@ -173,15 +173,15 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   if (!*ours && !*database) return disk.stat(salvage->store_dir_).status();
   if (Status known = storage::check_store_format(disk, salvage->store_dir_); !known.ok()) return known;
   bool is_ours = *ours;
-  Result<std::unique_ptr<io::File>> lock = lock_store_for_reading(disk, salvage->store_dir_, wait);
+  Result<std::unique_ptr<io::File>> lock = datadir::lock_store_for_reading(disk, salvage->store_dir_, wait);
   if (!lock.ok()) return lock.status();
   salvage->lock_ = std::move(*lock);
   if (is_ours && *database) {
     io::OverlayDisk overlay(disk);
-    const cluster::Config config = config_of_directory(data_dir, wal_dir);
-    const Status upgraded = upgrade_directory(overlay, config, wait);
-    const Result<FoundStore> found = upgraded.ok() ? find_store(overlay, config, wait) : upgraded;
-    is_ours = !found.ok() || found->kind != FoundStore::Kind::kDatabase || found->is_store_damaged;
+    const cluster::Config config = datadir::config_of_directory(data_dir, wal_dir);
+    const Status upgraded = datadir::upgrade_directory(overlay, config, wait);
+    const Result<datadir::FoundStore> found = upgraded.ok() ? datadir::find_store(overlay, config, wait) : upgraded;
+    is_ours = !found.ok() || found->kind != datadir::FoundStore::Kind::kDatabase || found->is_store_damaged;
   }
   if (!is_ours) {
     return Status(
@@ -196,10 +196,10 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
   if (!remains.ok()) return remains.status();
   salvage->remains_ = std::move(*remains);
   std::string index;
-  const Result<bool> is_installing = salvage->remains_->get(storage::row_key(Bucket::kMeta, kInstallingRow), &index);
+  const Result<bool> is_installing = salvage->remains_->get(storage::row_key(Bucket::kMeta, datadir::kInstallingRow), &index);
   if (!is_installing.ok() || !*is_installing) return salvage;
-  const std::string received =
-      received_database_path(cluster::Paths{member}.snap(), base::Index(index.size() == 8 ? base::load_be64(index.data()) : 0));
+  const std::string received = datadir::received_database_path(
+      cluster::Paths{member}.snap(), base::Index(index.size() == 8 ? base::load_be64(index.data()) : 0));
   if (const Result<bool> present = io::exists(disk, received); present.ok() && *present) {
     return Status(Code::kFailedPrecondition,
                   "the member stopped while it installed a snapshot, and that snapshot is intact: "
@@ -212,7 +212,7 @@ Result<std::unique_ptr<Salvage>> Salvage::open(io::Disk& disk, const std::string
 
 // --- scanning the store ---
 
-Status Salvage::survey(const Progress& progress, const FindRows& find_rows) {
+Status Salvage::survey(const datadir::Progress& progress, const FindRows& find_rows) {
   mvcc::StoreImage compactions;
   const storage::View view({}, *remains_, remains_->snapshot());
   if (mvcc::read_compactions(view, &compactions).ok()) {
@@ -354,7 +354,7 @@ void Salvage::recover_values_from_log(const std::string& wal_dir) {
     auto [at, end] = unresolved.equal_range(put.key);
     while (at != end) at = try_recover_value(at->second, put.value) ? unresolved.erase(at) : std::next(at);
   };
-  const auto on_entry = [&](const storage::WalEntry& entry) { for_each_put(entry, on_put); };
+  const auto on_entry = [&](const storage::WalEntry& entry) { datadir::for_each_put(entry, on_put); };
   std::map<std::string, uint64_t> before;  // files, and how many of their values cannot be read
   for (const auto& [revision, row] : unreadable_values_) ++before[row.damage.path];
   (void)storage::wal::visit_salvaged(disk_, wal_dir, {on_entry});  // errors are reported when the log is applied
@@ -479,14 +479,14 @@ void Salvage::recreate_leases(const std::set<int64_t>& known) {
   }
 }
 
-Status Salvage::save(const std::string& path, bool keep_older, const Progress& progress) {
+Status Salvage::save(const std::string& path, bool keep_older, const datadir::Progress& progress) {
   if (!unreadable_values_.empty() || has_unidentified_rows() || has_lost_leases_ || !outdated_.empty())
     list_lost_keys(keep_older);
   bool is_measured = false;
   storage::bolt::Writer writer(storage::bolt::bucket_names(), [&] {
     return std::make_unique<Rows>(*this, /*with_values=*/std::exchange(is_measured, true), keep_older);
   });
-  return write_database(disk_, writer, {path, path + ".part"}, store().size_bytes(), progress);
+  return datadir::write_database(disk_, writer, {path, path + ".part"}, store().size_bytes(), progress);
 }
 
-}  // namespace datadir
+}  // namespace offline

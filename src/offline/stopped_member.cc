@@ -1,4 +1,4 @@
-#include "datadir/stopped_member.h"
+#include "offline/stopped_member.h"
 
 #include <algorithm>
 #include <vector>
@@ -9,19 +9,19 @@
 #include "base/text/size_text.h"
 #include "base/verify.h"
 #include "cluster/paths.h"
-#include "datadir/member_log.h"
 #include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
+#include "datadir/member_log.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/old_data.h"
 #include "datadir/takeover/downgrade_guard.h"
-#include "datadir/takeover/downgrade_snapshot.h"
 #include "datadir/upgrade.h"
 #include "io/overlay_disk.h"
 #include "io/real_disk.h"
 #include "mvcc/hash_task.h"
 #include "mvcc/store.h"
+#include "offline/downgrade_snapshot.h"
 #include "storage/backend.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/database_engine.h"
@@ -32,7 +32,7 @@
 #include "storage/wal/wal.h"
 #include "wire/etcd_errors.h"
 
-namespace datadir {
+namespace offline {
 namespace {
 
 using base::Code;
@@ -113,7 +113,7 @@ Result<std::unique_ptr<StoppedMember>> StoppedMember::open_read_only(io::Disk& d
                                                                      const std::function<bool()>& wait,
                                                                      const std::string& wal_dir) {
   std::unique_ptr<StoppedMember> member(new StoppedMember(disk, data_dir, wal_dir));
-  Result<std::unique_ptr<io::File>> lock = lock_store_for_reading(disk, cluster::Paths::in(data_dir).store(), wait);
+  Result<std::unique_ptr<io::File>> lock = datadir::lock_store_for_reading(disk, cluster::Paths::in(data_dir).store(), wait);
   if (!lock.ok()) return lock.status();
   member->store_lock_ = std::move(*lock);
   member->overlay_disk_ = std::make_unique<io::OverlayDisk>(disk);
@@ -124,23 +124,23 @@ Result<std::unique_ptr<StoppedMember>> StoppedMember::open_read_only(io::Disk& d
 Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>& wait) {
   if (Status known = storage::check_store_format(disk_, cluster::Paths::in(data_dir_).store()); !known.ok()) return known;
   io::Disk& disk = overlay_disk_ != nullptr ? *overlay_disk_ : disk_;
-  const cluster::Config config = config_of_directory(data_dir_, wal_dir_);
-  if (Status upgraded = upgrade_directory(disk, config, wait); !upgraded.ok()) return upgraded;
+  const cluster::Config config = datadir::config_of_directory(data_dir_, wal_dir_);
+  if (Status upgraded = datadir::upgrade_directory(disk, config, wait); !upgraded.ok()) return upgraded;
   for (;;) {
-    Result<FoundStore> found = find_store(disk, config, wait);
+    Result<datadir::FoundStore> found = datadir::find_store(disk, config, wait);
     // Without a store, the command that reads the database reports its damage.
     if (found.status().code() == Code::kDataLoss && !disk_.stat(cluster::Paths::in(data_dir_).store()).ok())
-      found = FoundStore();
+      found = datadir::FoundStore();
     if (!found.ok()) return found.status();
     found->database_lock.reset();
     Status opened = try_open(*found, mode);
     if (opened.code() != Code::kFailedPrecondition) return opened;
-    if (!wait()) return lock_timed_out();
+    if (!wait()) return datadir::lock_timed_out();
   }
 }
 
-Status StoppedMember::try_open(const FoundStore& found, io::OpenMode mode) {
-  if (found.kind != FoundStore::Kind::kOurs) return lock_database(mode);
+Status StoppedMember::try_open(const datadir::FoundStore& found, io::OpenMode mode) {
+  if (found.kind != datadir::FoundStore::Kind::kOurs) return lock_database(mode);
   is_behind_database_ = found.is_behind_database;
   auto engine = storage::LevelDbEngine::open(overlay_disk_ != nullptr ? *overlay_disk_ : disk_, found.path);
   if (engine.ok()) engine_ = std::move(*engine);
@@ -149,14 +149,14 @@ Status StoppedMember::try_open(const FoundStore& found, io::OpenMode mode) {
 
 Status StoppedMember::lock_database(io::OpenMode mode) {
   if (Result<io::FileInfo> info = disk_.stat(database_path()); !info.ok()) return info.status();
-  Result<std::unique_ptr<io::File>> database = open_locked(disk_, database_path(), mode, nullptr);
+  Result<std::unique_ptr<io::File>> database = datadir::open_locked(disk_, database_path(), mode, nullptr);
   if (!database.ok()) return database.status();
   const std::string wal = cluster::Paths::in(data_dir_).default_wal();
   Result<std::vector<std::string>> names = disk_.list(wal);
   if (!names.ok() && names.status().code() != Code::kNotFound) return names.status();  // it may be in --wal-dir
   if (names.ok()) std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal"); });
   if (names.ok() && !names->empty()) {
-    Result<std::unique_ptr<io::File>> newest = open_locked(disk_, io::join(wal, names->back()), mode, nullptr);
+    Result<std::unique_ptr<io::File>> newest = datadir::open_locked(disk_, io::join(wal, names->back()), mode, nullptr);
     if (!newest.ok()) return newest.status();
     log_lock_ = std::move(*newest);
   }
@@ -211,7 +211,7 @@ Result<int64_t> StoppedMember::revision() const {
   return std::max(has_write ? main_of(row->key().substr(1)) : 0, main_of(compacted->value_or("")));
 }
 
-Status StoppedMember::set_storage_version(const std::string& version, const Progress& progress) {
+Status StoppedMember::set_storage_version(const std::string& version, const datadir::Progress& progress) {
   if (engine_ != nullptr) {
     storage::WriteBatch batch;
     const std::string row = storage::row_key(Bucket::kMeta, kStorageVersion);
@@ -228,7 +228,7 @@ Status StoppedMember::set_storage_version(const std::string& version, const Prog
   return rewrite_database(with_version, progress);
 }
 
-Status StoppedMember::defragment(const Progress& progress) {
+Status StoppedMember::defragment(const datadir::Progress& progress) {
   const std::string path = engine_ != nullptr ? cluster::Paths::in(data_dir_).store() : database_path();
   const uint64_t before = store_bytes();
   base::log::info("defragmenting", {{"path", path}, {"current-db-size-bytes", before}});
@@ -250,7 +250,7 @@ uint64_t StoppedMember::store_bytes() const {
   return info.ok() ? info->size_bytes : 0;
 }
 
-Status StoppedMember::rewrite_store(const Progress& progress) {
+Status StoppedMember::rewrite_store(const datadir::Progress& progress) {
   const uint64_t total = engine_->size_bytes();
   engine_->mark_value_garbage();
   Status done = engine_->compact("", "");
@@ -279,33 +279,35 @@ Status StoppedMember::rewrite_store(const Progress& progress) {
 
 // The files beside the store that may hold compacted keys and values. REQUIRES: all of the store could be read.
 Status StoppedMember::erase_copies() {
-  const cluster::Config config = config_of_directory(data_dir_, wal_dir_);
-  const Result<StoreHead> head = read_store_head(*engine_);
+  const cluster::Config config = datadir::config_of_directory(data_dir_, wal_dir_);
+  const Result<datadir::StoreHead> head = datadir::read_store_head(*engine_);
   if (!head.ok()) return head.status();
   // A write without the seal ends the chain of the saved index. The next start reads the keys from the store.
   Status done = engine_->write(storage::WriteBatch(), /*sync=*/true);
   const Result<std::vector<std::string>> names = disk_.list(config.member_dir());
   if (!names.ok()) return names.status();
   for (const std::string& name : *names) {
-    if (done.ok() && name.starts_with(kIndexFilePrefix)) done = disk_.unlink(io::join(config.member_dir(), name));
+    if (done.ok() && name.starts_with(datadir::kIndexFilePrefix)) done = disk_.unlink(io::join(config.member_dir(), name));
   }
   if (done.ok()) done = disk_.sync_dir(config.member_dir());
   // No peer can be asked, so what the member last knew of them decides.
   const auto has_verdict = [&](std::string_view file) {
-    return read_verdict(disk_, io::join(config.paths().store(), file)).has_value();
+    return datadir::read_verdict(disk_, io::join(config.paths().store(), file)).has_value();
   };
-  const bool is_trusted = !has_verdict(kCopyVerdictFile) && !has_verdict(kDivergenceVerdictFile) &&
-                          !read_verdict(disk_, divergence_mark_path(config.member_dir())) && entries_not_applied().ok();
-  if (const MemberDatabase database = member_database(); done.ok() && is_trusted && is_earlier_state(database.head(), *head)) {
-    const Result<bool> is_own = has_earlier_rows(disk_, database.path(), *engine_);
+  const bool is_trusted = !has_verdict(datadir::kCopyVerdictFile) && !has_verdict(datadir::kDivergenceVerdictFile) &&
+                          !datadir::read_verdict(disk_, datadir::divergence_mark_path(config.member_dir())) &&
+                          entries_not_applied().ok();
+  if (const datadir::MemberDatabase database = member_database();
+      done.ok() && is_trusted && datadir::is_earlier_state(database.head(), *head)) {
+    const Result<bool> is_own = datadir::has_earlier_rows(disk_, database.path(), *engine_);
     if (is_own.ok() && *is_own) {
       done = save(database.replacement(), nullptr);
     } else {
       base::log::warn("keeping a database that may be of another history", {{"path", database.path()}, base::log::shown()});
     }
   }
-  if (done.ok() && is_trusted) done = remove_copies(disk_, find_own_copies(config, disk_, *head, *engine_));
-  for (const OldData& kept : find_old_data(config, disk_)) {
+  if (done.ok() && is_trusted) done = datadir::remove_copies(disk_, datadir::find_own_copies(config, disk_, *head, *engine_));
+  for (const datadir::OldData& kept : datadir::find_old_data(config, disk_)) {
     const std::string size = base::size_text(kept.bytes);
     base::log::warn("keeping old data, which may hold deleted values",
                     {{"path", kept.path}, {"size", size}, base::log::shown()});
@@ -313,16 +315,16 @@ Status StoppedMember::erase_copies() {
   return done;
 }
 
-Status StoppedMember::save_snapshot(const std::string& path, const Progress& progress) {
-  const DatabaseFile file{path, path + ".part", true};
+Status StoppedMember::save_snapshot(const std::string& path, const datadir::Progress& progress) {
+  const datadir::DatabaseFile file{path, path + ".part", true};
   return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
 }
 
-Status StoppedMember::leave_database(const Progress& progress) {
+Status StoppedMember::leave_database(const datadir::Progress& progress) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
-    if (const std::optional<std::string> mark = read_divergence_mark(disk_, cluster::Paths::in(data_dir_).member)) {
+    if (const std::optional<std::string> mark = datadir::read_divergence_mark(disk_, cluster::Paths::in(data_dir_).member)) {
       return Status(Code::kFailedPrecondition, "the store must not be served (" + *mark +
                                                    "): start this member and let it repair itself, or replace the member");
     }
@@ -333,38 +335,38 @@ Status StoppedMember::leave_database(const Progress& progress) {
     if (Status taken = snapshot_after_downgrade(disk_, *engine_, wal_dir_, snap_dir); !taken.ok()) return taken;
     base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
   }
-  remove_downgrade_guard(disk_, snap_dir);
+  datadir::remove_downgrade_guard(disk_, snap_dir);
   return {};
 }
 
-Status StoppedMember::save(const DatabaseFile& file, const Progress& progress) {
-  const Result<std::optional<std::string>> installing = meta(kInstallingRow);
+Status StoppedMember::save(const datadir::DatabaseFile& file, const datadir::Progress& progress) {
+  const Result<std::optional<std::string>> installing = meta(datadir::kInstallingRow);
   if (!installing.ok()) return installing.status();
   if (installing->has_value()) return unfinished_installation();
   const Result<std::shared_ptr<storage::Engine>> all = rows();
   if (!all.ok()) return all.status();
   const storage::View view({}, **all, (*all)->snapshot());
   storage::bolt::Writer writer(view);
-  return write_database(disk_, writer, file, store_bytes(), progress);
+  return datadir::write_database(disk_, writer, file, store_bytes(), progress);
 }
 
 Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied() const {
-  const cluster::Config config = config_of_directory(data_dir_, wal_dir_);
-  Result<StoreHead> head = is_database() ? member_database().head() : read_store_head(*engine_);
+  const cluster::Config config = datadir::config_of_directory(data_dir_, wal_dir_);
+  Result<datadir::StoreHead> head = is_database() ? member_database().head() : datadir::read_store_head(*engine_);
   if (!head.ok()) return head.status();
   if (head->is_installing) return unfinished_installation();
   const Result<bool> has_log = storage::Wal::exists(disk_, config.effective_wal_dir());
   if (!has_log.ok()) return has_log.status();
   if (!*has_log) return Status(Code::kNotFound, "there is no log in " + config.effective_wal_dir());
-  FoundStore store;
-  store.kind = is_database() ? FoundStore::Kind::kDatabase : FoundStore::Kind::kOurs;
+  datadir::FoundStore store;
+  store.kind = is_database() ? datadir::FoundStore::Kind::kDatabase : datadir::FoundStore::Kind::kOurs;
   store.path = is_database() ? database_path() : cluster::Paths::in(data_dir_).store();
   store.head = std::move(*head);
   store.is_behind_database = is_behind_database_;
   std::vector<storage::WalEntry> entries;
   io::OverlayDisk overlay(disk_);
-  const Status read = visit_log(config, overlay, [&](const storage::WalContents& log) {
-    if (Status fits = check_log_of_store(overlay, config, store, log.start, log); !fits.ok()) return fits;
+  const Status read = datadir::visit_log(config, overlay, [&](const storage::WalContents& log) {
+    if (Status fits = datadir::check_log_of_store(overlay, config, store, log.start, log); !fits.ok()) return fits;
     if (store.head.index < log.start.index) return unfinished_installation();
     entries.assign(log.entries.begin() + static_cast<ptrdiff_t>(store.head.index - log.start.index), log.entries.end());
     return Status();
@@ -375,14 +377,15 @@ Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied() cons
 
 // A Go server that waits for the lock has the old file open. It would continue with an unlinked file and lose its writes.
 // Zeroing the old file's meta pages makes it fail, and its next start opens the new file.
-Status StoppedMember::rewrite_database(const Change& change, const Progress& progress) {
+Status StoppedMember::rewrite_database(const Change& change, const datadir::Progress& progress) {
   Status done = copy_database(change, member_database().replacement(), progress);
   if (!done.ok() || io::count_names(*database_lock_) > 0) return done;
   const Result<uint64_t> size = database_lock_->size();
   return size.ok() ? database_lock_->write_at(0, std::string(std::min(*size, kMetasBytesMax), '\0')) : size.status();
 }
 
-Status StoppedMember::copy_database(const Change& change, const DatabaseFile& file, const Progress& progress) {
+Status StoppedMember::copy_database(const Change& change, const datadir::DatabaseFile& file,
+                                    const datadir::Progress& progress) {
   Result<std::unique_ptr<storage::bolt::Reader>> reader = storage::bolt::Reader::open(disk_, database_path());
   if (!reader.ok()) return reader.status();
   storage::bolt::Writer writer((*reader)->buckets(), [&]() -> std::unique_ptr<Rows> {
@@ -390,17 +393,17 @@ Status StoppedMember::copy_database(const Change& change, const DatabaseFile& fi
     if (!rows.ok()) return std::make_unique<storage::bolt::NoRows>(rows.status());
     return change(std::move(*rows));
   });
-  return write_database(disk_, writer, file, store_bytes(), progress);
+  return datadir::write_database(disk_, writer, file, store_bytes(), progress);
 }
 
 Result<mvcc::KeyHash> hash_of_file(io::Disk& disk, const std::string& path, int64_t revision,
                                    const std::function<bool()>& wait) {
   const Result<io::FileInfo> info = disk.stat(path);
   if (!info.ok()) return info.status();
-  const Result<std::unique_ptr<io::File>> lock = open_locked(disk, path, io::OpenMode::kRead, wait);
+  const Result<std::unique_ptr<io::File>> lock = datadir::open_locked(disk, path, io::OpenMode::kRead, wait);
   if (!lock.ok()) return lock.status();
   const Result<std::unique_ptr<storage::bolt::DatabaseEngine>> file = storage::bolt::DatabaseEngine::open(disk, path);
   return file.ok() ? hash_of_rows(**file, revision) : file.status();
 }
 
-}  // namespace datadir
+}  // namespace offline

@@ -11,7 +11,7 @@
 #include "datadir/progress.h"
 #include "io/disk.h"
 
-namespace datadir {
+namespace offline {
 
 struct DataDirReport {
   std::vector<std::string> facts;     // what was checked, one line each
@@ -23,6 +23,6 @@ inline constexpr size_t kProblemsMax = 100;
 
 // An empty `wal_dir` means the default. `wait` is as in StoppedMember::open. An error means that the check could not run.
 base::Result<DataDirReport> check_data_dir(io::Disk& disk, const std::string& data_dir, const std::string& wal_dir,
-                                           const std::function<bool()>& wait, const Progress& progress = nullptr);
+                                           const std::function<bool()>& wait, const datadir::Progress& progress = nullptr);
 
-}  // namespace datadir
+}  // namespace offline

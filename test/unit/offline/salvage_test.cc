@@ -1,5 +1,5 @@
 // Salvaging a damaged member: keys with their newest values, and the names of the keys whose values are lost.
-#include "datadir/salvage.h"
+#include "offline/salvage.h"
 
 #include <doctest/doctest.h>
 
@@ -16,8 +16,8 @@ namespace {
 
 using base::Code;
 using base::Result;
-using datadir::Salvage;
-using datadir::SalvageReport;
+using offline::Salvage;
+using offline::SalvageReport;
 using namespace datadir::stopped_data;
 
 constexpr const char* kOut = "/out.db";
@@ -118,7 +118,7 @@ TEST_CASE("salvage: keys known to be outdated are left out") {
   (*opened)->set_outdated({{"key3", "no such key"}, {{"key10", "key12"}}, {"/log", 0, "left out"}, {7}});
   REQUIRE((*opened)->save(kOut, false, nullptr).ok());
   std::vector<std::string> lost;
-  for (const datadir::LostKey& key : (*opened)->report().lost) lost.push_back(key.key);
+  for (const offline::LostKey& key : (*opened)->report().lost) lost.push_back(key.key);
   CHECK(lost == std::vector<std::string>{"key10", "key11", "key3", "of a lease that ended"});
   CHECK(pairs(disk).size() == kKeys - 3 + 1);
   CHECK(pairs(disk)["taken off it"] == value_of(kKeys + 4, 10));
@@ -174,7 +174,7 @@ TEST_CASE("salvage: where rows are lost with their keys, no key shows an older v
   CHECK(found.size() == report.keys);
   CHECK(found.size() > 100);
   std::set<std::string> reported;
-  for (const datadir::LostKey& lost : report.lost) reported.insert(lost.key);
+  for (const offline::LostKey& lost : report.lost) reported.insert(lost.key);
   size_t unreported = 0;
   for (int64_t key = 0; key < 300; ++key) {
     const std::string name = "key" + std::to_string(key);

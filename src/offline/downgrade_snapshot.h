@@ -9,11 +9,11 @@
 #include "io/disk.h"
 #include "storage/engine.h"
 
-namespace datadir {
+namespace offline {
 
 // Records a snapshot at the store's last applied entry if the log still holds an applied entry with a higher cluster version
 // than the store's. Does nothing otherwise, or if `wal_dir` has no log. REQUIRES: the member is stopped.
 base::Status snapshot_after_downgrade(io::Disk& disk, storage::Engine& store, const std::string& wal_dir,
                                       const std::string& snap_dir);
 
-}  // namespace datadir
+}  // namespace offline

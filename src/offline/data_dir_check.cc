@@ -1,4 +1,4 @@
-#include "datadir/data_dir_check.h"
+#include "offline/data_dir_check.h"
 
 #include <absl/container/flat_hash_map.h>
 
@@ -32,7 +32,7 @@
 #include "storage/wal/wal.h"
 #include "wire/codec.h"
 
-namespace datadir {
+namespace offline {
 namespace {
 
 using base::Code;
@@ -48,7 +48,7 @@ std::string hex_text(std::string_view bytes) { return base::hex_bytes(bytes.subs
 
 class Check {
  public:
-  Check(io::Disk& disk, std::string data_dir, std::string wal_dir, const Progress& progress)
+  Check(io::Disk& disk, std::string data_dir, std::string wal_dir, const datadir::Progress& progress)
       : disk_(disk),
         overlay_(disk),
         progress_(progress),
@@ -83,16 +83,16 @@ class Check {
   // Chooses the store as a start does, and keeps servers out: by our store's LOCK file, or Go etcd's database and newest WAL
   // segment. The locks are shared, so that they work on a read-only file system.
   Status lock_directory(const std::function<bool()>& wait) {
-    Result<std::unique_ptr<io::File>> lock = lock_store_for_reading(disk_, store_dir(), wait);
+    Result<std::unique_ptr<io::File>> lock = datadir::lock_store_for_reading(disk_, store_dir(), wait);
     if (!lock.ok()) return lock.status();
     lock_ = std::move(*lock);
     io::OverlayDisk unchanged(disk_);
-    const cluster::Config config = config_of_directory(io::parent(member_dir_), wal_dir_);
-    const Status upgraded = upgrade_directory(unchanged, config, wait);
-    Result<FoundStore> found = upgraded.ok() ? find_store(unchanged, config, wait) : upgraded;
+    const cluster::Config config = datadir::config_of_directory(io::parent(member_dir_), wal_dir_);
+    const Status upgraded = datadir::upgrade_directory(unchanged, config, wait);
+    Result<datadir::FoundStore> found = upgraded.ok() ? datadir::find_store(unchanged, config, wait) : upgraded;
     if (!found.ok() && !storage::is_unreadable(found.status())) return found.status();
     // A damaged store of ours is the one to check.
-    const bool is_database = found.ok() && found->kind == FoundStore::Kind::kDatabase && !found->is_store_damaged;
+    const bool is_database = found.ok() && found->kind == datadir::FoundStore::Kind::kDatabase && !found->is_store_damaged;
     ours_ = !is_database && disk_.stat(store_dir()).ok();
     if (ours_) return {};
     if (Status present = disk_.stat(store_path()).status(); !present.ok()) return present;
@@ -101,7 +101,7 @@ class Check {
     if (!names.ok()) return names.status();
     std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal"); });
     if (names->empty()) return {};
-    lock = open_locked(disk_, io::join(wal_dir_, names->back()), io::OpenMode::kRead, wait);
+    lock = datadir::open_locked(disk_, io::join(wal_dir_, names->back()), io::OpenMode::kRead, wait);
     if (!lock.ok()) return lock.status().code() == Code::kNotFound ? Status() : lock.status();
     lock_ = std::move(*lock);
     return {};
@@ -190,10 +190,10 @@ class Check {
     std::string row;
     const Result<bool> sealed = engine_->get(storage::kSealKey, &row);
     if (!sealed.ok()) return problem(std::string(sealed.status().text()));
-    const std::vector<IndexFile> files = parse_index_seal(*sealed ? row : std::string());
+    const std::vector<datadir::IndexFile> files = datadir::parse_index_seal(*sealed ? row : std::string());
     const std::string name = "saved index in " + member_dir_;
     if (files.empty()) return fact(name + ": none");
-    const SavedIndex saved = load_saved_index(view, disk_, member_dir_, files);
+    const datadir::SavedIndex saved = datadir::load_saved_index(view, disk_, member_dir_, files);
     for (const Status& damage : saved.damage) {
       problem(std::string(damage.text()) + "; no data is lost, the next start reads these keys from the store");
     }
@@ -201,7 +201,7 @@ class Check {
     const Status same = mvcc::compare_images(*saved.image, from_rows);
     if (same.ok()) return fact(name + ": " + number(saved.files.size()) + " files, equal to the rows");
     problem(name + " differs from the rows: " + std::string(same.text()) + "; remove " + member_dir_ + "/" +
-            std::string(kIndexFilePrefix) + "* and compare this member with the others (etcdctl endpoint hashkv)");
+            std::string(datadir::kIndexFilePrefix) + "* and compare this member with the others (etcdctl endpoint hashkv)");
   }
 
   // The last seen state of a key. Two 64-bit hashes stand in for the key, to save memory.
@@ -285,10 +285,10 @@ class Check {
     }
     if (!index.ok() || !term.ok() || !log_.has_value()) return;
     fact("store " + store_path() + ": consistent index " + number(*index) + ", term " + number(*term));
-    const Result<uint64_t> installing = meta_number(backend, std::string(kInstallingRow).c_str());
-    const std::string received = received_database_path(snap_dir(), Index(installing.ok() ? *installing : 0));
+    const Result<uint64_t> installing = meta_number(backend, std::string(datadir::kInstallingRow).c_str());
+    const std::string received = datadir::received_database_path(snap_dir(), Index(installing.ok() ? *installing : 0));
     Result<bool> there = io::exists(disk_, received);
-    if (there.ok() && !*there) there = io::exists(disk_, received + std::string(kConsumedSuffix));
+    if (there.ok() && !*there) there = io::exists(disk_, received + std::string(datadir::kConsumedSuffix));
     if (installing.ok() && *installing > 0 && there.ok() && !*there) {
       problem(store_path() + ": a snapshot installation is unfinished and " + received + " is missing");
     }
@@ -304,11 +304,12 @@ class Check {
       if (logged.value() != *term) {
         problem("the store of " + member_dir_ + " names term " + number(*term) + " for entry " + number(*index) +
                 ", the log term " + number(logged.value()));
-      } else if (const Result<StoreHead> head = read_store_head(*engine_); head.ok() && head->last_request) {
-        const Result<RequestInLog> request = find_request(disk_, wal_dir_, *log_, *head->last_request, head->index);
+      } else if (const Result<datadir::StoreHead> head = datadir::read_store_head(*engine_); head.ok() && head->last_request) {
+        const Result<datadir::RequestInLog> request =
+            datadir::find_request(disk_, wal_dir_, *log_, *head->last_request, head->index);
         if (!request.ok()) {
           problem(std::string(request.status().text()));
-        } else if (*request == RequestInLog::kOther) {
+        } else if (*request == datadir::RequestInLog::kOther) {
           problem("the store of " + member_dir_ + " has applied other requests than the log has up to entry " + number(*index));
         }
       }
@@ -366,7 +367,7 @@ class Check {
 
   io::Disk& disk_;
   io::OverlayDisk overlay_;
-  const Progress& progress_;
+  const datadir::Progress& progress_;
   uint64_t store_bytes_ = 0;
   const std::string member_dir_;
   std::string wal_dir_;
@@ -385,8 +386,8 @@ class Check {
 }  // namespace
 
 Result<DataDirReport> check_data_dir(io::Disk& disk, const std::string& data_dir, const std::string& wal_dir,
-                                     const std::function<bool()>& wait, const Progress& progress) {
+                                     const std::function<bool()>& wait, const datadir::Progress& progress) {
   return Check(disk, data_dir, wal_dir, progress).run(wait);
 }
 
-}  // namespace datadir
+}  // namespace offline
