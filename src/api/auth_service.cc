@@ -7,7 +7,7 @@
 #include "api/services.h"
 #include "auth/errors.h"
 #include "member/errors.h"
-#include "member/maintenance/release_monitor.h"
+#include "member/versions/release_monitor.h"
 
 namespace api {
 namespace {

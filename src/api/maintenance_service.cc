@@ -5,9 +5,9 @@
 #include "member/errors.h"
 #include "member/maintenance/defragmenter.h"
 #include "member/maintenance/maintainer.h"
-#include "member/maintenance/version_monitor.h"
 #include "member/observe/state_report.h"
 #include "member/replication/reconfiguration.h"
+#include "member/versions/version_monitor.h"
 
 namespace api {
 namespace {

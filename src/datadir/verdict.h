@@ -22,7 +22,7 @@ inline constexpr base::Duration kVerdictRetryInterval = std::chrono::seconds(1);
 // In member/store: the store came from another member, so it is no independent witness. The text is for the operator.
 inline constexpr std::string_view kCopyVerdictFile = "COPY";
 inline constexpr std::string_view kCopyVerdictText = "this store is a copy, and has not been compared with all voters yet\n";
-// In member/store: the store differs from another member's (member/maintenance/divergence_monitor.h).
+// In member/store: the store differs from another member's (member/integrity/divergence_monitor.h).
 inline constexpr std::string_view kDivergenceVerdictFile = "DIFFERS";
 
 // nullopt: there is none. One that cannot be read still counts, with an empty text.

@@ -16,7 +16,7 @@
 #include "member/access/access.h"
 #include "member/consensus.h"
 #include "member/environment.h"
-#include "member/maintenance/release_monitor.h"
+#include "member/versions/release_monitor.h"
 #include "mvcc/store.h"
 #include "rpc.pb.h"
 

@@ -42,7 +42,7 @@ class Leases;
 class LineageKeeper;
 class Maintainer;
 class PeerSurvey;
-class Quota;
+class SpaceLimit;
 class QuotaTable;
 class RaftDriver;
 class ReadPool;
@@ -79,7 +79,7 @@ struct Components {
   Reconfiguration& reconfiguration;
   Maintainer& maintainer;
   Defragmenter& defragmenter;
-  Quota& quota;
+  SpaceLimit& quota;
   QuotaTable& prefix_quotas;
   DivergenceMonitor& divergence;
   LineageKeeper& lineage;

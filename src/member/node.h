@@ -19,17 +19,16 @@
 #include "datadir/data_dir.h"
 #include "member/admission/admission.h"
 #include "member/alarms.h"
-#include "member/applied_checksums.h"
 #include "member/applier.h"
 #include "member/components.h"
 #include "member/consensus.h"
 #include "member/engine_commits.h"
 #include "member/environment.h"
-#include "member/maintenance/divergence_monitor.h"
+#include "member/integrity/applied_checksums.h"
+#include "member/integrity/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
 #include "member/maintenance/value_log_gc.h"
 #include "member/observe/health.h"
-#include "member/peer_survey.h"
 #include "member/read_pool.h"
 #include "member/read_queue.h"
 #include "member/read_slots.h"
@@ -37,6 +36,7 @@
 #include "member/replication/snapshot_installation.h"
 #include "member/request_id.h"
 #include "member/turns.h"
+#include "member/versions/peer_survey.h"
 #include "member/waiters.h"
 #include "mvcc/store.h"
 #include "storage/backend.h"
@@ -213,7 +213,7 @@ class Node final : public Consensus {
   std::unique_ptr<AutoCompactor> auto_compactor_;
   std::unique_ptr<Reconfiguration> reconfiguration_;
   std::unique_ptr<CorruptionChecker> corruption_checker_;
-  std::unique_ptr<Quota> quota_;
+  std::unique_ptr<SpaceLimit> quota_;
   std::unique_ptr<QuotaTable> prefix_quotas_;
   std::unique_ptr<DivergenceMonitor> divergence_;
   std::unique_ptr<LineageKeeper> lineage_;

@@ -4,18 +4,18 @@
 #include "datadir/takeover/downgrade_guard.h"
 #include "member/access/access.h"
 #include "member/errors.h"
+#include "member/integrity/lineage_keeper.h"
 #include "member/leases.h"
-#include "member/lineage_keeper.h"
 #include "member/maintenance/maintainer.h"
-#include "member/maintenance/quota.h"
-#include "member/maintenance/release_monitor.h"
-#include "member/maintenance/version_monitor.h"
 #include "member/metrics.h"
 #include "member/node.h"
 #include "member/observe/request_log.h"
 #include "member/quota/quota_table.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
+#include "member/space/space_limit.h"
+#include "member/versions/release_monitor.h"
+#include "member/versions/version_monitor.h"
 
 namespace member {
 

@@ -8,27 +8,27 @@
 #include "cluster/v2_store.h"
 #include "member/access/access.h"
 #include "member/entry_check.h"
+#include "member/integrity/copy_remover.h"
+#include "member/integrity/corruption_checker.h"
+#include "member/integrity/disk_liveness.h"
+#include "member/integrity/go_comparison.h"
+#include "member/integrity/lineage_keeper.h"
+#include "member/integrity/self_repair.h"
 #include "member/leases.h"
-#include "member/lineage_keeper.h"
 #include "member/maintenance/auto_compactor.h"
-#include "member/maintenance/corruption_checker.h"
 #include "member/maintenance/defragmenter.h"
-#include "member/maintenance/go_comparison.h"
 #include "member/maintenance/index_keeper.h"
-#include "member/maintenance/quota.h"
-#include "member/maintenance/release_monitor.h"
-#include "member/maintenance/version_monitor.h"
 #include "member/metrics.h"
 #include "member/node.h"
 #include "member/operations/fitness_check.h"
 #include "member/operations/leader_placement.h"
 #include "member/quota/quota_table.h"
-#include "member/repair/copy_remover.h"
-#include "member/repair/disk_liveness.h"
-#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "member/replication/snapshot_sender.h"
+#include "member/space/space_limit.h"
+#include "member/versions/release_monitor.h"
+#include "member/versions/version_monitor.h"
 #include "member/watch/leader_guard.h"
 #include "member/watch/watchers.h"
 #include "mvcc/task.h"
@@ -225,7 +225,7 @@ void Node::create_maintenance() {
   });
   auto_compactor_ = std::make_unique<AutoCompactor>(config_, environment_.loop, *store_, *this);
   corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);
-  quota_ = std::make_unique<Quota>(Quota::Parts{
+  quota_ = std::make_unique<SpaceLimit>(SpaceLimit::Parts{
       .config = config_,
       .environment = environment_,
       .membership = membership_,

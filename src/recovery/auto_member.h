@@ -15,7 +15,7 @@
 #include "cluster/membership.h"
 #include "member/consensus.h"
 #include "member/environment.h"
-#include "member/lineage_keeper.h"
+#include "member/integrity/lineage_keeper.h"
 #include "member/waiters.h"
 #include "mvcc/store.h"
 #include "raft/types.h"

@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "discovery/bootstrap.h"
-#include "member/maintenance/peer_hash.h"
+#include "member/integrity/peer_hash.h"
 #include "peer/fetch.h"
 
 namespace recovery {

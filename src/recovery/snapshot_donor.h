@@ -11,10 +11,10 @@
 #include "member/alarms.h"
 #include "member/consensus.h"
 #include "member/environment.h"
-#include "member/maintenance/divergence_monitor.h"
+#include "member/integrity/divergence_monitor.h"
+#include "member/integrity/self_repair.h"
 #include "member/maintenance/maintainer.h"
 #include "member/observe/health.h"
-#include "member/repair/self_repair.h"
 #include "rpc/server.h"
 
 namespace recovery {

@@ -16,7 +16,7 @@
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/errors.h"
-#include "member/maintenance/divergence_monitor.h"
+#include "member/integrity/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
 #include "member/observe/state_report.h"
 #include "member/operations/fitness_check.h"

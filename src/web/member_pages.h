@@ -6,7 +6,7 @@
 #include <string>
 
 #include "member/components.h"
-#include "member/lineage_keeper.h"
+#include "member/integrity/lineage_keeper.h"
 #include "rpc/server.h"
 
 namespace member {

@@ -9,7 +9,7 @@
 #include "cluster/membership.h"
 #include "member/access/access.h"
 #include "member/environment.h"
-#include "member/lineage_keeper.h"
+#include "member/integrity/lineage_keeper.h"
 #include "peer/transport.h"
 #include "web/http_access.h"
 

@@ -9,7 +9,7 @@
 #include "cluster/conf_state_json.h"
 #include "cluster/membership.h"
 #include "discovery/bootstrap.h"
-#include "member/maintenance/peer_hash.h"
+#include "member/integrity/peer_hash.h"
 #include "peer/handshake.h"
 
 namespace {

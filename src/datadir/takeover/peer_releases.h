@@ -1,6 +1,6 @@
 // Refuses to enter a cluster in which a member runs a release that cannot share a log with us (cluster/go_releases.h). Both
 // checks run before anything is written. Members that do not answer are ignored, so a cluster that was stopped as a whole can
-// always be taken over. A restart is not checked, because a refusal could cost the quorum; member/maintenance/release_monitor.h
+// always be taken over. A restart is not checked, because a refusal could cost the quorum; member/versions/release_monitor.h
 // reports such members instead. With a null `ask`, no member answers. Blocking.
 #pragma once
 

@@ -15,9 +15,9 @@
 #include "member/backup_service.h"
 #include "member/consensus.h"
 #include "member/environment.h"
+#include "member/integrity/self_repair.h"
 #include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
-#include "member/repair/self_repair.h"
 #include "peer/transport.h"
 
 namespace member {

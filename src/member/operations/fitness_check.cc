@@ -8,10 +8,10 @@
 #include "base/gather.h"
 #include "cluster/member_client.h"
 #include "member/errors.h"
+#include "member/integrity/disk_liveness.h"
+#include "member/integrity/self_repair.h"
 #include "member/observe/state_report.h"
 #include "member/operations/quorum_check.h"
-#include "member/repair/disk_liveness.h"
-#include "member/repair/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 

@@ -8,10 +8,10 @@
 #include "base/gather.h"
 #include "base/log.h"
 #include "cluster/member_client.h"
-#include "member/maintenance/quota.h"
-#include "member/repair/disk_liveness.h"
-#include "member/repair/self_repair.h"
+#include "member/integrity/disk_liveness.h"
+#include "member/integrity/self_repair.h"
 #include "member/replication/raft_driver.h"
+#include "member/space/space_limit.h"
 
 namespace member {
 namespace {

@@ -16,7 +16,7 @@
 namespace member {
 
 class DiskLiveness;
-class Quota;
+class SpaceLimit;
 class SelfRepair;
 
 // GET on the peer port: kFitnessPage, requested by a member that has a priority, and by a leader that hands over for a link.
@@ -40,7 +40,7 @@ class LeaderPlacement {
     const Health& health;
     const SelfRepair& repair;
     const DiskLiveness& disk;
-    const Quota& quota;
+    const SpaceLimit& quota;
     RaftDriver& driver;
     FitnessCheck& fitness;
   };

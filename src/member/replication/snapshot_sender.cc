@@ -3,8 +3,8 @@
 #include <functional>
 #include <string>
 
+#include "member/integrity/divergence_monitor.h"
 #include "member/maintenance/database_export.h"
-#include "member/maintenance/divergence_monitor.h"
 #include "member/maintenance/maintainer.h"
 
 namespace member {

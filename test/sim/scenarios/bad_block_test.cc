@@ -5,7 +5,7 @@
 #include "datadir/repair/log_repair.h"
 #include "datadir/repair/repair_history.h"
 #include "datadir/small_files.h"
-#include "member/repair/self_repair.h"
+#include "member/integrity/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "sim/harness/repair.h"
 #include "sim/harness/three.h"

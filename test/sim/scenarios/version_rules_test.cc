@@ -1,7 +1,7 @@
 // How often the members ask each other for their versions, in virtual time.
 #include <doctest/doctest.h>
 
-#include "member/maintenance/version_monitor.h"
+#include "member/versions/version_monitor.h"
 #include "sim/harness/three.h"
 
 namespace sim {

@@ -5,7 +5,7 @@
 #include <array>
 #include <functional>
 
-#include "member/repair/self_repair.h"
+#include "member/integrity/self_repair.h"
 #include "member/replication/raft_driver.h"
 #include "sim/harness/auto_start_hosts.h"
 #include "sim/harness/repair.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "member/repair/disk_liveness.h"
+#include "member/integrity/disk_liveness.h"
 #include "sim/harness/seeds.h"
 #include "sim/harness/serving_group.h"
 #include "unit/sized.h"

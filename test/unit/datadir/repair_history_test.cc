@@ -6,7 +6,7 @@
 
 namespace datadir {
 
-// The rule is in src/member/repair/README.md.
+// The rule is in src/member/integrity/README.md.
 TEST_CASE("repair history: the pause doubles with each repair within an hour") {
   struct Row {
     int repairs;

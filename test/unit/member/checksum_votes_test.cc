@@ -1,4 +1,4 @@
-#include "member/maintenance/checksum_votes.h"
+#include "member/integrity/checksum_votes.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/maintenance/corruption_checker.h"
+#include "member/integrity/corruption_checker.h"
 
 #include <doctest/doctest.h>
 

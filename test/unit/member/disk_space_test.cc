@@ -1,4 +1,4 @@
-#include "member/maintenance/disk_space.h"
+#include "member/space/disk_space.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/maintenance/go_comparison.h"
+#include "member/integrity/go_comparison.h"
 
 #include <doctest/doctest.h>
 

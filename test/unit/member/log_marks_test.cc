@@ -1,4 +1,4 @@
-#include "member/log_marks.h"
+#include "member/integrity/log_marks.h"
 
 #include <doctest/doctest.h>
 

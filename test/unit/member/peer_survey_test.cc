@@ -1,4 +1,4 @@
-#include "member/peer_survey.h"
+#include "member/versions/peer_survey.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/maintenance/release_monitor.h"
+#include "member/versions/release_monitor.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "member/maintenance/version_monitor.h"
+#include "member/versions/version_monitor.h"
 
 #include <doctest/doctest.h>
 
