@@ -158,7 +158,7 @@ endef
 # anonymous namespaces must therefore be unique within a module. A group is named after a folder, and its cold files form a
 # second group. Some subfolders are compiled apart, so that programs can leave them out or to bound the compiler's memory.
 UNITY ?= $(if $(DEV),folder,module)
-GROUPS_module := src/base/failpoint src/member/replication src/modes/ctl/extra src/modes/ctl src/modes/snapshot \
+GROUPS_module := src/base/failpoint src/member/replication src/modes/ctl/commands src/modes/ctl src/modes/snapshot \
   $(MODULES:%=src/%) test/sim/harness test/sim/scenarios test/sim
 sources = $(sort $(shell find $(1) -name '*.cc'))
 folder_of = $(firstword $(foreach g,$(GROUPS_$(UNITY)),$(if $(filter $(g)/%,$(1)),$(g))) $(patsubst %/,%,$(dir $(1))))

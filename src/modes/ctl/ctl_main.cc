@@ -10,10 +10,10 @@
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/commands/old_flags.h"
 #include "modes/ctl/denial.h"
-#include "modes/ctl/extra/checked_output.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/readable.h"
 #include "modes/ctl/key_completion.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/checked_output.h"
+#include "modes/ctl/print/readable.h"
 #include "modes/ctl/session.h"
 
 namespace ctl {

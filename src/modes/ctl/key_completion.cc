@@ -8,8 +8,8 @@
 #include <sstream>
 
 #include "client/key_requests.h"
-#include "modes/ctl/extra/folder_walk.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/browse/folder_walk.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

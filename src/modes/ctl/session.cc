@@ -20,8 +20,8 @@
 #include "cli/text.h"
 #include "client/srv_endpoints.h"
 #include "modes/ctl/denial.h"
-#include "modes/ctl/extra/checked_output.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/checked_output.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

@@ -14,9 +14,9 @@
 #include "base/text/size_text.h"
 #include "member/backup_service.h"
 #include "modes/ctl/endpoint_connection.h"
-#include "modes/ctl/extra/metrics_facts.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/health/metrics_facts.h"
 #include "modes/ctl/page_reader.h"
+#include "modes/ctl/print/readable.h"
 #include "wire/etcd_errors.h"
 
 namespace ctl {

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/changes.h"
+#include "modes/ctl/print/changes.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/metrics_facts.h"
+#include "modes/ctl/health/metrics_facts.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/quota_text.h"
+#include "modes/ctl/quota/quota_text.h"
 
 #include <doctest/doctest.h>
 

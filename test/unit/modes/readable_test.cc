@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 
 #include <doctest/doctest.h>
 

@@ -11,7 +11,7 @@
 #include "cli/progress_line.h"
 #include "client/key_requests.h"
 #include "io/real_disk.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
 #include "net/timer_wait.h"

@@ -4,7 +4,7 @@
 #include "cli/password.h"
 #include "modes/ctl/commands/auth_change.h"
 #include "modes/ctl/commands/commands.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

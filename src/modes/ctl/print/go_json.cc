@@ -4,7 +4,7 @@
 #include <google/protobuf/message.h>
 
 #include "base/verify.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

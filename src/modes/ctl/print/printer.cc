@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "base/text/size_text.h"
 #include "member/backup_service.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

@@ -1,7 +1,7 @@
 #include <ostream>
 
-#include "modes/ctl/extra/readable.h"
 #include "modes/ctl/print/printer.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

@@ -5,8 +5,8 @@
 #include "base/text/shell_word.h"
 #include "cli/text.h"
 #include "client/key_requests.h"
-#include "modes/ctl/extra/readable.h"
 #include "modes/ctl/print/printer.h"
+#include "modes/ctl/print/readable.h"
 #include "wire/message_text.h"
 
 namespace ctl {

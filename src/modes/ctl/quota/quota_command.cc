@@ -3,10 +3,10 @@
 #include "base/json/writer.h"
 #include "base/text/quote.h"
 #include "base/text/trimmed.h"
-#include "modes/ctl/extra/checked_output.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/quota_text.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/checked_output.h"
+#include "modes/ctl/print/readable.h"
+#include "modes/ctl/quota/quota_text.h"
 #include "modes/ctl/session.h"
 
 namespace ctl {

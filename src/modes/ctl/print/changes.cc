@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/changes.h"
+#include "modes/ctl/print/changes.h"
 
 #include <google/protobuf/text_format.h>
 #include <google/protobuf/unknown_field_set.h>
@@ -15,7 +15,7 @@
 #include "base/text/trimmed.h"
 #include "base/text/utf8.h"
 #include "cli/text.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

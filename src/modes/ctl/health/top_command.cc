@@ -18,9 +18,9 @@
 #include "base/text/size_text.h"
 #include "base/text/utf8.h"
 #include "browse.pb.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/readable.h"
 #include "modes/ctl/interrupts.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/readable.h"
 #include "net/run_until.h"
 
 namespace ctl {

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/quota_text.h"
+#include "modes/ctl/quota/quota_text.h"
 
 #include <absl/strings/ascii.h>
 
@@ -13,7 +13,7 @@
 #include "base/text/trimmed.h"
 #include "cli/table.h"
 #include "member/quota/definition.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

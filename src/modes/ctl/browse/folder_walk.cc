@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/folder_walk.h"
+#include "modes/ctl/browse/folder_walk.h"
 
 #include <algorithm>
 #include <optional>

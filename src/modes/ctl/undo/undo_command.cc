@@ -7,10 +7,10 @@
 #include "base/json/writer.h"
 #include "base/text/plural.h"
 #include "client/undo/recent_revisions.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/readable.h"
-#include "modes/ctl/extra/revert_session.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/readable.h"
 #include "modes/ctl/status_summary.h"
+#include "modes/ctl/undo/revert_session.h"
 
 namespace ctl {
 namespace {

@@ -13,9 +13,9 @@
 #include "browse.pb.h"
 #include "cli/progress_line.h"
 #include "client/undo/undo.h"
-#include "modes/ctl/extra/backup_history.h"
-#include "modes/ctl/extra/changes.h"
+#include "modes/ctl/print/changes.h"
 #include "modes/ctl/session.h"
+#include "modes/ctl/undo/backup_history.h"
 #include "net/interruption.h"
 #include "net/run_until.h"
 

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/metrics_facts.h"
+#include "modes/ctl/health/metrics_facts.h"
 
 #include <algorithm>
 #include <cmath>
@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/bytes.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

@@ -7,9 +7,9 @@
 #include "api/usage.h"
 #include "base/json/writer.h"
 #include "base/text/size_text.h"
-#include "modes/ctl/extra/folder_walk.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/browse/folder_walk.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/revert_session.h"
+#include "modes/ctl/undo/revert_session.h"
 
 #include <unistd.h>
 
@@ -8,8 +8,8 @@
 
 #include "auth/key_ranges.h"
 #include "base/text/plural.h"
-#include "modes/ctl/extra/changes.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/changes.h"
+#include "modes/ctl/print/readable.h"
 #include "wire/etcd_errors.h"
 
 namespace ctl {

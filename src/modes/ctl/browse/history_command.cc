@@ -4,11 +4,11 @@
 
 #include "base/json/writer.h"
 #include "client/key_requests.h"
-#include "modes/ctl/extra/changes.h"
-#include "modes/ctl/extra/folder_walk.h"
-#include "modes/ctl/extra/key_events.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/browse/folder_walk.h"
+#include "modes/ctl/browse/key_events.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/changes.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/key_events.h"
+#include "modes/ctl/browse/key_events.h"
 
 #include "net/run_until.h"
 #include "net/spawn.h"

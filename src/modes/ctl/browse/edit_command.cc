@@ -13,8 +13,8 @@
 #include "base/text/utf8.h"
 #include "cli/scratch_folder.h"
 #include "io/real_disk.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/readable.h"
 #include "modes/ctl/session.h"
 #include "net/sys.h"
 

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/key_pages.h"
+#include "modes/ctl/key_pages.h"
 
 #include "client/key_requests.h"
 #include "net/run_until.h"

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/print/readable.h"
 
 #include <absl/strings/str_join.h>
 #include <absl/strings/str_replace.h>

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/cluster_survey.h"
+#include "modes/ctl/health/cluster_survey.h"
 
 #include <algorithm>
 #include <chrono>
@@ -9,9 +9,9 @@
 #include "base/key_file.h"
 #include "base/read_time.h"
 #include "modes/ctl/endpoint_connection.h"
-#include "modes/ctl/extra/metrics_facts.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/health/metrics_facts.h"
 #include "modes/ctl/page_reader.h"
+#include "modes/ctl/print/readable.h"
 #include "net/tls/certificate.h"
 #include "net/tls/tls_files.h"
 #include "wire/json.h"

@@ -10,11 +10,11 @@
 #include "browse.pb.h"
 #include "cli/invocation.h"
 #include "member/errors.h"
-#include "modes/ctl/extra/folder_walk.h"
-#include "modes/ctl/extra/key_pages.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/quota_text.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/browse/folder_walk.h"
+#include "modes/ctl/key_pages.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/readable.h"
+#include "modes/ctl/quota/quota_text.h"
 
 namespace ctl {
 namespace {

@@ -7,9 +7,9 @@
 #include "base/json/writer.h"
 #include "base/text/plural.h"
 #include "base/text/trimmed.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/readable.h"
-#include "modes/ctl/extra/revert_session.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/readable.h"
+#include "modes/ctl/undo/revert_session.h"
 
 namespace ctl {
 namespace {

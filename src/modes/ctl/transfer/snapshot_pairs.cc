@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/snapshot_pairs.h"
+#include "modes/ctl/transfer/snapshot_pairs.h"
 
 #include <absl/container/flat_hash_map.h>
 #include <absl/hash/hash.h>

@@ -7,10 +7,10 @@
 #include "base/json/writer.h"
 #include "cli/invocation.h"
 #include "member/operations/quorum_check.h"
-#include "modes/ctl/extra/cluster_survey.h"
-#include "modes/ctl/extra/metrics_facts.h"
-#include "modes/ctl/extra/own_commands.h"
-#include "modes/ctl/extra/readable.h"
+#include "modes/ctl/health/cluster_survey.h"
+#include "modes/ctl/health/metrics_facts.h"
+#include "modes/ctl/own_commands.h"
+#include "modes/ctl/print/readable.h"
 
 namespace ctl {
 namespace {

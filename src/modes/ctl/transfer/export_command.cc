@@ -5,8 +5,8 @@
 
 #include "cli/progress_line.h"
 #include "client/transfer/records.h"
-#include "modes/ctl/extra/key_pages.h"
-#include "modes/ctl/extra/own_commands.h"
+#include "modes/ctl/key_pages.h"
+#include "modes/ctl/own_commands.h"
 
 namespace ctl {
 namespace {

@@ -1,4 +1,4 @@
-#include "modes/ctl/extra/backup_history.h"
+#include "modes/ctl/undo/backup_history.h"
 
 #include <algorithm>
 #include <utility>
