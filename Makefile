@@ -117,7 +117,7 @@ MODULES := base wire io raft storage mvcc lease auth net cli http1 http2 rpc cli
 $(foreach m,$(MODULES),$(eval LIBS := $(OUT)/lib/lib$(m).a $(LIBS))$(eval LIBS_$(m) := $(LIBS)))
 # No request spends its time in these folders, except in the files of HOT.
 COLD := $(addsuffix /%,$(addprefix src/,cluster discovery datadir offline recovery backup lifecycle cli modes) \
-  $(addprefix src/member/,history integrity maintenance observe operations space versions))
+  $(addprefix src/member/,activity integrity maintenance observe operations space versions))
 HOT := src/modes/benchmark/% src/modes/utl/snapshot_status_command.cc src/lifecycle/call_observer.cc \
   $(patsubst %,src/member/%.cc,$(addprefix integrity/,applied_checksums checksum_votes) maintenance/maintainer \
   observe/request_log observe/traffic space/space_limit)

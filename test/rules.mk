@@ -15,9 +15,8 @@ UNIT := $(OUT)/test/unit
 UNIT_FOLDERS := $(wildcard $(MODULES:%=test/unit/%) $(MODULES:%=test/script/%))
 $(UNIT): $(DOCTEST_MAIN) $(call objects,$(UNIT_FOLDERS)) $(LEFT_OUT) $(LIBS)
 	$(link)
-# `make unit-MOD` and `make script-MOD` build only what that module needs. The tests of these two start members.
-LIBS_datadir := $(LIBS_lifecycle)
-LIBS_recovery := $(LIBS_lifecycle)
+# `make unit-MOD` and `make script-MOD` build only what that module needs. The tests of these three start members.
+$(foreach m,datadir offline recovery,$(eval LIBS_$(m) := $(LIBS_lifecycle)))
 define module_program  # kind, module
 $(OUT)/test/$(1)_$(2): $(DOCTEST_MAIN) $(call objects,test/$(1)/$(2)) $(LIBS_$(2))
 	$$(link)

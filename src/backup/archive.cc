@@ -280,11 +280,11 @@ Status check_follows(const Header& before, const std::string& digest, const Head
 
 Status check_first_chunk(const Header& copy, const Header& chunk) {
   if (chunk.first > copy.last + 1) return missing_chunk_error(copy.last, chunk);
-  if (chunk.first == copy.last + 1) return check_same_history(copy, chunk.before_term, file_name(chunk));
-  return chunk.last == copy.last ? check_same_history(copy, chunk.last_term, file_name(chunk)) : Status();
+  if (chunk.first == copy.last + 1) return check_same_lineage(copy, chunk.before_term, file_name(chunk));
+  return chunk.last == copy.last ? check_same_lineage(copy, chunk.last_term, file_name(chunk)) : Status();
 }
 
-Status check_same_history(const Header& copy, Term term, const std::string& chunk) {
+Status check_same_lineage(const Header& copy, Term term, const std::string& chunk) {
   if (copy.last_term == term) return {};
   return damage_error(file_name(copy), "belongs to a different history than " + chunk);
 }

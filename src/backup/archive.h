@@ -123,7 +123,7 @@ base::Status check_follows(const Header& before, const std::string& digest, cons
 // Checks that a replay from `copy` can start with `chunk`, as far as the headers show it.
 base::Status check_first_chunk(const Header& copy, const Header& chunk);
 // Checks that the chunk, which has `term` for the entry copy.last, belongs to the same history as the copy.
-base::Status check_same_history(const Header& copy, base::Term term, const std::string& chunk);
+base::Status check_same_lineage(const Header& copy, base::Term term, const std::string& chunk);
 
 std::string file_name(const Header& header);
 // The name of a file in a timeline's folder.

@@ -1,4 +1,4 @@
-// The provenance file of a timeline: the cluster that started it, and the timelines that existed then. lineage.h uses it to
+// The provenance file of a timeline: the cluster that started it, and the timelines that existed then. ancestry.h uses it to
 // order the clusters at one backup URL without comparing their clocks. Timelines of earlier releases have none. Pure.
 //
 //   SEQUENCE INCARNATION RESTORED              hexadecimal numbers, and a CRC-32C of all before the last line

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <map>
 
-#include "backup/lineage.h"
+#include "backup/ancestry.h"
 #include "backup/time_text.h"
 
 namespace backup {

@@ -10,7 +10,7 @@
 #include "datadir/force_new_cluster.h"
 #include "datadir/member_database.h"
 #include "datadir/member_log.h"
-#include "datadir/proof/same_history.h"
+#include "datadir/proof/log_match.h"
 #include "datadir/proof/store_choice.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/divergence_mark.h"

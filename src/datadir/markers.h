@@ -38,12 +38,12 @@ struct Exclusion {
     kCopy,          // another member runs on the same data
     kRolledBack,    // the log lacks entries that it has acknowledged
     kRemoved,       // the cluster has removed the member; after a forced start, the removed ones could be a quorum again
-    kOtherHistory,  // the member has given way to another history
+    kOtherLineage,  // the member has given way to another history
   };
   Kind kind = Kind::kCopy;
   std::string reason;
   base::Index acknowledged;  // kRolledBack; 0 in a file of release 4
-  // kOtherHistory: where that has answered; empty in a file of release 4. kRemoved: the member that has said so.
+  // kOtherLineage: where that has answered; empty in a file of release 4. kRemoved: the member that has said so.
   Addresses addresses;
 
   friend bool operator==(const Exclusion&, const Exclusion&) = default;

@@ -118,7 +118,7 @@ class Surveyor {
     read_store(wait);
     read_marks();
     read_snap_folder();
-    out_.repairs = load_repair_history(disk_, paths_.member);
+    out_.repairs = load_past_repairs(disk_, paths_.member);
     const Result<bool> has_wal = has_log(config_, disk_), has_default_wal = storage::Wal::exists(disk_, paths_.default_wal());
     out_.log.is_at_default_place = has_default_wal.ok() && *has_default_wal;
     out_.log.exists = !has_wal.ok() || *has_wal;

@@ -16,7 +16,7 @@
 #include "datadir/lineage.h"
 #include "datadir/locked_file.h"
 #include "datadir/markers.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "io/disk.h"
 #include "storage/wal/wal.h"
 
@@ -93,7 +93,7 @@ struct Survey {
   // Without a log: the refusals of unfinished_restore.h.
   base::Status half_placed_restore, unfinished_restore;
   // Earlier repairs delay the next one. If the last has left a store behind the log's snapshot, the log is read from before it.
-  RepairHistory repairs;
+  PastRepairs repairs;
   int64_t unix_ms = 0;
   base::Duration took{0};
 };

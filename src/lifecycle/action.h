@@ -6,7 +6,7 @@
 #include <variant>
 
 #include "base/clock.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "lifecycle/outcome.h"
 #include "recovery/decision.h"
 #include "recovery/store_repair.h"

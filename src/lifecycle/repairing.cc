@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "cluster/paths.h"
 #include "datadir/repair/divergence_mark.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "lifecycle/leader_snapshot.h"
 #include "lifecycle/peer_link.h"
 #include "lifecycle/ports.h"
@@ -67,7 +67,7 @@ class Repair final : public RepairStep {
   Standby standby_;
   Runtime& runtime_ = standby_.runtime();
   base::Worker& worker_ = runtime_.add_worker("etcd-helper");
-  const datadir::RepairHistory history_ = datadir::load_repair_history(runtime_.disk(), context_.config.member_dir());
+  const datadir::PastRepairs past_ = datadir::load_past_repairs(runtime_.disk(), context_.config.member_dir());
   std::unique_ptr<LeaderSnapshotSource> leader_;  // null: not needed so far
   size_t attempts_ = 0;
   std::string last_error_;  // why the last attempt failed
@@ -84,7 +84,7 @@ web::Outage Repair::outage() const {
   const char* const reason =
       attempts_ > 0 ? "etcdserver: this member's store is damaged; waiting for a healthy member to repair it from, see the log"
                     : "etcdserver: this member's store is damaged and is being repaired";
-  return {reason, history_.total};
+  return {reason, past_.total};
 }
 
 base::Status Repair::start(base::Duration pause) {
@@ -92,7 +92,7 @@ base::Status Repair::start(base::Duration pause) {
   base::log::warn("starting the repair of the store",
                   {{"local-member-id", base::hex(plan_.self.value())}, {"cause", plan_.cause}, base::log::shown()});
   const int64_t now_ms = runtime_.clock().unix_ns() / 1'000'000;
-  if (const size_t recent = history_.count_within(std::chrono::hours(24), now_ms); recent > 0) {
+  if (const size_t recent = past_.count_within(std::chrono::hours(24), now_ms); recent > 0) {
     base::log::warn("the store needs repeated repairs; check this member's disk and memory",
                     {{"data-dir", context_.config.data_dir},
                      {"repairs-in-last-day", recent},
@@ -178,7 +178,7 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   if (mark->saved().ok()) return event::Done();
   base::log::error("cannot mark the store for a repair; check the disk", {{"cause", verdict}, {"error", mark->saved()}});
   const web::Outage outage{"etcdserver: this member's store is damaged, and its disk cannot be written; see the log",
-                           datadir::load_repair_history(runtime.disk(), dir).total};
+                           datadir::load_past_repairs(runtime.disk(), dir).total};
   const base::Status served = context.probes.answer(Probes::Clients::kReject, outage);
   if (!served.ok()) return Failure{served, kRepairFailed};
   mark->set_on_saved([&standby] { standby.finish(event::Done()); });

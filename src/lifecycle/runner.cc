@@ -63,7 +63,7 @@ class Runner final : public Shell {
   Probes probes_{config_, ports_};
   DirectoryClaim claim_{config_};
   const StepContext context_;
-  member::History history_;  // outlasts a repair
+  member::ActivityLog activity_;  // outlasts a repair
   // At most one of these three exists.
   std::unique_ptr<ConsultStep> consulting_;
   std::unique_ptr<RepairStep> repair_;
@@ -165,7 +165,7 @@ void Runner::replace_store(const action::ReplaceStore& replace, const Done& done
 
 void Runner::run(const action::Run& run, datadir::SurveyedFiles files, const Done& done) {
   if (Failure failure = hold_clients(); !failure.error.ok()) return done(failure);
-  service_ = std::make_unique<Service>(context_, history_);
+  service_ = std::make_unique<Service>(context_, activity_);
   Event opened = service_->open(run, std::move(files));
   if (auto* const damaged = std::get_if<event::Damaged>(&opened)) damaged->was_open = false;
   if (!std::holds_alternative<event::Done>(opened)) {

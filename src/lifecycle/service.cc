@@ -90,8 +90,8 @@ void log_serving(const Ports::Group& group, const Ports::Port& port) {
 
 }  // namespace
 
-Service::Service(const StepContext& context, member::History& history)
-    : context_(context), history_(history), config_(context.config), runtime_(config_.net_threads, context.directories) {}
+Service::Service(const StepContext& context, member::ActivityLog& activity)
+    : context_(context), activity_(activity), config_(context.config), runtime_(config_.net_threads, context.directories) {}
 
 // Whatever holds a call goes before the servers, and whatever uses the node goes before the node.
 Service::~Service() {
@@ -245,8 +245,8 @@ void Service::open_frontends() {
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
   peer_guard_ = std::make_unique<web::PeerGuard>(all);
   pages_ = make_pages(home, *node_);
-  recorder_ = std::make_unique<member::HistoryRecorder>(recorder_parts(*node_), history_);
-  history_pages_ = std::make_unique<web::HistoryPages>(web::HistoryPages::Parts{
+  recorder_ = std::make_unique<member::ActivityRecorder>(recorder_parts(*node_), activity_);
+  activity_pages_ = std::make_unique<web::ActivityPages>(web::ActivityPages::Parts{
       .environment = all.environment, .membership = all.membership, .access = all.access, .recorder = *recorder_});
   metrics_.registry.before_expose([this] {
     uint64_t tasks = calls_.calls_in_flight();
@@ -373,7 +373,7 @@ void Service::add_http_handler(Frontend& frontend) {
     if (config_.enable_grpc_gateway) site.gateway = gateway;
     if (config_.enable_console) {
       site.console =
-          std::make_unique<web::Console>(home, gateway, server.local(), *history_pages_, node_->components(), body_bytes_max);
+          std::make_unique<web::Console>(home, gateway, server.local(), *activity_pages_, node_->components(), body_bytes_max);
     }
   }
   if (kind == web::Port::kClient && config_.enable_rest)
@@ -392,7 +392,7 @@ void Service::serve_peer(const web::ClientSite& site, const std::shared_ptr<rpc:
   const auto admit_member = std::bind_front(&web::PeerGuard::admit_member, peer_guard_.get());
   if (serve_repair_snapshot(runtime_.home(), *node_, admit_member, call)) return;
   const auto serve_page = [this, &site, call] {
-    if (!history_pages_->serve_peer(call)) pages_->serve(web::Port::kPeer, site, call);
+    if (!activity_pages_->serve_peer(call)) pages_->serve(web::Port::kPeer, site, call);
   };
   peer_guard_->is_for_members(call->request()) ? admit_member(call, serve_page) : serve_page();
 }

@@ -19,7 +19,7 @@
 #include "lifecycle/runtime.h"
 #include "lifecycle/steps.h"
 #include "lifecycle/stoppable_client.h"
-#include "member/history/recorder.h"
+#include "member/activity/recorder.h"
 #include "member/node.h"
 #include "member/replication/snapshot_receiver.h"
 #include "recovery/auto_member.h"
@@ -32,7 +32,7 @@ namespace lifecycle {
 class Service {
  public:
   // `history` outlives this.
-  Service(const StepContext& context, member::History& history);
+  Service(const StepContext& context, member::ActivityLog& activity);
   ~Service();
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;
@@ -93,7 +93,7 @@ class Service {
   void log_with_addresses(std::string_view message) const;
 
   const StepContext& context_;
-  member::History& history_;
+  member::ActivityLog& activity_;
   const cluster::Config config_;
   Runtime runtime_;  // first: everything below uses it
   base::Worker& disk_worker_ = runtime_.add_worker("etcd-disk");
@@ -126,8 +126,8 @@ class Service {
   std::unique_ptr<web::PeerPort> peer_port_;
   std::unique_ptr<web::PeerGuard> peer_guard_;
   std::unique_ptr<web::Pages> pages_;
-  std::unique_ptr<member::HistoryRecorder> recorder_;
-  std::unique_ptr<web::HistoryPages> history_pages_;
+  std::unique_ptr<member::ActivityRecorder> recorder_;
+  std::unique_ptr<web::ActivityPages> activity_pages_;
   std::optional<FileWatch> file_watch_;
   std::unique_ptr<DatabaseMirror> database_mirror_;  // null without --db-file-interval
   std::optional<base::FatalHandler> fatal_handler_;

@@ -93,7 +93,7 @@ class Waiting final : public ConsultStep {
  private:
   Status begin(const datadir::Survey& survey);
   std::function<void(Starter::Listed)> backup_reader();
-  void show_reason(const std::string& reason, bool meets_other_history);
+  void show_reason(const std::string& reason, bool meets_other_lineage);
   rpc::HttpResponse handle_peer_request(const rpc::HttpRequest& http);
 
   const StepContext& context_;
@@ -115,8 +115,8 @@ std::function<void(Starter::Listed)> Waiting::backup_reader() {
 }
 
 // `etcdctl doctor` knows only the client port.
-void Waiting::show_reason(const std::string& reason, bool meets_other_history) {
-  const Probes::Clients clients = meets_other_history ? Probes::Clients::kReject : Probes::Clients::kRefuse;
+void Waiting::show_reason(const std::string& reason, bool meets_other_lineage) {
+  const Probes::Clients clients = meets_other_lineage ? Probes::Clients::kReject : Probes::Clients::kRefuse;
   const Status answered = context_.probes.answer(clients, waiting_outage(reason));
   if (!answered.ok()) base::log::warn("listener failed", {{"error", answered}});
 }

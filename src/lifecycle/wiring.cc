@@ -48,7 +48,7 @@ std::unique_ptr<web::Pages> make_pages(asio::io_context& home, member::Node& nod
   return std::make_unique<web::Pages>(home, all, std::move(v2_keys));
 }
 
-member::HistoryRecorder::Parts recorder_parts(const member::Node& node) {
+member::ActivityRecorder::Parts recorder_parts(const member::Node& node) {
   const member::Components& all = node.components();
   return {.config = all.config,
           .environment = all.environment,

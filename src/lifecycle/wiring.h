@@ -8,7 +8,7 @@
 #include "api/services.h"
 #include "backup/live/member_parts.h"
 #include "lifecycle/database_mirror.h"
-#include "member/history/recorder.h"
+#include "member/activity/recorder.h"
 #include "member/node.h"
 #include "recovery/auto_member.h"
 #include "recovery/removal.h"
@@ -21,7 +21,7 @@ namespace lifecycle {
 void add_services(rpc::Server& server, const member::Node& node, api::AuditLog* audit = nullptr, rpc::Tracer* tracer = nullptr);
 std::unique_ptr<web::Pages> make_pages(asio::io_context& home, member::Node& node);
 
-member::HistoryRecorder::Parts recorder_parts(const member::Node& node);
+member::ActivityRecorder::Parts recorder_parts(const member::Node& node);
 backup::MemberParts backup_parts(const member::Node& node);
 DatabaseMirror::Parts database_mirror_parts(const member::Node& node);
 recovery::RemovalParts removal_parts(const member::Node& node);

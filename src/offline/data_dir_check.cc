@@ -13,7 +13,7 @@
 #include "datadir/found_store.h"
 #include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
-#include "datadir/proof/same_history.h"
+#include "datadir/proof/log_match.h"
 #include "datadir/received_database.h"
 #include "datadir/upgrade.h"
 #include "etcdserver.pb.h"

@@ -19,8 +19,8 @@
 #include "member/replication/reconfiguration.h"
 #include "peer/transport.h"
 #include "recovery/decision.h"
-#include "recovery/histories.h"
 #include "recovery/join_step.h"
+#include "recovery/rivals.h"
 
 namespace recovery {
 namespace {
@@ -34,7 +34,7 @@ constexpr base::Duration kAutoTickInterval = std::chrono::milliseconds(250);
 constexpr base::Duration kCatchUpLagMax = std::chrono::seconds(2);
 constexpr int kElectionsBeforeWarning = 3;
 constexpr base::Duration kQuorumWarningPause = std::chrono::seconds(10);
-constexpr base::Duration kHistoryWarningPause = std::chrono::seconds(10);
+constexpr base::Duration kLineageWarningPause = std::chrono::seconds(10);
 
 // Gives up at a deadline, so that a change which was held for lack of a leader is not proposed on outdated facts.
 class PromotionWaiter final : public member::Waiter {
@@ -226,7 +226,7 @@ void AutoMember::tick() {
   if (parts_.consensus.stopping()) return;
   parts_.environment.loop.after(kAutoTickInterval, [this] { tick(); });
   warn_without_quorum();
-  if (now() >= next_look_) look_for_other_histories();
+  if (now() >= next_look_) look_for_other_lineages();
   if (!is_address_right_) {
     if (!is_checking_address_ && parts_.consensus.leader() != base::kNoNode) check_own_address();
     if (now() >= next_address_question_ && !parts_.consensus.is_leader()) ask_for_own_address();
@@ -387,22 +387,22 @@ std::vector<Contact> AutoMember::absent_members() const {
 }
 
 // They may have been out of reach when this member started.
-void AutoMember::look_for_other_histories() {
+void AutoMember::look_for_other_lineages() {
   next_look_ = now() + kReportTimeout;
   const std::vector<Contact> absent = absent_members();
-  std::erase_if(parts_.lineage.other_histories(), [&absent](const auto& found) {
+  std::erase_if(parts_.lineage.other_lineages(), [&absent](const auto& found) {
     return std::ranges::none_of(absent, [&](const Contact& contact) { return contact.urls.front() == found.first; });
   });
   for (const Contact& contact : absent) {
     request_report({.peer_urls = contact.urls}, [this, contact](const Result<peer::Answer>& answer) {
       if (parts_.consensus.stopping()) return;
-      parts_.lineage.other_histories().erase(contact.urls.front());
-      if (answer.ok()) compare_history({contact.founder_name, contact.urls, parse_report(answer->body)});
+      parts_.lineage.other_lineages().erase(contact.urls.front());
+      if (answer.ok()) compare_lineage({contact.founder_name, contact.urls, parse_report(answer->body)});
     });
   }
 }
 
-void AutoMember::compare_history(const Contact& contact) {
+void AutoMember::compare_lineage(const Contact& contact) {
   const Report own = report();
   // A member that replays the log has an outdated list.
   if (!contact.answer.ok() || own.find(self()) == nullptr || start_over_ == nullptr) return;
@@ -416,14 +416,14 @@ void AutoMember::compare_history(const Contact& contact) {
   const bool is_served = !parts_.consensus.is_leaderless();
   const bool waits_for_choice = other.cluster_id == 0 && !other.gave_way.empty() && other.token_digest == own.token_digest;
   if (!waits_for_choice && !is_rival(own, is_served, contact)) return;
-  const std::string both = other.cluster_id == 0 ? other.gave_way : describe_histories(own, contact);
+  const std::string both = other.cluster_id == 0 ? other.gave_way : describe_rivals(own, contact);
   if (must_stop(own, is_served, contact)) {
     base::log::error("stopping, so that only one cluster takes writes", {{"reason", both}});
     return std::exchange(start_over_, nullptr)();
   }
-  parts_.lineage.other_histories()[contact.urls.front()] = {other.name, other.runs(), both};
-  if (now() < next_history_warning_) return;
-  next_history_warning_ = now() + kHistoryWarningPause;
+  parts_.lineage.other_lineages()[contact.urls.front()] = {other.name, other.runs(), both};
+  if (now() < next_lineage_warning_) return;
+  next_lineage_warning_ = now() + kLineageWarningPause;
   base::log::warn("a member has another history, which may have writes that this cluster lacks",
                   {{"name", other.name}, {"reason", both}});
 }

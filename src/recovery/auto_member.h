@@ -84,8 +84,8 @@ class AutoMember {
   void announce_move(const cluster::Member& entry, const cluster::Member& via);
   void ask_for_self(const std::vector<std::string>& urls, std::function<void(bool is_there)> done);
   std::vector<Contact> absent_members() const;
-  void look_for_other_histories();
-  void compare_history(const Contact& contact);
+  void look_for_other_lineages();
+  void compare_lineage(const Contact& contact);
   base::Instant now() const;
   // Turns true when a request that begins now has timed out.
   std::function<bool()> request_expiry() const;
@@ -102,7 +102,7 @@ class AutoMember {
   bool promotion_step_running_ = false;
   std::optional<base::Instant> caught_up_since_;
   base::Instant next_quorum_warning_{};
-  base::Instant next_history_warning_{};
+  base::Instant next_lineage_warning_{};
   base::Instant next_look_{};
   base::Instant next_address_question_ = now() + kReportTimeout;
   bool is_checking_address_ = false, is_address_right_ = false, has_moved_ = false;

@@ -8,7 +8,7 @@
 #include "base/bytes.h"
 #include "base/text/shell_word.h"
 #include "datadir/repair/set_aside.h"
-#include "recovery/histories.h"
+#include "recovery/rivals.h"
 
 namespace recovery {
 namespace {
@@ -116,7 +116,7 @@ std::optional<Decision> avoid_duplicate_id(const LocalState& local, const Contac
     const bool is_original = is_elsewhere && share_url(contact->urls, local.known_as.peer_urls);
     // Each copy of a restored directory draws a cluster id of its own.
     const bool is_copied_restore = is_original && own.lineage.is_pending && own.lineage.source == other.lineage.source;
-    if ((have_different_histories(own, other) && !is_copied_restore) || (!is_elsewhere && !other.gave_way.empty())) continue;
+    if ((have_different_lineages(own, other) && !is_copied_restore) || (!is_elsewhere && !other.gave_way.empty())) continue;
     const std::string why = contact->label() + " has a copy of the same data directory";
     // A cluster of one takes writes on any copy.
     const bool is_spare = (is_original || (other.runs() && !own.members.empty())) && own.last_write <= other.last_index;
@@ -138,7 +138,7 @@ Decision wait_for_choice(const LocalState& local, std::string reason) {
   remedy += local.volume == VolumeState::kLog ? "rm -f " + base::shell_word(io::join(local.member_dir, datadir::kExclusionFile))
                                               : "etcdutl salvage";
   Decision out = wait_for(std::move(reason), remedy + "` here");
-  out.meets_other_history = true;
+  out.meets_other_lineage = true;
   out.gives_way = !local.keeps_id();
   return out;
 }
@@ -186,12 +186,12 @@ Decision decide_after_giving_way(const LocalState& local, const Exclusion& exclu
 
 // A member gives way, which lasts through restarts, if the other history serves or if its own has never run. The others then
 // ignore it. In any other case both sides wait for as long as they see each other.
-std::optional<Decision> avoid_other_history(const LocalState& local, const Contacts& contacts, const Responders& same_history) {
+std::optional<Decision> avoid_other_lineage(const LocalState& local, const Contacts& contacts, const Responders& same_lineage) {
   const Report& own = local.own;
-  const auto serving = std::ranges::find_if(same_history, [&](const Contact* contact) {
+  const auto serving = std::ranges::find_if(same_lineage, [&](const Contact* contact) {
     return (contact->answer->serves() || contact->answer->state == State::kPlain) && contact->answer->find(own.id) != nullptr;
   });
-  const bool is_served = serving != same_history.end();
+  const bool is_served = serving != same_lineage.end();
   const Responders rivals = find_rivals(local, contacts, is_served ? &*(*serving)->answer : nullptr);
   if (rivals.empty()) {
     if (!local.exclusion) return std::nullopt;
@@ -215,23 +215,23 @@ std::optional<Decision> avoid_other_history(const LocalState& local, const Conta
       if (!share_url(member.peer_urls, own.peer_urls)) record(member.peer_urls);
     }
   }
-  const std::string reason = describe_histories(own, *rivals.front());
+  const std::string reason = describe_rivals(own, *rivals.front());
   if (addresses.size() == recorded) return wait_for_choice(local, reason);
-  return exclude({Exclusion::Kind::kOtherHistory, reason, base::Index(0), std::move(addresses)});
+  return exclude({Exclusion::Kind::kOtherLineage, reason, base::Index(0), std::move(addresses)});
 }
 
 // --- a member with a log ---
 
 // The last entry that a log has acknowledged and lacks: the volume was rolled back, or its last records were damaged. Only a
 // leader of a later term may have truncated them, so an earlier leader's report proves nothing.
-std::optional<base::Index> find_lost_entry(const LocalState& local, const Responders& same_history) {
-  for (const Contact* contact : same_history) {
+std::optional<base::Index> find_lost_entry(const LocalState& local, const Responders& same_lineage) {
+  for (const Contact* contact : same_lineage) {
     const Report& report = *contact->answer;
     const auto stored = report.acknowledged.find(local.own.id);
     if (report.term < local.own.term || stored == report.acknowledged.end()) continue;
     if (stored->second > local.own.last_index) return stored->second;
   }
-  if (local.log_is_empty && any_has_seen_running(same_history, local.own.id)) return base::Index(1);
+  if (local.log_is_empty && any_has_seen_running(same_lineage, local.own.id)) return base::Index(1);
   return std::nullopt;
 }
 
@@ -361,28 +361,28 @@ Decision run_if_reachable(const LocalState& local, const Responders& same_cluste
 Decision decide_restart(const LocalState& local, const Contacts& contacts) {
   const Report& own = local.own;
   if (std::optional<Decision> duplicate = avoid_duplicate_id(local, contacts)) return std::move(*duplicate);
-  const Responders same_history = responders_where(
-      local, contacts, [&](const Report& r) { return r.cluster_id == own.cluster_id && !have_different_histories(own, r); });
+  const Responders same_lineage = responders_where(
+      local, contacts, [&](const Report& r) { return r.cluster_id == own.cluster_id && !have_different_lineages(own, r); });
   const bool is_first_start = !local.restored_voters.empty() &&
-                              std::ranges::none_of(same_history, [](const Contact* c) { return has_begun(*c->answer); });
+                              std::ranges::none_of(same_lineage, [](const Contact* c) { return has_begun(*c->answer); });
   if (const std::optional<uint64_t> cluster_id = is_first_start ? find_restored_cluster(own, contacts) : std::nullopt) {
     Decision out = act(Action::kRename);
     out.cluster_id = *cluster_id;
     return out;
   }
-  for (const Contact* contact : same_history) {
+  for (const Contact* contact : same_lineage) {
     if (contact->answer->removed.contains(own.id)) return exclude(removal_of(own.id, {contact->urls}));
   }
-  if (std::optional<Decision> other = avoid_other_history(local, contacts, same_history)) return std::move(*other);
-  if (const std::optional<base::Index> lost = find_lost_entry(local, same_history)) {
+  if (std::optional<Decision> other = avoid_other_lineage(local, contacts, same_lineage)) return std::move(*other);
+  if (const std::optional<base::Index> lost = find_lost_entry(local, same_lineage)) {
     const std::string reason = "the log of " + member_text(own.id) + " lacks entries that it has acknowledged";
     return exclude({Exclusion::Kind::kRolledBack, reason, *lost});
   }
   if (is_first_start) {
-    if (std::optional<Decision> wait = await_restored_cluster(local, contacts, same_history.size() + 1))
+    if (std::optional<Decision> wait = await_restored_cluster(local, contacts, same_lineage.size() + 1))
       return std::move(*wait);
   }
-  return run_if_reachable(local, same_history);
+  return run_if_reachable(local, same_lineage);
 }
 
 // --- joining ---
@@ -492,19 +492,18 @@ std::optional<Decision> stay_removed(const LocalState& local) {
 }
 
 // Joining sets the old data aside, and that of another history may be the only copy.
-bool would_leave_its_history(const LocalState& local, const Report& cluster) {
+bool would_leave_its_lineage(const LocalState& local, const Report& cluster) {
   const datadir::Lineage &own = local.own.lineage, &other = cluster.lineage;
   if (own.is_pending) return other.is_known() && (!other.is_restored() || (other.source != 0 && own.source != other.source));
-  if (local.volume == VolumeState::kLog) return have_different_histories(local.own, cluster);
+  if (local.volume == VolumeState::kLog) return have_different_lineages(local.own, cluster);
   return own.has_begun() && other.is_known() && own.founding != other.founding;
 }
 
 Decision decide_join(const LocalState& local, const Responders& running) {
   for (const Contact* contact : running) {
-    if (would_leave_its_history(local, *contact->answer))
-      return wait_for_choice(local, describe_histories(local.own, *contact));
+    if (would_leave_its_lineage(local, *contact->answer)) return wait_for_choice(local, describe_rivals(local.own, *contact));
     const Report &first = *running[0]->answer, &other = *contact->answer;
-    if (first.cluster_id == other.cluster_id && !have_different_histories(first, other)) continue;
+    if (first.cluster_id == other.cluster_id && !have_different_lineages(first, other)) continue;
     return wait_for_flags("found two clusters: " + base::hex(first.cluster_id) + " at " + running[0]->label() + ", and " +
                           base::hex(other.cluster_id) + " at " + contact->label());
   }
@@ -636,7 +635,7 @@ std::optional<uint64_t> find_restored_cluster(const Report& own, const std::vect
     if (!contact.answer.ok() || contact.answer->cluster_id == 0 || !has_our_token(own, *contact.answer)) continue;
     const Report& report = *contact.answer;
     const auto objects = [&](const Contact& other) {
-      return other.answer.ok() && other.answer->cluster_id == report.cluster_id && have_different_histories(own, *other.answer);
+      return other.answer.ok() && other.answer->cluster_id == report.cluster_id && have_different_lineages(own, *other.answer);
     };
     // Only a running member knows whether this one has run.
     const bool can_tell = report.runs() || (!has_begun(report) && report.last_index == own.last_index);

@@ -60,7 +60,7 @@ struct LocalState {
   bool is_excluded_as(datadir::Exclusion::Kind kind) const { return exclusion && exclusion->kind == kind; }
   // The member may still run on its log. Otherwise it can only found or join.
   bool keeps_id() const {
-    return volume == VolumeState::kLog && (!exclusion || is_excluded_as(datadir::Exclusion::Kind::kOtherHistory));
+    return volume == VolumeState::kLog && (!exclusion || is_excluded_as(datadir::Exclusion::Kind::kOtherLineage));
   }
   // What it answers to the other members.
   Report report() const;
@@ -81,7 +81,7 @@ struct Decision {
   };
   Action action = Action::kWait;
   std::string reason, remedy;
-  bool meets_other_history = false;  // kWait
+  bool meets_other_lineage = false;  // kWait
   bool gives_way = false;            // kWait: it will not run by itself, so the others need not wait for it
   discovery::Bootstrap bootstrap;
   uint64_t cluster_id = 0;  // kWait: the cluster that this member agrees to found; 0: none

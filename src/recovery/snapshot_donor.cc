@@ -114,7 +114,7 @@ void begin_donation(asio::io_context& loop, const DonorParts& parts, const std::
 }
 
 // A restored member whose store was damaged before its first start knows only that it was restored.
-bool has_other_history(const datadir::Lineage& asker, const datadir::Lineage& own) {
+bool has_other_lineage(const datadir::Lineage& asker, const datadir::Lineage& own) {
   return asker.is_pending ? own.has_begun() && !own.is_restored() : datadir::are_in_conflict(asker, own);
 }
 
@@ -130,7 +130,7 @@ bool donate_snapshot(asio::io_context& loop, const DonorParts& parts, const Admi
     refuse_donation(*call, 400, "malformed request");
   } else if (request.headers.find("x-etcd-cluster-id") != base::hex(parts.membership.cluster_id())) {
     refuse_donation(*call, 412, "it belongs to another cluster");
-  } else if (has_other_history(datadir::parse_lineage(request.headers.find(peer::kLineageField)), parts.lineage)) {
+  } else if (has_other_lineage(datadir::parse_lineage(request.headers.find(peer::kLineageField)), parts.lineage)) {
     refuse_donation(*call, 412, "it has another history: one of the two was restored, or founded again");
   } else if (parts.membership.is_removed(base::NodeId(*to))) {
     refuse_donation(*call, 410, kRemovedText);

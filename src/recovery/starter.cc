@@ -264,7 +264,7 @@ void Starter::follow(const Decision& decision, Done done) {
   }
   switch (decision.action) {
     case Decision::Action::kWait:
-      return wait(decision.reason, decision.remedy, decision.meets_other_history);
+      return wait(decision.reason, decision.remedy, decision.meets_other_lineage);
     case Decision::Action::kRun:
       VERIFY(local_.is_forced || (local_.volume == VolumeState::kLog && !local_.exclusion));
       if (!decision.reason.empty()) {
@@ -372,15 +372,15 @@ Status Starter::prepare_start(const discovery::Bootstrap& bootstrap) {
   return prepare_first_start(config_, parts_.disk, bootstrap);
 }
 
-void Starter::set_reason(const std::string& reason, bool meets_other_history) {
-  if (std::exchange(reason_, reason) != reason && parts_.on_reason) parts_.on_reason(reason, meets_other_history);
+void Starter::set_reason(const std::string& reason, bool meets_other_lineage) {
+  if (std::exchange(reason_, reason) != reason && parts_.on_reason) parts_.on_reason(reason, meets_other_lineage);
 }
 
-void Starter::wait(const std::string& reason, const std::string& remedy, bool meets_other_history) {
-  set_reason(reason, meets_other_history);
+void Starter::wait(const std::string& reason, const std::string& remedy, bool meets_other_lineage) {
+  set_reason(reason, meets_other_lineage);
   // The revision of a cluster that serves changes in each round.
   std::string wording = reason;
-  if (meets_other_history) std::erase_if(wording, absl::ascii_isdigit);
+  if (meets_other_lineage) std::erase_if(wording, absl::ascii_isdigit);
   const base::Instant now = parts_.loop.clock().now();
   if (logged_reason_.empty() || now - logged_at_ >= (wording == logged_reason_ ? kLogIntervalMax : kLogIntervalMin)) {
     base::log::write(remedy.empty() ? base::log::Level::kInfo : base::log::Level::kWarn, "waiting to start",

@@ -42,7 +42,7 @@ class Starter {
     std::function<void(Listed)> read_backup;
     uint64_t seed;
     // Called when reason() changes.
-    std::function<void(const std::string& reason, bool meets_other_history)> on_reason = nullptr;
+    std::function<void(const std::string& reason, bool meets_other_lineage)> on_reason = nullptr;
     // Keep a restore out of the data directory while a decision is made and carried out, and for good after the last one.
     std::function<base::Status()> claim_directory = [] { return base::Status(); };
     std::function<void()> release_directory = [] {};
@@ -81,8 +81,8 @@ class Starter {
   base::Status save_markers();
   base::Status take_next_id();
   base::Status prepare_start(const discovery::Bootstrap& bootstrap);
-  void set_reason(const std::string& reason, bool meets_other_history = false);
-  void wait(const std::string& reason, const std::string& remedy, bool meets_other_history = false);
+  void set_reason(const std::string& reason, bool meets_other_lineage = false);
+  void wait(const std::string& reason, const std::string& remedy, bool meets_other_lineage = false);
   void finish(base::Status status);
   void report_progress(const base::Result<Progress>& progress) { std::exchange(done_, nullptr)(progress); }
 

@@ -10,7 +10,7 @@
 #include "datadir/member_database.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/log_replay.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
 #include "datadir/repair/store_from_log.h"
@@ -42,7 +42,7 @@ std::optional<Term> term_in_log(const storage::WalContents& log, Index index) {
 }
 
 // A cluster that was restored from a backup may have the same ids as before, but its entries differ from the committed ones.
-Status check_same_history(const storage::WalContents& log, const storage::SnapFile& fetched) {
+Status check_same_lineage(const storage::WalContents& log, const storage::SnapFile& fetched) {
   const Index committed = std::max(log.state.commit, log.start.index);
   const bool continues = fetched.index <= committed ? term_in_log(log, fetched.index) == fetched.term
                                                     : term_in_log(log, committed) <= fetched.term;
@@ -107,7 +107,7 @@ class StoreReplacement {
     Result<storage::Wal::Read> read = fetched->index < plan_.log_start
                                           ? datadir::read_log_for_replay(config_, disk_, fetched->index)
                                           : storage::Wal::read_newest(disk_, wal_dir, options);
-    if (Status same = read.ok() ? check_same_history(read->contents, *fetched) : read.status(); !same.ok()) return same;
+    if (Status same = read.ok() ? check_same_lineage(read->contents, *fetched) : read.status(); !same.ok()) return same;
     const Result<storage::Wal::Opened> log = storage::Wal::open(disk_, wal_dir, std::move(*read), options);
     if (!log.ok()) return log.status();
     Status done = import();
@@ -168,7 +168,7 @@ class StoreReplacement {
   // The term rises with the commit index, or a deposed leader would take our commit index for an acknowledgement.
   Status advance_log(storage::Wal& wal, const storage::WalContents& log, const storage::SnapFile& fetched, Term peer_term) {
     if (fetched.index <= std::max(log.state.commit, log.start.index)) return {};
-    VERIFY(stage_ == Stage::kLocked && check_same_history(log, fetched).ok());
+    VERIFY(stage_ == Stage::kLocked && check_same_lineage(log, fetched).ok());
     storage::HardState state = log.state;
     state.commit = fetched.index;
     if (const Term term = std::max(peer_term, fetched.term); term > state.term) {
@@ -192,10 +192,10 @@ class StoreReplacement {
   // Comes before the renames, because the next start needs `replays_log`. A kill in between counts a repair twice.
   Status record(const std::string& source, Index applied) {
     VERIFY(stage_ == Stage::kLocked);
-    datadir::RepairHistory history = datadir::load_repair_history(disk_, config_.member_dir());
+    datadir::PastRepairs past = datadir::load_past_repairs(disk_, config_.member_dir());
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - started_at_);
-    history.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source, applied < plan_.log_start});
-    return reach(Stage::kRecorded, datadir::save_repair_history(disk_, config_.member_dir(), history));
+    past.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source, applied < plan_.log_start});
+    return reach(Stage::kRecorded, datadir::save_past_repairs(disk_, config_.member_dir(), past));
   }
 
   Status set_old_store_aside() {

@@ -37,7 +37,7 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
     if (request.headers.find("x-etcd-console").empty() || request.upgrade) {
       return finish_with(*call, headers, plain_error(403, "this path is reserved for the console; use /v3/"));
     }
-    if (path == "history") return history_.serve_cluster(services_, call, target, headers);
+    if (path == "history") return activity_.serve_cluster(services_, call, target, headers);
     if (path == "access") return serve_access(parts_, services_, call, headers);
     if (path == "logout") return serve_logout(parts_, services_, call, headers);
     if (is_undo) return undo_.serve(path.substr(UndoPages::kRoot.size()), std::move(call), target, std::move(headers));

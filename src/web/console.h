@@ -10,8 +10,8 @@
 
 #include "member/components.h"
 #include "rpc/server.h"
+#include "web/activity_pages.h"
 #include "web/gateway.h"
-#include "web/history_pages.h"
 #include "web/http_access.h"
 #include "web/transfer/downloads.h"
 #include "web/undo/undo_pages.h"
@@ -23,11 +23,11 @@ inline constexpr std::string_view kConsoleRoot = "/ui/";
 class Console {
  public:
   // `services`, `history` and `parts` outlive this.
-  Console(asio::io_context& home, std::shared_ptr<Gateway> gateway, rpc::LocalCalls& services, HistoryPages& history,
+  Console(asio::io_context& home, std::shared_ptr<Gateway> gateway, rpc::LocalCalls& services, ActivityPages& activity,
           const member::Components& parts, size_t body_bytes_max)
       : gateway_(std::move(gateway)),
         services_(services),
-        history_(history),
+        activity_(activity),
         parts_(parts),
         undo_({.home = home, .services = services, .access = parts.access}),
         transfer_{.home = home, .services = services, .components = parts, .body_bytes_max = body_bytes_max},
@@ -38,7 +38,7 @@ class Console {
  private:
   const std::shared_ptr<Gateway> gateway_;
   rpc::LocalCalls& services_;
-  HistoryPages& history_;
+  ActivityPages& activity_;
   const member::Components& parts_;
   UndoPages undo_;
   const TransferParts transfer_;

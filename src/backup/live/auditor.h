@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "backup/lineage.h"
+#include "backup/ancestry.h"
 
 namespace backup {
 

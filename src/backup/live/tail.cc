@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "backup/lineage.h"
+#include "backup/ancestry.h"
 #include "backup/live/log_fingerprint.h"
 
 namespace backup {
@@ -96,19 +96,19 @@ void find_in_wal(const WalLocation& wal, Tail& tail) {
   tail.is_in_wal = range.ok() || WalRange::find(wal, last.last, std::span(&end, 1), 0).ok();
 }
 
-HistoryMatch compare_with_log(const Tail& tail, const raft::Log& log, base::Index applied) {
+LogMatch compare_with_log(const Tail& tail, const raft::Log& log, base::Index applied) {
   VERIFY(tail.unreadable.ok());
   const Header& last = tail.position.last;
-  if (last.last > applied) return HistoryMatch::kForeign;
+  if (last.last > applied) return LogMatch::kForeign;
   const std::string unknown(kDigestBytes, '\0');
   std::string own_fingerprint = fingerprint_of(log, last.last, tail.fingerprint_entries, tokens_in_fingerprint(tail));
   if (own_fingerprint == unknown) own_fingerprint = tail.wal_fingerprint.value_or(unknown);
   if (own_fingerprint != unknown && tail.fingerprint != unknown && own_fingerprint != tail.fingerprint)
-    return HistoryMatch::kForeign;
+    return LogMatch::kForeign;
   if (const std::optional<base::Term> term = log.term(last.last)) {
-    return *term == last.last_term ? HistoryMatch::kOurs : HistoryMatch::kForeign;
+    return *term == last.last_term ? LogMatch::kOurs : LogMatch::kForeign;
   }
-  return tail.is_in_wal ? HistoryMatch::kOurs : HistoryMatch::kUnknown;
+  return tail.is_in_wal ? LogMatch::kOurs : LogMatch::kUnknown;
 }
 
 }  // namespace backup

@@ -44,13 +44,13 @@ base::Result<std::optional<Tail>> read_tail(Archive& archive, uint64_t cluster_i
 // Blocking. Sets tail.is_in_wal and tail.wal_fingerprint.
 void find_in_wal(const WalLocation& wal, Tail& tail);
 
-enum class HistoryMatch {
+enum class LogMatch {
   kOurs,     // the tail is part of this member's log, which can continue it
   kForeign,  // another history: this cluster was restored, or another cluster has the same id
   kUnknown,  // the log does not reach back to the tail
 };
 // REQUIRES: the tail is readable. A tail beyond `applied` counts as foreign, so the member must have caught up after reading
 // it.
-HistoryMatch compare_with_log(const Tail& tail, const raft::Log& log, base::Index applied);
+LogMatch compare_with_log(const Tail& tail, const raft::Log& log, base::Index applied);
 
 }  // namespace backup

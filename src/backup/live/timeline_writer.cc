@@ -171,17 +171,17 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
   if (age == 0 && tail.unreadable.code() == Code::kDataLoss) return restart_timeline(tail.unreadable);
   const Index applied = member_.state().applied;
   // A timeline under an unknown key may be another cluster's.
-  const HistoryMatch match = tail.unreadable.ok() ? compare_with_log(tail, member_.log(), applied) : HistoryMatch::kForeign;
+  const LogMatch match = tail.unreadable.ok() ? compare_with_log(tail, member_.log(), applied) : LogMatch::kForeign;
   const Header& last = tail.position.last;
   // Continuing a replaced timeline would hide that it had ended before the restore. A new one shows the rewind (lineage.h).
   // New writes in a dismissed timeline would never be reported as lost.
-  if (match == HistoryMatch::kOurs && (tail.replacement || tail.span.is_dismissed) && !foreign_.has_grown()) {
+  if (match == LogMatch::kOurs && (tail.replacement || tail.span.is_dismissed) && !foreign_.has_grown()) {
     if (age > 0) return;  // wait_for_foreign() starts it
     const char* reason = tail.replacement ? "the cluster was restored after this member's data was written"
                                           : "the timeline of this member's data was dismissed";
     return restart_timeline(Status(Code::kFailedPrecondition, reason));
   }
-  if (match == HistoryMatch::kOurs) {
+  if (match == LogMatch::kOurs) {
     VERIFY(last.last <= applied && last.cluster_id == member_.cluster_id());  // invariant 2
     position_ = tail.position;
     marks_.adopt_loaded();
@@ -191,7 +191,7 @@ void TimelineWriter::resolve(const Tail& tail, size_t age) {
     base::log::info("continuing the backup", {{"index", last.last.value()}, {"revision", last.revision}});
     return step();
   }
-  if (age == 0 && match == HistoryMatch::kUnknown) {
+  if (age == 0 && match == LogMatch::kUnknown) {
     return restart_timeline(Status(Code::kOutOfRange, "the backup ends at entry " + std::to_string(last.last.value()) +
                                                           ", which this member's log no longer has"));
   }

@@ -15,7 +15,7 @@
 #include <memory>
 #include <optional>
 
-#include "backup/lineage.h"
+#include "backup/ancestry.h"
 #include "backup/live/foreign_timeline.h"
 #include "backup/live/io_worker.h"
 #include "backup/live/local_member.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <asio.hpp>
 
-#include "backup/lineage.h"
+#include "backup/ancestry.h"
 #include "backup/restore/time_bounds.h"
 #include "backup/time_text.h"
 #include "base/bytes.h"

@@ -5,8 +5,8 @@
 #include <optional>
 #include <string>
 
+#include "backup/ancestry.h"
 #include "backup/archive.h"
-#include "backup/lineage.h"
 #include "base/clock.h"
 
 namespace backup {

@@ -275,7 +275,7 @@ class Replay {
     }
     for (const raft::Entry& entry : entries) {
       if (entry.index == copy_.last) {
-        if (Status same = check_same_history(copy_, entry.term, chunk); !same.ok()) return exclude_copy_if_unreadable(same);
+        if (Status same = check_same_lineage(copy_, entry.term, chunk); !same.ok()) return exclude_copy_if_unreadable(same);
       }
       if (entry.index <= reached_.index) continue;
       if (Status opened = open_member(); !opened.ok()) return opened;

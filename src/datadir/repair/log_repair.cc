@@ -15,9 +15,9 @@
 #include "datadir/found_store.h"
 #include "datadir/markers.h"
 #include "datadir/member_log.h"
-#include "datadir/proof/same_history.h"
+#include "datadir/proof/log_match.h"
 #include "datadir/repair/divergence_mark.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
 #include "datadir/repair/store_from_log.h"
@@ -171,9 +171,9 @@ Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clo
   if (done.ok()) done = repair.restart_log();
   if (!done.ok()) return done;
   const base::Duration took = clock.now() - began;
-  RepairHistory history = load_repair_history(disk, config.member_dir());
-  history.add({clock.unix_ns() / 1'000'000, took / std::chrono::milliseconds(1), cause, kOwnStoreSource});
-  if (const Status saved = save_repair_history(disk, config.member_dir(), history); !saved.ok()) {
+  PastRepairs past = load_past_repairs(disk, config.member_dir());
+  past.add({clock.unix_ns() / 1'000'000, took / std::chrono::milliseconds(1), cause, kOwnStoreSource});
+  if (const Status saved = save_past_repairs(disk, config.member_dir(), past); !saved.ok()) {
     base::log::warn("cannot record the repair", {{"error", saved}});
   }
   base::log::warn("repaired the log", {{"local-member-id", base::hex(repair.self().value())},

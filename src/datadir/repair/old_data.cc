@@ -5,7 +5,7 @@
 
 #include "base/log.h"
 #include "datadir/member_database.h"
-#include "datadir/proof/same_history.h"
+#include "datadir/proof/log_match.h"
 #include "datadir/repair/set_aside.h"
 #include "io/overlay_disk.h"
 #include "io/tree.h"

@@ -170,7 +170,7 @@ void LineageKeeper::end_comparison(base::NodeId id, const std::optional<Answer>&
     return membership_.find(other.first) != nullptr && !membership_.is_learner(other.first);
   };
   if (2 * static_cast<size_t>(std::ranges::count_if(other_logs_, is_voter)) > membership_.voter_count())
-    leave_history(*answer->differs_at);
+    leave_lineage(*answer->differs_at);
 }
 
 // A leader repeats what is dropped here. One that this member follows already is not held up, except for a snapshot.
@@ -182,7 +182,7 @@ bool LineageKeeper::may_have_other_log(const raft::Message& message) const {
     if (message.type == MessageType::kSnap || (is_of_leader && parts_.consensus.leader() == base::kNoNode)) return true;
   }
   // Open connections were admitted under the old lineage.
-  const auto other = has_left_history_ ? announced_.find(message.from) : announced_.end();
+  const auto other = has_left_lineage_ ? announced_.find(message.from) : announced_.end();
   return other != announced_.end() && datadir::are_in_conflict(lineage_, other->second);
 }
 
@@ -204,7 +204,7 @@ bool LineageKeeper::admits(base::NodeId from, std::string_view text) {
     if (is_member && lineage_.has_begun() && other.has_begun()) compare_logs(*membership_.find(from));
     return true;
   }
-  log_other_history(from, other);
+  log_other_lineage(from, other);
   if (may_exchange_snapshot(from, other)) return true;
   if (is_member) adopt_if_logs_match(from, other);
   if (is_outvoted()) parts_.on_outvoted();
@@ -233,7 +233,7 @@ bool LineageKeeper::accepts(const raft::Message& message) {
   if (other == announced_.end() || (other->second.is_known() && !datadir::are_in_conflict(lineage_, other->second)))
     return true;
   if (guard_->accepts(message)) return true;
-  if (guard_->classify(message.from) != RestoreGuard::Sender::kUnknown) log_other_history(message.from, other->second);
+  if (guard_->classify(message.from) != RestoreGuard::Sender::kUnknown) log_other_lineage(message.from, other->second);
   return false;
 }
 
@@ -272,7 +272,7 @@ void LineageKeeper::adopt_if_logs_match(base::NodeId id, const Lineage& other) {
   environment_.members->ask(*membership_.find(id), std::move(question), kLineageTimeout, on_answer);
 }
 
-void LineageKeeper::log_other_history(base::NodeId from, const Lineage& other) {
+void LineageKeeper::log_other_lineage(base::NodeId from, const Lineage& other) {
   if (!may_log()) return;
   base::log::error("another member has the same cluster id but another history; neither changes the other's data",
                    {{"remote-peer-id", base::hex(from.value())},
@@ -354,12 +354,12 @@ void LineageKeeper::adopt_or_create(const Answers& answers) {
 }
 
 // The entries that show the difference leave the memory in time, so the finding is stored, as a lineage.
-void LineageKeeper::leave_history(base::Index differs_at) {
+void LineageKeeper::leave_lineage(base::Index differs_at) {
   base::log::error("the majority has other log entries, and so another history; it was probably put back to earlier copies",
                    {{"index", differs_at.value()}, base::log::shown()});
   // Members that have stayed on one history find together again, by adopt_if_logs_match().
   const uint64_t founding = rng_.next() | 1;
-  has_left_history_ = true;
+  has_left_lineage_ = true;
   set({founding, false, lineage_.origin, lineage_.source, {founding}, lineage_.forced_after});
   other_logs_.clear();
   if (is_outvoted()) parts_.on_outvoted();
@@ -378,7 +378,7 @@ void LineageKeeper::judge_replacement(const Answers& answers, int64_t own_revisi
     ++sharing;
     if (furthest == nullptr || answer.revision > furthest->revision) furthest = &answer;
   }
-  if (2 * differences.size() > membership_.voter_count()) leave_history(std::ranges::min(differences));
+  if (2 * differences.size() > membership_.voter_count()) leave_lineage(std::ranges::min(differences));
   const bool is_shared = furthest != nullptr && 2 * sharing > membership_.voter_count();
   keeps_store_ = !is_shared || furthest->revision < own_revision;
   if (!keeps_store_) {

@@ -75,14 +75,14 @@ class LineageKeeper {
   void when_replaceable(std::function<void()> replace);
 
   // Members of another history, by peer URL. AutoMember finds them, and the health model reports them.
-  struct OtherHistory {
+  struct OtherLineage {
     std::string name;
     bool runs = false;  // otherwise it waits
     std::string description;
   };
-  using OtherHistories = std::map<std::string, OtherHistory>;
-  OtherHistories& other_histories() { return other_histories_; }
-  const OtherHistories& other_histories() const { return other_histories_; }
+  using OtherLineages = std::map<std::string, OtherLineage>;
+  OtherLineages& other_lineages() { return other_lineages_; }
+  const OtherLineages& other_lineages() const { return other_lineages_; }
 
   const datadir::Lineage& lineage() const { return lineage_; }
   // A majority of the voters named another history when they last connected.
@@ -108,7 +108,7 @@ class LineageKeeper {
   bool may_exchange_snapshot(base::NodeId with, const datadir::Lineage& other);
   bool may_bring_back_old_log(const raft::Message& message) const;
   void adopt_if_logs_match(base::NodeId id, const datadir::Lineage& other);
-  void log_other_history(base::NodeId from, const datadir::Lineage& other);
+  void log_other_lineage(base::NodeId from, const datadir::Lineage& other);
   void schedule_round();
   void ask_members();
   void adopt_or_create(const Answers& answers);
@@ -120,7 +120,7 @@ class LineageKeeper {
   // Of the last committed request in memory; below the log's first index if there is none.
   base::Index last_request_index() const;
   bool may_have_other_log(const raft::Message& message) const;
-  void leave_history(base::Index differs_at);
+  void leave_lineage(base::Index differs_at);
   bool may_log();
 
   const Parts parts_;
@@ -135,14 +135,14 @@ class LineageKeeper {
   std::function<void()> replace_;      // null: not asked for
   bool is_round_due_ = false;          // scheduled or running
   bool keeps_store_ = false;
-  bool has_left_history_ = false;     // in this run
+  bool has_left_lineage_ = false;     // in this run
   std::set<base::NodeId> comparing_;  // their logs, with ours
   // Members to which no stream was open after the last comparison. Each message that they post starts another one, so holding
   // their messages during it would drop them all.
   std::set<base::NodeId> posting_;
   std::map<base::NodeId, base::Index> other_logs_;      // where they differed when they last connected
   std::map<base::NodeId, datadir::Lineage> announced_;  // by each member, when it last connected
-  OtherHistories other_histories_;
+  OtherLineages other_lineages_;
   base::Duration pause_{0};
   base::Instant next_log_at_{};
   std::map<base::NodeId, base::Instant> next_comparison_at_;

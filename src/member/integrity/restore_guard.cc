@@ -65,13 +65,13 @@ void RestoreGuard::ask(const cluster::Member& member) {
 void RestoreGuard::compare_hashes(const cluster::Member& member, bool has_seen_us) {
   const auto on_answer = [this, id = member.id, has_seen_us](const base::Result<HashAnswer>& theirs) {
     if (consensus_.stopping()) return;
-    if (theirs.status() == mvcc::errors::future_revision()) return finish(id, Sender::kOtherHistory);
+    if (theirs.status() == mvcc::errors::future_revision()) return finish(id, Sender::kOtherLineage);
     if (!theirs.ok() && theirs.status() != mvcc::errors::compacted()) return finish(id, Sender::kUnknown);
     maintainer_.hash_kv(revision_, [this, id, has_seen_us, theirs](const base::Result<HashAnswer>& own) {
       const bool differs = own.ok() && theirs.ok() && own->compact_revision == theirs->compact_revision &&
                            own->compact_revision < revision_ && own->hash != theirs->hash;
       peers_[id].has_seen_us = differs ? std::nullopt : std::optional(has_seen_us);
-      finish(id, differs ? Sender::kOtherHistory : has_seen_us ? Sender::kSource : Sender::kRestoredAlike);
+      finish(id, differs ? Sender::kOtherLineage : has_seen_us ? Sender::kSource : Sender::kRestoredAlike);
       if (differs) peers_[id].next_question_at += kGuardHashPause;
     });
   };

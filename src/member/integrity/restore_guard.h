@@ -21,7 +21,7 @@ namespace member {
 
 class RestoreGuard {
  public:
-  enum class Sender { kUnknown, kOtherHistory, kRestoredAlike, kSource };
+  enum class Sender { kUnknown, kOtherLineage, kRestoredAlike, kSource };
 
   // All references outlive this. `revision` and `last_index` are those of the restored member.
   RestoreGuard(const Environment& environment, const cluster::Membership& membership, const Consensus& consensus,

@@ -34,7 +34,7 @@ constexpr std::string_view kStoreDamageState = "store damage";
 
 SelfRepair::SelfRepair(Parts parts)
     : parts_(std::move(parts)),
-      history_(datadir::load_repair_history(environment_.files, config_.member_dir())),
+      past_(datadir::load_past_repairs(environment_.files, config_.member_dir())),
       earlier_mark_(datadir::read_divergence_mark(environment_.files, config_.member_dir())),
       was_declined_(earlier_mark_ && !config_.force_new_cluster && membership_.members().size() > 1),
       scrubber_(config_, environment_, parts_.store, parts_.saved_index,
@@ -45,12 +45,12 @@ SelfRepair::SelfRepair(Parts parts)
               .on_damaged = std::bind_front(&SelfRepair::on_still_damaged, this),
               .on_sound = [this] { on_sound(); }}) {
   if (parts_.store != nullptr) parts_.store->set_damage_handler(std::bind_front(&SelfRepair::on_damage, this));
-  environment_.metrics.repairs.set_total(history_.total);
+  environment_.metrics.repairs.set_total(past_.total);
 }
 
 void SelfRepair::set_restart(Restart restart, const datadir::FailedRepairs& failed) {
   restart_ = std::move(restart);
-  const base::Duration pause = history_.backoff(clock_.unix_ns() / 1'000'000, failed);
+  const base::Duration pause = past_.backoff(clock_.unix_ns() / 1'000'000, failed);
   restart_not_before_ = std::max(restart_not_before_, clock_.now() + pause);
 }
 
@@ -209,16 +209,16 @@ void SelfRepair::on_file_replaced(std::string_view message, const base::Status& 
   const std::string cause = datadir::cause_of(damage);
   const int64_t unix_ms = environment_.loop.clock().unix_ns() / 1'000'000;
   // A start looks for `replays_log` in the newest record, and this repair has not changed the store.
-  const bool replays_log = !history_.recent.empty() && history_.recent.back().replays_log;
-  history_.add({unix_ms, 0, cause, source, replays_log});
-  environment_.metrics.repairs.set_total(history_.total);
+  const bool replays_log = !past_.recent.empty() && past_.recent.back().replays_log;
+  past_.add({unix_ms, 0, cause, source, replays_log});
+  environment_.metrics.repairs.set_total(past_.total);
   base::log::warn(message, {{"local-member-id", base::hex(membership_.self().value())}, {"cause", cause}, {"source", source}});
-  if (const size_t count = history_.count_within(std::chrono::hours(24), unix_ms); count > 1) {
+  if (const size_t count = past_.count_within(std::chrono::hours(24), unix_ms); count > 1) {
     base::log::warn("the files need repeated repairs; check this member's disk and memory", {{"repairs-in-last-day", count}});
   }
   environment_.helper.submit(
-      [&disk = environment_.files, dir = config_.member_dir(), history = history_] {
-        const base::Status saved = datadir::save_repair_history(disk, dir, history);
+      [&disk = environment_.files, dir = config_.member_dir(), past = past_] {
+        const base::Status saved = datadir::save_past_repairs(disk, dir, past);
         if (!saved.ok()) base::log::warn("cannot record the repair", {{"error", saved}});
       },
       [] {});

@@ -22,7 +22,7 @@
 
 #include "cluster/config.h"
 #include "cluster/membership.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "datadir/repair/store_finding.h"
 #include "datadir/verdict.h"
 #include "member/alarms.h"
@@ -74,7 +74,7 @@ class SelfRepair {
   // What a repair would be for. nullopt: there is neither damage nor divergence, or this member may not repair itself.
   std::optional<datadir::StoreFinding> repair_cause() const;
 
-  const datadir::RepairHistory& history() const { return history_; }
+  const datadir::PastRepairs& past() const { return past_; }
   // The cause of the damage that was found; empty: none is known. Any thread.
   std::string store_damage() const;
   // That damage was found again by the check, so it is no passing error.
@@ -97,7 +97,7 @@ class SelfRepair {
   const Environment& environment_ = parts_.environment;
   const base::Clock& clock_ = environment_.loop.clock();
   const cluster::Membership& membership_ = parts_.membership;
-  datadir::RepairHistory history_;
+  datadir::PastRepairs past_;
   const std::optional<std::string> earlier_mark_;  // from before this member was opened
   // The start could not repair this diverged store, so another one would not either, unless the member was alone.
   const bool was_declined_;

@@ -10,7 +10,7 @@
 #include "base/text/plural.h"
 #include "base/verify.h"
 #include "datadir/lineage.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "member/observe/configuration_rules.h"
 #include "member/operations/quorum_check.h"
 #include "member/quota/definition.h"
@@ -117,7 +117,7 @@ constexpr const char* kFreeSpaceAdvice =
     "again, or raise --quota-backend-bytes on all members: see recovery.md#free-space in the manual";
 constexpr const char* kFreeDiskAdvice = "free up space or enlarge the disk: see recovery.md#a-nearly-full-disk in the manual";
 constexpr const char* kDifferentDataSection = ": see recovery.md#a-member-has-different-data in the manual";
-constexpr const char* kHistoriesAdvice =
+constexpr const char* kLineagesAdvice =
     "remove and delete nothing yet: the minority may hold the only copy of your data. Decide which history to keep, then see "
     "recovery.md#two-histories in the manual";
 constexpr const char* kOnlyCopyAdvice =
@@ -186,7 +186,7 @@ bool is_near_quota(const MemberState& state) {
   return quota > 0 && bytes_against_quota(state) > quota / 100 * kQuotaPercentMax;
 }
 
-bool have_other_histories(const MemberState& a, const MemberState& b) {
+bool have_other_lineages(const MemberState& a, const MemberState& b) {
   return datadir::are_in_conflict(datadir::parse_lineage(a.lineage()), datadir::parse_lineage(b.lineage()));
 }
 
@@ -206,7 +206,7 @@ class Assessment {
     }
     find_leader();
     find_alarms();
-    check_histories();
+    check_lineages();
     check_rivals();
     check_quorum();
     check_topology();
@@ -255,33 +255,32 @@ class Assessment {
   // Members of different histories refuse each other's messages. That explains their broken links, their leaders, their lag
   // and their data, so the checks of those do not compare them.
   bool is_split() const {
-    return std::ranges::any_of(members_, [this](const MemberState& state) { return meets_other_history(state); });
+    return std::ranges::any_of(members_, [this](const MemberState& state) { return meets_other_lineage(state); });
   }
 
-  bool meets_other_history(const MemberState& state) const {
-    return std::ranges::any_of(members_, [&state](const MemberState& peer) { return have_other_histories(state, peer); });
+  bool meets_other_lineage(const MemberState& state) const {
+    return std::ranges::any_of(members_, [&state](const MemberState& peer) { return have_other_lineages(state, peer); });
   }
 
-  void check_histories() {
-    struct History {
+  void check_lineages() {
+    struct Group {
       std::string names;
       int64_t revision = 0;
     };
-    std::map<std::string, History> histories;  // by description
+    std::map<std::string, Group> groups;  // by description
     for (const MemberState& state : members_) {
-      if (!meets_other_history(state)) continue;
-      History& history = histories[datadir::describe_lineage(datadir::parse_lineage(state.lineage()))];
-      history.names += (history.names.empty() ? "" : ", ") + name_of(state);
-      history.revision = std::max(history.revision, state.status().header().revision());
+      if (!meets_other_lineage(state)) continue;
+      Group& group = groups[datadir::describe_lineage(datadir::parse_lineage(state.lineage()))];
+      group.names += (group.names.empty() ? "" : ", ") + name_of(state);
+      group.revision = std::max(group.revision, state.status().header().revision());
     }
     std::string all;
-    for (const auto& [lineage, history] : histories) {
-      all += (all.empty() ? "" : "; ") + history.names + " at revision " + std::to_string(history.revision);
+    for (const auto& [lineage, group] : groups) {
+      all += (all.empty() ? "" : "; ") + group.names + " at revision " + std::to_string(group.revision);
       all += " (" + lineage + ")";
     }
     if (all.empty()) return;
-    add("other_history", "cluster", "its members belong to different histories, and exchange no data: " + all,
-        kHistoriesAdvice);
+    add("other_history", "cluster", "its members belong to different histories, and exchange no data: " + all, kLineagesAdvice);
   }
 
   void check_rivals() {
@@ -291,7 +290,7 @@ class Assessment {
     for (const auto& [name, other] : rivals_) {
       const std::string what = other.runs() ? "it runs with another history" : "it waits with another history";
       add(other.runs() ? "other_history" : "superseded", name,
-          what + ", which may have writes that this cluster lacks; " + other.description(), kHistoriesAdvice);
+          what + ", which may have writes that this cluster lacks; " + other.description(), kLineagesAdvice);
     }
   }
 
@@ -371,7 +370,7 @@ class Assessment {
           "good, recover with --force-new-cluster or from a snapshot");
     } else if (!committed && leader_ == 0) {
       add("no_leader", "cluster", "no member knows a leader: it cannot write",
-          is_split() ? kHistoriesAdvice
+          is_split() ? kLineagesAdvice
                      : "check that the members reach each other at their peer URLs (network, firewall, peer certificates)");
     } else if (facts_.commit && !committed) {
       add("no_commit", "cluster",
@@ -523,7 +522,7 @@ class Assessment {
   }
 
   void report_mismatch(const MemberState& state, bool has_majority, const std::string& evidence, bool repairs_itself = false) {
-    if (meets_other_history(state) || !mismatched_.insert(&state).second) return;
+    if (meets_other_lineage(state) || !mismatched_.insert(&state).second) return;
     const std::string remedy = repairs_itself ? "it repairs itself, unless a CORRUPT alarm is active" : "replace the member";
     const std::string advice = may_be_only_copy(state) ? kOnlyCopyAdvice : remedy + kDifferentDataSection;
     add("data_mismatch", name_of(state),
@@ -658,7 +657,7 @@ class Assessment {
           "does not answer" + (state.endpoint().empty() ? "" : " at " + state.endpoint()) + ": " + state.error(),
           refused ? refused->advice
           : rivals_.contains(name)
-              ? kHistoriesAdvice
+              ? kLineagesAdvice
               : "check that it runs and is reachable, and read its log; if its data is lost, start it with an empty data "
                 "directory, and unless it has --initial-cluster-state auto, remove it and add it again first");
     }
@@ -701,7 +700,7 @@ class Assessment {
 
   void check_links(const MemberState& state) {
     const std::string advice = "check the network, firewall and peer certificates between the members' peer URLs";
-    const bool is_apart = meets_other_history(state);
+    const bool is_apart = meets_other_lineage(state);
     if (!is_apart && is_isolated(state) && state.member().id() != leader_) {
       return add("member_isolated", name_of(state), "is cut off from its peers: it has no connection to any other member",
                  advice);
@@ -712,7 +711,7 @@ class Assessment {
     }
     for (const MemberState& peer : members_) {
       if (&peer == &state || !peer.has_status() || !is_disconnected_from(state, peer)) continue;
-      if (have_other_histories(state, peer)) continue;
+      if (have_other_lineages(state, peer)) continue;
       // One finding for each fault: not for links of an isolated member, and not from both ends.
       const bool peer_is_cut_off = (is_isolated(peer) && peer.member().id() != leader_) || lacks_leader(peer);
       const bool has_wrong_url = std::ranges::any_of(facts_.addresses, [&peer](const AddressProblem& problem) {
@@ -750,7 +749,7 @@ class Assessment {
       add("disk_stalled", name_of(state), "fails /livez: " + state.disk_error(), "check the disk and the kernel log");
     }
     // Each of these has its own finding, and explains a lag.
-    if (state.wal_stalled() || !state.disk_error().empty() || meets_other_history(state) || lacks_leader(state)) return;
+    if (state.wal_stalled() || !state.disk_error().empty() || meets_other_lineage(state) || lacks_leader(state)) return;
     if (const uint64_t lag = lag_of(state); lag != 0) {
       add("lagging", name_of(state), "lags " + std::to_string(lag) + " entries behind", "check its disk, CPU and network");
     } else if (cannot_read(state)) {
@@ -874,8 +873,8 @@ class Assessment {
         return add("other_cluster", name, "a member of a different cluster answers at the endpoint " + problem.url,
                    "correct --endpoints; if it was meant to join this cluster, move its data directory away and add it "
                    "with `etcdctl member add`");
-      case AddressProblem::Kind::kOtherHistory:
-        return add("other_history", problem.url, problem.error, kHistoriesAdvice);
+      case AddressProblem::Kind::kOtherLineage:
+        return add("other_history", problem.url, problem.error, kLineagesAdvice);
       case AddressProblem::Kind::kPeer:
         return add("peer_link_down", name,
                    name_by_id(problem.dialer_id) + " cannot reach its peer URL " + problem.url + ": " + problem.error,

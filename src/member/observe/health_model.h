@@ -26,7 +26,7 @@ struct AddressProblem {
     kOtherMember,  // another member of this cluster answers at the advertised URL
     kEndpoint,     // the user named it
     kOtherCluster,
-    kOtherHistory,  // the member there waits for a choice between two histories
+    kOtherLineage,  // the member there waits for a choice between two histories
     kPeer,          // unreachable from another member
   };
   Kind kind;

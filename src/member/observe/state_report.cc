@@ -86,13 +86,13 @@ std::string printable(std::string text) {
 void fill_repairs(const SelfRepair& repair, int64_t unix_ms, browsepb::RepairState& out) {
   out.set_store_damage(printable(repair.store_damage()));
   out.set_log_damage(printable(repair.log_damage()));
-  const datadir::RepairHistory& history = repair.history();
-  if (history.recent.empty()) return;
-  out.set_total(history.total);
-  out.set_in_last_day(history.count_within(std::chrono::hours(24), unix_ms));
-  out.set_last_age_ms(std::max<int64_t>(unix_ms - history.recent.back().unix_ms, 0));
-  out.set_last_cause(printable(history.recent.back().cause));
-  out.set_last_source(printable(history.recent.back().source));
+  const datadir::PastRepairs& past = repair.past();
+  if (past.recent.empty()) return;
+  out.set_total(past.total);
+  out.set_in_last_day(past.count_within(std::chrono::hours(24), unix_ms));
+  out.set_last_age_ms(std::max<int64_t>(unix_ms - past.recent.back().unix_ms, 0));
+  out.set_last_cause(printable(past.recent.back().cause));
+  out.set_last_source(printable(past.recent.back().source));
 }
 
 void fill_reload_failure(const std::string& use, const base::Status& error, MemberState& state) {
@@ -240,7 +240,7 @@ MemberState state_in_memory(const Components& parts) {
   state.mutable_repair()->set_keeps_store(parts.lineage.keeps_store());
   state.mutable_repair()->set_is_copy(parts.divergence.is_copy());
   state.set_lineage(datadir::to_text(parts.lineage.lineage()));
-  for (const auto& [url, other] : parts.lineage.other_histories()) {
+  for (const auto& [url, other] : parts.lineage.other_lineages()) {
     browsepb::OtherIncarnation& added = *state.add_other_incarnations();
     added.set_name(other.name);
     added.set_runs(other.runs);

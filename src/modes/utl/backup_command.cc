@@ -5,8 +5,8 @@
 #include <ostream>
 #include <set>
 
+#include "backup/ancestry.h"
 #include "backup/check.h"
-#include "backup/lineage.h"
 #include "backup/prune.h"
 #include "backup/restore/replay.h"
 #include "backup/time_text.h"

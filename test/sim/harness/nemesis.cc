@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "cluster/membership.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "sim/harness/files.h"
@@ -50,11 +50,11 @@ void Nemesis::damage_and_repair(Machine& machine) {
   if (machine.id() == base::kNoNode || !rng.one_in(2)) return;
   const std::string dir = machine.config().member_dir();
   std::unique_ptr<io::MemDisk> intact = machine.disk().clone();
-  const uint64_t repairs = datadir::load_repair_history(machine.disk(), dir).total;
+  const uint64_t repairs = datadir::load_past_repairs(machine.disk(), dir).total;
   const std::string what = rng.one_in(2) ? damage_store(machine.disk(), dir, rng) : damage_block(machine.disk(), dir, rng);
   // Without a repair, zeros may have passed for a torn write, which loses that write.
   if (!repair_if_damaged(cluster_, machine, /*has_waited=*/true).ok() ||
-      datadir::load_repair_history(machine.disk(), dir).total == repairs) {
+      datadir::load_past_repairs(machine.disk(), dir).total == repairs) {
     return machine.replace_disk(std::move(intact));
   }
   if (what.find(".wal") != std::string::npos) probe("a log was repaired from its store");

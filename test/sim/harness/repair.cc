@@ -5,7 +5,7 @@
 
 #include "datadir/data_dir.h"
 #include "datadir/repair/divergence_mark.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "io/tree.h"
 #include "member/maintenance/database_export.h"
 #include "recovery/store_repair.h"
@@ -52,7 +52,7 @@ base::Status repair_once(Cluster& cluster, Machine& machine, const recovery::Rep
   if (!repaired.ok()) return repaired.error;
   if (disk.lost_power()) return {base::Code::kUnavailable, "the power has failed"};
   const bool is_from_own_log =
-      datadir::load_repair_history(disk, config.member_dir()).recent.back().source == datadir::kOwnLogSource;
+      datadir::load_past_repairs(disk, config.member_dir()).recent.back().source == datadir::kOwnLogSource;
   probe(is_from_own_log ? "a store was repaired from its own log" : "a store was repaired from a peer");
   const bool is_in_place = is_from_own_log && disk.stat(config.member_dir() + "/store").ok();
   if (!is_in_place && !has_copy(disk, config.member_dir(), before)) {

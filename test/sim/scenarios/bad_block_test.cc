@@ -3,7 +3,7 @@
 
 #include "datadir/data_dir.h"
 #include "datadir/repair/log_repair.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "datadir/small_files.h"
 #include "member/integrity/self_repair.h"
 #include "member/replication/raft_driver.h"
@@ -41,7 +41,7 @@ struct BadBlocks : SmallSegments, Three {
     machine.disk().damage_for_test(segment_of(machine), bytes_of(machine).find("<" + value + ">"), 1);
   }
   static uint64_t repairs_of(Machine& machine) {
-    return datadir::load_repair_history(machine.disk(), machine.config().member_dir()).total;
+    return datadir::load_past_repairs(machine.disk(), machine.config().member_dir()).total;
   }
   void check_that_all_serve() {
     const int64_t revision = revision_before;

@@ -2,7 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "datadir/repair/divergence_mark.h"
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
 #include "member/integrity/disk_liveness.h"
@@ -95,7 +95,7 @@ TEST_CASE("repair: two members keep the writes that only they acknowledged, alth
   group.cluster.world().run_for(1s);
   for (Machine* machine : group.others(lagging)) {
     group.repair_and_start(*machine);
-    CHECK(machine->node().components().repair.history().recent.back().replays_log);
+    CHECK(machine->node().components().repair.past().recent.back().replays_log);
   }
   group.check_all_have_the_keys();
 }
@@ -126,7 +126,7 @@ TEST_CASE("repair: a member whose log is damaged too is not repaired") {
   RepairGroup::lose_current_file(damaged);
   damaged.disk().damage_for_test(file_ending_in(damaged, ".wal"), 300, 1);
   CHECK(repair_if_damaged(group.cluster, damaged).code() == base::Code::kDataLoss);
-  CHECK(datadir::load_repair_history(damaged.disk(), damaged.config().member_dir()).total == 0);
+  CHECK(datadir::load_past_repairs(damaged.disk(), damaged.config().member_dir()).total == 0);
 }
 
 TEST_CASE("repair: the verdict on a diverged member outlasts a restart, until the store is replaced") {
@@ -168,7 +168,7 @@ TEST_CASE("scrub: it finds a damaged value that no client reads, and a damaged l
   REQUIRE(repair.store_damage() + repair.log_damage() == "");
 
   machine.disk().damage_for_test(file_ending_in(machine, ".wal"), 300, 1);
-  CHECK(group.cluster.world().run_while_not(10s, [&] { return repair.history().total == 1; }));
+  CHECK(group.cluster.world().run_while_not(10s, [&] { return repair.past().total == 1; }));
   CHECK(repair.log_damage().empty());
   group.put_keys(1);
   group.check_all_have_the_keys();
@@ -306,7 +306,7 @@ TEST_CASE("repair: a verdict that cannot be written holds in memory, and is writ
   REQUIRE(group.cluster.world().run_while_not(3s, is_marked));
   machine.cut_power();
   group.repair_and_start(machine);
-  CHECK(machine.node().components().repair.history().recent.back().cause == datadir::divergence_cause(base::Index(7)));
+  CHECK(machine.node().components().repair.past().recent.back().cause == datadir::divergence_cause(base::Index(7)));
   group.check_all_have_the_keys();
 }
 
@@ -357,7 +357,7 @@ TEST_CASE("repair: the first store that had diverged outlasts later repairs") {
 
 TEST_CASE("repair: the back-off doubles, is bounded, and ends after an hour") {
   constexpr int64_t kNowMs = 1'700'000'000'000;
-  datadir::RepairHistory history;
+  datadir::PastRepairs history;
   CHECK((history.backoff(kNowMs) == 0s));
   for (const base::Duration expected : {10s, 20s, 40s, 80s, 160s, 320s, 320s}) {
     history.add({kNowMs, 10'000, "cause", "source", false});

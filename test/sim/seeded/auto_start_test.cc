@@ -350,11 +350,11 @@ void damage_stores(Site& site) {
     if (!settle(site)) return;
     Host& host = site.random_host();
     const base::NodeId id = host.volume().id;
-    const uint64_t repairs = host.node()->components().repair.history().total;
+    const uint64_t repairs = host.node()->components().repair.past().total;
     host.is_held = true;
     if (is_serving) {
       host.node()->components().repair.on_damage({base::Code::kDataLoss, "a row is missing"}, storage::Evidence::kWrongRow);
-      const auto is_repaired = [&] { return host.is_voter() && host.node()->components().repair.history().total > repairs; };
+      const auto is_repaired = [&] { return host.is_voter() && host.node()->components().repair.past().total > repairs; };
       if (!expect(site, "a repair", is_repaired)) return;
     } else {
       host.cut_power();

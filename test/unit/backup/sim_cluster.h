@@ -198,7 +198,7 @@ class SimCluster {
     const base::Result<Report> report = cluster.ok() ? check(*archive, *cluster) : cluster.status();
     if (!report.ok() || !report->restores_newest || report->ranges.back().to.last != applied()) return false;
     const base::Result<std::optional<Tail>> tail = read_tail(*archive, kId, 0);
-    return tail.ok() && compare_with_log(tail->value(), history_, applied()) == HistoryMatch::kOurs;
+    return tail.ok() && compare_with_log(tail->value(), history_, applied()) == LogMatch::kOurs;
   }
 
  private:

@@ -439,7 +439,7 @@ TEST_CASE("found store: one read that fails never leads to a repair") {
       return base::Status(base::Code::kUnavailable, "no peer");
     };
     (void)StartShell::start(config, disk, {open, repair});
-    CHECK(datadir::load_repair_history(*copy, config.member_dir()).total == 0);
+    CHECK(datadir::load_past_repairs(*copy, config.member_dir()).total == 0);
     if (!disk.has_failed()) break;
   }
 }

@@ -26,7 +26,7 @@ TEST_CASE("markers: an exclusion is read back, and can be removed") {
   Directory directory;
   for (const Exclusion& exclusion :
        {Exclusion{Kind::kCopy, "why"}, Exclusion{Kind::kRolledBack, "why", base::Index(77)},
-        Exclusion{Kind::kOtherHistory, "why", base::Index(0), {{"http://a:1", "http://a:2"}, {"https://b:1"}}}}) {
+        Exclusion{Kind::kOtherLineage, "why", base::Index(0), {{"http://a:1", "http://a:2"}, {"https://b:1"}}}}) {
     REQUIRE(directory.markers.set_exclusion(exclusion).ok());
     CHECK((directory.markers.exclusion() == exclusion));
   }
@@ -57,7 +57,7 @@ TEST_CASE("markers: an I/O error at any of them is reported, and their absence i
 TEST_CASE("markers: an exclusion with any text refuses a start") {
   Directory directory;
   CHECK(directory.with("EXCLUDED", "removed\na member's report\nhttp://10.0.0.1:2380\n").exclusion().has_value());
-  CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").exclusion() == Exclusion{Kind::kOtherHistory, "why"}));
+  CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").exclusion() == Exclusion{Kind::kOtherLineage, "why"}));
   for (const char* text : {"", "removed", "log\nwhy\n"}) {
     CHECK(directory.with("EXCLUDED", text).exclusion().has_value());
   }

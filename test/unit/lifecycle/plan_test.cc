@@ -84,7 +84,7 @@ TEST_CASE("plan: damage counts for one repair, and a member that closed in vain 
   Walk walk;
   const event::Damaged damaged{{"a bad checksum"}, /*can_serve=*/true};
   const auto pause_in_service = [&walk] {
-    return datadir::RepairHistory().backoff(0, std::get<action::Run>(walk.next()).failed_repairs);
+    return datadir::PastRepairs().backoff(0, std::get<action::Run>(walk.next()).failed_repairs);
   };
   for (const base::Duration pause : {10s, 20s, 40s, 80s, 160s, 320s, 600s, 600s}) {
     walk.take<action::Run>(damaged);

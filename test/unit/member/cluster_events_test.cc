@@ -1,4 +1,4 @@
-#include "member/history/cluster_events.h"
+#include "member/activity/cluster_events.h"
 
 #include <doctest/doctest.h>
 
@@ -7,7 +7,7 @@ namespace {
 
 std::string changes_between(const ClusterView& before, const ClusterView& after) {
   std::string texts;
-  for (const History::Event& event : events_between(before, after)) texts += (texts.empty() ? "" : "; ") + event.text;
+  for (const ActivityLog::Event& event : events_between(before, after)) texts += (texts.empty() ? "" : "; ") + event.text;
   return texts;
 }
 

@@ -1,10 +1,10 @@
-#include "member/history/collector.h"
+#include "member/activity/collector.h"
 
 #include <doctest/doctest.h>
 
+#include "member/activity/recorder.h"
 #include "member/alarms.h"
 #include "member/engine_commits.h"
-#include "member/history/recorder.h"
 #include "member/integrity/self_repair.h"
 #include "member/maintenance/maintainer.h"
 #include "member/observe/health.h"
@@ -19,8 +19,8 @@ namespace {
 struct Collector : member::FakePeers {
   historypb::ClusterHistory collect() {
     std::vector<historypb::ClusterHistory> results;
-    member::collect_history(machine.environment, membership, recorder, std::chrono::seconds(60),
-                            [&results](const historypb::ClusterHistory& all) { results.push_back(all); });
+    member::collect_activity(machine.environment, membership, recorder, std::chrono::seconds(60),
+                             [&results](const historypb::ClusterHistory& all) { results.push_back(all); });
     time.run_for(std::chrono::seconds(5));
     REQUIRE(results.size() == 1);
     return results[0];
@@ -32,18 +32,18 @@ struct Collector : member::FakePeers {
   member::EngineCommits commits{{backend, machine.environment}};
   member::Maintainer maintainer{{machine.config, machine.environment, store, commits, consensus}};
   member::SelfRepair repair{{machine.config, machine.environment, membership, alarms, store, nullptr}};
-  member::History history;
-  member::HistoryRecorder recorder{{machine.config, machine.environment, consensus, membership, alarms, maintainer, repair},
-                                   history};
+  member::ActivityLog activity;
+  member::ActivityRecorder recorder{{machine.config, machine.environment, consensus, membership, alarms, maintainer, repair},
+                                    activity};
 };
 
 // One sample, which is 100 ms old.
 peer::Answer history_of(uint64_t cluster_id, uint64_t id, int status = 200) {
-  historypb::MemberHistory history;
-  history.set_cluster_id(cluster_id);
-  history.set_id(id);
-  history.add_samples()->set_age_ms(100);
-  return {status, {}, history.SerializeAsString()};
+  historypb::MemberHistory activity;
+  activity.set_cluster_id(cluster_id);
+  activity.set_id(id);
+  activity.add_samples()->set_age_ms(100);
+  return {status, {}, activity.SerializeAsString()};
 }
 
 TEST_CASE("history collector: a member's response is used only if it is that member's history") {
@@ -79,7 +79,7 @@ TEST_CASE("history collector: it needs no quorum, and ages include the wait for 
   Collector collector;
   for (uint64_t id = 1; id <= 5; ++id) collector.add(id, "m" + std::to_string(id));
   collector.answers[5] = history_of(7, 5);
-  collector.history.add(collector.time.clock.now(), {historypb::Event::START, "started", ""});
+  collector.activity.add(collector.time.clock.now(), {historypb::Event::START, "started", ""});
   const historypb::ClusterHistory all = collector.collect();
   REQUIRE(all.members_size() == 5);
   for (int i = 0; i < 5; ++i) {

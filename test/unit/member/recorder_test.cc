@@ -1,4 +1,4 @@
-#include "member/history/recorder.h"
+#include "member/activity/recorder.h"
 
 #include <doctest/doctest.h>
 

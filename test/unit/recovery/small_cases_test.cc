@@ -27,7 +27,7 @@ bool has_sound_quorum(const Kinds& kinds, bool is_auto) {
 void follow_remedies(World& world, size_t kept) {
   if (kept != kNobody) {
     for (const size_t i : kOrders[0]) {
-      if (have_different_histories(world.host(kept).local.own, world.host(i).local.own)) world.move_data_away(i);
+      if (have_different_lineages(world.host(kept).local.own, world.host(i).local.own)) world.move_data_away(i);
     }
     world.settle();
   }
@@ -115,7 +115,7 @@ class Search {
 
   void check_remedies(const World& world, const std::string& path) {
     for (size_t kept = 0; kept <= kNobody && world.serving() < kHosts; ++kept) {
-      if (kept != kNobody && !world.host(kept).local.is_excluded_as(datadir::Exclusion::Kind::kOtherHistory)) continue;
+      if (kept != kNobody && !world.host(kept).local.is_excluded_as(datadir::Exclusion::Kind::kOtherLineage)) continue;
       World next = world;
       follow_remedies(next, kept);
       const bool has_kept = kept == kNobody || (world.host(kept).writes & ~next.host(kept).writes) == 0;

@@ -1,4 +1,4 @@
-// A model of three hosts around the real decisions (recovery/decision.h, histories.h, datadir/lineage.h). Raft is reduced to
+// A model of three hosts around the real decisions (recovery/decision.h, rivals.h, datadir/lineage.h). Raft is reduced to
 // "a majority elects its longest log and copies it". test/e2e/datadir/small_cases_test.py compares it with real processes.
 #pragma once
 
@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "recovery/decision.h"
-#include "recovery/histories.h"
+#include "recovery/rivals.h"
 
 namespace small_world {
 
@@ -222,7 +222,7 @@ class World {
     contacts.reserve(kHosts);
     for (size_t to = 0; to < kHosts; ++to) contacts.push_back(ask(i, to));
     const Decision decision = recovery::decide(host.local, contacts);
-    host.needs_choice = decision.meets_other_history || decision.remedy.find("move the data") != std::string::npos;
+    host.needs_choice = decision.meets_other_lineage || decision.remedy.find("move the data") != std::string::npos;
     host.needs_quorum = decision.remedy == recovery::kQuorumRemedy;
     const bool had_given_way = !std::exchange(host.local.gave_way, decision.gives_way ? "yes" : "").empty();
     switch (decision.action) {

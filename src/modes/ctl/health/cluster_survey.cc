@@ -214,7 +214,7 @@ class ClusterSurvey {
     for (MemberProbe& probe : probes_) {
       if (!probe.responds()) probe.explain_silence();
       if (!probe.failure().error.starts_with(kWaitingPrefix)) continue;
-      facts_.addresses.push_back({AddressProblem::Kind::kOtherHistory, 0, probe.url(), probe.failure().error});
+      facts_.addresses.push_back({AddressProblem::Kind::kOtherLineage, 0, probe.url(), probe.failure().error});
     }
     facts_.observer_certificates = read_own_certificate(setup_.config.tls.certificate);
     facts_.unix_s = wall_clock_ms() / 1000;

@@ -1,4 +1,4 @@
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 
 #include <doctest/doctest.h>
 
@@ -16,20 +16,20 @@ TEST_CASE("repair history: the pause doubles with each repair within an hour") {
        {Row{0, 0, 0, 0}, Row{1, 1000, 0, 1000}, Row{1, 1, 0, 250}, Row{3, 1000, 0, 4000}, Row{3, 1000, 1500, 2500},
         Row{3, 1000, 5000, 0}, Row{9, 1000, 0, 32'000}, Row{3, 400'000, 0, 600'000}, Row{1, 1000, -50'000, 1000}}) {
     constexpr int64_t kEndMs = 1'700'000'000'000;
-    RepairHistory history;
-    history.add({kEndMs - 3'700'000, 1000, "over an hour earlier", "", false});
-    for (int i = 0; i < row.repairs; ++i) history.add({kEndMs, row.took_ms, "", "", false});
-    CHECK(history.backoff(kEndMs + row.ago_ms).count() == row.pause_ms * 1'000'000);
+    PastRepairs past;
+    past.add({kEndMs - 3'700'000, 1000, "over an hour earlier", "", false});
+    for (int i = 0; i < row.repairs; ++i) past.add({kEndMs, row.took_ms, "", "", false});
+    CHECK(past.backoff(kEndMs + row.ago_ms).count() == row.pause_ms * 1'000'000);
   }
 }
 
 TEST_CASE("repair history: the file keeps the total and the last 16 repairs, and a malformed one does no harm") {
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, "/m").ok());
-  RepairHistory saved;
+  PastRepairs saved;
   for (int i = 1; i <= 20; ++i) saved.add({i, 5, "bad \xff", "member m2", true});
-  REQUIRE(save_repair_history(disk, "/m", saved).ok());
-  const RepairHistory loaded = load_repair_history(disk, "/m");
+  REQUIRE(save_past_repairs(disk, "/m", saved).ok());
+  const PastRepairs loaded = load_past_repairs(disk, "/m");
   CHECK(loaded.total == 20);
   REQUIRE(loaded.recent.size() == 16);
   CHECK(loaded.recent[0].unix_ms == 5);
@@ -37,7 +37,7 @@ TEST_CASE("repair history: the file keeps the total and the last 16 repairs, and
   CHECK(loaded.recent[0].replays_log);
   for (const char* text : {"", "[]", R"({"recent":7})", R"({"recent":[7,{"unix_ms":9223372036854775807,"took_ms":-1}]})"}) {
     REQUIRE(io::write_file_durably(disk, "/m/repairs.json", text).ok());
-    CHECK(load_repair_history(disk, "/m").backoff(1'700'000'000'000).count() == 0);
+    CHECK(load_past_repairs(disk, "/m").backoff(1'700'000'000'000).count() == 0);
   }
 }
 

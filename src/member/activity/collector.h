@@ -11,14 +11,14 @@
 
 namespace member {
 
-class HistoryRecorder;
+class ActivityRecorder;
 
 // On the peer port, with the query ?range_s=N; returns a MemberHistory.
-inline constexpr std::string_view kHistoryPage = "/members/history";
+inline constexpr std::string_view kActivityPage = "/members/history";
 
 // Calls `done` once, within a few seconds. All ages refer to the moment of that call.
 // REQUIRES: `environment` has a member client.
-void collect_history(const Environment& environment, const cluster::Membership& membership, HistoryRecorder& recorder,
-                     std::chrono::seconds range, std::function<void(const historypb::ClusterHistory&)> done);
+void collect_activity(const Environment& environment, const cluster::Membership& membership, ActivityRecorder& recorder,
+                      std::chrono::seconds range, std::function<void(const historypb::ClusterHistory&)> done);
 
 }  // namespace member

@@ -1,4 +1,4 @@
-#include "member/history/recorder.h"
+#include "member/activity/recorder.h"
 
 #include <algorithm>
 #include <limits>
@@ -24,7 +24,7 @@ namespace member {
 namespace {
 
 constexpr base::Duration kSampleSpanMin = std::chrono::seconds(1);
-constexpr base::Duration kSampleSpanMax = 2 * History::kSampleInterval;
+constexpr base::Duration kSampleSpanMax = 2 * ActivityLog::kSampleInterval;
 constexpr base::Duration kProcessMeasurementLead = std::chrono::seconds(1);  // before the sample ends
 constexpr std::string_view kMethodsWithFailures[] = {"/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put",
                                                      "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn",
@@ -59,49 +59,49 @@ uint32_t p99_us_between(std::span<const double> bounds, std::span<const uint64_t
   return saturated(1e6 * lower + 0.5);
 }
 
-base::Instant HistoryRecorder::now() const { return parts_.environment.loop.clock().now(); }
+base::Instant ActivityRecorder::now() const { return parts_.environment.loop.clock().now(); }
 
-void HistoryRecorder::start() {
+void ActivityRecorder::start() {
   is_running_ = true;
   last_ = read_metrics();
   measure_process();
   record_repairs();
-  history_.add(now(), {historypb::Event::START, parts_.config.name + " started", ""});
+  activity_.add(now(), {historypb::Event::START, parts_.config.name + " started", ""});
   poll();
 }
 
-void HistoryRecorder::on_ready() {
+void ActivityRecorder::on_ready() {
   view_ = current_view();
   // The first leader counts as an election.
   ClusterView before = *view_;
   before.leader = base::kNoNode;
   before.term = 0;
-  for (History::Event& event : events_between(before, *view_)) history_.add(now(), std::move(event));
+  for (ActivityLog::Event& event : events_between(before, *view_)) activity_.add(now(), std::move(event));
 }
 
-void HistoryRecorder::stop(const std::string& damage) {
+void ActivityRecorder::stop(const std::string& damage) {
   if (!std::exchange(is_running_, false)) return;
   finish_sample();
   if (damage.empty()) return;
-  history_.add(now(), {historypb::Event::REPAIR, parts_.config.name + " closed for a repair: " + damage, ""});
+  activity_.add(now(), {historypb::Event::REPAIR, parts_.config.name + " closed for a repair: " + damage, ""});
 }
 
-historypb::MemberHistory HistoryRecorder::report(base::Duration range) {
+historypb::MemberHistory ActivityRecorder::report(base::Duration range) {
   if (is_running_) record_changes();
   const Reading reading = read_metrics();
-  const std::optional<History::Sample> unfinished = is_running_ ? sample_until(reading) : std::nullopt;
-  historypb::MemberHistory out = history_.report(reading.at, range, unfinished ? &*unfinished : nullptr);
+  const std::optional<ActivityLog::Sample> unfinished = is_running_ ? sample_until(reading) : std::nullopt;
+  historypb::MemberHistory out = activity_.report(reading.at, range, unfinished ? &*unfinished : nullptr);
   out.set_cluster_id(parts_.membership.cluster_id());
   out.set_id(parts_.consensus.id().value());
   out.set_has_backup(parts_.maintainer.backup() != nullptr);
   return out;
 }
 
-void HistoryRecorder::poll() {
+void ActivityRecorder::poll() {
   if (!is_running_) return;
   record_repairs();
   record_changes();
-  const base::Duration left = last_.at + History::kSampleInterval - now();
+  const base::Duration left = last_.at + ActivityLog::kSampleInterval - now();
   if (left <= kProcessMeasurementLead && !std::exchange(is_process_measured_, true)) measure_process();
   if (left <= base::Duration::zero()) finish_sample();
   parts_.environment.loop.after(kPollInterval, [this] { poll(); });
@@ -110,29 +110,29 @@ void HistoryRecorder::poll() {
 // --- events ---
 
 // The repairs are read from the data directory, so they include those of earlier processes.
-void HistoryRecorder::record_repairs() {
-  const datadir::RepairHistory& repairs = parts_.repair.history();
+void ActivityRecorder::record_repairs() {
+  const datadir::PastRepairs& repairs = parts_.repair.past();
   if (std::exchange(repairs_recorded_, repairs.total) == repairs.total) return;
   const std::string& name = parts_.config.name;
   const int64_t unix_ms = parts_.environment.loop.clock().unix_ns() / 1'000'000;
   for (const datadir::RepairRecord& repair : repairs.recent) {
     const std::chrono::milliseconds age(unix_ms - std::clamp<int64_t>(repair.unix_ms, 0, unix_ms));
-    history_.add(now() - age, {historypb::Event::REPAIR, name + " was repaired from " + repair.source + ": " + repair.cause,
-                               "repair of " + name + " at " + std::to_string(repair.unix_ms)});
+    activity_.add(now() - age, {historypb::Event::REPAIR, name + " was repaired from " + repair.source + ": " + repair.cause,
+                                "repair of " + name + " at " + std::to_string(repair.unix_ms)});
   }
 }
 
-void HistoryRecorder::record_changes() {
+void ActivityRecorder::record_changes() {
   if (!view_) return;
   ClusterView view = current_view();
-  for (History::Event& event : events_between(*view_, view)) {
+  for (ActivityLog::Event& event : events_between(*view_, view)) {
     base::log::notice(event.text);
-    history_.add(now(), std::move(event));
+    activity_.add(now(), std::move(event));
   }
   view_ = std::move(view);
 }
 
-ClusterView HistoryRecorder::current_view() {
+ClusterView ActivityRecorder::current_view() {
   ClusterView view{{}, parts_.leader(), parts_.consensus.term().value(), parts_.alarms.all()};
   if (view.leader == base::kNoNode && view_) view.term = view_->term;
   const peer::Transport* const peers = parts_.environment.peers;
@@ -147,7 +147,7 @@ ClusterView HistoryRecorder::current_view() {
 // --- samples ---
 
 // Reading /proc takes milliseconds if there are many connections, so a worker does it.
-void HistoryRecorder::measure_process() {
+void ActivityRecorder::measure_process() {
   const Environment& environment = parts_.environment;
   base::Worker& worker = environment.side_workers.empty() ? environment.helper : *environment.side_workers.front();
   const auto figures = std::make_shared<base::metrics::ProcessFigures>();
@@ -161,7 +161,7 @@ void HistoryRecorder::measure_process() {
   worker.submit([figures] { *figures = base::metrics::read_process_figures(); }, on_measured);
 }
 
-HistoryRecorder::Reading HistoryRecorder::read_metrics() const {
+ActivityRecorder::Reading ActivityRecorder::read_metrics() const {
   Reading reading;
   reading.at = now();
   for (const auto& [labels, histogram] : parts_.environment.metrics.request_durations()) {
@@ -179,11 +179,11 @@ HistoryRecorder::Reading HistoryRecorder::read_metrics() const {
   return reading;
 }
 
-std::optional<History::Sample> HistoryRecorder::sample_until(const Reading& reading) const {
+std::optional<ActivityLog::Sample> ActivityRecorder::sample_until(const Reading& reading) const {
   const base::Duration span = reading.at - last_.at;
   if (span < kSampleSpanMin || span > kSampleSpanMax) return std::nullopt;
   const Metrics& metrics = parts_.environment.metrics;
-  History::Sample sample;
+  ActivityLog::Sample sample;
   sample.begin = last_.at;
   sample.end = reading.at;
   sample.reads = saturated(observations_in(reading.reads) - observations_in(last_.reads));
@@ -204,9 +204,9 @@ std::optional<History::Sample> HistoryRecorder::sample_until(const Reading& read
   return sample;
 }
 
-void HistoryRecorder::finish_sample() {
+void ActivityRecorder::finish_sample() {
   Reading reading = read_metrics();
-  if (const std::optional<History::Sample> sample = sample_until(reading)) history_.add(*sample);
+  if (const std::optional<ActivityLog::Sample> sample = sample_until(reading)) activity_.add(*sample);
   last_ = std::move(reading);
   is_process_measured_ = false;
 }

@@ -1,4 +1,4 @@
-#include "datadir/repair/repair_history.h"
+#include "datadir/repair/past_repairs.h"
 
 #include <algorithm>
 
@@ -9,12 +9,12 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr size_t kHistoryBytesMax = 256u << 10;
+constexpr size_t kRepairsBytesMax = 256u << 10;
 constexpr base::Duration kBackoffWindow = std::chrono::hours(1);
 constexpr base::Duration kBackoffUnitMin = milliseconds(250);
 constexpr size_t kBackoffDoublingsMax = 5;
 
-std::string history_path(const std::string& member_dir) { return member_dir + "/repairs.json"; }
+std::string repairs_path(const std::string& member_dir) { return member_dir + "/repairs.json"; }
 
 base::Duration doubled(base::Duration took, int times) {
   base::Duration pause = std::max(took, kBackoffUnitMin);
@@ -32,18 +32,18 @@ int64_t number_in(const nlohmann::json& object, const char* name) {
 
 }  // namespace
 
-void RepairHistory::add(RepairRecord repair) {
+void PastRepairs::add(RepairRecord repair) {
   ++total;
   recent.push_back(std::move(repair));
   if (recent.size() > kRepairsListedMax) recent.erase(recent.begin());
 }
 
-size_t RepairHistory::count_within(base::Duration span, int64_t now_unix_ms) const {
+size_t PastRepairs::count_within(base::Duration span, int64_t now_unix_ms) const {
   const auto is_within = [&](const RepairRecord& repair) { return milliseconds(now_unix_ms - repair.unix_ms) < span; };
   return static_cast<size_t>(std::ranges::count_if(recent, is_within));
 }
 
-base::Duration RepairHistory::backoff(int64_t now_unix_ms, const FailedRepairs& failed) const {
+base::Duration PastRepairs::backoff(int64_t now_unix_ms, const FailedRepairs& failed) const {
   const base::Duration after_failure = failed.cost ? doubled(*failed.cost, failed.closings) : base::Duration(0);
   const size_t count = count_within(kBackoffWindow, now_unix_ms);
   if (count == 0) return after_failure;
@@ -54,33 +54,33 @@ base::Duration RepairHistory::backoff(int64_t now_unix_ms, const FailedRepairs& 
   return std::max(after_failure, delay - passed);
 }
 
-RepairHistory load_repair_history(io::Disk& disk, const std::string& member_dir) {
-  RepairHistory history;
-  const base::Result<std::string> bytes = io::read_file(disk, history_path(member_dir), kHistoryBytesMax);
-  if (!bytes.ok()) return history;
+PastRepairs load_past_repairs(io::Disk& disk, const std::string& member_dir) {
+  PastRepairs past;
+  const base::Result<std::string> bytes = io::read_file(disk, repairs_path(member_dir), kRepairsBytesMax);
+  if (!bytes.ok()) return past;
   const nlohmann::json file = base::parse_json(*bytes);
   const auto recent = file.find("recent");
-  if (recent == file.end() || !recent->is_array()) return history;
+  if (recent == file.end() || !recent->is_array()) return past;
   for (const nlohmann::json& item : *recent) {
     const auto replays = item.find("replays_log");
-    history.add({number_in(item, "unix_ms"), number_in(item, "took_ms"), base::string_field(item, "cause"),
-                 base::string_field(item, "source"), replays != item.end() && *replays == true});
+    past.add({number_in(item, "unix_ms"), number_in(item, "took_ms"), base::string_field(item, "cause"),
+              base::string_field(item, "source"), replays != item.end() && *replays == true});
   }
-  history.total = std::max(history.total, static_cast<uint64_t>(number_in(file, "total")));
-  return history;
+  past.total = std::max(past.total, static_cast<uint64_t>(number_in(file, "total")));
+  return past;
 }
 
-base::Status save_repair_history(io::Disk& disk, const std::string& member_dir, const RepairHistory& history) {
+base::Status save_past_repairs(io::Disk& disk, const std::string& member_dir, const PastRepairs& past) {
   nlohmann::json recent = nlohmann::json::array();
-  for (const RepairRecord& repair : history.recent) {
+  for (const RepairRecord& repair : past.recent) {
     recent.push_back({{"unix_ms", repair.unix_ms},
                       {"took_ms", repair.took_ms},
                       {"cause", repair.cause},
                       {"source", repair.source},
                       {"replays_log", repair.replays_log}});
   }
-  const nlohmann::json file{{"total", history.total}, {"recent", std::move(recent)}};
-  return io::write_file_durably(disk, history_path(member_dir), base::dump_json(file, 2) + "\n");
+  const nlohmann::json file{{"total", past.total}, {"recent", std::move(recent)}};
+  return io::write_file_durably(disk, repairs_path(member_dir), base::dump_json(file, 2) + "\n");
 }
 
 }  // namespace datadir

@@ -1,5 +1,5 @@
 // Which sequences of timelines are rewinds, and when a URL with several clusters has one current cluster.
-#include "backup/lineage.h"
+#include "backup/ancestry.h"
 
 #include <doctest/doctest.h>
 

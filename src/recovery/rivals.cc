@@ -1,4 +1,4 @@
-#include "recovery/histories.h"
+#include "recovery/rivals.h"
 
 #include <absl/strings/str_join.h>
 
@@ -59,7 +59,7 @@ std::set<std::string> member_names(const Report& report) {
   return names;
 }
 
-std::string describe_history(const Report& report) {
+std::string describe_rival(const Report& report) {
   // The store of a member that was killed is behind its log.
   const std::string revision =
       std::to_string(report.revision) + (report.runs() || report.lineage.is_pending ? "" : " or later");
@@ -70,7 +70,7 @@ std::string describe_history(const Report& report) {
 
 }  // namespace
 
-bool have_different_histories(const Report& a, const Report& b) {
+bool have_different_lineages(const Report& a, const Report& b) {
   if (a.cluster_id == 0 || b.cluster_id == 0) return false;
   if (a.cluster_id != b.cluster_id) return !was_restored_with(a, b) && !was_restored_with(b, a);
   if (a.lineage.has_begun() && b.lineage.has_begun()) {
@@ -83,7 +83,7 @@ bool is_rival(const Report& own, bool is_served, const Contact& contact) {
   if (!contact.answer.ok() || own.is_same_process(*contact.answer)) return false;
   const Report& other = *contact.answer;
   const bool run_on_copies = own.id == other.id && own.leader == own.id && other.leader == other.id;
-  return (have_different_histories(own, other) || run_on_copies || (!is_served && has_never_known(other, own))) &&
+  return (have_different_lineages(own, other) || run_on_copies || (!is_served && has_never_known(other, own))) &&
          is_configured_with(own, contact);
 }
 
@@ -102,9 +102,9 @@ bool must_stop(const Report& own, bool is_served, const Contact& contact) {
   return is_rival(own, is_served, contact) && (is_served ? gives_way(own, contact) : contact.answer->serves());
 }
 
-std::string describe_histories(const Report& own, const Contact& rival) {
-  return "different histories: " + own.name + " has " + describe_history(own) + ", and " + rival.label() +
-         " has another history, " + describe_history(*rival.answer) +
+std::string describe_rivals(const Report& own, const Contact& rival) {
+  return "different histories: " + own.name + " has " + describe_rival(own) + ", and " + rival.label() +
+         " has another history, " + describe_rival(*rival.answer) +
          (has_never_known(*rival.answer, own) ? ", which has gone back to before " + own.name + " joined" : "");
 }
 

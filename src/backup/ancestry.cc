@@ -1,4 +1,4 @@
-#include "backup/lineage.h"
+#include "backup/ancestry.h"
 
 #include <algorithm>
 

@@ -34,7 +34,7 @@ struct FailedRepairs {
   int closings = 0;                    // how often the member has left service for one
 };
 
-struct RepairHistory {
+struct PastRepairs {
   uint64_t total = 0;
   std::vector<RepairRecord> recent;  // oldest first
 
@@ -46,7 +46,7 @@ struct RepairHistory {
   base::Duration backoff(int64_t now_unix_ms, const FailedRepairs& failed = {}) const;
 };
 
-RepairHistory load_repair_history(io::Disk& disk, const std::string& member_dir);
-base::Status save_repair_history(io::Disk& disk, const std::string& member_dir, const RepairHistory& history);
+PastRepairs load_past_repairs(io::Disk& disk, const std::string& member_dir);
+base::Status save_past_repairs(io::Disk& disk, const std::string& member_dir, const PastRepairs& past);
 
 }  // namespace datadir

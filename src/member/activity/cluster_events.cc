@@ -1,4 +1,4 @@
-#include "member/history/cluster_events.h"
+#include "member/activity/cluster_events.h"
 
 #include <algorithm>
 #include <utility>
@@ -8,14 +8,14 @@
 namespace member {
 namespace {
 
-using HistoryEvents = std::vector<History::Event>;
+using ActivityEvents = std::vector<ActivityLog::Event>;
 
 std::string name_in_view(const ClusterView& view, base::NodeId id) {
   const auto found = view.members.find(id);
   return found == view.members.end() || found->second.name.empty() ? base::hex(id.value()) : found->second.name;
 }
 
-void add_member_events(const ClusterView& before, const ClusterView& after, HistoryEvents& events) {
+void add_member_events(const ClusterView& before, const ClusterView& after, ActivityEvents& events) {
   const auto add = [&events](const ClusterView& view, base::NodeId id, const std::string& what) {
     events.push_back(
         {historypb::Event::MEMBERSHIP, "Member " + name_in_view(view, id) + " " + what, base::hex(id.value()) + " " + what});
@@ -37,7 +37,7 @@ void add_member_events(const ClusterView& before, const ClusterView& after, Hist
   }
 }
 
-void add_alarm_events(const ClusterView& with, const ClusterView& without, const char* what, HistoryEvents& events) {
+void add_alarm_events(const ClusterView& with, const ClusterView& without, const char* what, ActivityEvents& events) {
   for (const Alarm& alarm : with.alarms) {
     if (without.alarms.contains(alarm)) continue;
     const std::string where = alarm.member == base::kNoNode ? "" : " for " + name_in_view(with, alarm.member);
@@ -47,8 +47,8 @@ void add_alarm_events(const ClusterView& with, const ClusterView& without, const
 
 }  // namespace
 
-std::vector<History::Event> events_between(const ClusterView& before, const ClusterView& after) {
-  HistoryEvents events;
+std::vector<ActivityLog::Event> events_between(const ClusterView& before, const ClusterView& after) {
+  ActivityEvents events;
   add_member_events(before, after, events);
   if (after.leader == base::kNoNode) {
     if (before.leader != base::kNoNode) events.push_back({historypb::Event::ELECTION, "No leader", ""});

@@ -1,4 +1,4 @@
-#include "datadir/proof/same_history.h"
+#include "datadir/proof/log_match.h"
 
 #include <absl/container/flat_hash_set.h>
 #include <absl/hash/hash.h>

@@ -10,8 +10,8 @@
 
 #include "base/ids.h"
 #include "history.pb.h"
+#include "member/activity/activity_log.h"
 #include "member/alarms.h"
-#include "member/history/history.h"
 
 namespace member {
 
@@ -28,7 +28,7 @@ struct ClusterView {
   std::set<Alarm> alarms;
 };
 
-std::vector<History::Event> events_between(const ClusterView& before, const ClusterView& after);
+std::vector<ActivityLog::Event> events_between(const ClusterView& before, const ClusterView& after);
 
 // Members that report the same text within this time have seen the same event.
 inline constexpr std::chrono::milliseconds kSameEventWindow{5000};

@@ -1,4 +1,4 @@
-#include "web/history_pages.h"
+#include "web/activity_pages.h"
 
 #include <optional>
 #include <utility>
@@ -6,8 +6,8 @@
 #include "auth/errors.h"
 #include "browse.pb.h"
 #include "member/access/access.h"
-#include "member/history/collector.h"
-#include "member/history/recorder.h"
+#include "member/activity/collector.h"
+#include "member/activity/recorder.h"
 #include "web/gateway.h"
 #include "web/rest/rest.h"
 #include "web/rest/rest_request.h"
@@ -17,9 +17,9 @@ namespace web {
 namespace {
 
 // The range that a request asks for, or nullopt after refusing the request.
-std::optional<std::chrono::seconds> admit_history_request(rpc::HttpCall& call, const Target& target,
-                                                          const rpc::Metadata& headers) {
-  constexpr int64_t kSecondsMax = member::History::kRetention / std::chrono::seconds(1);
+std::optional<std::chrono::seconds> admit_activity_request(rpc::HttpCall& call, const Target& target,
+                                                           const rpc::Metadata& headers) {
+  constexpr int64_t kSecondsMax = member::ActivityLog::kRetention / std::chrono::seconds(1);
   const base::Result<int64_t> seconds = read_number(target, "range_s", kSecondsMax);
   if (call.request().method != "GET") {
     finish_with(call, headers, method_not_allowed("GET"));
@@ -31,7 +31,7 @@ std::optional<std::chrono::seconds> admit_history_request(rpc::HttpCall& call, c
   return std::nullopt;
 }
 
-rpc::HttpResponse history_error(const base::Status& status) {
+rpc::HttpResponse activity_error(const base::Status& status) {
   return plain_error(rest_status(status), std::string(status.text()));
 }
 
@@ -43,12 +43,12 @@ bool is_user(member::Access& access, const std::string& members_response) {
   return access.check_user(caller).ok();
 }
 
-rpc::HttpResponse history_response(const historypb::ClusterHistory& history) {
+rpc::HttpResponse activity_response(const historypb::ClusterHistory& activity) {
   wire::JsonTypes types;
   std::string json;
   const base::Status written =
-      wire::message_to_json(history.SerializeAsString(), types.get(*historypb::ClusterHistory::descriptor()), {}, &json);
-  if (!written.ok()) return history_error(written);
+      wire::message_to_json(activity.SerializeAsString(), types.get(*historypb::ClusterHistory::descriptor()), {}, &json);
+  if (!written.ok()) return activity_error(written);
   rpc::HttpResponse response = with_body("application/json", std::move(json));
   response.headers.add("Cache-Control", "no-store");
   return response;
@@ -56,33 +56,33 @@ rpc::HttpResponse history_response(const historypb::ClusterHistory& history) {
 
 }  // namespace
 
-bool HistoryPages::serve_peer(const std::shared_ptr<rpc::HttpCall>& call) {
-  if (!call->request().target.starts_with(member::kHistoryPage)) return false;
+bool ActivityPages::serve_peer(const std::shared_ptr<rpc::HttpCall>& call) {
+  if (!call->request().target.starts_with(member::kActivityPage)) return false;
   const Target target = parse_target(call->request().target);
-  if (target.path != member::kHistoryPage) return false;
-  if (const std::optional<std::chrono::seconds> range = admit_history_request(*call, target, {})) {
+  if (target.path != member::kActivityPage) return false;
+  if (const std::optional<std::chrono::seconds> range = admit_activity_request(*call, target, {})) {
     call->finish(with_body("application/protobuf", parts_.recorder.report(*range).SerializeAsString()));
   }
   return true;
 }
 
-void HistoryPages::serve_cluster(rpc::LocalCalls& services, const std::shared_ptr<rpc::HttpCall>& call, const Target& target,
-                                 const rpc::Metadata& headers) {
-  const std::optional<std::chrono::seconds> range = admit_history_request(*call, target, headers);
+void ActivityPages::serve_cluster(rpc::LocalCalls& services, const std::shared_ptr<rpc::HttpCall>& call, const Target& target,
+                                  const rpc::Metadata& headers) {
+  const std::optional<std::chrono::seconds> range = admit_activity_request(*call, target, headers);
   if (!range) return;
   const auto respond = [call, headers](rpc::HttpResponse response) { finish_with(*call, headers, std::move(response)); };
   base::Result<rpc::LocalCaller> caller = gateway_caller(call->request(), /*by_certificate=*/true);
-  if (!caller.ok()) return respond(history_error(caller.status()));
+  if (!caller.ok()) return respond(activity_error(caller.status()));
   const auto on_checked = [this, respond, seconds = *range](const rpc::LocalAnswer& answer) {
-    if (!answer.status.ok()) return respond(history_error(answer.status));
-    if (!is_user(parts_.access, answer.message)) return respond(history_error(auth::errors::denied()));
+    if (!answer.status.ok()) return respond(activity_error(answer.status));
+    if (!is_user(parts_.access, answer.message)) return respond(activity_error(auth::errors::denied()));
     if (collections_ >= kCollectionsMax) return respond(plain_error(429, "too many requests for the history are pending"));
     ++collections_;
-    member::collect_history(parts_.environment, parts_.membership, parts_.recorder, seconds,
-                            [this, respond](const historypb::ClusterHistory& history) {
-                              --collections_;
-                              respond(history_response(history));
-                            });
+    member::collect_activity(parts_.environment, parts_.membership, parts_.recorder, seconds,
+                             [this, respond](const historypb::ClusterHistory& activity) {
+                               --collections_;
+                               respond(activity_response(activity));
+                             });
   };
   browsepb::MembersRequest check;
   check.set_caller_only(true);

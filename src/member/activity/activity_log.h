@@ -14,7 +14,7 @@
 
 namespace member {
 
-class History {
+class ActivityLog {
  public:
   static constexpr base::Duration kSampleInterval = std::chrono::seconds(10);
   static constexpr base::Duration kRetention = std::chrono::hours(24);

@@ -1,4 +1,4 @@
-#include "member/history/history.h"
+#include "member/activity/activity_log.h"
 
 #include <algorithm>
 #include <utility>
@@ -11,7 +11,7 @@ namespace {
 int64_t whole_ms(base::Duration duration) { return std::chrono::duration_cast<std::chrono::milliseconds>(duration).count(); }
 
 // Extends `point` by a sample that begins where it ends.
-void merge_sample(const History::Sample& sample, base::Instant now, historypb::Sample& point) {
+void merge_sample(const ActivityLog::Sample& sample, base::Instant now, historypb::Sample& point) {
   point.set_age_ms(static_cast<uint32_t>(whole_ms(now - sample.end)));
   point.set_span_ms(point.span_ms() + static_cast<uint32_t>(whole_ms(sample.end - sample.begin)));
   point.set_reads(point.reads() + sample.reads);
@@ -28,13 +28,13 @@ void merge_sample(const History::Sample& sample, base::Instant now, historypb::S
 
 }  // namespace
 
-void History::add(const Sample& sample) {
+void ActivityLog::add(const Sample& sample) {
   VERIFY(samples_.empty() || samples_.back().end <= sample.begin);
   if (samples_.size() == kSamplesMax) samples_.pop_front();
   samples_.push_back(sample);
 }
 
-void History::add(base::Instant when, Event event) {
+void ActivityLog::add(base::Instant when, Event event) {
   std::deque<TimedEvent>& events = events_[event.kind];
   const auto is_same = [&event](const TimedEvent& known) { return known.event.identity == event.identity; };
   if (!event.identity.empty() && std::ranges::any_of(events, is_same)) return;
@@ -43,7 +43,7 @@ void History::add(base::Instant when, Event event) {
   events.push_back({when, std::move(event)});
 }
 
-historypb::MemberHistory History::report(base::Instant now, base::Duration range, const Sample* unfinished) const {
+historypb::MemberHistory ActivityLog::report(base::Instant now, base::Duration range, const Sample* unfinished) const {
   range = std::clamp(range, kSampleInterval, kRetention);
   const base::Duration step = range / static_cast<int64_t>(kPointsPerReport);
   // Steps are counted from the clock's start, so that a point keeps its value from one report to the next.

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "member/history/cluster_events.h"
-#include "member/history/history.h"
+#include "member/activity/activity_log.h"
+#include "member/activity/cluster_events.h"
 
 namespace cluster {
 struct Config;
@@ -32,7 +32,7 @@ class SelfRepair;
 // 0.
 uint32_t p99_us_between(std::span<const double> bounds, std::span<const uint64_t> before, std::span<const uint64_t> after);
 
-class HistoryRecorder {
+class ActivityRecorder {
  public:
   static constexpr base::Duration kPollInterval = std::chrono::milliseconds(250);
 
@@ -50,7 +50,7 @@ class HistoryRecorder {
   };
 
   // `history` outlives this, and the core loop does not run once this is gone.
-  HistoryRecorder(Parts parts, History& history) : parts_(std::move(parts)), history_(history) {}
+  ActivityRecorder(Parts parts, ActivityLog& activity) : parts_(std::move(parts)), activity_(activity) {}
 
   void start();
   // Changes of the cluster are recorded from now on. Earlier ones are old entries that the member catches up with.
@@ -76,11 +76,11 @@ class HistoryRecorder {
   void measure_process();
   Reading read_metrics() const;
   // From the last reading to `reading`; nullopt if that is too short for a rate, or the process was suspended meanwhile.
-  std::optional<History::Sample> sample_until(const Reading& reading) const;
+  std::optional<ActivityLog::Sample> sample_until(const Reading& reading) const;
   void finish_sample();
 
   const Parts parts_;
-  History& history_;
+  ActivityLog& activity_;
   bool is_running_ = false;
   Reading last_;
   std::optional<ClusterView> view_;  // nullopt: not ready yet

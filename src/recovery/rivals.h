@@ -9,7 +9,7 @@
 namespace recovery {
 
 // Symmetric. False if either has no log that could run.
-bool have_different_histories(const Report& a, const Report& b);
+bool have_different_lineages(const Report& a, const Report& b);
 
 // Whether `contact` holds a different history, and is configured as a member of the same cluster. `is_served`: the history of
 // `own` has a leader.
@@ -23,6 +23,6 @@ bool gives_way(const Report& own, const Contact& rival);
 bool must_stop(const Report& own, bool is_served, const Contact& contact);
 
 // Both histories, each with its members, revision and origin.
-std::string describe_histories(const Report& own, const Contact& rival);
+std::string describe_rivals(const Report& own, const Contact& rival);
 
 }  // namespace recovery

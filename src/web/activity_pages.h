@@ -1,4 +1,4 @@
-// The members' histories (member/history) over HTTP: this member's own on the peer port, and all of them for the console.
+// The members' activity (member/activity) over HTTP: this member's own on the peer port, and all of them for the console.
 // Owner: core loop.
 #pragma once
 
@@ -15,13 +15,13 @@ class Membership;
 
 namespace member {
 class Access;
-class HistoryRecorder;
+class ActivityRecorder;
 struct Environment;
 }  // namespace member
 
 namespace web {
 
-class HistoryPages {
+class ActivityPages {
  public:
   static constexpr size_t kCollectionsMax = 32;  // in progress; further requests get 429
 
@@ -29,12 +29,12 @@ class HistoryPages {
     const member::Environment& environment;
     const cluster::Membership& membership;
     member::Access& access;
-    member::HistoryRecorder& recorder;
+    member::ActivityRecorder& recorder;
   };
   // This outlives the calls.
-  explicit HistoryPages(const Parts& parts) : parts_(parts) {}
+  explicit ActivityPages(const Parts& parts) : parts_(parts) {}
 
-  // Returns false, without responding, if the call is not for member::kHistoryPage.
+  // Returns false, without responding, if the call is not for member::kActivityPage.
   bool serve_peer(const std::shared_ptr<rpc::HttpCall>& call);
   // A historypb.ClusterHistory as JSON, for a caller whom `services` allow to call Browse/Members. `headers` are added to the
   // response.
