@@ -24,6 +24,29 @@ struct Paths {
   std::string store_lock() const { return store() + "/LOCK"; }
   std::string next_store() const { return store() + ".importing"; }      // is being built, to replace the store
   std::string fetched_database() const { return store() + ".fetched"; }  // from a peer, for a repair
+
+  // --- stems of what is set aside (datadir/repair/set_aside.h), besides store() ---
+  std::string displaced_store() const { return store() + ".displaced"; }
+  std::string purged_store() const { return store() + ".purged"; }
+  std::string recent_writes() const { return member + "/recent"; }
+
+  // --- marks (datadir/markers.h) ---
+  std::string next_member_id() const { return beside("next-member-id"); }
+  std::string seen_cluster() const { return beside("seen-cluster"); }
+  std::string first_start() const { return member + "/first-start.json"; }
+  std::string lineage() const { return member + "/LINEAGE"; }
+  std::string exclusion() const { return member + "/EXCLUDED"; }
+  std::string renamed() const { return member + "/RENAMED"; }
+  std::string replaces() const { return member + "/REPLACES"; }
+  std::string repairs() const { return member + "/repairs.json"; }
+  std::string diverged() const { return store() + "/DIVERGED"; }
+  std::string differs() const { return store() + "/" + kDiffersName; }
+  std::string copy() const { return store() + "/" + kCopyName; }
+  // These two are also in stores that are being built, or were set aside.
+  static constexpr const char *kDiffersName = "DIFFERS", *kCopyName = "COPY";
+
+ private:
+  std::string beside(const char* name) const { return member.substr(0, member.rfind('/') + 1) + name; }
 };
 
 }  // namespace cluster

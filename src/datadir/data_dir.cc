@@ -94,8 +94,10 @@ Result<DataDir> create(const cluster::Config& config, io::Disk& disk, discovery:
   return out;
 }
 
-Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask, const FoundStore& store,
-                       storage::Wal::Read log, LegacyStore* legacy) {
+Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask, SurveyedFiles& files,
+                       LegacyStore* legacy) {
+  const FoundStore& store = files.store;
+  storage::Wal::Read& log = files.log.value();
   Status checked = legacy->inspect(disk, config, ask, store, log.contents);
   if (checked.ok()) checked = check_releases_for_takeover(disk, config, ask, store, log.contents);
   if (!checked.ok()) return checked;
@@ -112,9 +114,12 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const disc
   out.cluster_id = metadata.clusterid();
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
     // The first start ended before any entry was durable. Nothing was acknowledged, so the bootstrap can be repeated.
-    Result<discovery::Bootstrap> identity = config.is_auto()
-                                                ? Markers(disk, config.member_dir()).first_start()
-                                                : discovery::bootstrap(config, ask, nullptr, discovery::LogState::kEmpty);
+    Result<discovery::Bootstrap> identity = Status(Code::kDataLoss, "cannot read " + config.paths().first_start());
+    if (!config.is_auto()) {
+      identity = discovery::bootstrap(config, ask, nullptr, discovery::LogState::kEmpty);
+    } else if (files.marks.first_start) {
+      identity = *files.marks.first_start;
+    }
     if (!identity.ok()) return identity.status();
     if (identity->self != out.self || identity->cluster_id != out.cluster_id) {
       return Status(Code::kInvalidArgument,
@@ -183,6 +188,7 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   const std::string store_dir = config.paths().store();
   if (had_log && store.kind == FoundStore::Kind::kDatabase) {
     if (Status taken = take_over(store, disk, config.paths(), legacy); !taken.ok()) return taken;
+    out->marks.store = {};
     if (config.db_file_interval.count() <= 0) {
       base::log::warn(
           "does any script, init container or backup look at member/snap/db? Then set --db-file-interval, or the "
@@ -198,6 +204,7 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   (void)io::remove_tree(disk, config.paths().next_store());
   const bool lacks_snapshot = store.head.is_installing || store.head.index < out->snapshot.index;
   if (Status marked = lacks_snapshot ? mark_store_as_copy(disk, store_dir) : Status(); !marked.ok()) return marked;
+  if (lacks_snapshot) out->marks.store.is_copy = true;
   const InstallOptions install{.write_bytes = cluster::plan_memory(config).install_batch};
   Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index, install);
   if (!installed.ok()) return installed;
@@ -209,6 +216,18 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   remove_received_databases(disk, config.snap_dir());
   remove_received_databases(disk, config.member_dir());  // of a repair
   return keep_snap_dir_nonempty(config, disk);
+}
+
+// There is no majority to differ from if the operator has chosen this store, or there is no other.
+Status withdraw_verdicts_if_alone(const cluster::Config& config, io::Disk& disk, DataDir* data) {
+  Marks::OfStore& marks = data->marks.store;
+  if (!marks.divergence && !marks.dispute) return {};
+  const Result<StoreHead> head = read_store_head(*data->engine);
+  if (!head.ok() || (head->members.size() > 1 && !config.force_new_cluster)) return head.status();
+  if (marks.divergence) base::log::warn("starting with a store that was marked as diverged", {{"cause", *marks.divergence}});
+  marks = {.is_copy = marks.is_copy};
+  const Status removed = remove_verdict(disk, config.paths().differs());
+  return removed.ok() ? remove_verdict(disk, config.paths().diverged()) : removed;
 }
 
 }  // namespace
@@ -277,9 +296,10 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   warn_of_unknown_files(config, disk);
   const bool had_log = files.log.has_value();
   LegacyStore legacy;
-  Result<DataDir> out =
-      had_log ? reopen(config, disk, ask, files.store, std::move(*files.log), &legacy) : create_first_log(config, disk, ask);
-  status = out.ok() ? open_store_for_log(config, disk, files.store, had_log, &legacy, &*out) : out.status();
+  Result<DataDir> out = had_log ? reopen(config, disk, ask, files, &legacy) : create_first_log(config, disk, ask);
+  if (!out.ok()) return out;
+  out->marks = std::move(files.marks);
+  status = open_store_for_log(config, disk, files.store, had_log, &legacy, &*out);
   if (!status.ok()) return status;
   const bool is_first_start = !out->bootstrap_members.empty() || !out->existing_members.empty() || !had_log;
   if (is_first_start) {
@@ -294,6 +314,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
                                                 {"local-member-id", base::hex(out->self.value())},
                                                 {"commit-index", out->log.state.commit.value()}});
   }
+  if (Status withdrawn = withdraw_verdicts_if_alone(config, disk, &*out); !withdrawn.ok()) return withdrawn;
   return out;
 }
 

@@ -36,7 +36,8 @@ struct DataDir {
   std::unique_ptr<storage::Wal> wal;
   storage::WalContents log;       // the entries after `snapshot`
   storage::WalSnapshot snapshot;  // index 0: none
-  base::Index forced_after;       // --force-new-cluster has just removed the other members after this entry; 0: not so
+  Marks marks;
+  base::Index forced_after;  // --force-new-cluster has just removed the other members after this entry; 0: not so
 };
 
 // The options with which a member opens its log and its store.

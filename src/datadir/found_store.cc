@@ -13,7 +13,6 @@
 #include "datadir/proof/log_match.h"
 #include "datadir/proof/store_choice.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/divergence_mark.h"
 #include "datadir/snapshot_file.h"
 #include "io/overlay_disk.h"
 #include "mvcc/revision.h"
@@ -190,7 +189,7 @@ struct Candidates {
     if (database_fit.ok()) facts.database = database.head.index < log.start.index ? Database::kBeforeSnapshot : Database::kFits;
     facts.is_snapshot_file = database.is_snapshot_file;
     facts.database_is_complete = database.head.index >= log.state.commit && !log.is_shortened;
-    const Result<bool> has_diverged = io::exists(disk, divergence_mark_path(config.member_dir()));
+    const Result<bool> has_diverged = io::exists(disk, config.paths().diverged());
     if (!has_diverged.ok()) return has_diverged.status();
     facts.store_has_diverged = *has_diverged;
     if (!ours.ok() && !storage::is_damage(ours.status())) facts.store = StoreFacts::Store::kUnreadable;

@@ -19,8 +19,6 @@ using base::NodeId;
 using base::Result;
 using base::Status;
 
-constexpr std::string_view kIdFile = "next-member-id", kLineageFile = "LINEAGE", kRenamedFile = "RENAMED",
-                           kReplacesFile = "REPLACES";
 constexpr size_t kFirstStartBytesMax = 1 << 20;
 // The first line of member/EXCLUDED, by Exclusion::Kind. The reason follows, and then the index or the addresses.
 constexpr std::array<std::string_view, 4> kExclusionNames = {"copy", "rolled-back", "removed", "superseded"};
@@ -45,6 +43,31 @@ Addresses parse_address_lines(std::string_view text) {
   return addresses;
 }
 
+std::vector<std::string> words_of(const std::optional<std::string>& text) {
+  return base::split(base::trimmed(text.value_or("")), ' ');
+}
+
+std::optional<discovery::Bootstrap> parse_first_start(std::string_view text) {
+  FieldReader fields(text);
+  discovery::Bootstrap out;
+  out.self = NodeId(fields.hex("id"));
+  out.cluster_id = fields.hex("clusterID");
+  out.founders = fields.members("founders");
+  out.existing = fields.members("existing");
+  return fields.status().ok() && out.founders.empty() != out.existing.empty() ? std::optional(out) : std::nullopt;
+}
+
+std::optional<std::vector<uint64_t>> parse_replaced(const std::vector<std::string>& words, const std::string& backup_url) {
+  if (words.empty() || words.front() != backup_url_digest(backup_url)) return std::nullopt;
+  std::vector<uint64_t> ids;
+  for (size_t i = 1; i < words.size(); ++i) {
+    const std::optional<uint64_t> id = base::parse_hex(words[i]);
+    if (!id) return std::nullopt;
+    ids.push_back(*id);
+  }
+  return ids;
+}
+
 }  // namespace
 
 Exclusion parse_exclusion(std::string_view text) {
@@ -58,11 +81,34 @@ Exclusion parse_exclusion(std::string_view text) {
 }
 
 bool Markers::is_own_file(std::string_view name) {
-  return name.starts_with(kIdFile) || name.starts_with(kSeenClusterFile) || name.find(kSetAsideInfix) != std::string_view::npos;
+  const cluster::Paths beside{"member"};
+  return name.starts_with(beside.next_member_id()) || name.starts_with(beside.seen_cluster()) ||
+         name.find(kSetAsideInfix) != std::string_view::npos;
 }
 
-std::vector<std::string> Markers::read_words(const std::string& path) const {
-  return base::split(base::trimmed(read_verdict(disk_, path).value_or("")), ' ');
+Marks Markers::read(const std::string& backup_url) const {
+  Marks marks;
+  const auto text_of = [&](const std::string& path) {
+    Result<std::optional<std::string>> text = read_verdict(disk_, path);
+    if (marks.error.ok()) marks.error = text.status();
+    return text.ok() ? std::move(*text) : std::nullopt;
+  };
+  marks.store = {text_of(paths_.diverged()), text_of(paths_.differs()), text_of(paths_.copy()).has_value()};
+  if (marks.store.divergence == "") marks.store.divergence = "the store is marked as diverged by " + paths_.diverged();
+  if (const std::vector<std::string> words = words_of(text_of(paths_.lineage())); words.size() == 2) {
+    marks.lineage_member = NodeId(base::parse_hex(words[0]).value_or(0));
+    marks.lineage = parse_lineage(words[1]);
+  }
+  if (const std::optional<std::string> text = text_of(paths_.exclusion())) marks.exclusion = parse_exclusion(*text);
+  marks.is_renamed = text_of(paths_.renamed()).has_value();
+  marks.replaced_clusters = parse_replaced(words_of(text_of(paths_.replaces())), backup_url);
+  // A member with data runs without the rest, so a bad block in one of them must not stop it.
+  const Result<std::string> first_start = io::read_file(disk_, paths_.first_start(), kFirstStartBytesMax);
+  if (first_start.ok()) marks.first_start = parse_first_start(*first_start);
+  const Result<std::string> seen = io::read_file(disk_, paths_.seen_cluster(), kVerdictBytesMax);
+  if (seen.ok()) marks.seen_addresses = parse_address_lines(*seen);
+  marks.repairs = load_past_repairs(disk_, paths_.member);
+  return marks;
 }
 
 // The log may be all that is left of a member, in a separate --wal-dir.
@@ -74,35 +120,18 @@ Status Markers::write(const std::string& path, const std::string& text) const {
 
 Result<NodeId> Markers::next_member_id(base::Rng& rng) const {
   // Replacing an unreadable id is safe: it has never been used.
-  const uint64_t saved = base::parse_hex(read_verdict(disk_, beside_member(kIdFile)).value_or("")).value_or(0);
+  const Result<std::string> text = io::read_file(disk_, paths_.next_member_id(), kVerdictBytesMax);
+  const uint64_t saved = text.ok() ? base::parse_hex(*text).value_or(0) : 0;
   if (saved != 0) return NodeId(saved);
   const NodeId id(1 + rng.below(INT64_MAX));  // Raft reserves the highest ids and 0.
-  if (Status written = write(beside_member(kIdFile), base::hex(id.value())); !written.ok()) return written;
+  if (Status written = write(paths_.next_member_id(), base::hex(id.value())); !written.ok()) return written;
   return id;
 }
 
-Status Markers::discard_next_member_id() const { return write(beside_member(kIdFile), ""); }
-
-Addresses Markers::seen_addresses() const {
-  return parse_address_lines(read_verdict(disk_, beside_member(kSeenClusterFile)).value_or(""));
-}
+Status Markers::discard_next_member_id() const { return write(paths_.next_member_id(), ""); }
 
 Status Markers::set_seen_addresses(const Addresses& addresses) const {
-  return write(beside_member(kSeenClusterFile), address_lines(addresses));
-}
-
-Result<discovery::Bootstrap> Markers::first_start() const {
-  const Result<std::string> text = io::read_file(disk_, in_member(kFirstStartFile), kFirstStartBytesMax);
-  if (!text.ok()) return text.status();
-  FieldReader fields(*text);
-  discovery::Bootstrap out;
-  out.self = NodeId(fields.hex("id"));
-  out.cluster_id = fields.hex("clusterID");
-  out.founders = fields.members("founders");
-  out.existing = fields.members("existing");
-  if (out.founders.empty() == out.existing.empty()) fields.reject("founders");
-  if (!fields.status().ok()) return fields.status();
-  return out;
+  return write(paths_.seen_cluster(), address_lines(addresses));
 }
 
 Status Markers::set_first_start(const discovery::Bootstrap& bootstrap) const {
@@ -111,73 +140,28 @@ Status Markers::set_first_start(const discovery::Bootstrap& bootstrap) const {
   out["clusterID"] = base::hex(bootstrap.cluster_id);
   out["founders"] = member_array(bootstrap.founders);
   out["existing"] = member_array(bootstrap.existing);
-  return write(in_member(kFirstStartFile), base::dump_json(out));
-}
-
-Lineage Markers::lineage(NodeId self) const {
-  const Result<Lineage> read = read_lineage(self);
-  return read.ok() ? *read : Lineage();
-}
-
-Result<Lineage> Markers::read_lineage(NodeId self) const {
-  const Result<std::string> text = io::read_file(disk_, in_member(kLineageFile), kVerdictBytesMax);
-  if (text.status().cause() == base::Cause::kIoError) return text.status();
-  const std::vector<std::string> words = base::split(base::trimmed(text.ok() ? *text : std::string_view()), ' ');
-  if (words.size() != 2 || (self != base::kNoNode && words[0] != base::hex(self.value()))) return Lineage();
-  return parse_lineage(words[1]);
+  return write(paths_.first_start(), base::dump_json(out));
 }
 
 // A running member calls this, and must not create a directory that was deleted under it.
 Status Markers::set_lineage(NodeId self, const Lineage& lineage) const {
-  if (!lineage.is_known()) return remove_verdict(disk_, in_member(kLineageFile));
-  return io::write_file_durably(disk_, in_member(kLineageFile), base::hex(self.value()) + " " + to_text(lineage) + "\n");
-}
-
-std::optional<Exclusion> Markers::exclusion() const {
-  const std::optional<std::string> text = read_verdict(disk_, in_member(kExclusionFile));
-  return text ? std::optional(parse_exclusion(*text)) : std::nullopt;
+  if (!lineage.is_known()) return remove_verdict(disk_, paths_.lineage());
+  return io::write_file_durably(disk_, paths_.lineage(), base::hex(self.value()) + " " + to_text(lineage) + "\n");
 }
 
 Status Markers::set_exclusion(const std::optional<Exclusion>& exclusion) const {
-  if (!exclusion) return write(in_member(kExclusionFile), "");
+  if (!exclusion) return write(paths_.exclusion(), "");
   std::string text = std::string(kExclusionNames[static_cast<size_t>(exclusion->kind)]) + "\n" + exclusion->reason + "\n";
   if (exclusion->kind == Exclusion::Kind::kRolledBack) text += base::hex(exclusion->acknowledged.value()) + "\n";
-  return write(in_member(kExclusionFile), text + address_lines(exclusion->addresses));
+  return write(paths_.exclusion(), text + address_lines(exclusion->addresses));
 }
 
-Status Markers::check_readable() const {
-  constexpr std::array<std::string_view, 7> kNames = {kLineageFile,     kExclusionFile,  kRenamedFile, kReplacesFile,
-                                                      "store/DIVERGED", "store/DIFFERS", "store/COPY"};
-  for (const std::string_view name : kNames) {
-    Status read = disk_.stat(in_member(name)).status();
-    if (read.ok()) read = io::read_file(disk_, in_member(name), kVerdictBytesMax).status();
-    if (read.cause() == base::Cause::kIoError) return read;
-  }
-  return {};
-}
-
-bool Markers::is_renamed() const { return read_verdict(disk_, in_member(kRenamedFile)).has_value(); }
-
-Status Markers::set_renamed() const {
-  return write(in_member(kRenamedFile), "the cluster id has been replaced since the restore\n");
-}
-
-std::optional<std::vector<uint64_t>> Markers::replaced_clusters(const std::string& backup_url) const {
-  const std::vector<std::string> words = read_words(in_member(kReplacesFile));
-  if (words.empty() || words.front() != backup_url_digest(backup_url)) return std::nullopt;
-  std::vector<uint64_t> ids;
-  for (size_t i = 1; i < words.size(); ++i) {
-    const std::optional<uint64_t> id = base::parse_hex(words[i]);
-    if (!id) return std::nullopt;
-    ids.push_back(*id);
-  }
-  return ids;
-}
+Status Markers::set_renamed() const { return write(paths_.renamed(), "the cluster id has been replaced since the restore\n"); }
 
 Status Markers::set_replaced_clusters(const ReplacedClusters& replaced) const {
   std::string text = backup_url_digest(replaced.backup_url);
   for (const uint64_t id : replaced.ids) text += " " + base::hex(id);
-  return write(in_member(kReplacesFile), text + "\n");
+  return write(paths_.replaces(), text + "\n");
 }
 
 }  // namespace datadir

@@ -1,13 +1,5 @@
-// What is known about a data directory besides its log and its store: a few small files. Blocking; every write is atomic and
-// durable. Verdicts on the store lie inside it (verdict.h).
-//
-//   next-member-id            the random id under which a member without a usable log answers
-//   seen-cluster              the addresses at which an empty member has seen a cluster
-//   member/first-start.json   the founders, or the members of the joined cluster; read while the log is empty
-//   member/LINEAGE            the identity of the log's history (lineage.h)
-//   member/EXCLUDED           why a log that looks sound must not run
-//   member/RENAMED            a restored log has drawn its cluster id
-//   member/REPLACES           the clusters that the backup held when the member was restored
+// What is known about a data directory besides its log and its store: a few small files, which cluster/paths.h names. Blocking;
+// every write is atomic and durable. A running member changes the verdicts on its store through verdict.h.
 //
 // Invariant: next-member-id is removed before Raft runs under that id. So a member that loses its log cannot come back with an
 // id that may have voted.
@@ -20,15 +12,13 @@
 #include <vector>
 
 #include "base/rng.h"
+#include "cluster/paths.h"
 #include "datadir/lineage.h"
+#include "datadir/repair/past_repairs.h"
 #include "discovery/bootstrap.h"
 #include "io/disk.h"
 
 namespace datadir {
-
-inline constexpr std::string_view kFirstStartFile = "first-start.json";
-inline constexpr std::string_view kSeenClusterFile = "seen-cluster";
-inline constexpr std::string_view kExclusionFile = "EXCLUDED";
 
 using Addresses = std::vector<std::vector<std::string>>;  // the peer URLs of some members
 
@@ -57,52 +47,58 @@ struct ReplacedClusters {
   std::vector<uint64_t> ids;
 };
 
+struct Marks {
+  // They lie inside the store, so the rename that sets it aside also withdraws them.
+  struct OfStore {
+    std::optional<std::string> divergence;  // it differs from the majority and must be replaced; the cause, for the operator
+    std::optional<std::string> dispute;     // it differs from another member's (member/integrity/divergence_monitor.h)
+    bool is_copy = false;                   // it came from another member, so it is no independent witness
+  };
+
+  // The file names its member, because an operator may delete a log and leave the file.
+  Lineage lineage_of(base::NodeId self) const { return self == lineage_member ? lineage : Lineage(); }
+
+  base::Status error;  // an I/O error at a mark that decides whether the member may run; the others may then be wrong
+  OfStore store;
+  Lineage lineage;  // of the log
+  base::NodeId lineage_member;
+  std::optional<Exclusion> exclusion;               // why a log that looks sound must not run
+  std::optional<discovery::Bootstrap> first_start;  // the founders, or the members of the joined cluster; for an empty log
+  bool is_renamed = false;                          // a restored log has drawn its cluster id
+  Addresses seen_addresses;                         // at which an empty member has seen a cluster
+  // The clusters that the backup held when the member was restored. nullopt: unknown, or of another backup.
+  std::optional<std::vector<uint64_t>> replaced_clusters;
+  // They delay the next repair. If the last has left a store behind the log's snapshot, the log is read from before it.
+  PastRepairs repairs;
+};
+
 class Markers {
  public:
-  Markers(io::Disk& disk, std::string member_dir) : disk_(disk), member_dir_(std::move(member_dir)) {}
+  Markers(io::Disk& disk, std::string member_dir) : disk_(disk), paths_{std::move(member_dir)} {}
 
   // Whether `name`, in the data directory, is a marker or data that was set aside.
   static bool is_own_file(std::string_view name);
 
-  // Draws and saves an id if there is none.
+  // Reads each file once. `backup_url` is that of Marks::replaced_clusters.
+  Marks read(const std::string& backup_url = "") const;
+
+  // The random id under which a member without a usable log answers. Draws and saves one if there is none.
   base::Result<base::NodeId> next_member_id(base::Rng& rng) const;
   base::Status discard_next_member_id() const;
 
-  Addresses seen_addresses() const;
   base::Status set_seen_addresses(const Addresses& addresses) const;
-
-  base::Result<discovery::Bootstrap> first_start() const;
   base::Status set_first_start(const discovery::Bootstrap& bootstrap) const;
-
-  // The file names its member, because an operator may delete a log and leave the file. kNoNode matches any.
-  Lineage lineage(base::NodeId self) const;
-  // The same, but an I/O error is not taken for an unknown lineage.
-  base::Result<Lineage> read_lineage(base::NodeId self) const;
   base::Status set_lineage(base::NodeId self, const Lineage& lineage) const;
-
-  std::optional<Exclusion> exclusion() const;
   base::Status set_exclusion(const std::optional<Exclusion>& exclusion) const;
-
-  // An I/O error at a marker or at a verdict in the store; otherwise ok. Their readers cannot tell one from a file that makes
-  // no sense, so a start calls this before and after them, and fails instead of acting on what it has not seen.
-  base::Status check_readable() const;
-
-  bool is_renamed() const;
   base::Status set_renamed() const;
-
-  // nullopt if the file is missing, is damaged, or is about another backup.
-  std::optional<std::vector<uint64_t>> replaced_clusters(const std::string& backup_url) const;
   base::Status set_replaced_clusters(const ReplacedClusters& replaced) const;
 
  private:
-  std::string in_member(std::string_view name) const { return io::join(member_dir_, name); }
-  std::string beside_member(std::string_view name) const { return io::join(io::parent(member_dir_), name); }
-  std::vector<std::string> read_words(const std::string& path) const;
   // An empty text removes the file.
   base::Status write(const std::string& path, const std::string& text) const;
 
   io::Disk& disk_;
-  const std::string member_dir_;
+  const cluster::Paths paths_;
 };
 
 }  // namespace datadir

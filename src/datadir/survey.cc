@@ -7,7 +7,6 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/force_new_cluster.h"
-#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/log_replay.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/unfinished_restore.h"
@@ -116,9 +115,9 @@ class Surveyor {
     if (config_.is_auto()) out_.log.fingerprint = log_fingerprint(config_, disk_);
     // The store comes first, because this waits for another process that uses the directory.
     read_store(wait);
-    read_marks();
+    out_.marks = files_.marks = Markers(disk_, paths_.member).read(config_.backup_url);
+    out_.lineage = out_.marks.lineage;
     read_snap_folder();
-    out_.repairs = load_past_repairs(disk_, paths_.member);
     const Result<bool> has_wal = has_log(config_, disk_), has_default_wal = storage::Wal::exists(disk_, paths_.default_wal());
     out_.log.is_at_default_place = has_default_wal.ok() && *has_default_wal;
     out_.log.exists = !has_wal.ok() || *has_wal;
@@ -129,13 +128,10 @@ class Surveyor {
     } else {
       look_for_traces();
     }
-    // The readers of the marks cannot tell an I/O error from a file that makes no sense.
-    if (out_.marks.error.ok()) out_.marks.error = markers_.check_readable();
   }
 
  private:
   void read_store(const WaitForLock& wait) {
-    if (out_.marks.error.ok()) out_.marks.error = markers_.check_readable();
     Result<FoundStore> found = find_store(disk_, config_, wait);
     // One read that fails must not cost a sound store.
     if (!found.ok() && storage::is_unreadable(found.status())) found = find_store(disk_, config_, wait);
@@ -146,17 +142,6 @@ class Surveyor {
     out_.store.path = files_.store.path;
     out_.store.head = files_.store.head;
     out_.store.unsupported = check_versions(files_.store.head);
-  }
-
-  void read_marks() {
-    Survey::Marks& marks = out_.marks;
-    marks.lineage = markers_.lineage(base::kNoNode);
-    marks.divergence = read_divergence_mark(disk_, paths_.member);
-    marks.exclusion = markers_.exclusion();
-    marks.has_first_start = markers_.first_start().ok();
-    marks.is_renamed = markers_.is_renamed();
-    marks.seen_addresses = markers_.seen_addresses();
-    marks.replaced_clusters = markers_.replaced_clusters(config_.backup_url);
   }
 
   void read_snap_folder() {
@@ -181,7 +166,8 @@ class Surveyor {
     } else {
       set_unreadable(read.status());
     }
-    const bool store_may_lag = !out_.repairs.recent.empty() && out_.repairs.recent.back().replays_log;
+    const std::vector<RepairRecord>& repairs = out_.marks.repairs.recent;
+    const bool store_may_lag = !repairs.empty() && repairs.back().replays_log;
     if (out_.log.misfit.ok() || !store_may_lag || !out_.store.error.ok()) return;
     files_.log.reset();  // It has locked the segments.
     Result<storage::Wal::Read> older = read_log_for_replay(config_, disk_, files_.store.head.index);
@@ -230,8 +216,8 @@ class Surveyor {
     facts.is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
     facts.is_shortened = log.is_shortened;
     if (log.entries.empty() && log.start.term == base::Term(1)) facts.restored_voters = log.start.conf_state.voters;
-    Lineage& lineage = out_.marks.lineage;
-    lineage = markers_.lineage(facts.self);
+    Lineage& lineage = out_.lineage;
+    lineage = out_.marks.lineage_of(facts.self);
     if (!facts.restored_voters.empty()) {
       lineage = {.is_pending = true, .source = lineage.is_pending ? lineage.source : 0};
     } else if (facts.is_empty || lineage.is_pending) {
@@ -262,7 +248,7 @@ class Surveyor {
                        "no log in " + config_.effective_wal_dir() + " though " + config_.data_dir + " holds a member's data"};
       }
       facts.state = facts.error.ok() ? Found::kNone : Found::kLost;
-      if (facts.error.ok()) out_.marks.lineage = {};
+      if (facts.error.ok()) out_.lineage = {};
     }
   }
 
@@ -271,7 +257,6 @@ class Surveyor {
   Survey& out_;
   SurveyedFiles& files_;
   const cluster::Paths paths_ = config_.paths();
-  const Markers markers_{disk_, paths_.member};
 };
 
 }  // namespace
@@ -282,16 +267,13 @@ Survey survey(const cluster::Config& config, io::Disk& disk, const base::Clock& 
   Survey out;
   SurveyedFiles dropped;
   out.has_interrupted_swap = disk.stat(io::join(config.effective_wal_dir(), kLogBarrierName)).ok();
-  const auto look_for_old_files = [&] {
-    const Result<bool> is_old = needs_upgrade(disk, config);
-    out.needs_upgrade = is_old.ok() && *is_old;
-    if (out.marks.error.ok()) out.marks.error = is_old.status();
-  };
-  look_for_old_files();
-  if (!out.has_interrupted_swap && !out.needs_upgrade) {
+  Result<bool> is_old = needs_upgrade(disk, config);
+  if (!out.has_interrupted_swap && !(is_old.ok() && *is_old)) {
     Surveyor(config, disk, out, files != nullptr ? *files : dropped).run(wait);
-    look_for_old_files();  // An earlier release may have run here while this waited for the store.
+    is_old = needs_upgrade(disk, config);  // An earlier release may have run here while this waited for the store.
   }
+  out.needs_upgrade = is_old.ok() && *is_old;
+  if (out.marks.error.ok()) out.marks.error = is_old.status();
   out.unix_ms = clock.unix_ns() / 1'000'000;
   out.took = clock.now() - began;
   return out;
@@ -303,8 +285,9 @@ Result<bool> has_member_files(const cluster::Config& config, io::Disk& disk) {
   const Result<bool> has_default_log = storage::Wal::exists(disk, config.paths().default_wal());
   if (!has_default_log.ok() || *has_default_log) return has_default_log;
   const std::string wal_name = io::base_name(config.effective_wal_dir());
+  const std::string first_start = io::base_name(config.paths().first_start());
   return std::ranges::any_of(*names,
-                             [&](const std::string& name) { return name != wal_name && !name.starts_with(kFirstStartFile); });
+                             [&](const std::string& name) { return name != wal_name && !name.starts_with(first_start); });
 }
 
 // The first records of a log name its member and its cluster, and a restored one is renamed when it is inspected.

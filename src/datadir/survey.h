@@ -16,7 +16,6 @@
 #include "datadir/lineage.h"
 #include "datadir/locked_file.h"
 #include "datadir/markers.h"
-#include "datadir/repair/past_repairs.h"
 #include "io/disk.h"
 #include "storage/wal/wal.h"
 
@@ -68,17 +67,6 @@ struct Survey {
     base::Status unsupported;  // this version cannot run on it
   };
 
-  // markers.h says what each means.
-  struct Marks {
-    base::Status error;  // an I/O error at one of them; the others may then be wrong
-    Lineage lineage;     // without its origin while it is pending
-    std::optional<std::string> divergence;
-    std::optional<Exclusion> exclusion;
-    bool has_first_start = false, is_renamed = false;
-    Addresses seen_addresses;
-    std::optional<std::vector<uint64_t>> replaced_clusters;
-  };
-
   // Runbooks for Go etcd reset a member by deleting or emptying member/snap, which holds its data but not ours.
   enum class SnapFolder { kMissing, kEmpty, kOnlyProbe, kFilled };
 
@@ -89,11 +77,10 @@ struct Survey {
   Log log;
   Store store;
   Marks marks;
+  Lineage lineage;  // the one of the marks, if it describes this log; without its origin while it is pending
   SnapFolder snap_folder = SnapFolder::kFilled;
   // Without a log: the refusals of unfinished_restore.h.
   base::Status half_placed_restore, unfinished_restore;
-  // Earlier repairs delay the next one. If the last has left a store behind the log's snapshot, the log is read from before it.
-  PastRepairs repairs;
   int64_t unix_ms = 0;
   base::Duration took{0};
 };
@@ -102,6 +89,7 @@ struct Survey {
 struct SurveyedFiles {
   FoundStore store;
   std::optional<storage::Wal::Read> log;
+  Marks marks;
 };
 
 // `wait` is called while another process has the store open. `files` may be null.

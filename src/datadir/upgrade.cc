@@ -11,7 +11,7 @@
 #include "datadir/data_dir.h"
 #include "datadir/markers.h"
 #include "datadir/member_database.h"
-#include "datadir/repair/divergence_mark.h"
+#include "datadir/verdict.h"
 #include "io/overlay_disk.h"
 #include "io/tree.h"
 #include "storage/damage.h"
@@ -53,7 +53,7 @@ Status upgrade_damage_mark(const OldFile& mark) {
                                        std::string(storage::kRecoveryAdvice));
   }
   if (!mark.text.starts_with("data diverged from the majority")) return delete_old_file(mark);
-  const Status renamed = mark.disk.rename(mark.path, divergence_mark_path(config.member_dir()));
+  const Status renamed = mark.disk.rename(mark.path, config.paths().diverged());
   return renamed.ok() ? mark.disk.sync_dir(config.paths().store()) : renamed;
 }
 

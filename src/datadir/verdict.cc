@@ -4,16 +4,18 @@
 
 #include "base/brief_log.h"
 #include "base/log.h"
+#include "cluster/paths.h"
 
 namespace datadir {
 
-std::optional<std::string> read_verdict(io::Disk& disk, const std::string& path) {
-  // An I/O error may hide a verdict. Wrong permissions are reported when the directory is opened.
-  const base::Code code = disk.stat(path).status().code();
-  if (code == base::Code::kNotFound || code == base::Code::kPermissionDenied) return std::nullopt;
+base::Result<std::optional<std::string>> read_verdict(io::Disk& disk, const std::string& path) {
+  // Wrong permissions of a directory are reported when it is opened.
+  const base::Status found = disk.stat(path).status();
+  if (found.cause() == base::Cause::kIoError) return found;
+  if (!found.ok()) return std::optional<std::string>();
   base::Result<std::string> text = io::read_file(disk, path, kVerdictBytesMax);
-  if (text.status().code() == base::Code::kNotFound) return std::nullopt;
-  return text.ok() ? std::move(*text) : std::string();
+  if (text.status().cause() == base::Cause::kIoError) return text.status();
+  return std::optional(text.ok() ? std::move(*text) : std::string());
 }
 
 base::Status remove_verdict(io::Disk& disk, const std::string& path) {
@@ -24,11 +26,8 @@ base::Status remove_verdict(io::Disk& disk, const std::string& path) {
 }
 
 base::Status mark_store_as_copy(io::Disk& disk, const std::string& store_dir) {
-  return io::write_file_durably(disk, io::join(store_dir, kCopyVerdictFile), kCopyVerdictText);
+  return io::write_file_durably(disk, io::join(store_dir, cluster::Paths::kCopyName), kCopyVerdictText);
 }
-
-Verdict::Verdict(io::Disk& disk, base::Loop& loop, std::string path, Directory directory)
-    : disk_(disk), loop_(loop), path_(std::move(path)), directory_(directory), text_(read_verdict(disk, path_)) {}
 
 void Verdict::change(std::optional<std::string> text) {
   if (text == text_) return;
@@ -36,15 +35,9 @@ void Verdict::change(std::optional<std::string> text) {
   save();
 }
 
-void Verdict::rewrite(std::string text) {
-  text_ = std::move(text);
-  save();
-}
-
 void Verdict::save() {
   const base::Status before = saved_;
-  saved_ = text_ && directory_ == Directory::kCreate ? io::make_dirs(disk_, io::parent(path_)) : base::Status();
-  if (saved_.ok()) saved_ = text_ ? io::write_file_durably(disk_, path_, *text_) : remove_verdict(disk_, path_);
+  saved_ = text_ ? io::write_file_durably(disk_, path_, *text_) : remove_verdict(disk_, path_);
   retry_.reset();
   if (saved_.ok() && on_saved_) on_saved_();
   if (saved_.ok()) return base::log::notice_end(path_, "saved the verdict");

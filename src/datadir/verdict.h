@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "base/loop.h"
 #include "io/disk.h"
@@ -19,25 +20,21 @@ namespace datadir {
 inline constexpr size_t kVerdictBytesMax = 64 << 10;
 inline constexpr base::Duration kVerdictRetryInterval = std::chrono::seconds(1);
 
-// In member/store: the store came from another member, so it is no independent witness. The text is for the operator.
-inline constexpr std::string_view kCopyVerdictFile = "COPY";
+// The text of store/COPY, for the operator.
 inline constexpr std::string_view kCopyVerdictText = "this store is a copy, and has not been compared with all voters yet\n";
-// In member/store: the store differs from another member's (member/integrity/divergence_monitor.h).
-inline constexpr std::string_view kDivergenceVerdictFile = "DIFFERS";
 
-// nullopt: there is none. One that cannot be read still counts, with an empty text.
-std::optional<std::string> read_verdict(io::Disk& disk, const std::string& path);
+// nullopt: there is none. The only error is an I/O error, which may pass; a file that cannot be read for another reason counts,
+// with an empty text.
+base::Result<std::optional<std::string>> read_verdict(io::Disk& disk, const std::string& path);
 // These two are for a directory that no running member has open.
 base::Status remove_verdict(io::Disk& disk, const std::string& path);
 base::Status mark_store_as_copy(io::Disk& disk, const std::string& store_dir);
 
 class Verdict {
  public:
-  // kCreate: the verdict may be that the directory is gone.
-  enum class Directory { kExists, kCreate };
-
-  // Reads the file. `disk` and `loop` outlive this.
-  Verdict(io::Disk& disk, base::Loop& loop, std::string path, Directory directory = Directory::kExists);
+  // `text`: what the file has. `disk` and `loop` outlive this.
+  Verdict(io::Disk& disk, base::Loop& loop, std::string path, std::optional<std::string> text = std::nullopt)
+      : disk_(disk), loop_(loop), path_(std::move(path)), text_(std::move(text)) {}
   Verdict(const Verdict&) = delete;
   Verdict& operator=(const Verdict&) = delete;
 
@@ -49,19 +46,17 @@ class Verdict {
 
   void set(std::string text) { change(std::move(text)); }
   void withdraw() { change(std::nullopt); }
-  // Like set(), but also writes a text that the file has already: a failed write may have left it unsynced.
-  void rewrite(std::string text);
+  // Tries now, without waiting for the next retry.
+  void save();
   // `on_saved` runs after each write that succeeds.
   void set_on_saved(std::function<void()> on_saved) { on_saved_ = std::move(on_saved); }
 
  private:
   void change(std::optional<std::string> text);
-  void save();
 
   io::Disk& disk_;
   base::Loop& loop_;
   const std::string path_;
-  const Directory directory_;
   std::function<void()> on_saved_;
   std::optional<std::string> text_;
   base::Status saved_;

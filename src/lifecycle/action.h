@@ -37,9 +37,7 @@ struct WaitForLog {  // whose reads fail
   base::Duration pause;
   base::Duration survey_took;  // A read that fails may take long.
 };
-struct RestartLog {  // from the store
-  base::Status damage;
-};
+struct RestartLog {};  // from the store
 // One try with each peer, and then with the member's own log if the plan allows it.
 struct ReplaceStore {
   recovery::RepairPlan plan;

@@ -74,7 +74,7 @@ void Life::act(const Action& action) {
         }
         shell_.pause(wait.pause, done);
       },
-      [&](const action::RestartLog& restart) { done(restart_log(restart.damage)); },
+      [&](const action::RestartLog&) { done(restart_log()); },
       [&](const action::ReplaceStore& replace) { shell_.replace_store(replace, done); },
       [&](const action::GiveUpRepair&) { done(event::Done()); },
       [&](const action::Run& run) { shell_.run(run, std::exchange(files_, {}), done); },
@@ -85,9 +85,8 @@ void Life::act(const Action& action) {
   std::visit(cases, action);
 }
 
-Event Life::restart_log(const base::Status& damage) {
-  const base::Status repaired =
-      datadir::repair_log(config_, shell_.disk(), shell_.clock(), shell_.wait_for_store(), datadir::cause_of(damage));
+Event Life::restart_log() {
+  const base::Status repaired = datadir::repair_log(config_, shell_.disk(), shell_.clock(), survey_, shell_.wait_for_store());
   if (repaired.ok()) return event::Done();
   base::log::info("cannot repair the log from the store", {{"reason", datadir::cause_of(repaired)}});
   return event::LogNotRepaired{repaired};

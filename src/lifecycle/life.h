@@ -50,7 +50,7 @@ class Life {
  private:
   Action choose();
   void act(const Action& action);
-  Event restart_log(const base::Status& damage);
+  Event restart_log();
   void on_done(const Event& outcome);
 
   cluster::Config& config_;

@@ -37,7 +37,7 @@ class Planner {
     if (config_.is_auto() && !start_.is_admitted) return consult_peers();
 
     const Status error = start_.store_error.ok() ? obstacle() : start_.store_error;
-    if (survey_.marks.divergence || storage::is_unreadable(error)) {
+    if (survey_.marks.store.divergence || storage::is_unreadable(error)) {
       if (std::optional<Action> repair = repair_log()) return *repair;
       if (std::optional<Action> repair = repair_store(error)) return *repair;
     }
@@ -88,8 +88,7 @@ class Planner {
     if (Status without_log = log_.exists ? Status() : obstacle_without_log(); !without_log.ok()) return without_log;
     if (!store_.unsupported.ok()) return store_.unsupported;
     if (survey_.marks.exclusion && !config_.force_new_cluster) {
-      return {Code::kFailedPrecondition, survey_.marks.exclusion->reason + " (" +
-                                             io::join(config_.member_dir(), datadir::kExclusionFile) +
+      return {Code::kFailedPrecondition, survey_.marks.exclusion->reason + " (" + config_.paths().exclusion() +
                                              "); start with --initial-cluster-state auto, or replace this member with an "
                                              "empty data directory"};
     }
@@ -151,14 +150,14 @@ class Planner {
     const base::Duration took = attempts_.waited_for_log > base::Duration(0) ? survey_.took : base::Duration(0);
     if (log_.has_io_error && attempts_.waited_for_log < storage::kIoErrorPatience)
       return action::WaitForLog{kLogRetryPause, took};
-    if (log_.has_io_error || log_.state == LogState::kDamaged) return action::RestartLog{log_.error};
+    if (log_.has_io_error || log_.state == LogState::kDamaged) return action::RestartLog();
     return std::nullopt;
   }
 
   // Whether another copy of the store would cure `error`, or the divergence.
   bool is_store_at_fault(const Status& error) const {
     if (!store_.error.ok()) return store_.has_folder && storage::is_unreadable(store_.error);
-    if (!survey_.marks.divergence && error.code() != Code::kDataLoss) return false;
+    if (!survey_.marks.store.divergence && error.code() != Code::kDataLoss) return false;
     if (store_.kind != StoreKind::kDatabase) return true;
     // The errors of a takeover are for the operator.
     const bool is_behind = store_.head.is_installing || store_.head.index < log_.start;
@@ -167,7 +166,7 @@ class Planner {
 
   std::optional<Action> repair_store(const Status& error) const {
     if (!config_.self_repair || log_.state != LogState::kSound || !is_store_at_fault(error)) return std::nullopt;
-    const std::optional<std::string>& divergence = survey_.marks.divergence;
+    const std::optional<std::string>& divergence = survey_.marks.store.divergence;
     // A forced start says that the peers are gone.
     const bool has_peers = !log_.peers.empty() && !config_.force_new_cluster;
     // The own log would repeat a divergence. Nor does it help a store that fails to open after a repair.
@@ -181,7 +180,7 @@ class Planner {
                             .log_start = log_.start,
                             .peers = has_peers ? log_.peers : std::vector<cluster::Member>(),
                             .has_diverged = divergence.has_value(),
-                            .lineage = survey_.marks.lineage,
+                            .lineage = survey_.lineage,
                             .last_index = log_.last_index,
                             .may_use_own_log = has_own_log && attempts_.repairs_given_up >= repairs_first});
   }
@@ -203,7 +202,7 @@ class Planner {
     if (start_.can_serve) failed = {tries.last ? std::optional(base::Duration(0)) : std::nullopt};
     if (!start_.can_serve && failed.closings > 0) failed = {};
     const int64_t now_ms = survey_.unix_ms + tries.spent / std::chrono::milliseconds(1);
-    return action::ReplaceStore{std::move(repair), tries.count, survey_.repairs.backoff(now_ms, failed)};
+    return action::ReplaceStore{std::move(repair), tries.count, survey_.marks.repairs.backoff(now_ms, failed)};
   }
 
   const Survey& survey_;

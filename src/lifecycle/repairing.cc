@@ -6,8 +6,8 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/paths.h"
-#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/past_repairs.h"
+#include "datadir/verdict.h"
 #include "lifecycle/leader_snapshot.h"
 #include "lifecycle/peer_link.h"
 #include "lifecycle/ports.h"
@@ -170,18 +170,18 @@ void Repair::serve_peers() {
 Event record_verdict(const StepContext& context, const std::string& verdict) {
   Standby standby(context);
   Runtime& runtime = standby.runtime();
-  const std::string dir = context.config.member_dir();
+  const cluster::Paths paths = context.config.paths();
   // A mark that is there already is durable once its directory is. Writing it again would need space.
-  if (datadir::read_divergence_mark(runtime.disk(), dir) && runtime.disk().sync_dir(cluster::Paths{dir}.store()).ok())
-    return event::Done();
-  const std::unique_ptr<datadir::Verdict> mark = datadir::hold_divergence_mark(runtime.disk(), runtime.loop(), dir, verdict);
-  if (mark->saved().ok()) return event::Done();
-  base::log::error("cannot mark the store for a repair; check the disk", {{"cause", verdict}, {"error", mark->saved()}});
+  if (runtime.disk().stat(paths.diverged()).ok() && runtime.disk().sync_dir(paths.store()).ok()) return event::Done();
+  datadir::Verdict mark(runtime.disk(), runtime.loop(), paths.diverged());
+  mark.set(verdict);
+  if (mark.saved().ok()) return event::Done();
+  base::log::error("cannot mark the store for a repair; check the disk", {{"cause", verdict}, {"error", mark.saved()}});
   const web::Outage outage{"etcdserver: this member's store is damaged, and its disk cannot be written; see the log",
-                           datadir::load_past_repairs(runtime.disk(), dir).total};
+                           datadir::load_past_repairs(runtime.disk(), paths.member).total};
   const base::Status served = context.probes.answer(Probes::Clients::kReject, outage);
   if (!served.ok()) return Failure{served, kRepairFailed};
-  mark->set_on_saved([&standby] { standby.finish(event::Done()); });
+  mark.set_on_saved([&standby] { standby.finish(event::Done()); });
   standby.watch_directories();
   return standby.run([] {});
 }

@@ -16,7 +16,6 @@
 #include "cluster/memory_plan.h"
 #include "cluster/v2_store.h"
 #include "datadir/force_new_cluster.h"
-#include "datadir/markers.h"
 #include "datadir/member_database.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/member_rows.h"
@@ -133,9 +132,7 @@ Node::~Node() = default;
 
 base::Result<std::unique_ptr<Node>> Node::open(const cluster::Config& config, Environment environment, datadir::DataDir data) {
   std::unique_ptr<Node> node(new Node(config, environment, data));
-  Status recovered = node->recover(data);
-  if (recovered.ok()) recovered = datadir::Markers(environment.files, config.member_dir()).check_readable();
-  if (!recovered.ok()) return recovered;
+  if (Status recovered = node->recover(data); !recovered.ok()) return recovered;
   return node;
 }
 
@@ -249,7 +246,7 @@ Status Node::recover(datadir::DataDir& data) {
   // 3. Keys and leases.
   if (Status status = recover_store(); !status.ok()) return status;
   create_applier();
-  create_maintenance();
+  create_maintenance(data);
   if (Status status = prefix_quotas_->recover(); !status.ok()) return status;
   if (Status status = lineage_->recover(data, *engine_); !status.ok()) return status;
   create_repair(data);
@@ -297,7 +294,7 @@ void Node::start(std::function<void()> on_ready) {
   divergence_->start();
   releases_->start();
   go_comparison_->start();
-  if (!repair_->start()) divergence_->restore_verdict();
+  repair_->start();
   driver_->start_peers();
   tick();
 }

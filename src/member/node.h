@@ -125,7 +125,7 @@ class Node final : public Consensus {
   // In this order, each after the state that it needs has been recovered.
   void create_store();
   void create_applier();
-  void create_maintenance();
+  void create_maintenance(const datadir::DataDir& data);
   void create_repair(const datadir::DataDir& data);
   void create_replication();
   void list_components();

@@ -186,7 +186,7 @@ void Node::create_applier() {
   });
 }
 
-void Node::create_maintenance() {
+void Node::create_maintenance(const datadir::DataDir& data) {
   const auto size_bytes = [this] { return db_size_bytes(); };
   const auto in_use_bytes = [this] { return db_size_in_use_bytes(); };
   maintainer_ = std::make_unique<Maintainer>(Maintainer::Parts{
@@ -251,6 +251,7 @@ void Node::create_maintenance() {
       .maintainer = *maintainer_,
       .is_suspended = [this] { return health_.is_suspended(); },
       .on_diverged = [this] { on_diverged(); },
+      .marks = data.marks.store,
   });
   lineage_ = std::make_unique<LineageKeeper>(LineageKeeper::Parts{
       .config = config_,
@@ -295,6 +296,7 @@ void Node::create_repair(const datadir::DataDir& data) {
       .rebuild_index = std::bind_front(&IndexKeeper::rebuild, index_.get()),
       .take_snapshot = [this](base::Index index) { driver_->force_snapshot(index); },
       .restart_wal = [this](std::function<void()> done) { driver_->restart_wal(std::move(done)); },
+      .marks = data.marks,
   });
   disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_, [this] {
     // The WAL pauses while a snapshot is installed.

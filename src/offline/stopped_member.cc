@@ -11,9 +11,9 @@
 #include "cluster/paths.h"
 #include "datadir/index/saved_index.h"
 #include "datadir/locked_file.h"
+#include "datadir/markers.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/old_data.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/upgrade.h"
@@ -291,12 +291,9 @@ Status StoppedMember::erase_copies() {
   }
   if (done.ok()) done = disk_.sync_dir(config.member_dir());
   // No peer can be asked, so what the member last knew of them decides.
-  const auto has_verdict = [&](std::string_view file) {
-    return datadir::read_verdict(disk_, io::join(config.paths().store(), file)).has_value();
-  };
-  const bool is_trusted = !has_verdict(datadir::kCopyVerdictFile) && !has_verdict(datadir::kDivergenceVerdictFile) &&
-                          !datadir::read_verdict(disk_, datadir::divergence_mark_path(config.member_dir())) &&
-                          entries_not_applied().ok();
+  const datadir::Marks marks = datadir::Markers(disk_, config.member_dir()).read();
+  const bool is_trusted =
+      marks.error.ok() && !marks.store.is_copy && !marks.store.dispute && !marks.store.divergence && entries_not_applied().ok();
   if (const datadir::MemberDatabase database = member_database();
       done.ok() && is_trusted && datadir::is_earlier_state(database.head(), *head)) {
     const Result<bool> is_own = datadir::has_earlier_rows(disk_, database.path(), *engine_);
@@ -324,7 +321,9 @@ Status StoppedMember::leave_database(const datadir::Progress& progress) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
-    if (const std::optional<std::string> mark = datadir::read_divergence_mark(disk_, cluster::Paths::in(data_dir_).member)) {
+    const datadir::Marks marks = datadir::Markers(disk_, cluster::Paths::in(data_dir_).member).read();
+    if (!marks.error.ok()) return marks.error;
+    if (const std::optional<std::string>& mark = marks.store.divergence) {
       return Status(Code::kFailedPrecondition, "the store must not be served (" + *mark +
                                                    "): start this member and let it repair itself, or replace the member");
     }

@@ -135,7 +135,7 @@ Decision wait_for_choice(const LocalState& local, std::string reason) {
   std::string remedy = "choose one; to keep the other history, stop this member, run `mv " + base::shell_word(local.member_dir);
   remedy += " " + aside + (local.wal_dir.empty() ? "" : " && mv " + base::shell_word(local.wal_dir) + "/*.wal " + aside);
   remedy += "`, and start it; to keep this one, do the same on the members of the other, or stop them for good and run `";
-  remedy += local.volume == VolumeState::kLog ? "rm -f " + base::shell_word(io::join(local.member_dir, datadir::kExclusionFile))
+  remedy += local.volume == VolumeState::kLog ? "rm -f " + base::shell_word(cluster::Paths{local.member_dir}.exclusion())
                                               : "etcdutl salvage";
   Decision out = wait_for(std::move(reason), remedy + "` here");
   out.meets_other_lineage = true;
@@ -533,7 +533,7 @@ std::optional<Decision> founding_blocker(const LocalState& local, const Contact&
         reason, contact.founder_name.empty()
                     ? "a cluster has used that address; start the member there, or, if that cluster is gone for good, "
                       "restart this member without the file " +
-                          std::string(datadir::kSeenClusterFile) + " in its data directory"
+                          io::base_name(cluster::Paths{local.member_dir}.seen_cluster()) + " in its data directory"
                     : "start that member, and check its address, its certificate and the network; if it closes the connection, "
                       "this member's certificate may be revoked; a cluster is founded only when every member has answered that "
                       "it is empty");

@@ -249,7 +249,10 @@ void Starter::step() {
   }
   // The operator has chosen this history.
   const bool is_stored = local_.exclusion && !local_.is_excluded_as(datadir::Exclusion::Kind::kRemoved);
-  if (is_stored && !log_fingerprint_.empty() && !markers_.exclusion()) local_.exclusion.reset();
+  if (is_stored && !log_fingerprint_.empty() &&
+      parts_.disk.stat(config_.paths().exclusion()).status().code() == Code::kNotFound) {
+    local_.exclusion.reset();
+  }
   // A quorum may consist of members that the log does not know yet.
   if (local_.is_forced && contacts_asked_ < contacts_.size()) return begin_round();
   VERIFY(!unsaved_ && (local_.volume != VolumeState::kEmpty || contacts_saved_ == contacts_.size()));

@@ -94,14 +94,14 @@ void describe_volume(const cluster::Config& config, const datadir::Survey& found
   const datadir::Survey::Log& log = found.log;
   local->is_forced = config.force_new_cluster && (log.state == LogState::kSound || log.state == LogState::kDamaged);
   local->log_is_empty = log.is_empty;
-  local->own.lineage = found.marks.lineage;
+  local->own.lineage = found.lineage;
   if (log.state == LogState::kNone) {
     local->volume = VolumeState::kEmpty;
   } else if (log.state != LogState::kSound) {
     mark_damaged(local, log.error.text());
     // An unfinished restore names its own remedy.
     if (log.error.code() == Code::kFailedPrecondition) local->damage = log.error.text();
-  } else if (log.is_empty && !found.marks.has_first_start) {
+  } else if (log.is_empty && !found.marks.first_start) {
     mark_damaged(local, "the log in " + config.effective_wal_dir() + " is empty");
   } else {
     local->volume = VolumeState::kLog;
@@ -117,7 +117,7 @@ void describe_volume(const cluster::Config& config, const datadir::Survey& found
     own.members = log.peers;
     std::erase_if(own.members, [](const cluster::Member& peer) { return peer.id == base::kNoNode || peer.peer_urls.empty(); });
     local->known_as = log.known_as;
-    if (found.marks.has_first_start) own.lineage.is_pending = false;
+    if (found.marks.first_start) own.lineage.is_pending = false;
     if (own.lineage.is_pending) local->restored_voters = log.restored_voters;
     const bool is_removed = head.removed.contains(own.id) && !head.members.contains(own.id);
     if (!local->is_forced) local->exclusion = is_removed ? removal_of(own.id) : found.marks.exclusion;

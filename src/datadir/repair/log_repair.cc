@@ -13,10 +13,7 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/found_store.h"
-#include "datadir/markers.h"
-#include "datadir/member_log.h"
 #include "datadir/proof/log_match.h"
-#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/past_repairs.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
@@ -43,23 +40,21 @@ Status not_repairable(std::string why) { return Status(Code::kFailedPrecondition
 
 // For a log whose heads are all damaged. A founder's ids are hashes of what the store holds, as long as all members are
 // founders.
-Result<etcdserverpb::Metadata> identity_without_log(const cluster::Config& config, io::Disk& disk, storage::Backend& rows) {
-  const Markers markers(disk, config.member_dir());
+Result<etcdserverpb::Metadata> identity_without_log(const cluster::Config& config, const Marks& marks, storage::Backend& rows) {
   cluster::Membership membership(rows, base::kNoNode, 0, 0);
   if (Status read = membership.recover(); !read.ok()) return read;
   etcdserverpb::Metadata identity;
   std::vector<NodeId> founders;
   for (const auto& [id, member] : membership.members()) {
-    if (markers.lineage(id).is_known()) identity.set_nodeid(id.value());
+    if (marks.lineage_of(id).is_known()) identity.set_nodeid(id.value());
     if (cluster::member_id(member.peer_urls, config.initial_cluster_token) == id) founders.push_back(id);
   }
-  if (const Result<discovery::Bootstrap> first = markers.first_start();
-      first.ok() && first->self.value() == identity.nodeid()) {
-    identity.set_clusterid(first->cluster_id);
+  if (marks.first_start && marks.first_start->self.value() == identity.nodeid()) {
+    identity.set_clusterid(marks.first_start->cluster_id);
   } else if (founders.size() == membership.members().size() && membership.removed().empty() && !config.is_auto()) {
     identity.set_clusterid(cluster::cluster_id(founders));
   }
-  const bool is_restored = markers.lineage(NodeId(identity.nodeid())).is_restored();  // It may have drawn its cluster id.
+  const bool is_restored = marks.lineage_of(NodeId(identity.nodeid())).is_restored();  // It may have drawn its cluster id.
   if (identity.nodeid() != 0 && identity.clusterid() != 0 && !is_restored) return identity;
   return not_repairable("no other file has the ids of this member and its cluster");
 }
@@ -85,22 +80,18 @@ Status check_evidence(const Tail& tail, const StoreHead& store) {
 
 class LogRepair {
  public:
-  LogRepair(const cluster::Config& config, io::Disk& disk) : config_(config), disk_(disk) {}
+  LogRepair(const cluster::Config& config, io::Disk& disk, const Survey& found) : config_(config), disk_(disk), found_(found) {}
 
   Status examine(const WaitForLock& wait) {
-    const Result<FoundStore> store = find_store(disk_, config_, wait);
-    if (!store.ok()) return store.status();
-    const StoreHead& head = store->head;
+    if (!found_.store.error.ok()) return found_.store.error;
+    if (!found_.marks.error.ok()) return found_.marks.error;
+    const StoreHead& head = found_.store.head;
     // A database of Go etcd has no checksums.
-    if (store->kind != FoundStore::Kind::kOurs || head.is_installing || head.index == Index(0) || head.term == base::Term(0) ||
-        read_divergence_mark(disk_, config_.member_dir())) {
+    if (found_.store.kind != FoundStore::Kind::kOurs || head.is_installing || head.index == Index(0) ||
+        head.term == base::Term(0) || found_.marks.store.divergence) {
       return not_repairable("there is no sound store");
     }
-    const auto fits = [&](const storage::WalContents& log) {
-      return check_log_of_store(disk_, config_, *store, log.start, log);
-    };
-    if (visit_log(config_, disk_, fits).ok()) return not_repairable("the log is sound");
-    Result<std::unique_ptr<io::File>> lock = open_locked(disk_, io::join(store->path, "LOCK"), io::OpenMode::kCreate, wait);
+    Result<std::unique_ptr<io::File>> lock = open_locked(disk_, config_.paths().store_lock(), io::OpenMode::kCreate, wait);
     if (!lock.ok()) return lock.status();
     lock_ = std::move(*lock);
     const Index requested = head.last_request ? std::min(head.last_request->index, head.index) : head.index;
@@ -108,7 +99,7 @@ class LogRepair {
     if (!tail.ok()) return tail.status();
     tail_ = std::move(*tail);
     if (Status evident = check_evidence(tail_, head); !evident.ok()) return evident;
-    return read_store(*store);
+    return read_store(found_.store);
   }
 
   Status restart_log() {
@@ -132,14 +123,17 @@ class LogRepair {
 
  private:
   // The log is about to be given up as a second copy, so all of the store must be readable.
-  Status read_store(const FoundStore& store) {
+  Status read_store(const Survey::Store& store) {
     io::OverlayDisk unchanged(disk_);
     const auto engine = storage::LevelDbEngine::open(unchanged, store.path, store_options(config_));
     if (!engine.ok()) return engine.status();
+    const Result<StoreHead> head = read_store_head(**engine);
+    if (!head.ok()) return head.status();
+    if (head->index != store.head.index) return not_repairable("another process has used the store since the survey");
     if (Status read = check_all_rows(**engine); !read.ok()) return read;
     storage::Backend rows(**engine);
     if (!identity_.ParseFromString(tail_.metadata) || identity_.nodeid() == 0) {
-      Result<etcdserverpb::Metadata> identity = identity_without_log(config_, disk_, rows);
+      Result<etcdserverpb::Metadata> identity = identity_without_log(config_, found_.marks, rows);
       if (!identity.ok()) return identity.status();
       identity_ = std::move(*identity);
     }
@@ -153,6 +147,7 @@ class LogRepair {
 
   const cluster::Config& config_;
   io::Disk& disk_;
+  const Survey& found_;
   const std::string wal_dir_ = config_.effective_wal_dir();
   std::unique_ptr<io::File> lock_;  // of the store
   Tail tail_;
@@ -163,15 +158,16 @@ class LogRepair {
 
 }  // namespace
 
-Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
-                  const std::string& cause) {
+Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const Survey& found,
+                  const WaitForLock& wait) {
+  const std::string cause = cause_of(found.log.error);
   const base::Instant began = clock.now();
-  LogRepair repair(config, disk);
+  LogRepair repair(config, disk, found);
   Status done = repair.examine(wait);
   if (done.ok()) done = repair.restart_log();
   if (!done.ok()) return done;
   const base::Duration took = clock.now() - began;
-  PastRepairs past = load_past_repairs(disk, config.member_dir());
+  PastRepairs past = found.marks.repairs;
   past.add({clock.unix_ns() / 1'000'000, took / std::chrono::milliseconds(1), cause, kOwnStoreSource});
   if (const Status saved = save_past_repairs(disk, config.member_dir(), past); !saved.ok()) {
     base::log::warn("cannot record the repair", {{"error", saved}});

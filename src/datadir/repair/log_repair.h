@@ -14,13 +14,14 @@
 #include "base/clock.h"
 #include "cluster/config.h"
 #include "datadir/locked_file.h"
+#include "datadir/survey.h"
 #include "io/disk.h"
 
 namespace datadir {
 
-// `cause` is for the log and the history. An error says why the log cannot be repaired, or that it is sound.
-base::Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
-                        const std::string& cause);
+// REQUIRES: `found` has a log that is damaged or cannot be read. An error says why the log cannot be repaired.
+base::Status repair_log(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const Survey& found,
+                        const WaitForLock& wait);
 
 // After Wal::encode_restart(): moves all segments but the last to `wal_dir`/damaged.set-aside-N. Failures are logged.
 void set_old_segments_aside(io::Disk& disk, const std::string& wal_dir);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/json/document.h"
+#include "cluster/paths.h"
 
 namespace datadir {
 namespace {
@@ -13,8 +14,6 @@ constexpr size_t kRepairsBytesMax = 256u << 10;
 constexpr base::Duration kBackoffWindow = std::chrono::hours(1);
 constexpr base::Duration kBackoffUnitMin = milliseconds(250);
 constexpr size_t kBackoffDoublingsMax = 5;
-
-std::string repairs_path(const std::string& member_dir) { return member_dir + "/repairs.json"; }
 
 base::Duration doubled(base::Duration took, int times) {
   base::Duration pause = std::max(took, kBackoffUnitMin);
@@ -56,7 +55,7 @@ base::Duration PastRepairs::backoff(int64_t now_unix_ms, const FailedRepairs& fa
 
 PastRepairs load_past_repairs(io::Disk& disk, const std::string& member_dir) {
   PastRepairs past;
-  const base::Result<std::string> bytes = io::read_file(disk, repairs_path(member_dir), kRepairsBytesMax);
+  const base::Result<std::string> bytes = io::read_file(disk, cluster::Paths{member_dir}.repairs(), kRepairsBytesMax);
   if (!bytes.ok()) return past;
   const nlohmann::json file = base::parse_json(*bytes);
   const auto recent = file.find("recent");
@@ -80,7 +79,7 @@ base::Status save_past_repairs(io::Disk& disk, const std::string& member_dir, co
                       {"replays_log", repair.replays_log}});
   }
   const nlohmann::json file{{"total", past.total}, {"recent", std::move(recent)}};
-  return io::write_file_durably(disk, repairs_path(member_dir), base::dump_json(file, 2) + "\n");
+  return io::write_file_durably(disk, cluster::Paths{member_dir}.repairs(), base::dump_json(file, 2) + "\n");
 }
 
 }  // namespace datadir

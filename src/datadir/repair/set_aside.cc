@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/log.h"
+#include "cluster/paths.h"
 #include "datadir/verdict.h"
 #include "io/tree.h"
 
@@ -49,7 +50,8 @@ std::string newest_set_aside(io::Disk& disk, const std::string& path) {
 }
 
 bool has_diverged(io::Disk& disk, const std::string& store_dir) {
-  return read_verdict(disk, io::join(store_dir, kDivergenceVerdictFile)).has_value();
+  const auto verdict = read_verdict(disk, io::join(store_dir, cluster::Paths::kDiffersName));
+  return !verdict.ok() || verdict->has_value();
 }
 
 void prune_set_aside(io::Disk& disk, const std::string& path) {

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "base/ids.h"
 #include "base/status.h"
 #include "storage/recovery_advice.h"
 
@@ -12,6 +13,10 @@ struct StoreFinding {
   std::string cause;
   bool is_divergence = false;  // the store is readable, but its data differs from the majority
 };
+
+inline std::string divergence_cause(base::Index index) {
+  return "data diverged from the majority at log index " + std::to_string(index.value());
+}
 
 // The text of an error about damage, without its advice for a manual recovery.
 inline std::string cause_of(const base::Status& damage) {

@@ -46,14 +46,17 @@ std::string DivergenceState::text() const {
 
 DivergenceMonitor::DivergenceMonitor(Parts parts)
     : parts_(std::move(parts)),
-      verdict_(environment_.files, environment_.loop, io::join(config_.paths().store(), datadir::kDivergenceVerdictFile)),
-      copy_(environment_.files, environment_.loop, io::join(config_.paths().store(), datadir::kCopyVerdictFile)) {}
+      verdict_(environment_.files, environment_.loop, config_.paths().differs(), parts_.marks.dispute),
+      copy_(environment_.files, environment_.loop, config_.paths().copy(),
+            parts_.marks.is_copy ? std::optional(std::string(datadir::kCopyVerdictText)) : std::nullopt) {}
 
 void DivergenceMonitor::start() {
-  if (environment_.members == nullptr) return;
-  if (store_.current_revision() > 1) require_comparison(HashStep::kOnePeer);
-  load_verdict();
-  schedule_check();
+  if (environment_.members != nullptr) {
+    if (store_.current_revision() > 1) require_comparison(HashStep::kOnePeer);
+    load_verdict();
+    schedule_check();
+  }
+  if (parts_.marks.divergence) set_state({Divergence::kDiverged, last_index()}, "stored verdict");
 }
 
 void DivergenceMonitor::stop() {
@@ -440,8 +443,6 @@ void DivergenceMonitor::save_verdict() {
 
 // A file that makes no sense counts as a dispute with all other voters.
 void DivergenceMonitor::load_verdict() {
-  // The operator has chosen this store, or there is no other.
-  if (config_.force_new_cluster || membership_.members().size() == 1) verdict_.withdraw();
   if (!verdict_.holds()) return;
   const std::vector<std::string> words = base::split(base::trimmed(*verdict_.text()), ' ');
   const Index index(words.size() > 1 ? base::parse_hex(words[1]).value_or(0) : 0);

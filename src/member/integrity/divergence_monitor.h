@@ -27,6 +27,7 @@
 
 #include "base/gather.h"
 #include "cluster/membership.h"
+#include "datadir/markers.h"
 #include "datadir/verdict.h"
 #include "member/consensus.h"
 #include "member/environment.h"
@@ -74,6 +75,7 @@ class DivergenceMonitor {
     std::function<bool()> is_suspended;
     // Called once.
     std::function<void()> on_diverged;
+    datadir::Marks::OfStore marks;  // at the start, which could not repair a diverged store
   };
 
   explicit DivergenceMonitor(Parts parts);
@@ -81,8 +83,6 @@ class DivergenceMonitor {
   // Before the first entry is applied.
   void start();
   void stop();
-  // An earlier run found that this store has diverged.
-  void restore_verdict() { set_state({DivergenceState::Kind::kDiverged, last_index()}, "stored verdict"); }
   // A snapshot is about to replace the store; it has done so.
   void on_snapshot_received() { copy_.set(std::string(datadir::kCopyVerdictText)); }
   void on_store_replaced();

@@ -30,9 +30,7 @@ LineageKeeper::LineageKeeper(Parts parts) : parts_(std::move(parts)), rng_(envir
 
 base::Status LineageKeeper::recover(const datadir::DataDir& data, const storage::Engine& engine) {
   began_empty_ = parts_.revision() <= 1;
-  const base::Result<Lineage> read = markers_.read_lineage(membership_.self());
-  if (!read.ok()) return read.status();
-  const Lineage& saved = *read;
+  const Lineage saved = data.marks.lineage_of(membership_.self());
   const auto has_published = [](const auto& member) { return !member.second.client_urls.empty(); };
   const bool is_restored = data.log.entries.empty() && data.snapshot.term == base::Term(1) &&
                            std::ranges::none_of(membership_.members(), has_published);

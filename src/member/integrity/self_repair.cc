@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "base/read_time.h"
 #include "datadir/data_dir.h"
-#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/store_from_log.h"
 #include "member/integrity/peer_hash.h"
 #include "member/metrics.h"
@@ -34,9 +33,7 @@ constexpr std::string_view kStoreDamageState = "store damage";
 
 SelfRepair::SelfRepair(Parts parts)
     : parts_(std::move(parts)),
-      past_(datadir::load_past_repairs(environment_.files, config_.member_dir())),
-      earlier_mark_(datadir::read_divergence_mark(environment_.files, config_.member_dir())),
-      was_declined_(earlier_mark_ && !config_.force_new_cluster && membership_.members().size() > 1),
+      past_(parts_.marks.repairs),
       scrubber_(config_, environment_, parts_.store, parts_.saved_index,
                 [this](const ScrubOutcome& outcome) { on_scrubbed(outcome); }),
       check_({.config = config_,
@@ -54,22 +51,11 @@ void SelfRepair::set_restart(Restart restart, const datadir::FailedRepairs& fail
   restart_not_before_ = std::max(restart_not_before_, clock_.now() + pause);
 }
 
-bool SelfRepair::start() {
-  scrubber_.start();
-  if (was_declined_) return false;
-  if (!earlier_mark_ || divergence_ != nullptr) return true;
-  // The member is alone or forced, so there is no majority to differ from.
-  const base::Status removed = datadir::remove_divergence_mark(environment_.files, config_.member_dir());
-  base::log::warn("starting with a store that was marked as diverged", {{"cause", *earlier_mark_}, {"error", removed}});
-  check_.start();
-  return true;
-}
-
 void SelfRepair::stop() {
   is_ending_ = true;
   scrubber_.stop();
   check_.stop();
-  if (divergence_ != nullptr && !divergence_->saved().ok()) divergence_->rewrite(*divergence_->text());
+  if (!divergence_.saved().ok()) divergence_.save();
 }
 
 // --- the finding ---
@@ -127,16 +113,16 @@ void SelfRepair::on_diverged(base::Index index) {
   const bool has_etcd_checks =
       config_.corrupt_check_time > base::Duration(0) || config_.feature_gates.enabled(cluster::Feature::kCompactHashCheck);
   restart_not_before_ = clock_.now() + (has_etcd_checks ? kCorruptAlarmRestartDelay : kDivergedRestartDelay);
-  divergence_ = datadir::hold_divergence_mark(environment_.files, environment_.loop, config_.member_dir(),
-                                              datadir::divergence_cause(index));
+  divergence_.set(datadir::divergence_cause(index));
 }
 
 // --- the way to a repair ---
 
 std::optional<datadir::StoreFinding> SelfRepair::repair_cause() const {
-  if (!config_.self_repair || restart_ == nullptr || was_declined_) return std::nullopt;
-  if (divergence_ != nullptr && membership_.members().size() <= 1) return std::nullopt;
-  if (divergence_ != nullptr) return datadir::StoreFinding{*divergence_->text(), true};
+  // If the start could not repair a diverged store, another one would not either.
+  if (!config_.self_repair || restart_ == nullptr || parts_.marks.store.divergence) return std::nullopt;
+  if (divergence_.holds() && membership_.members().size() <= 1) return std::nullopt;
+  if (divergence_.holds()) return datadir::StoreFinding{*divergence_.text(), true};
   std::string damage = store_damage();
   return damage.empty() ? std::nullopt : std::optional(datadir::StoreFinding{std::move(damage)});
 }
@@ -147,7 +133,7 @@ void SelfRepair::tick(base::Instant now) {
   if (wants_own_log(now)) rewrite_values();
   if (now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
-  if (divergence_ != nullptr && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart();
+  if (divergence_.holds() && repair_cause() && !parts_.alarms.any(AlarmType::kCorrupt)) return restart();
   if (!wants_donor()) return;
   for (const cluster::Member& peer : cluster::other_members(membership_)) {
     if (now >= next_hash_at_[peer.id] && environment_.peers->active_since(peer.id)) ask_for_hash(peer);
@@ -156,7 +142,7 @@ void SelfRepair::tick(base::Instant now) {
 
 // A member with a damaged log would not come back.
 bool SelfRepair::wants_donor() const {
-  return is_confirmed_ && divergence_ == nullptr && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
+  return is_confirmed_ && !divergence_.holds() && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
          parts_.has_room_for_copy();
 }
 
@@ -175,7 +161,7 @@ void SelfRepair::ask_for_hash(const cluster::Member& peer) {
 
 // Once for each damage, and only while no peer is about to answer.
 bool SelfRepair::wants_own_log(base::Instant now) const {
-  if (!is_confirmed_ || !config_.self_repair || divergence_ != nullptr || is_rewriting_ || damaged_value_.row.empty())
+  if (!is_confirmed_ || !config_.self_repair || divergence_.holds() || is_rewriting_ || damaged_value_.row.empty())
     return false;
   const auto is_asked = [](const auto& peer) { return peer.second == base::Instant::max(); };
   const bool awaits_peer = now < confirmed_at_ + kDonorPatience || std::ranges::any_of(next_hash_at_, is_asked);

@@ -6,7 +6,7 @@
 //                4. When one has answered, the lifecycle closes the member and repairs the store (recovery/store_repair.h).
 //                   If none answers, damaged values are written again from the member's own log (store_from_log.h).
 //   damaged log  The log in memory is written to a new segment, and the older ones are set aside.
-//   divergence   The verdict is recorded (datadir/repair/divergence_mark.h), the member refuses clients, and step 4 follows.
+//   divergence   The verdict is recorded (datadir/markers.h), the member refuses clients, and step 4 follows.
 //
 // Invariant: damage is never stored, and the member serves on unless its store can be replaced. The exception is a task that
 // cannot go on and calls base::fatal(): then the lifecycle closes the member at once, without a handover.
@@ -22,7 +22,7 @@
 
 #include "cluster/config.h"
 #include "cluster/membership.h"
-#include "datadir/repair/past_repairs.h"
+#include "datadir/markers.h"
 #include "datadir/repair/store_finding.h"
 #include "datadir/verdict.h"
 #include "member/alarms.h"
@@ -50,6 +50,7 @@ class SelfRepair {
     std::function<void(uint32_t file, const base::Status& damage)> rebuild_index;
     std::function<void(base::Index)> take_snapshot;  // once that entry is durable
     std::function<void(std::function<void()> done)> restart_wal;
+    datadir::Marks marks;  // at the start
   };
 
   explicit SelfRepair(Parts parts);
@@ -57,8 +58,7 @@ class SelfRepair {
   // `restart` is called once, for step 4, and not before the back-off is over. Without it, damage is only reported.
   using Restart = std::function<void(const datadir::StoreFinding& cause)>;
   void set_restart(Restart restart, const datadir::FailedRepairs& failed = {});
-  // False if the store carries the verdict of an earlier run that it has diverged.
-  bool start();
+  void start() { scrubber_.start(); }
   void stop();
   void tick(base::Instant now);
 
@@ -98,9 +98,6 @@ class SelfRepair {
   const base::Clock& clock_ = environment_.loop.clock();
   const cluster::Membership& membership_ = parts_.membership;
   datadir::PastRepairs past_;
-  const std::optional<std::string> earlier_mark_;  // from before this member was opened
-  // The start could not repair this diverged store, so another one would not either, unless the member was alone.
-  const bool was_declined_;
   Scrubber scrubber_;
   StoreCheck check_;
 
@@ -119,8 +116,8 @@ class SelfRepair {
   bool is_rewriting_ = false;
   std::map<base::NodeId, base::Instant> next_hash_at_;
 
-  std::unique_ptr<datadir::Verdict> divergence_;  // null: the member has not diverged
-  std::optional<base::Index> snap_damaged_at_;    // the log's newest snapshot when a .snap file was last found damaged
+  datadir::Verdict divergence_{environment_.files, environment_.loop, config_.paths().diverged()};
+  std::optional<base::Index> snap_damaged_at_;  // the log's newest snapshot when a .snap file was last found damaged
   std::string log_damage_;
 };
 

@@ -10,8 +10,8 @@
 #include "base/debug/stop_hook.h"
 #include "datadir/data_dir.h"
 #include "datadir/lineage.h"
+#include "datadir/markers.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/divergence_mark.h"
 #include "datadir/repair/store_finding.h"
 #include "datadir/small_files.h"
 #include "io/tree.h"
@@ -204,7 +204,8 @@ void Host::consult(const lifecycle::action::Consult& consult, const datadir::Sur
 
 void Host::record_divergence(const lifecycle::action::RecordDivergence& record, const Done& done) {
   done_ = done;
-  finish_step(lifecycle::done_or_failed(datadir::write_divergence_mark(*volume_.disk, config_.member_dir(), record.cause)));
+  finish_step(lifecycle::done_or_failed(
+      io::write_file_durably(*volume_.disk, cluster::Paths{config_.member_dir()}.diverged(), record.cause)));
 }
 
 void Host::run(const lifecycle::action::Run& run, datadir::SurveyedFiles files, const Done& done) {

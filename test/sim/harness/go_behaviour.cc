@@ -3,7 +3,8 @@
 #include <algorithm>
 
 #include "cluster/conf_state_json.h"
-#include "datadir/repair/divergence_mark.h"
+#include "datadir/markers.h"
+#include "datadir/repair/store_finding.h"
 #include "io/tree.h"
 #include "offline/stopped_member.h"
 #include "raft/membership.h"
@@ -73,7 +74,7 @@ void GoBehaviour::alter_snapshot(raft::Message& message, std::string& database) 
 }
 
 void GoBehaviour::alter_directory(io::MemDisk& disk, const cluster::Config& config) {
-  if (!one_in(4) || datadir::read_divergence_mark(disk, config.member_dir())) return;
+  if (!one_in(4) || datadir::Markers(disk, config.member_dir()).read().store.divergence) return;
   auto member = offline::StoppedMember::open_read_only(disk, config.data_dir, [] { return false; });
   if (!member.ok() || (*member)->is_database() || !(*member)->entries_not_applied().ok()) return;
   storage::Engine& store = (*member)->engine();

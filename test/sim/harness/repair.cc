@@ -4,8 +4,9 @@
 #include <map>
 
 #include "datadir/data_dir.h"
-#include "datadir/repair/divergence_mark.h"
+#include "datadir/markers.h"
 #include "datadir/repair/past_repairs.h"
+#include "datadir/repair/store_finding.h"
 #include "io/tree.h"
 #include "member/maintenance/database_export.h"
 #include "recovery/store_repair.h"

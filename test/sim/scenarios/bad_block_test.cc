@@ -144,8 +144,9 @@ TEST_CASE("bad block: a power cut at any step of the repair of a log is harmless
     group.put("only in the log");
     group.kill_all();
     BadBlocks::damage(machine, "early");
+    const datadir::Survey found = datadir::survey(machine.config(), machine.disk(), base::RealClock(), nullptr);
     machine.disk().lose_power_after(step);
-    (void)datadir::repair_log(machine.config(), machine.disk(), base::RealClock(), nullptr, "damage");
+    (void)datadir::repair_log(machine.config(), machine.disk(), base::RealClock(), found, nullptr);
     is_interrupted = machine.disk().lost_power();
     base::Rng rng(step);
     machine.disk().power_cut(rng);

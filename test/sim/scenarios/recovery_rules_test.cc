@@ -6,7 +6,8 @@
 
 #include "base/bytes.h"
 #include "cluster/conf_state_json.h"
-#include "datadir/repair/divergence_mark.h"
+#include "datadir/markers.h"
+#include "datadir/repair/store_finding.h"
 #include "lifecycle/wiring.h"
 #include "member/leases.h"
 #include "member/node_wiring.h"
@@ -168,9 +169,11 @@ TEST_CASE("recovery: a member without peers starts with a store that was marked 
   LoneMember lone;
   lone.put_keys(3);
   lone.power_cut();
-  REQUIRE(datadir::write_divergence_mark(lone.disk(), lone.member_dir(), datadir::divergence_cause(base::Index(3))).ok());
+  REQUIRE(io::write_file_durably(lone.disk(), cluster::Paths{lone.member_dir()}.diverged(),
+                                 datadir::divergence_cause(base::Index(3)))
+              .ok());
   REQUIRE(lone.boot().ok());
-  CHECK_FALSE(datadir::read_divergence_mark(lone.disk(), lone.member_dir()).has_value());
+  CHECK_FALSE(datadir::Markers(lone.disk(), lone.member_dir()).read().store.divergence.has_value());
   lone.put_keys(1);
   lone.check_keys();
 }

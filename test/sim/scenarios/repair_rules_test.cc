@@ -1,7 +1,7 @@
 // Repairs of a store from a peer, and what leads to them, in virtual time.
 #include <doctest/doctest.h>
 
-#include "datadir/repair/divergence_mark.h"
+#include "datadir/markers.h"
 #include "datadir/repair/past_repairs.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
@@ -224,7 +224,7 @@ TEST_CASE("repair: damaged members serve on and store nothing, until one of them
   for (const auto& machine : group.cluster.machines()) {
     CHECK(ScrubbingGroup::is_damaged(*machine));
     CHECK(machine->node().components().health.serving());
-    CHECK_FALSE(datadir::read_divergence_mark(machine->disk(), machine->config().member_dir()).has_value());
+    CHECK_FALSE(datadir::Markers(machine->disk(), machine->config().member_dir()).read().store.divergence.has_value());
   }
   group.put_keys(1);
 
@@ -291,7 +291,7 @@ TEST_CASE("repair: a verdict that cannot be written holds in memory, and is writ
   Machine& machine = group.follower();
   group.cluster.world().run_for(5s);
   const auto is_marked = [&] {
-    return datadir::read_divergence_mark(machine.disk(), machine.config().member_dir()).has_value();
+    return datadir::Markers(machine.disk(), machine.config().member_dir()).read().store.divergence.has_value();
   };
   bool restarts = false;
   group.at(machine, [&](member::Node& node) {

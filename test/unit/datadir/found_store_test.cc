@@ -6,8 +6,9 @@
 #include <atomic>
 #include <cctype>
 
+#include "datadir/markers.h"
 #include "datadir/member_log.h"
-#include "datadir/repair/divergence_mark.h"
+#include "datadir/repair/store_finding.h"
 #include "datadir/upgrade.h"
 #include "io/disk_wrappers.h"
 #include "raft/types.h"
@@ -232,7 +233,8 @@ TEST_CASE("found store: a database replaces an unreadable store only if it is so
     write_store(disk, rows_after("abc"), "abc");
     data::write_file(disk, std::string(data::kStoreDir) + "/CURRENT", "damaged");
     if (row.has_diverged)
-      REQUIRE(datadir::write_divergence_mark(disk, "/data/member", datadir::divergence_cause(Index(2))).ok());
+      REQUIRE(
+          io::write_file_durably(disk, cluster::Paths{"/data/member"}.diverged(), datadir::divergence_cause(Index(2))).ok());
     data::make_database(disk, rows_after(row.database));
     CHECK(choose(disk) == row.expected);
   }
@@ -330,7 +332,8 @@ TEST_CASE("found store: a later database is not imported if its pages are damage
     data::make_database(disk, rows_with_long_values("abcdefghi"));
     REQUIRE(choose(disk) == "database");
     if (has_diverged) {
-      REQUIRE(datadir::write_divergence_mark(disk, "/data/member", datadir::divergence_cause(Index(2))).ok());
+      REQUIRE(
+          io::write_file_durably(disk, cluster::Paths{"/data/member"}.diverged(), datadir::divergence_cause(Index(2))).ok());
     } else {
       const std::string path = "/data/member/snap/db";
       std::string file = io::read_file(disk, path, 1u << 20).value();

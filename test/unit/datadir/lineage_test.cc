@@ -49,8 +49,8 @@ TEST_CASE("lineage: its text, and a file that is not this member's") {
   REQUIRE(io::make_dirs(disk, "/member").ok());
   const datadir::Markers markers(disk, "/member");
   REQUIRE(markers.set_lineage(base::NodeId(4), begun(1, 7)).ok());
-  CHECK(markers.lineage(base::NodeId(4)) == begun(1, 7));
-  CHECK(!markers.lineage(base::NodeId(5)).is_known());
+  CHECK(markers.read().lineage_of(base::NodeId(4)) == begun(1, 7));
+  CHECK(!markers.read().lineage_of(base::NodeId(5)).is_known());
 }
 
 }  // namespace

@@ -28,10 +28,10 @@ TEST_CASE("markers: an exclusion is read back, and can be removed") {
        {Exclusion{Kind::kCopy, "why"}, Exclusion{Kind::kRolledBack, "why", base::Index(77)},
         Exclusion{Kind::kOtherLineage, "why", base::Index(0), {{"http://a:1", "http://a:2"}, {"https://b:1"}}}}) {
     REQUIRE(directory.markers.set_exclusion(exclusion).ok());
-    CHECK((directory.markers.exclusion() == exclusion));
+    CHECK((directory.markers.read().exclusion == exclusion));
   }
   REQUIRE(directory.markers.set_exclusion(std::nullopt).ok());
-  CHECK_FALSE(directory.markers.exclusion().has_value());
+  CHECK_FALSE(directory.markers.read().exclusion.has_value());
 }
 
 TEST_CASE("markers: an I/O error at any of them is reported, and their absence is not") {
@@ -47,27 +47,36 @@ TEST_CASE("markers: an I/O error at any of them is reported, and their absence i
   Directory directory;
   FailingDisk disk(directory.disk);
   const datadir::Markers markers(disk, "/d/member");
-  CHECK(markers.check_readable().ok());
+  CHECK(markers.read().error.ok());
   for (const char* name : {"LINEAGE", "EXCLUDED", "DIVERGED", "DIFFERS"}) {
     disk.name = name;
-    CHECK(markers.check_readable().cause() == base::Cause::kIoError);
+    CHECK(markers.read().error.cause() == base::Cause::kIoError);
+    CHECK_FALSE(markers.read().store.divergence.has_value());
   }
 }
 
 TEST_CASE("markers: an exclusion with any text refuses a start") {
   Directory directory;
-  CHECK(directory.with("EXCLUDED", "removed\na member's report\nhttp://10.0.0.1:2380\n").exclusion().has_value());
-  CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").exclusion() == Exclusion{Kind::kOtherLineage, "why"}));
+  CHECK(directory.with("EXCLUDED", "removed\na member's report\nhttp://10.0.0.1:2380\n").read().exclusion.has_value());
+  CHECK((directory.with("EXCLUDED", "superseded\r\nwhy\r\n").read().exclusion == Exclusion{Kind::kOtherLineage, "why"}));
   for (const char* text : {"", "removed", "log\nwhy\n"}) {
-    CHECK(directory.with("EXCLUDED", text).exclusion().has_value());
+    CHECK(directory.with("EXCLUDED", text).read().exclusion.has_value());
   }
+}
+
+TEST_CASE("markers: a mark of divergence with any text counts") {
+  Directory directory;
+  CHECK_FALSE(directory.markers.read().store.divergence.has_value());
+  REQUIRE(io::make_dirs(directory.disk, "/d/member/store").ok());
+  CHECK(directory.with("store/DIVERGED", "any text").read().store.divergence == "any text");
+  CHECK(directory.with("store/DIVERGED", "").read().store.divergence.has_value());
 }
 
 TEST_CASE("markers: a saved first start either founds or joins") {
   Directory directory;
   const auto accepts = [&directory](const std::string& founders, const std::string& existing) {
     const std::string text = R"({"id":"1","clusterID":"2","founders":[)" + founders + R"(],"existing":[)" + existing + "]}";
-    return directory.with("first-start.json", text).first_start().ok();
+    return directory.with("first-start.json", text).read().first_start.has_value();
   };
   const std::string member = R"({"id":1,"peerURLs":["http://a:1"]})";
   CHECK(accepts(member, ""));

@@ -28,7 +28,7 @@ TEST_CASE("survey: a sound directory has its peers, and no fault") {
   const datadir::Survey sound = surveyed(disk);
   CHECK(sound.log.state == datadir::Survey::Log::State::kSound);
   CHECK(sound.log.peers.size() == 1);
-  CHECK((sound.log.misfit.ok() && sound.store.error.ok() && !sound.marks.divergence));
+  CHECK((sound.log.misfit.ok() && sound.store.error.ok() && !sound.marks.store.divergence));
 }
 
 TEST_CASE("survey: only a directory that never held a member has no log") {

@@ -8,7 +8,7 @@
 
 #include "datadir/found_store.h"
 #include "datadir/markers.h"
-#include "datadir/repair/divergence_mark.h"
+#include "datadir/repair/store_finding.h"
 #include "datadir/survey.h"
 #include "io/real_disk.h"
 #include "offline/stopped_member.h"
@@ -86,7 +86,7 @@ TEST_CASE("upgrade: the store of every release keeps its data") {
       const mvcc::KeyHash found = read_only(disk)->hash(0).value();
       CHECK(found.revision == release.revision);
       CHECK(found.hash == release.hash);
-      CHECK(datadir::read_divergence_mark(disk, kMember).has_value());
+      CHECK(datadir::Markers(disk, kMember).read().store.divergence.has_value());
     });
   }
 }
@@ -118,8 +118,8 @@ TEST_CASE("upgrade: every verdict is kept, and what was none is deleted") {
     CHECK(read_only(*old)->revision().value() == 1 + data::kKeys);
     CHECK(old->changes() == changes);
     cut_power(*old, 1, upgrade, [&](io::Disk& disk) {
-      CHECK((datadir::Markers(disk, kMember).exclusion() == row.exclusion));
-      CHECK((datadir::read_divergence_mark(disk, kMember) == row.divergence));
+      CHECK((datadir::Markers(disk, kMember).read().exclusion == row.exclusion));
+      CHECK((datadir::Markers(disk, kMember).read().store.divergence == row.divergence));
       CHECK(read_only(disk)->revision().value() == 1 + data::kKeys);
     });
   }

@@ -13,7 +13,7 @@ struct VerdictDisk {
   std::optional<std::string> durable() const {
     const std::unique_ptr<io::MemDisk> copy = disk.clone();
     copy->power_cut([] { return false; });
-    return read_verdict(*copy, "/verdict");
+    return *read_verdict(*copy, "/verdict");
   }
   io::MemDisk disk;
   sim::SimClock clock;
@@ -24,8 +24,7 @@ TEST_CASE("verdict: it is durable when set() and withdraw() return") {
   VerdictDisk world;
   Verdict(world.disk, world.loop, "/verdict").set("guilty");
   CHECK(world.durable() == "guilty");
-  Verdict verdict(world.disk, world.loop, "/verdict");
-  CHECK(verdict.text() == "guilty");
+  Verdict verdict(world.disk, world.loop, "/verdict", "guilty");
   verdict.withdraw();
   CHECK_FALSE(world.durable().has_value());
 }
@@ -44,9 +43,9 @@ TEST_CASE("verdict: on a full disk it holds, and is written once there is room")
   CHECK(world.durable() == "guilty");
 }
 
-TEST_CASE("verdict: a retry creates the directory if asked to, and reports its success") {
+TEST_CASE("verdict: a retry reports its success") {
   VerdictDisk world;
-  Verdict verdict(world.disk, world.loop, "/gone/verdict", Verdict::Directory::kCreate);
+  Verdict verdict(world.disk, world.loop, "/verdict");
   int saves = 0;
   verdict.set_on_saved([&saves] { ++saves; });
   world.disk.fail_change_after(0);
@@ -54,7 +53,7 @@ TEST_CASE("verdict: a retry creates the directory if asked to, and reports its s
   CHECK(saves == 0);
   world.loop.run_for(kVerdictRetryInterval);
   CHECK(saves == 1);
-  CHECK(read_verdict(world.disk, "/gone/verdict") == "guilty");
+  CHECK(world.durable() == "guilty");
 }
 
 TEST_CASE("verdict: no retry outlives the object") {

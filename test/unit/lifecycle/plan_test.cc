@@ -70,11 +70,11 @@ TEST_CASE("plan: divergence is recorded before the repair, and the repaired memb
     begin();
     walk.take<action::Run>(event::Damaged{{"other data", true}});
     CHECK(walk.take<action::RecordDivergence>().cause == "other data");
-    walk.survey.marks.divergence = "other data";
+    walk.survey.marks.store.divergence = "other data";
     begin();
     const recovery::RepairPlan repair = walk.take<action::ReplaceStore>().plan;
     CHECK((repair.self == base::NodeId(7) && repair.has_diverged && !repair.may_use_own_log));
-    walk.survey.marks.divergence.reset();
+    walk.survey.marks.store.divergence.reset();
     begin();
     CHECK(walk.wants<action::Run>());
   }
@@ -243,7 +243,7 @@ bool set_facts(size_t number, Walk& walk) {
   survey.store = stores[pick(std::size(stores))];
   survey.snap_folder = static_cast<Survey::SnapFolder>(pick(4));
   if (pick(2) == 1) survey.marks.error = kUnreadable;
-  if (pick(2) == 1) survey.marks.divergence = "other data";
+  if (pick(2) == 1) survey.marks.store.divergence = "other data";
   if (pick(2) == 1) survey.marks.exclusion.emplace();
   if (pick(2) == 1 && !survey.log.exists) survey.half_placed_restore = in_doubt;
   walk.config.initial_cluster_state = pick(2) == 1 ? "auto" : "new";
@@ -265,13 +265,13 @@ const char* broken_invariant(Walk& walk) {
     if (survey.marks.exclusion && !walk.config.force_new_cluster) return "runs although it is excluded";
   } else if (const auto* const replace = std::get_if<action::ReplaceStore>(&action)) {
     if (!walk.config.self_repair || survey.log.state != PlanLog::kSound) return "replaces a store without a sound log";
-    if (survey.store.error.ok() && survey.log.misfit.ok() && !survey.marks.divergence &&
+    if (survey.store.error.ok() && survey.log.misfit.ok() && !survey.marks.store.divergence &&
         survey.snap_folder != Survey::SnapFolder::kMissing) {
       return "replaces a sound store";
     }
     const bool may_pass = survey.store.error == kUnreadable || !survey.marks.error.ok();
-    if (replace->plan.may_use_own_log && (may_pass || survey.marks.divergence)) return "rebuilds too early, or in vain";
-    if (survey.marks.divergence && replace->plan.peers.empty()) return "replaces a diverged store without another copy";
+    if (replace->plan.may_use_own_log && (may_pass || survey.marks.store.divergence)) return "rebuilds too early, or in vain";
+    if (survey.marks.store.divergence && replace->plan.peers.empty()) return "replaces a diverged store without another copy";
   } else if (std::holds_alternative<action::RestartLog>(action)) {
     if (!walk.config.self_repair || survey.log.state != PlanLog::kDamaged) return "restarts a log that may be sound";
   } else if (const auto* const aside = std::get_if<action::SetStoreAside>(&action)) {

@@ -50,7 +50,7 @@ struct RestoredLog {
     return {metadata.clusterid(), contents.state.term.value(), contents.state.vote.value()};
   }
 
-  bool is_renamed() { return datadir::Markers(disk, config.member_dir()).is_renamed(); }
+  bool is_renamed() { return datadir::Markers(disk, config.member_dir()).read().is_renamed; }
 
   const QuietLog quiet;
   cluster::Config config;
