@@ -12,9 +12,9 @@
 #include "datadir/markers.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
-#include "datadir/repair/set_aside.h"
 #include "datadir/small_files.h"
 #include "datadir/snapshot_installer.h"
+#include "datadir/store_replacement.h"
 #include "datadir/takeover/legacy_store.h"
 #include "datadir/takeover/peer_releases.h"
 #include "datadir/takeover/stale_members.h"
@@ -23,9 +23,6 @@
 #include "etcdserver.pb.h"
 #include "io/tree.h"
 #include "net/sys.h"
-#include "storage/bolt/buckets.h"
-#include "storage/bolt/reader.h"
-#include "storage/recovery_advice.h"
 
 namespace datadir {
 namespace {
@@ -134,45 +131,18 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const disc
   return out;
 }
 
-Result<uint64_t> import_database(storage::bolt::Rows& rows, io::Disk& disk, const std::string& store, LegacyStore* legacy) {
-  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store);
-  if (!engine.ok()) return engine.status();
-  const Result<storage::bolt::Imported> imported = storage::bolt::import_rows(rows, **engine);
-  if (!imported.ok()) return imported.status();
-  if (Status completed = legacy->complete(**engine); !completed.ok()) return completed;
-  return imported->rows;
-}
-
-constexpr const char* kDisplacedSuffix = ".displaced";
-
-// Imports the database of a Go etcd into a new store. The store is renamed into place only when it is complete, and an older
-// store is set aside then. The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
-Status take_over(const FoundStore& database, io::Disk& disk, const cluster::Paths& paths, LegacyStore* legacy) {
-  const std::string store = paths.store(), unfinished = paths.next_store();
-  base::log::info("taking over the database of a Go etcd", {{"path", database.path}, base::log::shown()});
-  Result<std::unique_ptr<io::File>> file = disk.open(database.path, io::OpenMode::kRead);
-  if (!file.ok()) return file.status();
-  Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
-  if (!rows.ok()) return rows.status().with_context("cannot take over " + database.path);
-  Status done = io::remove_tree(disk, unfinished);
-  if (!done.ok()) return done;
-  const Result<uint64_t> count = import_database(**rows, disk, unfinished, legacy);
-  if (!count.ok()) {
-    (void)io::remove_tree(disk, unfinished);  // the disk may be full
-    return count.status().with_context("cannot take over " + database.path);
+// The database is not changed: Go etcd can resume from it as long as the log reaches back to it.
+Status take_over(const cluster::Config& config, io::Disk& disk, const std::string& database, LegacyStore* legacy) {
+  base::log::info("taking over the database of a Go etcd", {{"path", database}, base::log::shown()});
+  const Result<uint64_t> count = import_next_store(config, disk, database, std::bind_front(&LegacyStore::complete, legacy));
+  if (!count.ok()) return count.status().with_context("cannot take over " + database);
+  const Result<std::string> aside = replace_store(config, disk, OldStore::kDisplaced, NewStore::kImported);
+  if (!aside.ok()) return aside.status();
+  if (!aside->empty()) {
+    base::log::warn("the database replaces the store, which was set aside", {{"database", database}, {"path", *aside}});
   }
-  Result<bool> has_outdated = io::exists(disk, store);
-  if (!has_outdated.ok()) return has_outdated.status();
-  if (*has_outdated) {
-    // Not under the name of the stores that repairs leave, of which only the newest stay.
-    const Result<std::string> aside = set_aside(disk, store, store + kDisplacedSuffix);
-    if (!aside.ok()) return aside.status();
-    base::log::warn("the database replaces the store, which was set aside", {{"database", database.path}, {"path", *aside}});
-  }
-  done = disk.rename(unfinished, store);
-  if (done.ok()) done = disk.sync_dir(io::parent(store));
-  if (done.ok()) base::log::info("took over the database", {{"path", database.path}, {"rows", *count}, base::log::shown()});
-  return done;
+  base::log::info("took over the database", {{"path", database}, {"rows", *count}, base::log::shown()});
+  return {};
 }
 
 Result<DataDir> create_first_log(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask) {
@@ -187,7 +157,7 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
                           LegacyStore* legacy, DataDir* out) {
   const std::string store_dir = config.paths().store();
   if (had_log && store.kind == FoundStore::Kind::kDatabase) {
-    if (Status taken = take_over(store, disk, config.paths(), legacy); !taken.ok()) return taken;
+    if (Status taken = take_over(config, disk, store.path, legacy); !taken.ok()) return taken;
     out->marks.store = {};
     if (config.db_file_interval.count() <= 0) {
       base::log::warn(
@@ -271,18 +241,14 @@ Status visit_log(const cluster::Config& config, io::Disk& disk, const storage::W
 }
 
 Status set_purged_store_aside(const cluster::Config& config, io::Disk& disk) {
-  const std::string store = config.paths().store(), aside = store + ".purged";
   base::log::warn("the snap directory is missing; rebuilding the store from the log",
-                  {{"folder", config.snap_dir()}, {"data-of-before", aside}});
-  Status moved = disk.stat(aside).ok() ? set_aside(disk, aside).status() : Status();
-  if (moved.ok()) moved = disk.rename(store, aside);
-  return moved.ok() ? disk.sync_dir(config.member_dir()) : moved;
+                  {{"folder", config.snap_dir()}, {"data-of-before", config.paths().purged_store()}});
+  return replace_store(config, disk, OldStore::kPurged, NewStore::kNone).status();
 }
 
 Status set_abandoned_store_aside(const cluster::Config& config, io::Disk& disk) {
   if (Status cleared = Markers(disk, config.member_dir()).set_exclusion(std::nullopt); !cleared.ok()) return cleared;
-  const std::string store = config.paths().store();
-  const Result<std::string> aside = set_aside(disk, store, store + kDisplacedSuffix);
+  const Result<std::string> aside = replace_store(config, disk, OldStore::kDisplaced, NewStore::kNone);
   if (!aside.ok()) return aside.status();
   base::log::warn("the log and the snap directory were deleted; starting without the store, which was set aside",
                   {{"path", *aside}});

@@ -42,7 +42,8 @@ class OpenStore {
     const Result<bool> present = io::exists(disk_, cluster::Paths{member_dir}.store_current());
     if (!present.ok()) return present.status();
     if (!*present) return found;
-    Result<std::unique_ptr<io::File>> lock = open_locked(disk_, io::join(found.path, "LOCK"), io::OpenMode::kCreate, wait);
+    Result<std::unique_ptr<io::File>> lock =
+        open_locked(disk_, cluster::Paths{member_dir}.store_lock(), io::OpenMode::kCreate, wait);
     if (!lock.ok()) return lock.status();
     lock_ = std::move(*lock);
     Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(overlay_, found.path);

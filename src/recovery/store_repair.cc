@@ -15,12 +15,11 @@
 #include "datadir/repair/store_finding.h"
 #include "datadir/repair/store_from_log.h"
 #include "datadir/store_head.h"
+#include "datadir/store_replacement.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/verdict.h"
 #include "io/tree.h"
-#include "storage/bolt/buckets.h"
 #include "storage/bolt/database_engine.h"
-#include "storage/bolt/reader.h"
 #include "storage/snap/snap.h"
 
 namespace recovery {
@@ -84,7 +83,7 @@ class StoreReplacement {
     stage_ = Stage::kHasReplacement;
     Status done = lock_old_store();
     if (done.ok()) done = record(datadir::kOwnLogSource, Index(0));
-    if (done.ok()) done = set_old_store_aside();
+    if (done.ok()) done = put_in_place(datadir::NewStore::kNone);
     if (done.ok()) finish(datadir::kOwnLogSource, Index(0));
     return done;
   }
@@ -110,14 +109,12 @@ class StoreReplacement {
     if (Status same = read.ok() ? check_same_lineage(read->contents, *fetched) : read.status(); !same.ok()) return same;
     const Result<storage::Wal::Opened> log = storage::Wal::open(disk_, wal_dir, std::move(*read), options);
     if (!log.ok()) return log.status();
-    Status done = import();
+    Status done = datadir::import_next_store(config_, disk_, fetched_).status();
     if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
     if (done.ok()) done = lock_old_store();
     if (done.ok()) done = advance_log(*log->first, log->second, *fetched, peer_term);
     if (done.ok()) done = record(source, fetched->index);
-    if (done.ok()) done = set_old_store_aside();
-    if (done.ok()) done = disk_.rename(importing_, store_);
-    if (done.ok()) done = disk_.sync_dir(config_.member_dir());
+    if (done.ok()) done = put_in_place(datadir::NewStore::kImported);
     if (done.ok()) finish(source, fetched->index);
     return done;
   }
@@ -138,17 +135,6 @@ class StoreReplacement {
     if (membership.find(plan_.self) == nullptr) return unusable_snapshot("its snapshot does not list this member");
     cluster_version_ = membership.cluster_version();
     return storage::SnapFile{head->index, head->term, membership.conf_state(), cluster::v2_store_json(membership)};
-  }
-
-  Status import() {
-    if (Status removed = io::remove_tree(disk_, importing_); !removed.ok()) return removed;
-    Result<std::unique_ptr<io::File>> file = disk_.open(fetched_, io::OpenMode::kRead);
-    if (!file.ok()) return file.status();
-    const Result<std::unique_ptr<storage::bolt::Reader>> rows = storage::bolt::Reader::open(std::move(*file));
-    if (!rows.ok()) return rows.status();
-    const auto engine = storage::LevelDbEngine::open(disk_, importing_, datadir::store_options(config_));
-    if (!engine.ok()) return engine.status();
-    return storage::bolt::import_rows(**rows, **engine).status();
   }
 
   // Fails while a tool has the store open. Also creates the snap directory, whose absence would request a rebuild.
@@ -198,14 +184,13 @@ class StoreReplacement {
     return reach(Stage::kRecorded, datadir::save_past_repairs(disk_, config_.member_dir(), past));
   }
 
-  Status set_old_store_aside() {
+  Status put_in_place(datadir::NewStore next) {
     VERIFY(stage_ == Stage::kRecorded);
     // A copy of the old store may share its fault, and a start that finds no store would import it.
     const datadir::MemberDatabase copy(disk_, config_.member_dir());
     if (disk_.stat(copy.path()).ok() && !copy.set_aside()) return Status(Code::kUnavailable, "cannot rename " + copy.path());
-    if (store_lock_ == nullptr) return {};
-    const Result<std::string> aside = datadir::set_aside(disk_, store_);
-    if (aside.ok()) base::log::info("set the damaged store aside", {{"path", *aside}, base::log::shown()});
+    const Result<std::string> aside = datadir::replace_store(config_, disk_, datadir::OldStore::kDamaged, next);
+    if (aside.ok() && !aside->empty()) base::log::info("set the damaged store aside", {{"path", *aside}, base::log::shown()});
     return aside.status();
   }
 

@@ -97,9 +97,9 @@ std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk
     for (const std::string& path : paths_with(disk, dir, part))
       found[io::join(dir, "*" + path.substr(path.rfind(part)))] += io::tree_bytes(disk, path);
   };
-  add(config.data_dir, std::string("member") + kSetAsideInfix);
+  add(config.data_dir, io::base_name(config.member_dir()) + kSetAsideInfix);
   add(config.member_dir(), kSetAsideInfix);
-  add(config.member_dir(), "store.purged");
+  add(config.member_dir(), io::base_name(config.paths().purged_store()));
   add(config.snap_dir(), kSetAsideInfix);
   add(config.effective_wal_dir(), storage::kWalDamagedName);
   add_by_suffix(config.effective_wal_dir(), std::string(".wal") + kSetAsideInfix);
@@ -116,12 +116,12 @@ std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk
 std::vector<std::string> find_own_copies(const cluster::Config& config, io::Disk& disk, const StoreHead& store,
                                          const storage::Engine& rows) {
   const std::string wal_dir = config.effective_wal_dir();
+  const cluster::Paths paths = config.paths();
   std::vector<std::string> copies = paths_with(disk, config.snap_dir(), ".snap.broken");
   for (const std::string& path : paths_with(disk, config.member_dir(), "")) {
-    const std::string name = io::base_name(path);
-    const bool is_own = name == "store.purged" || is_numbered_copy(name, "store.purged") || is_numbered_copy(name, "store") ||
-                        is_numbered_copy(name, "recent") ||
-                        (is_numbered_copy(name, "store.displaced") && is_store_of_log(disk, path, wal_dir));
+    const bool is_own = path == paths.purged_store() || is_numbered_copy(path, paths.purged_store()) ||
+                        is_numbered_copy(path, paths.store()) || is_numbered_copy(path, paths.recent_writes()) ||
+                        (is_numbered_copy(path, paths.displaced_store()) && is_store_of_log(disk, path, wal_dir));
     if (is_own && !has_diverged(disk, path)) copies.push_back(path);
   }
   for (const std::string& path : paths_with(disk, wal_dir, kSetAsideInfix)) {

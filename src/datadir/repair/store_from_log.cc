@@ -32,7 +32,7 @@ enum class Cut { kAtDamage, kAllRecentWrites };
 
 // Keeps a copy of what it cuts off in member/recent.set-aside-N. Returns whether it has cut anything.
 Result<bool> cut_recent_writes(io::Disk& disk, const std::string& member_dir, Cut cut) {
-  const std::string store = cluster::Paths{member_dir}.store(), copies = member_dir + "/recent";
+  const std::string store = cluster::Paths{member_dir}.store(), copies = cluster::Paths{member_dir}.recent_writes();
   Result<std::vector<std::string>> names = disk.list(store);
   if (!names.ok()) return names.status();
   std::erase_if(*names, [](const std::string& name) { return !storage::is_log_name(name); });
@@ -133,9 +133,8 @@ Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, con
 }
 
 Result<Index> repair_store_in_place(const cluster::Config& config, io::Disk& disk) {
-  const std::string store = config.paths().store();
-  if (Status present = disk.stat(io::join(store, "CURRENT")).status(); !present.ok()) return present;
-  if (Status free = open_locked(disk, io::join(store, "LOCK"), io::OpenMode::kCreate, nullptr).status(); !free.ok())
+  if (Status present = disk.stat(config.paths().store_current()).status(); !present.ok()) return present;
+  if (Status free = open_locked(disk, config.paths().store_lock(), io::OpenMode::kCreate, nullptr).status(); !free.ok())
     return free;
   Status error;
   for (const Cut cut : {Cut::kAtDamage, Cut::kAllRecentWrites}) {
