@@ -15,11 +15,11 @@ namespace {
 
 class Prediction final : public Shell {
  public:
-  Prediction(cluster::Config& config, io::Disk& disk) : config_(config), trial_(disk) {}
+  Prediction(cluster::Config& config, io::Disk& disk, bool is_sound) : config_(config), trial_(disk), is_sound_(is_sound) {}
 
-  std::string tell() {
+  PredictedStart tell() {
     life_.run();
-    return "it " + absl::StrJoin(steps_, "; then it ");
+    return {"it " + absl::StrJoin(steps_, "; then it "), runs_};
   }
 
   io::Disk& disk() override { return trial_; }
@@ -42,6 +42,7 @@ class Prediction final : public Shell {
   void pause(base::Duration /*time*/, const Done& done) override { done(event::Done()); }
 
   void replace_store(const action::ReplaceStore& replace, const Done& done) override {
+    runs_ = false;
     if (replace.plan.has_diverged) return end("needs another member, because its store has diverged", done);
     const base::Status repaired = datadir::repair_store_in_place(config_, trial_).status();
     if (repaired.ok()) return end("repairs the store from its own log if no other member can, and nothing is lost", done);
@@ -50,7 +51,9 @@ class Prediction final : public Shell {
 
   // A running member finds the damage that a start does not read.
   void run(const action::Run& /*run*/, datadir::SurveyedFiles files, const Done& done) override {
+    runs_ = true;
     if (files.store.kind == datadir::FoundStore::Kind::kDatabase) return end("tries to import " + files.store.path, done);
+    if (is_sound_) return end("runs", done);
     files = {};
     io::OverlayDisk unchanged(disk());
     const auto store = storage::LevelDbEngine::open(unchanged, config_.paths().store());
@@ -77,21 +80,22 @@ class Prediction final : public Shell {
 
   cluster::Config& config_;
   io::OverlayDisk trial_;
+  const bool is_sound_;
   const base::RealClock clock_;
   Life life_{config_, *this};
   std::vector<std::string> steps_;
-  bool is_restarting_log_ = false;
+  bool is_restarting_log_ = false, runs_ = false;
 };
 
 }  // namespace
 
-std::string predict_start(cluster::Config config, io::Disk& disk) {
+PredictedStart predict_start(cluster::Config config, io::Disk& disk, bool is_sound) {
   // The trial must not log repairs that have not happened.
   const base::log::Level level = base::log::level();
   base::log::set_level(base::log::Level::kFatal);
-  std::string sentence = Prediction(config, disk).tell();
+  PredictedStart start = Prediction(config, disk, is_sound).tell();
   base::log::set_level(level);
-  return sentence;
+  return start;
 }
 
 }  // namespace lifecycle

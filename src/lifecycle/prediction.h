@@ -9,7 +9,12 @@
 
 namespace lifecycle {
 
-// A sentence for the operator. It raises the log level meanwhile, so no other thread may log.
-std::string predict_start(cluster::Config config, io::Disk& disk);
+struct PredictedStart {
+  std::string sentence;  // for the operator
+  bool runs = false;     // without another member's store
+};
+
+// `is_sound`: the caller has read all files and found no damage. It raises the log level meanwhile, so no other thread may log.
+PredictedStart predict_start(cluster::Config config, io::Disk& disk, bool is_sound);
 
 }  // namespace lifecycle

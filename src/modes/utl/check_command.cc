@@ -15,8 +15,8 @@ namespace {
 constexpr const char* kCheckDetails =
     "Verifies a stopped member's data directory without changing it: the WAL records, the blocks and rows of the store and\n"
     "their consistency, the saved index, the members and the snapshot files. Each problem is printed with its file and\n"
-    "offset, and the exit code is then 1. It also checks the directories of Go etcd. After the problems, a line says\n"
-    "whether the next start will repair them from the member's own files.\n";
+    "offset, and the exit code is then 1. It also checks the directories of Go etcd. One line says what the next start\n"
+    "will do, such as a repair from the member's own files. A store that has diverged is a problem too.\n";
 
 // Operators compare this revision to choose the member to recover from.
 void add_last_revision(const Invocation& invocation, io::Disk& disk, const backup::MemberFiles& files,
@@ -43,14 +43,17 @@ Exit run_check(const Invocation& invocation, std::string wal_dir) {
   base::Result<offline::DataDirReport> report = check();
   if (!report.ok()) return fail(kExitError, "cannot check " + data_dir + " (" + std::string(report.status().text()) + ")");
   if (report->problems.empty()) add_last_revision(invocation, disk, {data_dir, wal_dir}, *report);
+  const lifecycle::PredictedStart start =
+      lifecycle::predict_start(datadir::config_of_directory(data_dir, wal_dir), disk, report->problems.empty());
+  if (report->problems.empty() && !start.runs)
+    report->problems.emplace_back("the files are sound, but the member would not run");
   for (const std::string& line : report->facts) invocation.terminal.out << line << "\n";
   for (const std::string& line : report->problems) invocation.terminal.out << "problem: " << line << "\n";
+  invocation.terminal.out << "next start: " << start.sentence << "\n";
   if (report->problems.empty()) {
     invocation.terminal.out << "ok\n";
     return Exit();
   }
-  invocation.terminal.out << "next start: " << lifecycle::predict_start(datadir::config_of_directory(data_dir, wal_dir), disk)
-                          << "\n";
   return fail(kExitError, "check of " + data_dir + " found " + std::to_string(report->problems.size()) + " problems");
 }
 

@@ -79,6 +79,12 @@ class StoppedMember(unittest.TestCase):
         self.assertIn("revision 22", done.stdout)
         self.assertEqual(contents(self.data), before)
 
+    @harness.only_ours("etcdutl check")
+    def test_sound_files_of_a_member_that_must_not_run(self):
+        self.assertIn("next start: it runs\n", self.utl("check", "data").stdout)
+        (self.data / "member/EXCLUDED").write_text("copy\nanother member runs on this data\n")
+        self.assertIn("next start: it exits: another member runs on this data", self.utl("check", "data", code=1).stdout)
+
     def test_damage_is_named(self):
         for pattern, marker in (("member/wal/*.wal", b"value 12"), ("member/store/*.ldb", b"value 19")):
             path = self.flip(pattern, marker)
