@@ -8,6 +8,7 @@
 #include "api/stale_refusal.h"
 #include "base/text/utf8.h"
 #include "member/admission/admission.h"
+#include "member/decide_again.h"
 #include "member/errors.h"
 #include "member/metrics.h"
 #include "member/watch/leader_guard.h"
@@ -90,18 +91,16 @@ class UnconfirmedCall final : public rpc::detail::UnaryState {
   void finish(std::unique_ptr<rpc::Source> source) override { take_audited().finish(std::move(source)); }
   void finish(Status status) override {
     if (!may_be_stale(status)) return take_audited().finish(std::move(status));
-    // The callback owns this object, because a member that is closed abruptly drops it.
-    const auto owner = std::make_shared<std::unique_ptr<UnconfirmedCall>>(this);
-    attempt_.parts.consensus.catch_up(
-        [owner, status](const Status& caught_up) { owner->release()->resume(status, caught_up); });
+    using Owner = std::unique_ptr<UnconfirmedCall>;
+    const auto decide = [status](Owner self) { self.release()->resume(status); };
+    const auto fail = [](Owner& self, const Status& failure) { self.release()->take_audited().finish(failure); };
+    member::decide_again(attempt_.parts.consensus, Owner(this), decide, fail);
   }
 
  private:
   // Destroys this object.
-  void resume(const Status& refusal, const Status& caught_up) {
-    if (!caught_up.ok() || cancelled() || !has_changed(refusal)) {
-      return take_audited().finish(caught_up.ok() ? refusal : caught_up);
-    }
+  void resume(const Status& refusal) {
+    if (cancelled() || !has_changed(refusal)) return take_audited().finish(refusal);
     const std::unique_ptr<UnconfirmedCall> self(this);
     attempt_.is_final = refusal != member::errors::no_leader();  // A call that waited for a leader has not run yet.
     serve_attempt(attempt_, std::move(call_));

@@ -11,6 +11,7 @@
 #include "api/services.h"
 #include "base/no_wait.h"
 #include "member/applier.h"
+#include "member/decide_again.h"
 #include "member/errors.h"
 #include "member/maintenance/maintainer.h"
 #include "member/metrics.h"
@@ -210,7 +211,7 @@ void read_values_on_fiber(const KvParts& parts, Op op, member::Caller caller, rp
   run_long_read(parts, {client_of(caller), mvcc::SortSize::kSmall, still_needed, work, done});
 }
 
-template <Op op, bool has_caught_up = false, bool has_read_values = false>
+template <Op op, bool is_final = false, bool has_read_values = false>
 void write(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   KvRequest local;
   const KvRequest& request = kv_request(parts, call, op, local);
@@ -225,19 +226,18 @@ void write(const KvParts& parts, member::Caller caller, rpc::UnaryCall call) {
   const std::string_view body = call.request();
   if (op == Op::kTxn && member::rules_of(parts.membership) == mvcc::Rules::kUpTo36) {
     Status status = mvcc::check_ranges(parts.store, body);
-    if (!status.ok() && has_caught_up) return call.finish(std::move(status));
+    if (!status.ok() && is_final) return call.finish(std::move(status));
     if (!status.ok()) {  // A revision may be in the future only for this member.
-      const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
-      return parts.consensus.catch_up([&parts, caller, waiting](const Status& caught_up) {
-        caught_up.ok() ? write<Op::kTxn, true>(parts, caller, std::move(*waiting)) : waiting->finish(caught_up);
-      });
+      const auto decide = [&parts, caller](rpc::UnaryCall held) { write<Op::kTxn, true>(parts, caller, std::move(held)); };
+      const auto fail = [](rpc::UnaryCall& held, const Status& failure) { held.finish(failure); };
+      return member::decide_again(parts.consensus, std::move(call), decide, fail);
     }
   }
   // Without permission the entry reads nothing, and the error must not name a key.
   if (checked.needs_values && !has_read_values && parts.access.check_request(caller, op, body).ok()) {
     Status read = mvcc::check_needed_values(parts.store, op, body);
     if (read == base::NoWait::error()) {
-      return read_values_on_fiber(parts, op, std::move(caller), std::move(call), write<op, has_caught_up, true>);
+      return read_values_on_fiber(parts, op, std::move(caller), std::move(call), write<op, is_final, true>);
     }
     if (!read.ok()) return call.finish(std::move(read));
   }

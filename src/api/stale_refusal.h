@@ -15,7 +15,7 @@ namespace api {
 
 // Whether the status depends on users, roles or tokens.
 bool is_auth_refusal(const base::Status& status);
-// Whether it depends on those, on the members or on the leader. Node::submit() confirms the refusals of quotas and alarms.
+// Whether it depends on those, on the members or on the leader. RequestPath confirms the refusals of quotas and alarms.
 bool may_be_stale(const base::Status& status);
 
 // Consensus::catch_up() for a coroutine.

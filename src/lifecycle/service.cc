@@ -328,7 +328,7 @@ void Service::report_catching_up() {
   runtime_.loop().after(kCatchUpReportInterval, [this] {
     if (result_ || on_catching_up_ == nullptr) return;
     context_.probes.set_outage(describe_wait_for_quorum(node_->components(), link_->transport()));
-    if (node_->leader() != base::kNoNode || node_->installing()) on_catching_up_();
+    if (node_->requests().leader() != base::kNoNode || node_->requests().installing()) on_catching_up_();
     report_catching_up();
   });
 }
@@ -536,7 +536,7 @@ void Service::stop_transport(const std::function<void()>& done) {
 }
 
 void Service::stop_node() {
-  if (node_->stopping()) return;  // The stop has timed out meanwhile.
+  if (node_->requests().stopping()) return;  // The stop has timed out meanwhile.
   const auto end = [this] {
     if (tracer_ == nullptr) return runtime_.stop();
     tracer_->exporter().when_stopped([this] { runtime_.stop(); });
@@ -566,7 +566,7 @@ bool Service::is_reading() const {
 bool Service::drain() {
   // After a timeout, these may not have been stopped yet.
   stop_transport([] {});
-  if (!node_->stopping()) node_->stop([] {});
+  if (!node_->requests().stopping()) node_->stop([] {});
   member_client_.stop();
   const auto is_stuck = [this] { return backup_ != nullptr && backup_->is_stuck(); };
   const auto may_wait = [this, began = runtime_.clock().now()](std::chrono::seconds after_stop) {

@@ -111,7 +111,7 @@ std::unique_ptr<recovery::AutoMember> make_auto_member(member::Node& node) {
                                     .repair = all.repair,
                                     .driver = all.driver,
                                     .reconfiguration = all.reconfiguration,
-                                    .consensus = node};
+                                    .consensus = node.requests()};
   return std::make_unique<recovery::AutoMember>(parts);
 }
 
@@ -126,7 +126,7 @@ bool serve_repair_snapshot(asio::io_context& loop, member::Node& node, const rec
                                    .divergence = all.divergence,
                                    .lineage = all.lineage.lineage(),
                                    .maintainer = all.maintainer,
-                                   .consensus = node};
+                                   .consensus = node.requests()};
   return recovery::donate_snapshot(loop, parts, admit_member, call);
 }
 

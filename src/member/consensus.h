@@ -1,5 +1,5 @@
 // The request path of a member: proposals, linearizable reads, and the position in the log that a response reports. Services
-// and background jobs receive this instead of the Node, which implements it; unit tests use a fake. Owner: core loop.
+// and background jobs receive this instead of the Node. RequestPath implements it; unit tests use a fake. Owner: core loop.
 #pragma once
 
 #include <functional>

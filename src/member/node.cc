@@ -1,7 +1,5 @@
 #include "member/node.h"
 
-#include <google/protobuf/message.h>
-
 #include <algorithm>
 #include <span>
 #include <thread>
@@ -10,7 +8,6 @@
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
 #include "base/metrics.h"
-#include "base/text/utf8.h"
 #include "base/verify.h"
 #include "cluster/conf_state_json.h"
 #include "cluster/memory_plan.h"
@@ -22,41 +19,29 @@
 #include "member/access/access.h"
 #include "member/admission/admission.h"
 #include "member/errors.h"
-#include "member/integrity/copy_remover.h"
-#include "member/integrity/corruption_checker.h"
 #include "member/integrity/disk_liveness.h"
-#include "member/integrity/go_comparison.h"
 #include "member/integrity/lineage_keeper.h"
 #include "member/integrity/self_repair.h"
 #include "member/leases.h"
-#include "member/maintenance/auto_compactor.h"
-#include "member/maintenance/defragmenter.h"
 #include "member/maintenance/index_keeper.h"
 #include "member/metrics.h"
 #include "member/operations/fitness_check.h"
 #include "member/operations/leader_placement.h"
-#include "member/quota/quota_check.h"
 #include "member/quota/quota_report.h"
+#include "member/quota/quota_table.h"
 #include "member/replication/raft_driver.h"
-#include "member/replication/reconfiguration.h"
 #include "member/space/space_limit.h"
-#include "member/versions/release_monitor.h"
 #include "member/versions/version_monitor.h"
-#include "member/watch/leader_guard.h"
 #include "member/watch/watchers.h"
 #include "membership.pb.h"
-#include "mvcc/task.h"
 #include "raft/membership.h"
 #include "storage/keyspace.h"
-#include "storage/leveldb/seal.h"
 #include "storage/recovery_advice.h"
-#include "wire/canonical_check.h"
 
 namespace member {
 namespace {
 
 using base::Index;
-using base::LeaseId;
 using base::NodeId;
 using base::Status;
 using base::Term;
@@ -68,35 +53,6 @@ constexpr uint64_t kEngineBytesPerLease = 9 + 14 + 8 + 4 + 2;  // the same with 
 constexpr uint64_t kSmallBucketsBytes = 4096;          // members, versions, the applied index: used even by an empty store
 constexpr uint64_t kLeaseBytesParallelMin = 1u << 20;  // above this, reading leases on a second thread is faster
 constexpr base::Duration kPublishRetry = std::chrono::seconds(1);
-constexpr base::Duration kVerifyStoreDelay = std::chrono::milliseconds(500);  // so that the start itself is not delayed
-
-// Adapters for callbacks, used off the hot path.
-class CallbackWaiter final : public Waiter {
- public:
-  explicit CallbackWaiter(std::function<void(const Status&)> done) : done_(std::move(done)) {}
-  void done(Outcome outcome) override { done_(outcome.status); }
-
- private:
-  std::function<void(const Status&)> done_;
-};
-
-class CallbackReader final : public Reader {
- public:
-  CallbackReader(std::function<void(const Status&)> done, bool needs_quorum, bool needs_state = true)
-      : done_(std::move(done)), needs_quorum_(needs_quorum), needs_state_(needs_state) {}
-  void read(const Status& status) override { done_(status); }
-  bool needs_quorum() const override { return needs_quorum_; }
-  bool needs_state() const override { return needs_state_; }
-
- private:
-  std::function<void(const Status&)> done_;
-  const bool needs_quorum_, needs_state_;
-};
-
-// Requests that members make about themselves. They are exempt from the size limit, or a member could never become ready.
-bool is_cluster_metadata(wire::Op op) {
-  return op == wire::Op::kClusterMemberAttrSet || op == wire::Op::kClusterVersionSet || op == wire::Op::kDowngradeInfoSet;
-}
 
 void log_recovered(const cluster::Membership& membership, NodeId self) {
   for (const auto& [id, member] : membership.members()) {
@@ -189,7 +145,7 @@ Status Node::recover_store() {
     } else {
       read_leases();
     }
-    image = index_->load();
+    image = background_.index->load();
   }
   // Leases come first: the keys that the store finds are attached to them.
   if (!leases.ok()) return leases.status();
@@ -231,7 +187,7 @@ Status Node::recover(datadir::DataDir& data) {
   // 2. Membership, versions, alarms and auth.
   base::Result<raft::ConfState> members = recover_members(data);
   if (!members.ok()) return members.status();
-  if (Status status = versions_->recover(); !status.ok()) return status;
+  if (Status status = background_.versions->recover(); !status.ok()) return status;
   if (Status status = alarms_.recover(); !status.ok()) return status;
   if (Status status = v2_store_->recover(); !status.ok()) return status;
   if (Status status = access_->recover(applied); !status.ok()) return status;
@@ -246,10 +202,10 @@ Status Node::recover(datadir::DataDir& data) {
   // 3. Keys and leases.
   if (Status status = recover_store(); !status.ok()) return status;
   create_applier();
-  create_maintenance(data);
-  if (Status status = prefix_quotas_->recover(); !status.ok()) return status;
-  if (Status status = lineage_->recover(data, *engine_); !status.ok()) return status;
-  create_repair(data);
+  background_.create_maintenance(data);
+  if (Status status = background_.prefix_quotas->recover(); !status.ok()) return status;
+  if (Status status = background_.lineage->recover(data, *engine_); !status.ok()) return status;
+  background_.create_repair(data);
 
   // 4. The log: entries after the applied index are applied again.
   create_replication();
@@ -275,26 +231,7 @@ void Node::start(std::function<void()> on_ready) {
     datadir::guard_before_snapshot(environment_.files, config_, membership_);
   }
   next_tick_ = environment_.loop.clock().now();
-  maintainer_->start();
-  std::string seal;
-  const base::Result<bool> is_sealed = engine_->get(storage::kSealKey, &seal);
-  if (engine_->apart_bytes() > 0 || !is_sealed.ok() || *is_sealed) {
-    environment_.loop.after(kVerifyStoreDelay, [this] {
-      // Startup reads no value files, and no rows if there is a saved index. The engine reports what this hash cannot read.
-      if (!stopping_) maintainer_->hash_kv(0, [](const base::Result<HashAnswer>&) {});
-    });
-  }
-  defragmenter_->run_at_start();
-  value_log_gc_.start();
-  index_->schedule_work();
-  versions_->start();
-  auto_compactor_->start();
-  corruption_checker_->start();
-  lineage_->start();
-  divergence_->start();
-  releases_->start();
-  go_comparison_->start();
-  repair_->start();
+  background_.start();
   driver_->start_peers();
   tick();
 }
@@ -306,287 +243,65 @@ void Node::tick() {
   next_tick_ = std::max(next_tick_ + interval, now);
   tick_timer_ = environment_.loop.at(next_tick_, [this] { tick(); });
   driver_->tick();
-  disk_liveness_->measure();
+  background_.disk_liveness->measure();
   leader_placement_->tick();
-  expire_waits(now);
+  requests_.expire_waits(now);
   admission_->tick();
   access_->tick(now);
   if (driver_->paused_by_failpoint()) leases_->on_stall(now);
   leases_->tick(now);
-  leader_guard_->tick(now, !is_leaderless());
-  quota_->tick(now);
-  repair_->tick(now);
-  if (alarms_.any(AlarmType::kNoSpace)) auto_compactor_->compact_urgently();
-  if (!lineage_->is_outvoted()) health_.resume();
-}
-
-base::Duration Node::request_timeout() const {
-  return std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config_.election_ms);
-}
-
-// etcd's timeout errors by cause: there was no leader, the leader had just changed, or it was unreachable.
-Status Node::timeout_reason(base::Instant deadline) const {
-  const base::Instant began = deadline - request_timeout();
-  if (leader() == base::kNoNode && began >= lost_leader_at_) return errors::deadline_exceeded();
-  if (began > leader_since_ - 2 * std::chrono::milliseconds(config_.election_ms) && began < leader_since_) {
-    return errors::timeout_leader_fail();
-  }
-  if (leader() == base::kNoNode || environment_.peers == nullptr) return errors::timeout();
-  const auto connected = [&](NodeId id) {
-    const std::optional<base::Instant> since = environment_.peers->active_since(id);
-    return id == this->id() || (since.has_value() && *since < began);
-  };
-  if (!is_leader()) return connected(leader()) ? errors::timeout() : errors::timeout_connection_lost();
-  const auto& members = membership_.members();
-  const auto count = static_cast<size_t>(
-      std::count_if(members.begin(), members.end(), [&](const auto& member) { return connected(member.first); }));
-  return count > members.size() / 2 ? errors::timeout() : errors::timeout_connection_lost();
-}
-
-// Fails lost proposals without waiting for their timeout. Kubernetes controllers, for example, lose their own leader elections
-// when a request takes that long.
-void Node::fail_lost_proposals(const std::vector<uint64_t>& lost) {
-  for (const uint64_t id : lost) {
-    std::unique_ptr<Waiter> waiter = waiters_.take(id);
-    if (waiter == nullptr) waiter = conf_change_waiters_.take(id);
-    if (waiter == nullptr) continue;
-    environment_.metrics.proposals_failed.add();
-    waiter->done({errors::timeout_leader_fail(), 0, {}});
-  }
-}
-
-void Node::expire_waits(base::Instant now) {
-  waiters_.expire(now, [this](base::Instant deadline) {
-    environment_.metrics.proposals_failed.add();
-    return timeout_reason(deadline);
-  });
-  const auto reason = [](base::Instant) { return errors::timeout(); };
-  conf_change_waiters_.expire(now, reason);
-  conf_change_waiters_.drop_abandoned(errors::timeout());
-  if (is_leaderless()) reads_.run_without_quorum();
-  reads_.expire(now, errors::timeout());
-  driver_->drop_expired_proposals();
-}
-
-void Node::propose_own(wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
-  propose(access_->own_identity(), op, body, std::move(waiter));
-}
-
-void Node::propose(const auth::Identity& who, wire::Op op, std::string_view body, std::unique_ptr<Waiter> waiter) {
-  submit({.who = who, .op = op, .body = body}, std::move(waiter));
-}
-
-void Node::propose_encoded(const auth::Identity& who, wire::Op op, std::string_view body, int64_t cost,
-                           std::unique_ptr<Waiter> waiter) {
-  submit({.who = who, .op = op, .body = body, .cost = cost}, std::move(waiter));
-}
-
-void Node::propose_in_term(wire::Op op, const google::protobuf::Message& message, Done done) {
-  submit({.who = access_->own_identity(), .op = op, .body = message.SerializeAsString(), .is_for_this_term = true},
-         std::make_unique<CallbackWaiter>(std::move(done)));
-}
-
-void Node::submit(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
-  const wire::Op op = proposal.op;
-  const auto refuse = [&waiter](Status status) { waiter->done({std::move(status), 0, {}}); };
-  if (stopping_) return refuse(errors::stopped());
-  const bool priority = op == wire::Op::kLeaseRevoke && config_.feature_gates.enabled(cluster::Feature::kPriorityRequest);
-  const uint64_t gap_max = priority ? 2 * kCommitApplyGapMax : kCommitApplyGapMax;
-  if (driver_->committed() - driver_->applied() > gap_max || waiters_.size() >= kProposalsMax || driver_->full()) {
-    return refuse(errors::too_many_requests());
-  }
-  wire::InternalRequest request;
-  request.op = op;
-  request.body = proposal.body;
-  request.header.id = request_ids_.next();
-  if (op != wire::Op::kAuthenticate) {  // etcd logs a login without an identity.
-    request.header.username = proposal.who.user;
-    request.header.auth_revision = proposal.who.revision;
-  }
-  if (!base::valid_utf8(request.header.username)) return refuse(errors::unmarshal());
-
-  // Every decoder in the cluster must read the entry alike, so a client's encoding never enters the log.
-  std::optional<std::string> canonical;
-  if (!proposal.cost && !is_cluster_metadata(op) && op != wire::Op::kV2 && !wire::is_canonical_request(op, request.body)) {
-    canonical = wire::canonical_request(op, request.body, loggable_unknown_fields());
-    if (!canonical) return refuse(errors::unmarshal());
-    request.body = *canonical;
-  }
-  if (!is_cluster_metadata(op) && op != wire::Op::kV2 &&
-      wire::internal_request_size(request.header, op, request.body.size()) > config_.max_request_bytes) {
-    environment_.metrics.record_request(op_name(op), true, base::Duration(0));  // As etcd counts it.
-    return refuse(errors::request_too_large());
-  }
-
-  // The remaining refusals depend on replicated state, of which this member may have an old copy.
-  const bool is_final = proposal.has_caught_up || proposal.is_for_this_term;
-  const auto refuse_if_final = [&](Status status) {
-    is_final ? refuse(std::move(status)) : submit_after_catching_up(proposal, std::move(waiter));
-  };
-  if (Status safe = check_for_older_members(request); !safe.ok()) return refuse_if_final(std::move(safe));
-
-  // Prefix quotas come first: a write that they refuse must not raise the alarm of the whole store.
-  if (!prefix_quotas_->all().empty()) {
-    const auto permitted = [&] { return check_permissions(request).ok(); };
-    Status admitted = admit_to_quotas(*prefix_quotas_, op, request.body, permitted, is_final, waiter);
-    if (!admitted.ok()) return refuse_if_final(std::move(admitted));
-  }
-
-  // The writes in flight count against the quota too. One without permission will fail at apply, and must not raise the alarm.
-  const auto cost = static_cast<uint64_t>(proposal.cost ? *proposal.cost : mvcc::request_cost(op, request.body));
-  if (cost > 0 && !quota_->has_room_for(waiters_.total_cost() + cost) && check_permissions(request).ok()) {
-    return is_final ? quota_->refuse(cost, std::move(waiter)) : submit_after_catching_up(proposal, std::move(waiter));
-  }
-
-  auto data = std::make_shared<const std::string>(wire::encode_internal_request(request.header, op, request.body));
-  const uint64_t id = request.header.id;
-  if (!proposal.is_for_this_term) {
-    driver_->propose_or_hold(id, std::move(data), [this, id] { return is_awaited(waiters_, id); });
-  } else if (Status status = driver_->leads() ? driver_->propose(std::move(data)) : errors::not_leader(); !status.ok()) {
-    return refuse(std::move(status));
-  }
-  waiters_.add(id, std::move(waiter), environment_.loop.clock().now() + request_timeout(), cost);
-  environment_.metrics.proposals_pending.set(static_cast<double>(waiters_.size()));
-}
-
-void Node::submit_after_catching_up(const Proposal& proposal, std::unique_ptr<Waiter> waiter) {
-  catch_up([this, who = proposal.who, op = proposal.op, body = std::string(proposal.body), cost = proposal.cost,
-            waiting = std::make_shared<std::unique_ptr<Waiter>>(std::move(waiter))](const Status& status) {
-    if (!status.ok()) return (*waiting)->done({status, 0, {}});
-    submit({.who = who, .op = op, .body = body, .cost = cost, .has_caught_up = true}, std::move(*waiting));
-  });
-}
-
-// Asked just before a proposal enters Raft. If its client has gone, the driver drops it and the waiter is failed.
-bool Node::is_awaited(Waiters& waiters, uint64_t id) {
-  const Waiter* waiter = waiters.find(id);
-  if (waiter == nullptr || !waiter->abandoned()) return waiter != nullptr;
-  environment_.loop.post([this, &waiters, id] {  // Posted, because a waiter may propose again.
-    const std::unique_ptr<Waiter> abandoned = waiters.take(id);
-    if (abandoned == nullptr) return;
-    environment_.metrics.proposals_failed.add();
-    abandoned->done({errors::cancelled(), 0, {}});
-  });
-  return false;
-}
-
-wire::UnknownFields Node::loggable_unknown_fields() const {
-  const bool shares_log_with_3_6 = !membership_.downgrade_target().empty() || rules_of(membership_) == mvcc::Rules::kUpTo36;
-  return shares_log_with_3_6 ? wire::UnknownFields::kKeepUnlessMistyped : wire::UnknownFields::kKeep;
-}
-
-void Node::propose_conf_change(raft::ConfChange change, std::unique_ptr<Waiter> waiter) {
-  if (stopping_) return waiter->done({errors::stopped(), 0, {}});
-  if (conf_change_waiters_.size() >= kProposalsMax) return waiter->done({errors::too_many_requests(), 0, {}});
-  change.id = request_ids_.next();
-  conf_change_waiters_.add(change.id, std::move(waiter), environment_.loop.clock().now() + kConfChangeWaitMax);
-  const uint64_t id = change.id;
-  driver_->propose_or_hold(change, [this, id] { return is_awaited(conf_change_waiters_, id); });
+  background_.tick(now);
 }
 
 void Node::on_removed(base::Duration delay) {
-  if (stopping_ || on_removed_ == nullptr) return;
+  if (requests_.stopping() || on_removed_ == nullptr) return;
   environment_.loop.after(delay, [this, removed = std::exchange(on_removed_, nullptr)] {
-    if (!stopping_) removed();
+    if (!requests_.stopping()) removed();
   });
-}
-
-void Node::linearizable_read(std::unique_ptr<Reader> reader) {
-  read_when_confirmed(std::move(reader), driver_->can_skip_read_index());
-}
-
-// Never completes inline unless it fails, so callers need not be reentrant.
-void Node::linearizable_barrier(std::function<void(const Status&)> done) {
-  read_when_confirmed(std::make_unique<CallbackReader>(std::move(done), /*needs_quorum=*/true), false);
-}
-
-void Node::confirm_leader(Done done) {
-  read_when_confirmed(std::make_unique<CallbackReader>(std::move(done), /*needs_quorum=*/true, /*needs_state=*/false), false);
-}
-
-void Node::catch_up(Done done) {
-  read_when_confirmed(std::make_unique<CallbackReader>(std::move(done), /*needs_quorum=*/false),
-                      driver_->can_skip_read_index() || is_leaderless());
-}
-
-void Node::after_promise(std::function<void()> resume) { driver_->after_promise(std::move(resume)); }
-
-void Node::read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed) {
-  if (stopping_) return reader->read(errors::stopped());
-  if (reads_.size() >= kReadsMax) return reader->read(errors::too_many_requests());
-  if (is_confirmed) return reader->read(Status());
-  reads_.add(std::move(reader), environment_.loop.clock().now() + request_timeout());
-  driver_->wake();
 }
 
 // Ends each turn of the driver: runs confirmed reads, starts the next ReadIndex round, and schedules the next commit.
 void Node::after_turn() {
   // A single voter need not wait for an election timeout.
-  if (leader() == base::kNoNode && !stopping_) driver_->campaign_if_alone();
+  if (requests_.leader() == base::kNoNode && !requests_.stopping()) driver_->campaign_if_alone();
   driver_->release_proposals();
-  reads_.run(driver_->applied());
+  queues_.reads.run(driver_->applied());
   leases_->on_applied();
-  std::string context = reads_.take_request(environment_.loop.clock().now());
+  std::string context = queues_.reads.take_request(environment_.loop.clock().now());
   if (!context.empty()) driver_->request_read_index(std::move(context));
   // No peer has a sole voter's entries, and a zeroed end of the WAL looks like a torn write. Only the store can tell.
   if (driver_->alone()) backend_.hurry();
   commits_.schedule();
-  if (stopping_ && driver_->idle() && !backend_.commit_running() && !installing()) continue_shutdown();
+  if (requests_.stopping() && driver_->idle() && !backend_.commit_running() && !requests_.installing()) continue_shutdown();
 }
-
-wire::ResponseHeader Node::header(int64_t revision) const {
-  // A candidate's term is not shown before it is saved: on a stalled disk, the cluster never gets there.
-  const raft::Raft& raft = driver_->raft();
-  const bool is_unsaved = raft.role() == raft::Role::kCandidate && raft.has_unsaved();
-  return {membership_.cluster_id(), id().value(), revision, term().value() - (is_unsaved ? 1 : 0)};
-}
-
-LeaseId Node::new_lease_id() {
-  for (;;) {
-    const LeaseId id(static_cast<int64_t>(lease_ids_.next() & INT64_MAX));
-    if (id != LeaseId(0) && !leases_->lessor().exists(id)) return id;
-  }
-}
-
-NodeId Node::leader() const { return driver_->leader(); }
-bool Node::is_leaderless() const { return driver_->is_leaderless(); }
-Term Node::term() const { return driver_->term(); }
-Index Node::committed_index() const { return driver_->committed(); }
-bool Node::has_open_promise() const { return driver_->has_open_promise(); }
-Index Node::applied_index() const { return driver_->applied(); }
 
 // --- the engine's commits ---------------------------------------------------------------------------------------------------
 
 void Node::on_committed(Index index, Term term) {
-  ++engine_writes_;
-  maintainer_->on_commit();
-  value_log_gc_.on_commit();
-  index_->schedule_work();
-  if (installing()) return installation_.on_commit_finished();
+  background_.on_committed();
+  if (requests_.installing()) return installation_.on_commit_finished();
   driver_->on_durable(index, term);
-  stopping_ ? continue_shutdown() : commits_.schedule();
+  requests_.stopping() ? continue_shutdown() : commits_.schedule();
 }
 
 void Node::on_written_ahead() {
-  ++engine_writes_;
-  if (installing()) return installation_.on_commit_finished();
+  ++background_.engine_writes;
+  if (requests_.installing()) return installation_.on_commit_finished();
   driver_->wake();
-  stopping_ ? continue_shutdown() : commits_.schedule();
+  requests_.stopping() ? continue_shutdown() : commits_.schedule();
 }
 
 // Shutdown completes once everything applied is durable.
 void Node::continue_shutdown() {
-  if (is_mid_entry()) return;  // The driver's next turn calls this again.
+  if (requests_.is_mid_entry()) return;  // The driver's next turn calls this again.
   if (commits_.begin() || !on_stopped_) return;
   // Nothing is applied any more: peers have been stopped, and so have proposals.
   // The empty job waits for a step of the index keeper that may still be running.
   environment_.helper.submit([] {},
                              [this, done = std::exchange(on_stopped_, nullptr)] {
-                               environment_.engine_writer().submit([this] { index_->finish(); }, done);
+                               environment_.engine_writer().submit([this] { background_.index->finish(); }, done);
                              });
 }
-
-bool Node::is_mid_entry() const { return driver_ != nullptr && driver_->is_mid_entry(); }
 
 // --- a received snapshot ----------------------------------------------------------------------------------------------------
 
@@ -596,21 +311,21 @@ void Node::install_snapshot(const raft::Snapshot& snapshot, std::string path, st
                                         {"current-applied-index", commits_.index().value()},
                                         {"incoming-leader-snapshot-index", snapshot.index.value()},
                                         {"incoming-leader-snapshot-term", snapshot.term.value()}});
-  divergence_->on_snapshot_received();
+  background_.divergence->on_snapshot_received();
   installation_.start(snapshot.index, snapshot.term, std::move(path), std::move(done));
 }
 
 base::Result<StorePosition> Node::swap_images(Images& images) {
   const int64_t revision_before = store_->current_revision();
-  maintainer_->give_up();
-  if (images.store != nullptr) index_->discard();
+  background_.maintainer->give_up();
+  if (images.store != nullptr) background_.index->discard();
   turns_.cancel_long();
   store_->pin_readers(revision_before);
   backend_.thaw();
   Status status = commits_.recover();
   if (status.ok()) status = datadir::complete_member_rows(backend_, environment_.files, config_.snap_dir());
   if (status.ok()) status = membership_.recover();
-  if (status.ok()) status = versions_->recover();
+  if (status.ok()) status = background_.versions->recover();
   set_alarm_gauges(alarms_, metrics(), false);
   if (status.ok()) status = alarms_.recover();
   set_alarm_gauges(alarms_, metrics(), true);
@@ -623,7 +338,7 @@ base::Result<StorePosition> Node::swap_images(Images& images) {
   images.leases = leases_->restart(std::move(images.leases));
   if (images.store == nullptr) {
     store_->restart(std::make_unique<mvcc::StoreImage>()).reset();  // The new index takes the memory of the old one.
-    images.store = index_->finish_replacement();
+    images.store = background_.index->finish_replacement();
   }
   if (images.store == nullptr) {
     base::Result<std::unique_ptr<mvcc::StoreImage>> scanned = mvcc::StoreImage::read(*backend_.view());
@@ -631,14 +346,14 @@ base::Result<StorePosition> Node::swap_images(Images& images) {
     images.store = std::move(*scanned);
   }
   images.store = store_->restart(std::move(images.store));
-  if (Status reloaded = prefix_quotas_->reload(); !reloaded.ok()) return reloaded;
+  if (Status reloaded = background_.prefix_quotas->reload(); !reloaded.ok()) return reloaded;
   if (!membership_.cluster_version().empty()) {
     leases_->on_cluster_version();
     report_if_ready();
   }
   commits_.on_store_replaced();
-  lineage_->on_store_replaced();
-  watchers_->on_restart(revision_before);
+  background_.lineage->on_store_replaced();
+  background_.watchers->on_restart(revision_before);
   return StorePosition{commits_.index(), store_->current_revision()};
 }
 
@@ -649,46 +364,37 @@ void Node::on_installed() {
     publish();
   }
   datadir::guard_before_snapshot(environment_.files, config_, membership_);
-  maintainer_->resume();
-  quota_->on_space_freed();
-  divergence_->on_store_replaced();
+  background_.maintainer->resume();
+  background_.quota->on_space_freed();
+  background_.divergence->on_store_replaced();
   commits_.schedule();
 }
 
 // --- the cluster ------------------------------------------------------------------------------------------------------------
 
-void Node::propose_message(wire::Op op, const google::protobuf::Message& message, std::function<void(const Status&)> done) {
-  propose_own(op, message.SerializeAsString(), std::make_unique<CallbackWaiter>(std::move(done)));
-}
-
 void Node::on_leader_change(NodeId from, NodeId to) {
   Metrics& metrics = environment_.metrics;
   metrics.has_leader.set(to == base::kNoNode ? 0 : 1);
   metrics.is_leader.set(to == id() ? 1 : 0);
-  if (to != base::kNoNode) {
-    metrics.leader_changes_seen.add();
-    leader_since_ = environment_.loop.clock().now();
-  }
-  if (from != base::kNoNode) lost_leader_at_ = environment_.loop.clock().now();
+  if (to != base::kNoNode) metrics.leader_changes_seen.add();
+  requests_.note_leader_change(from, to);
   if (to != id()) leases_->on_following();
   if (to == base::kNoNode) return;
-  sent_to_old_leader_ = waiters_.ids();
-  std::ranges::copy(conf_change_waiters_.ids(), std::back_inserter(sent_to_old_leader_));
-  std::erase_if(sent_to_old_leader_, [held = driver_->held_requests()](uint64_t id) { return held.contains(id); });
+  requests_.note_proposals_in_flight();
   publish();
 }
 
 // Clients are served only after this process has published its name and URLs through the log.
 void Node::publish() {
-  if (publishing_ || stopping_ || on_ready_ == nullptr) return;
+  if (publishing_ || requests_.stopping() || on_ready_ == nullptr) return;
   publishing_ = true;
   FAILPOINT(beforePublishing);
   membershippb::ClusterMemberAttrSetRequest request;
   request.set_member_id(id().value());
   request.mutable_member_attributes()->set_name(config_.name);
   for (const net::Url& url : config_.advertise_client_urls) request.mutable_member_attributes()->add_client_urls(url.text);
-  propose_message(wire::Op::kClusterMemberAttrSet, request, [this](const Status& published) {
-    if (stopping_ || published_) return;
+  requests_.propose_message(wire::Op::kClusterMemberAttrSet, request, [this](const Status& published) {
+    if (requests_.stopping() || published_) return;
     publishing_ = false;
     if (!published.ok()) {
       base::log::warn("failed to publish local member to cluster through raft",
@@ -704,11 +410,11 @@ void Node::publish() {
                     {{"local-member-id", base::hex(id().value())},
                      {"local-member-attributes", attributes + "]}"},
                      {"cluster-id", base::hex(membership_.cluster_id())},
-                     base::log::Field::duration("publish-timeout", request_timeout().count())});
+                     base::log::Field::duration("publish-timeout", requests_.request_timeout().count())});
     published_ = true;
     access_->on_caught_up();
     report_if_ready();
-    quota_->on_space_freed();
+    background_.quota->on_space_freed();
   });
 }
 
@@ -719,21 +425,9 @@ void Node::report_if_ready() {
 
 // --- maintenance ---
 
-void Node::on_diverged() {
-  lineage_->when_replaceable([this] { repair_->on_diverged(divergence_->state().index); });
-  health_.fail(errors::diverged());
-}
-
 // A member that is not ready yet serves nobody, and becomes ready if the members of its own history return.
 void Node::on_outvoted() {
-  if (published_) health_.suspend(errors::other_history());
-}
-
-void Node::on_compacted() {
-  quota_->on_space_freed();
-  defragmenter_->run_if_worthwhile(!quota_->disk().has_room_for(kDeadBytesMax));
-  value_log_gc_.on_rows_erased();
-  repair_->on_compacted();
+  if (published_) background_.health.suspend(errors::other_history());
 }
 
 uint64_t Node::db_size_bytes() const { return engine_->size_bytes() + backend_.pending_row_bytes(); }
@@ -746,30 +440,19 @@ uint64_t Node::db_size_in_use_bytes() const {
 // --- shutdown ---------------------------------------------------------------------------------------------------------------
 
 void Node::stop(std::function<void()> done) {
-  VERIFY(!stopping_);
-  stopping_ = true;
+  VERIFY(!requests_.stopping());
+  requests_.refuse_all();
   on_stopped_ = std::move(done);
   environment_.loop.cancel(tick_timer_);
   commits_.stop();
-  maintainer_->stop();
-  defragmenter_->stop();
-  value_log_gc_.stop();
-  versions_->stop();
-  auto_compactor_->stop();
-  prefix_quotas_->stop();
-  corruption_checker_->stop();
-  divergence_->stop();
-  releases_->stop();
-  go_comparison_->stop();
+  background_.stop();
   fitness_->stop();
-  repair_->stop();
+  background_.repair->stop();
   admission_->stop();
   access_->stop();
-  watchers_->stop();
+  background_.watchers->stop();
   leases_->stop();
-  waiters_.fail_all(errors::stopped());
-  conf_change_waiters_.fail_all(errors::stopped());
-  reads_.fail_all(errors::stopped());
+  requests_.fail_all();
   driver_->wake();
 }
 
@@ -788,7 +471,7 @@ std::string Node::metrics_text() {
   metrics.db_total_size_in_use.set(static_cast<double>(db_size_in_use_bytes()));
   const size_t long_reads = read_slots_.usage_scans + read_slots_.reads.used() + read_slots_.open_responses;
   metrics.db_open_read_transactions.set(static_cast<double>(1 + long_reads));  // As in etcd, one is always open.
-  watchers_->refresh_metrics();
+  background_.watchers->refresh_metrics();
   admission_->refresh_metrics();
   metrics.known_peers.clear();
   for (const auto& [member, ignored] : membership_.members()) {
@@ -800,14 +483,14 @@ std::string Node::metrics_text() {
       metrics.alarms.remove({base::hex(removed.value()), std::string(alarm_name(type))});
     }
   }
-  metrics.is_learner.set(is_learner() ? 1 : 0);
-  metrics.quota_backend_bytes.set(static_cast<double>(quota_->limit_bytes()));
-  refresh_quota_metrics(*prefix_quotas_, access_->enabled(), metrics);
-  metrics.proposals_committed.set(static_cast<double>(committed_index().value()));
-  metrics.proposals_applied.set(static_cast<double>(applied_index().value()));
-  metrics.proposals_pending.set(static_cast<double>(waiters_.size()));
-  metrics.slow_read_indexes.set_total(reads_.slow());
-  metrics.read_indexes_failed.set_total(reads_.failed());
+  metrics.is_learner.set(requests_.is_learner() ? 1 : 0);
+  metrics.quota_backend_bytes.set(static_cast<double>(background_.quota->limit_bytes()));
+  refresh_quota_metrics(*background_.prefix_quotas, access_->enabled(), metrics);
+  metrics.proposals_committed.set(static_cast<double>(requests_.committed_index().value()));
+  metrics.proposals_applied.set(static_cast<double>(requests_.applied_index().value()));
+  metrics.proposals_pending.set(static_cast<double>(queues_.waiters.size()));
+  metrics.slow_read_indexes.set_total(queues_.reads.slow());
+  metrics.read_indexes_failed.set_total(queues_.reads.failed());
   return metrics.expose();
 }
 

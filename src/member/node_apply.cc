@@ -14,20 +14,9 @@
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "member/space/space_limit.h"
-#include "member/versions/release_monitor.h"
 #include "member/versions/version_monitor.h"
 
 namespace member {
-
-base::Status Node::check_permissions(const wire::InternalRequest& request) const { return access_->check_entry(request); }
-
-// An incompatible member may apply an entry that we refuse, so such a request must not reach the log.
-base::Status Node::check_for_older_members(const wire::InternalRequest& request) const {
-  if (request.op == wire::Op::kV2) return releases_->check_v2_write();
-  if (!releases_->has_problem()) return {};
-  const base::Status allowed = applier_->check_alarms(request);
-  return allowed.ok() ? check_permissions(request) : allowed;
-}
 
 Outcome Node::apply_lease_request(const wire::InternalRequest& request) {
   if (request.op == wire::Op::kLeaseGrant) return leases_->grant(request.body);
@@ -37,7 +26,7 @@ Outcome Node::apply_lease_request(const wire::InternalRequest& request) {
 
 void Node::apply_cluster_version(base::Index index, const std::string& version) {
   const std::string before = membership_.cluster_version();
-  if (!versions_->adopt(version)) return;
+  if (!background_.versions->adopt(version)) return;
   leases_->on_cluster_version();
   if (discovery::parse_minor_version(version) < discovery::parse_minor_version(before)) {
     base::log::info("Cluster version downgrade detected, forcing snapshot",
@@ -58,14 +47,9 @@ void Node::add_state_to(AppliedChecksums& checksums) const {
 // A new leader's first entry is empty; once it is applied, the leader may make decisions for the cluster. A configuration
 // change that Raft rejected leaves an empty entry too.
 void Node::on_empty_entry(base::Term term) {
-  if (is_leader() && term == this->term()) leases_->on_leading(term);
-  if (term == this->term() && !sent_to_old_leader_.empty()) {
-    // Whatever an earlier leader left in the log is applied by now. The rest is lost, unless another member still forwards it.
-    environment_.loop.after(std::chrono::milliseconds(config_.election_ms),
-                            [this, lost = std::exchange(sent_to_old_leader_, {})] { fail_lost_proposals(lost); });
-  }
-  reads_.ask_again();
-  versions_->check();
+  if (requests_.is_leader() && term == requests_.term()) leases_->on_leading(term);
+  requests_.on_empty_entry(term);
+  background_.versions->check();
 }
 
 void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) {
@@ -74,21 +58,21 @@ void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> wait
     datadir::update_downgrade_guard(environment_.files, config_, membership_);
   const wire::InternalRequest& request = entry.request;
   if (entry.outcome.status.ok()) {
-    if (request.op == wire::Op::kClusterMemberAttrSet) lineage_->on_publication(entry.bytes);
-    if (request.op == wire::Op::kCompaction) maintainer_->on_compaction();
-    prefix_quotas_->on_applied(request.op, request.body);
-    quota_->on_applied(request.op, request.body);
+    if (request.op == wire::Op::kClusterMemberAttrSet) background_.lineage->on_publication(entry.bytes);
+    if (request.op == wire::Op::kCompaction) background_.maintainer->on_compaction();
+    background_.prefix_quotas->on_applied(request.op, request.body);
+    background_.quota->on_applied(request.op, request.body);
   }
   if (entry.took > config_.warning_apply_duration || entry.failed)
-    log_applied(config_, metrics(), header(store_->current_revision()), entry);
+    log_applied(config_, metrics(), requests_.header(store_->current_revision()), entry);
   if (waiter == nullptr) return;
   if (entry.failed && entry.outcome.status == auth::errors::old_revision()) {
     // Another user's permissions changed in the meantime. Every member skipped the entry, so it is safe to propose it again.
     if (const std::optional<auth::Identity> who = access_->identity_for_retry(request.header)) {
-      return propose(*who, request.op, request.body, std::move(waiter));
+      return requests_.propose(*who, request.op, request.body, std::move(waiter));
     }
   }
-  const base::Duration took = environment_.loop.clock().now() - (deadline - request_timeout());
+  const base::Duration took = environment_.loop.clock().now() - (deadline - requests_.request_timeout());
   metrics().record_request(op_name(request.op), true, took);
   if (took > kTraceThreshold) log_slow_write(environment_.loop.clock(), entry, took);
   const Outcome& outcome = entry.outcome;
@@ -97,7 +81,7 @@ void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> wait
 }
 
 void Node::on_conf_change_applied(const raft::ConfChange& change, const base::Status& result) {
-  if (const std::unique_ptr<Waiter> waiter = conf_change_waiters_.take(change.id)) waiter->done({result, 0, {}});
+  if (const std::unique_ptr<Waiter> waiter = queues_.conf_change_waiters.take(change.id)) waiter->done({result, 0, {}});
   if (result.ok() && change.type == raft::ConfChangeType::kRemoveNode && change.node_id == id()) on_removed(kRemovedStopDelay);
 }
 

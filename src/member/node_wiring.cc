@@ -8,30 +8,19 @@
 #include "cluster/v2_store.h"
 #include "member/access/access.h"
 #include "member/entry_check.h"
-#include "member/integrity/copy_remover.h"
-#include "member/integrity/corruption_checker.h"
 #include "member/integrity/disk_liveness.h"
-#include "member/integrity/go_comparison.h"
 #include "member/integrity/lineage_keeper.h"
 #include "member/integrity/self_repair.h"
 #include "member/leases.h"
-#include "member/maintenance/auto_compactor.h"
-#include "member/maintenance/defragmenter.h"
 #include "member/maintenance/index_keeper.h"
 #include "member/metrics.h"
 #include "member/node.h"
 #include "member/operations/fitness_check.h"
 #include "member/operations/leader_placement.h"
-#include "member/quota/quota_table.h"
 #include "member/replication/raft_driver.h"
 #include "member/replication/reconfiguration.h"
 #include "member/replication/snapshot_sender.h"
-#include "member/space/space_limit.h"
-#include "member/versions/release_monitor.h"
-#include "member/versions/version_monitor.h"
-#include "member/watch/leader_guard.h"
 #include "member/watch/watchers.h"
-#include "mvcc/task.h"
 
 namespace member {
 namespace {
@@ -60,21 +49,32 @@ storage::BackendOptions backend_options(const cluster::Config& config) {
 Node::Node(const cluster::Config& config, Environment environment, datadir::DataDir& data)
     : config_(config),
       environment_(environment),
-      admission_(std::make_unique<Admission>(admission_parts(), cluster::plan_memory(config), request_timeout())),
+      admission_(std::make_unique<Admission>(admission_parts(), cluster::plan_memory(config), requests_.request_timeout())),
       engine_(std::move(data.engine)),
       backend_(*engine_, backend_options(config)),
       membership_(backend_, data.self, data.cluster_id, static_cast<size_t>(std::max<int64_t>(config.max_learners, 0))),
       alarms_(backend_),
       v2_store_(std::make_unique<cluster::V2Store>(backend_)),
       access_(std::make_unique<Access>(access_parts())),
-      request_ids_(environment.seed ^ data.self.value()),
-      lease_ids_(~environment.seed ^ data.self.value()),
-      reads_(request_ids_),
-      leader_guard_(std::make_unique<LeaderGuard>(std::chrono::milliseconds(config.election_ms))),
-      versions_(std::make_unique<VersionMonitor>(config_, environment_, backend_, membership_, *this, survey_)),
+      queues_(environment.seed, data.self),
       turns_(environment.loop) {}
 
-// Clients' writes are delayed well before propose() would refuse them, which leaves room for revokes and compactions.
+RequestPath::Parts Node::request_parts() {
+  return {.config = config_,
+          .environment = environment_,
+          .membership = membership_,
+          .queues = queues_,
+          .installation = installation_,
+          .access = access_,
+          .leases = leases_,
+          .applier = applier_,
+          .releases = background_.releases,
+          .quota = background_.quota,
+          .prefix_quotas = background_.prefix_quotas,
+          .driver = driver_};
+}
+
+// Clients' writes are delayed well before requests_.propose() would refuse them, which leaves room for revokes and compactions.
 Admission::Parts Node::admission_parts() {
   const auto backlog = [this]() -> uint64_t { return driver_->committed() - driver_->applied(); };
   return {.loop = environment_.loop,
@@ -90,20 +90,40 @@ AccessParts Node::access_parts() {
   return {.config = config_,
           .environment = environment_,
           .backend = backend_,
-          .consensus = *this,
+          .consensus = requests_,
           .cluster_id = membership_.cluster_id(),
           .current_revision = [this] { return store_->current_revision(); },
           .lease_keys = [this](base::LeaseId lease, const auto& visit) { leases_->lessor().for_each_key(lease, visit); }};
 }
 
+Background::Parts Node::background_parts() {
+  return {.config = config_,
+          .environment = environment_,
+          .consensus = requests_,
+          .engine = *engine_,
+          .backend = backend_,
+          .membership = membership_,
+          .survey = survey_,
+          .alarms = alarms_,
+          .access = *access_,
+          .checksums = checksums_,
+          .commits = commits_,
+          .store = store_,
+          .driver = driver_,
+          .db_size_bytes = [this] { return db_size_bytes(); },
+          .db_size_in_use_bytes = [this] { return db_size_in_use_bytes(); },
+          .lacks_successor = [this] { return leader_placement_->lacks_successor(); },
+          .on_outvoted = [this] { on_outvoted(); }};
+}
+
 EngineCommits::Parts Node::commit_parts() {
   return {.backend = backend_,
           .environment = environment_,
-          .may_commit = [this] { return !installing() && !is_mid_entry(); },
-          .may_write_ahead = [this] { return !installing() && is_mid_entry(); },
+          .may_commit = [this] { return !requests_.installing() && !requests_.is_mid_entry(); },
+          .may_write_ahead = [this] { return !requests_.installing() && requests_.is_mid_entry(); },
           .awaits_commit =
               [this] {
-                return maintainer_->awaits_commit() || index_->is_starting_over() ||
+                return background_.maintainer->awaits_commit() || background_.index->is_starting_over() ||
                        (driver_ != nullptr && driver_->awaits_commit());
               },
           .saved_index = [this] { return driver_->saved(); },
@@ -116,9 +136,9 @@ SnapshotInstallation::Parts Node::installation_parts() {
           .engine = *engine_,
           .environment = environment_,
           .write_bytes = cluster::plan_memory(config_).install_batch,
-          .pause_tasks = [this](std::function<void()> on_paused) { maintainer_->hold(std::move(on_paused)); },
+          .pause_tasks = [this](std::function<void()> on_paused) { background_.maintainer->hold(std::move(on_paused)); },
           .lease_ttl_min_s = [this] { return leases_->lessor().ttl_seconds_min(); },
-          .begin_index_files = [this] { return index_->begin_replacement(); },
+          .begin_index_files = [this] { return background_.index->begin_replacement(); },
           .swap_images = std::bind_front(&Node::swap_images, this),
           .on_installed = [this] { on_installed(); }};
 }
@@ -138,26 +158,17 @@ void Node::create_store() {
       .store = *store_,
       .membership = membership_,
       .turns = turns_,
-      .consensus = *this,
+      .consensus = requests_,
       .leads = [this] { return driver_->leads(); },
       .is_transferring = [this] { return driver_->is_transferring(); },
       .is_silent = [this] { return driver_->is_silent(); },
-      .confirm_leader = std::bind_front(&Node::confirm_leader, this),
-      .propose_in_term = std::bind_front(&Node::propose_in_term, this),
+      .confirm_leader = std::bind_front(&RequestPath::confirm_leader, &requests_),
+      .propose_in_term = std::bind_front(&RequestPath::propose_in_term, &requests_),
   });
   store_->set_leases(leases_.get());
-  watchers_ = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget());
-  store_->set_observers({&checksums_, watchers_.get()});
-  IndexKeeper::Parts index_parts{
-      .environment = environment_,
-      .store = *store_,
-      .consensus = *this,
-      .run_task = [this](std::unique_ptr<mvcc::Task> task) { maintainer_->run(std::move(task)); },
-      .request_commit = [this] { commits_.request_commit(); },
-      .are_watchers_busy = [this] { return watchers_->is_busy(); },
-      .on_rebuilt = [this](const base::Status& damage) { repair_->on_file_replaced("rebuilt the index", damage); },
-  };
-  index_ = std::make_unique<IndexKeeper>(std::move(index_parts), config_.member_dir(), memory.index_file_keys);
+  background_.watchers = std::make_unique<Watchers>(environment_, config_, *store_, read_pool_, admission_->budget());
+  store_->set_observers({&checksums_, background_.watchers.get()});
+  background_.create_index();
 }
 
 // The functions that run for every entry are lambdas, which the compiler can see through.
@@ -169,11 +180,11 @@ void Node::create_applier() {
       .membership = membership_,
       .v2_store = *v2_store_,
       .checksums = checksums_,
-      .waiters = waiters_,
+      .waiters = queues_.waiters,
       .metrics = environment_.metrics,
       .clock = environment_.loop.clock(),
       .begin_entry = [this](base::Index index, base::Term term, const auto& data) { commits_.set_applied(index, term, data); },
-      .check_permissions = [this](const wire::InternalRequest& request) { return check_permissions(request); },
+      .check_permissions = [this](const wire::InternalRequest& request) { return access_->check_entry(request); },
       .apply_lease_request = std::bind_front(&Node::apply_lease_request, this),
       .apply_auth_request = std::bind_front(&Access::apply, access_.get()),
       .apply_cluster_version = std::bind_front(&Node::apply_cluster_version, this),
@@ -186,145 +197,25 @@ void Node::create_applier() {
   });
 }
 
-void Node::create_maintenance(const datadir::DataDir& data) {
-  const auto size_bytes = [this] { return db_size_bytes(); };
-  const auto in_use_bytes = [this] { return db_size_in_use_bytes(); };
-  maintainer_ = std::make_unique<Maintainer>(Maintainer::Parts{
-      .config = config_,
-      .environment = environment_,
-      .store = *store_,
-      .commits = commits_,
-      .consensus = *this,
-      .prepare_compaction = [this] { return index_->prepare_compaction(); },
-      .on_compacted = [this] { on_compacted(); },
-      .db_size_bytes = size_bytes,
-      .db_size_in_use_bytes = in_use_bytes,
-  });
-  defragmenter_ = std::make_unique<Defragmenter>(Defragmenter::Parts{
-      .config = config_,
-      .environment = environment_,
-      .engine = *engine_,
-      .size_bytes = size_bytes,
-      .in_use_bytes = in_use_bytes,
-      .when_compacted = std::bind_front(&Maintainer::when_compacted, maintainer_.get()),
-      .erase_copies =
-          [this](const std::function<void()>& done) { index_->start_over([this, done] { copy_remover_->run(done); }); },
-  });
-  copy_remover_ = std::make_unique<CopyRemover>(CopyRemover::Parts{
-      .config = config_,
-      .environment = environment_,
-      .membership = membership_,
-      .store = *store_,
-      .engine = *engine_,
-      .consensus = *this,
-      .maintainer = *maintainer_,
-      .is_sound =
-          [this] {
-            return divergence_->check_verdict().ok() && repair_->store_damage().empty() && repair_->log_damage().empty();
-          },
-  });
-  auto_compactor_ = std::make_unique<AutoCompactor>(config_, environment_.loop, *store_, *this);
-  corruption_checker_ = std::make_unique<CorruptionChecker>(config_, environment_, membership_, *store_, *maintainer_, *this);
-  quota_ = std::make_unique<SpaceLimit>(SpaceLimit::Parts{
-      .config = config_,
-      .environment = environment_,
-      .membership = membership_,
-      .alarms = alarms_,
-      .consensus = *this,
-      .survey = survey_,
-      .disk = {.config = config_,
-               .environment = environment_,
-               .store_used_bytes = in_use_bytes,
-               .uncommitted_bytes = [this] { return backend_.pending_row_bytes(); },
-               .segment_left_bytes = [this] { return driver_->wal_segment_bytes_left(); },
-               .shrink_wal = [this] { driver_->shrink_wal(); }},
-      .lacks_successor = [this] { return leader_placement_->lacks_successor(); },
-  });
-  prefix_quotas_ = std::make_unique<QuotaTable>(*store_, environment_.loop);
-  divergence_ = std::make_unique<DivergenceMonitor>(DivergenceMonitor::Parts{
-      .config = config_,
-      .environment = environment_,
-      .membership = membership_,
-      .store = *store_,
-      .checksums = checksums_,
-      .consensus = *this,
-      .maintainer = *maintainer_,
-      .is_suspended = [this] { return health_.is_suspended(); },
-      .on_diverged = [this] { on_diverged(); },
-      .marks = data.marks.store,
-  });
-  lineage_ = std::make_unique<LineageKeeper>(LineageKeeper::Parts{
-      .config = config_,
-      .environment = environment_,
-      .membership = membership_,
-      .maintainer = *maintainer_,
-      .consensus = *this,
-      .revision = [this] { return store_->current_revision(); },
-      .has_same_data = [this](base::NodeId id) { return divergence_->has_same_data(id); },
-      .log = [this]() -> const raft::Log& { return driver_->log(); },
-      .leads_without =
-          [this](base::NodeId id) {
-            const std::optional<raft::PeerStatus> peer = driver_->raft().peer(id);
-            return driver_->leads() && peer && peer->match == base::Index(0);
-          },
-      .on_outvoted = [this] { on_outvoted(); },
-  });
-  releases_ = std::make_unique<ReleaseMonitor>(environment_, membership_, survey_, [this] {
-    return cluster::ClusterUse{.auth = access_->enabled(), .alarm = !alarms_.all().empty()};
-  });
-  go_comparison_ = std::make_unique<GoComparison>(GoComparison::Parts{
-      .environment = environment_,
-      .membership = membership_,
-      .store = *store_,
-      .consensus = *this,
-      .divergence = *divergence_,
-      .maintainer = *maintainer_,
-      .on_outvoted = [this](base::Index index) { divergence_->on_outvoted_by_go(index); },
-  });
-}
-
-void Node::create_repair(const datadir::DataDir& data) {
-  repair_ = std::make_unique<SelfRepair>(SelfRepair::Parts{
-      .config = config_,
-      .environment = environment_,
-      .membership = membership_,
-      .alarms = alarms_,
-      .keys = *store_,
-      .store = data.store,
-      .saved_index = [this] { return driver_->saved(); },
-      .has_room_for_copy = [this] { return quota_->disk().has_room_for(db_size_in_use_bytes()); },
-      .rebuild_index = std::bind_front(&IndexKeeper::rebuild, index_.get()),
-      .take_snapshot = [this](base::Index index) { driver_->force_snapshot(index); },
-      .restart_wal = [this](std::function<void()> done) { driver_->restart_wal(std::move(done)); },
-      .marks = data.marks,
-  });
-  disk_liveness_ = std::make_unique<DiskLiveness>(config_, environment_, [this] {
-    // The WAL pauses while a snapshot is installed.
-    return DiskLiveness::Sample{.log = {driver_->waits_for_wal() && !installing(), driver_->saved().value()},
-                                .store = {backend_.commit_running(), engine_writes_},
-                                .is_store_full = driver_->waits_for_store()};
-  });
-}
-
 void Node::create_replication() {
   // A very large entry is written in parts. While the engine writes one part, at most one more is built in memory.
   const auto must_pause_entry = [this, part_bytes = backend_options(config_).commit_bytes_max] {
     return backend_.commit_running() && backend_.pending_bytes() >= 2 * part_bytes;
   };
   const auto open_snapshot = [this]() -> base::Result<std::unique_ptr<peer::SnapshotBody>> {
-    if (base::Status source = divergence_->check_source(); !source.ok()) return source;
+    if (base::Status source = background_.divergence->check_source(); !source.ok()) return source;
     const base::Clock& clock = environment_.loop.clock();
     const auto observe = [&metrics = environment_.metrics, &clock, began = clock.now()] {
       metrics.backend_snapshot_duration.observe_ns((clock.now() - began).count());
     };
-    return open_snapshot_body(*maintainer_, *divergence_, environment_.helper, observe);
+    return open_snapshot_body(*background_.maintainer, *background_.divergence, environment_.helper, observe);
   };
   driver_ = std::make_unique<RaftDriver>(RaftDriver::Parts{
       .config = config_,
       .environment = environment_,
       .membership = membership_,
-      .consensus = *this,
-      .canonicalize = [this](raft::Entry& entry) { return canonicalize(entry, loggable_unknown_fields()); },
+      .consensus = requests_,
+      .canonicalize = [this](raft::Entry& entry) { return canonicalize(entry, requests_.loggable_unknown_fields()); },
       .apply = [this](const raft::Entry& entry) { applier_->apply(entry.index, entry.term, entry.data); },
       .apply_conf_change =
           [this](const raft::Entry& entry) { return applier_->apply_conf_change(entry.index, entry.term, entry.data); },
@@ -338,22 +229,22 @@ void Node::create_replication() {
       .open_snapshot = open_snapshot,
       .install_snapshot = std::bind_front(&Node::install_snapshot, this),
       .on_leader_change = std::bind_front(&Node::on_leader_change, this),
-      .on_read_state = [this](std::string_view context, base::Index index) { reads_.confirm(context, index); },
+      .on_read_state = [this](std::string_view context, base::Index index) { queues_.reads.confirm(context, index); },
       .on_saved = [this] { commits_.on_saved(); },
       .on_removed = [this] { on_removed(base::Duration(0)); },
-      .on_wal_unreadable = [this] { repair_->check_log(); },
+      .on_wal_unreadable = [this] { background_.repair->check_log(); },
       .after_turn = [this] { after_turn(); },
-      .accepts_message = std::bind_front(&LineageKeeper::accepts, lineage_.get()),
-      .lineage = [this] { return datadir::to_text(lineage_->lineage()); },
-      .admits_lineage = std::bind_front(&LineageKeeper::admits, lineage_.get()),
+      .accepts_message = std::bind_front(&LineageKeeper::accepts, background_.lineage.get()),
+      .lineage = [this] { return datadir::to_text(background_.lineage->lineage()); },
+      .admits_lineage = std::bind_front(&LineageKeeper::admits, background_.lineage.get()),
   });
-  reconfiguration_ = std::make_unique<Reconfiguration>(Reconfiguration::Parts{
+  background_.reconfiguration = std::make_unique<Reconfiguration>(Reconfiguration::Parts{
       .config = config_,
       .environment = environment_,
       .membership = membership_,
       .driver = *driver_,
-      .consensus = *this,
-      .is_damaged = [this] { return repair_->is_damage_confirmed(); },
+      .consensus = requests_,
+      .is_damaged = [this] { return background_.repair->is_damage_confirmed(); },
       .successor = [this] { return leader_placement_->successor(); },
       .ask_if_damaged =
           [this](const cluster::Member& member, const std::function<void(bool)>& done) {
@@ -365,22 +256,22 @@ void Node::create_replication() {
       .environment = environment_,
       .membership = membership_,
       .alarms = alarms_,
-      .health = health_,
-      .repair = *repair_,
-      .disk = *disk_liveness_,
+      .health = background_.health,
+      .repair = *background_.repair,
+      .disk = *background_.disk_liveness,
       .driver = *driver_,
-      .reconfiguration = *reconfiguration_,
-      .consensus = *this,
+      .reconfiguration = *background_.reconfiguration,
+      .consensus = requests_,
       .leader_priority = [this] { return leader_placement_->priority(); },
   });
   leader_placement_ = std::make_unique<LeaderPlacement>(LeaderPlacement::Parts{
       .config = config_,
       .environment = environment_,
       .membership = membership_,
-      .health = health_,
-      .repair = *repair_,
-      .disk = *disk_liveness_,
-      .quota = *quota_,
+      .health = background_.health,
+      .repair = *background_.repair,
+      .disk = *background_.disk_liveness,
+      .quota = *background_.quota,
       .driver = *driver_,
       .fitness = *fitness_,
   });
@@ -389,7 +280,7 @@ void Node::create_replication() {
 void Node::list_components() {
   components_.emplace(Components{.config = config_,
                                  .environment = environment_,
-                                 .consensus = *this,
+                                 .consensus = requests_,
                                  .membership = membership_,
                                  .survey = survey_,
                                  .alarms = alarms_,
@@ -398,8 +289,8 @@ void Node::list_components() {
                                  .v2_store = *v2_store_,
                                  .access = *access_,
                                  .leases = *leases_,
-                                 .watchers = *watchers_,
-                                 .leader_guard = *leader_guard_,
+                                 .watchers = *background_.watchers,
+                                 .leader_guard = *background_.leader_guard,
                                  .admission = *admission_,
                                  .turns = turns_,
                                  .read_slots = read_slots_,
@@ -408,19 +299,19 @@ void Node::list_components() {
                                  .checksums = checksums_,
                                  .commits = commits_,
                                  .driver = *driver_,
-                                 .reconfiguration = *reconfiguration_,
-                                 .maintainer = *maintainer_,
-                                 .defragmenter = *defragmenter_,
-                                 .quota = *quota_,
-                                 .prefix_quotas = *prefix_quotas_,
-                                 .divergence = *divergence_,
-                                 .lineage = *lineage_,
-                                 .corruption_checker = *corruption_checker_,
-                                 .versions = *versions_,
-                                 .releases = *releases_,
-                                 .health = health_,
-                                 .repair = *repair_,
-                                 .disk_liveness = *disk_liveness_,
+                                 .reconfiguration = *background_.reconfiguration,
+                                 .maintainer = *background_.maintainer,
+                                 .defragmenter = *background_.defragmenter,
+                                 .quota = *background_.quota,
+                                 .prefix_quotas = *background_.prefix_quotas,
+                                 .divergence = *background_.divergence,
+                                 .lineage = *background_.lineage,
+                                 .corruption_checker = *background_.corruption_checker,
+                                 .versions = *background_.versions,
+                                 .releases = *background_.releases,
+                                 .health = background_.health,
+                                 .repair = *background_.repair,
+                                 .disk_liveness = *background_.disk_liveness,
                                  .fitness = *fitness_,
                                  .leader_placement = *leader_placement_,
                                  .db_size_bytes = [this] { return db_size_bytes(); },

@@ -104,7 +104,7 @@ class Machine {
   }
   void propose(wire::Op op, const std::string& body) {
     bool done = false;
-    node_->propose_own(op, body, std::make_unique<Waiter>(done));
+    node_->requests().propose_own(op, body, std::make_unique<Waiter>(done));
     wait(done);
   }
   void put(const std::string& key, const std::string& value, int64_t lease = 0) {

@@ -19,7 +19,7 @@ std::string CatchUpCheck::on_started(member::Node& leader, const raft::Message& 
   const Transfer previous =
       std::exchange(latest_[{leader.id(), snapshot.to}], Transfer{snapshot.term, snapshot.snapshot->index, now});
   if (!previous.needs_wal || previous.term != snapshot.term || now - previous.started > kCatchUpTimeChecked) return {};
-  if (!leader.is_leader() || leader.term() != snapshot.term) return {};
+  if (!leader.requests().is_leader() || leader.requests().term() != snapshot.term) return {};
   if (leader.components().driver.log().last_index() > previous.index + kCatchUpEntriesChecked) return {};
   const std::optional<raft::PeerStatus> peer = leader.components().driver.raft().peer(snapshot.to);
   if (!peer || peer->match != previous.index) return {};

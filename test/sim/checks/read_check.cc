@@ -18,7 +18,7 @@ void ReadCheck::on_sent(Cluster& cluster, base::NodeId from, const raft::Message
   Machine* leader = cluster.by_id(message.to);
   if (leader == nullptr || !leader->serves() || leader->paused()) return;
   const member::RaftDriver& driver = leader->node().components().driver;
-  if (!leader->node().is_leader() || driver.term() != message.term) return;
+  if (!leader->node().requests().is_leader() || driver.term() != message.term) return;
   // As in etcd, a read waits for the first commit of the term, and until what is committed is applied.
   if (driver.applied_term() != message.term || driver.applied() < driver.committed()) return;
 
@@ -28,7 +28,7 @@ void ReadCheck::on_sent(Cluster& cluster, base::NodeId from, const raft::Message
     read = std::make_shared<Read>();
     read->began = now;
     cluster.at_once(*leader, [read](member::Node& node) {
-      node.linearizable_barrier([read](const base::Status&) { read->is_done = true; });
+      node.requests().linearizable_barrier([read](const base::Status&) { read->is_done = true; });
     });
   }
   if (read->is_done) return;

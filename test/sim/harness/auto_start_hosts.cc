@@ -283,7 +283,8 @@ recovery::RepairResult Host::fetch(const recovery::SnapshotRequest& request) {
   using Outcome = recovery::RepairResult::Outcome;
   const Status refused(Code::kUnavailable, "refused");
   Host* const donor = request.peer.peer_urls.empty() ? nullptr : site_.find(request.peer.peer_urls.front());
-  if (donor == nullptr || !donor->is_voter() || donor->partition != partition || donor->node()->is_mid_entry()) return refused;
+  if (donor == nullptr || !donor->is_voter() || donor->partition != partition || donor->node()->requests().is_mid_entry())
+    return refused;
   if (donor->volume().cluster_id != request.plan.cluster_id) return {Outcome::kOtherCluster, refused};
   if (donor->node()->components().membership.is_removed(request.plan.self)) return {Outcome::kRemoved, refused};
   return copy_database(*donor->node(), *volume_.disk, request);
@@ -483,13 +484,14 @@ void Site::write() {
     etcdserverpb::PutRequest put;
     put.set_key("key" + std::to_string(++writes_));
     const uint64_t cluster_id = host.node()->components().membership.cluster_id();
-    host.node()->propose_message(wire::Op::kPut, put, [this, &host, cluster_id, key = put.key()](const Status& written) {
-      if (!written.ok()) return;
-      if ((has_cluster() && cluster_id != cluster_id_) || host.volume().incarnation != incarnation_)
-        fail("two clusters have acknowledged writes");
-      cluster_id_ = cluster_id;
-      acknowledged_.push_back(key);
-    });
+    host.node()->requests().propose_message(
+        wire::Op::kPut, put, [this, &host, cluster_id, key = put.key()](const Status& written) {
+          if (!written.ok()) return;
+          if ((has_cluster() && cluster_id != cluster_id_) || host.volume().incarnation != incarnation_)
+            fail("two clusters have acknowledged writes");
+          cluster_id_ = cluster_id;
+          acknowledged_.push_back(key);
+        });
   });
 }
 
@@ -534,7 +536,7 @@ void Site::check_start(Host& host, const datadir::DataDir& data) {
 
 bool Site::is_complete() const {
   return has_cluster() && std::ranges::all_of(hosts_, [this](const auto& host) {
-           if (!host->is_voter() || host->node()->leader() == base::kNoNode) return false;
+           if (!host->is_voter() || host->node()->requests().leader() == base::kNoNode) return false;
            const cluster::Membership& membership = host->node()->components().membership;
            const auto is_listed = [&](const auto& other) { return membership.find(other->volume().id) != nullptr; };
            return membership.voter_count() == hosts_.size() && std::ranges::all_of(hosts_, is_listed);
@@ -576,7 +578,7 @@ void Site::restore_on_each(const std::vector<Host*>& some, const Backup& backup)
 
 Host* Site::leader() const {
   const auto found =
-      std::ranges::find_if(hosts_, [](const auto& host) { return host->is_voter() && host->node()->is_leader(); });
+      std::ranges::find_if(hosts_, [](const auto& host) { return host->is_voter() && host->node()->requests().is_leader(); });
   return found == hosts_.end() ? nullptr : found->get();
 }
 

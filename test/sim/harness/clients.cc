@@ -465,12 +465,11 @@ class LeaseClient final : public Client {
     (void)cluster_.world().after(wait, [this, at, id, ttl_s, times] {
       const base::Instant asked = cluster_.world().now();
       Machine& machine = some_machine();
-      const bool follower = machine.serves() && !machine.node().is_leader();
+      const bool follower = machine.serves() && !machine.node().requests().is_leader();
       call(
           machine,
           [id](member::Node& node, const Cluster::Reply& reply) {
-            const Status admitted =
-                api::admit("unary", node.components(), rpc::CallContext(), api::OnLearner::kRefused);
+            const Status admitted = api::admit("unary", node.components(), rpc::CallContext(), api::OnLearner::kRefused);
             if (!admitted.ok()) return reply(admitted, 0, {});
             node.components().leases.renew(
                 base::LeaseId(id), [reply](const base::Result<int64_t>& ttl) { reply(ttl.status(), ttl.ok() ? *ttl : 0, {}); });
@@ -671,7 +670,7 @@ void WatchClient::connect() {
   const std::vector<Machine*> all = cluster_.members();
   Machine& machine = *all[world.rng().below(all.size())];
   const bool nobody = as_user_ && (history_.user.name.empty() || !history_.user.password.empty());
-  if (!machine.serves() || machine.node().is_learner() || nobody) {
+  if (!machine.serves() || machine.node().requests().is_learner() || nobody) {
     (void)world.after(world.random(300ms), [this] { connect(); });
     return;
   }

@@ -316,7 +316,7 @@ bool Machine::start(std::string* why) {
 }
 
 void Machine::check_state(const std::string& when) {
-  if (damaged_ || node_->installing() || node_->is_mid_entry()) return;
+  if (damaged_ || node_->requests().installing() || node_->requests().is_mid_entry()) return;
   probe(("memory was compared with the rows " + when).c_str());
   const std::string difference = compare_state_with_rows(*node_);
   if (!difference.empty()) cluster_.fail("member " + std::to_string(number_) + " " + when + ": " + difference);
@@ -324,7 +324,8 @@ void Machine::check_state(const std::string& when) {
 
 void Machine::check_state_once_installed(base::Index snapshot) {
   loop_->after(kInstallPoll, [this, snapshot] {
-    const bool is_installed = node_->applied_index() >= snapshot && !node_->installing() && !node_->is_mid_entry();
+    const bool is_installed =
+        node_->requests().applied_index() >= snapshot && !node_->requests().installing() && !node_->requests().is_mid_entry();
     is_installed ? check_state("after a snapshot") : check_state_once_installed(snapshot);
   });
 }
@@ -619,7 +620,7 @@ void Cluster::sent(NodeId from, const raft::Message& message) {
   Machine* machine = by_id(from);
   if (machine == nullptr || !machine->up()) return;
   member::Node& node = machine->node();
-  const RaftWatch::Sender sender{from, node.committed_index(), node.applied_index()};
+  const RaftWatch::Sender sender{from, node.requests().committed_index(), node.requests().applied_index()};
   if (std::string wrong = raft_watch_.sent(sender, message); !wrong.empty()) fail(wrong);
   if (message.type == raft::MessageType::kApp && message.index + 1 < node.components().driver.log().first_index()) {
     probe("a leader sent entries that had left its memory");
@@ -631,8 +632,8 @@ void Cluster::sent(NodeId from, const raft::Message& message) {
 Machine* Cluster::leader() {
   Machine* best = nullptr;
   for (const auto& machine : machines_) {
-    if (!machine->up() || machine->paused() || !machine->node().is_leader()) continue;
-    if (best == nullptr || machine->node().term() > best->node().term()) best = machine.get();
+    if (!machine->up() || machine->paused() || !machine->node().requests().is_leader()) continue;
+    if (best == nullptr || machine->node().requests().term() > best->node().requests().term()) best = machine.get();
   }
   return best;
 }

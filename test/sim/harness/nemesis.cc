@@ -90,7 +90,7 @@ Machine* Nemesis::victim() {
 Machine* Nemesis::any_server() {
   std::vector<Machine*> all;
   for (Machine* machine : cluster_.members()) {
-    if (machine->serves() && !machine->paused() && !machine->node().is_learner()) all.push_back(machine);
+    if (machine->serves() && !machine->paused() && !machine->node().requests().is_learner()) all.push_back(machine);
   }
   return all.empty() ? nullptr : all[cluster_.world().rng().below(all.size())];
 }

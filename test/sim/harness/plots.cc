@@ -209,7 +209,7 @@ void Plots::figure_eight() {
   const std::vector<Machine*> all = cluster_.members();
   if (!has(Fault::kCuts) || leader == nullptr || all.size() != 3 || cluster_.keeps_log()) return;
   for (Machine* machine : all) {
-    if (machine->node().is_learner()) return;
+    if (machine->node().requests().is_learner()) return;
   }
   Machine& first = *leader;
   begin("figure 8 from " + machine_name(first));
@@ -224,16 +224,16 @@ void Plots::figure_eight() {
          Machine& b = *others[1];
          network().cut(a.id(), b.id());
          network().cut(b.id(), a.id());
-         when([&a, &b] { return a.up() && b.up() && (a.node().is_leader() || b.node().is_leader()); }, 1s,
+         when([&a, &b] { return a.up() && b.up() && (a.node().requests().is_leader() || b.node().requests().is_leader()); }, 1s,
               [this, &first, &a, &b] {
-                Machine& second = a.node().is_leader() ? a : b;
+                Machine& second = a.node().requests().is_leader() ? a : b;
                 Machine& third = &second == &a ? b : a;
                 after(50ms, [this, &first, &second, &third] {
                   apart({&first}, {&third}, false);
                   trap(
                       [&first, &third](NodeId from, const raft::Message& message) {
                         return from == third.id() && message.to == first.id() && message.type == raft::MessageType::kAppResp &&
-                               !message.reject && first.up() && message.index > first.node().committed_index();
+                               !message.reject && first.up() && message.index > first.node().requests().committed_index();
                       },
                       10s,
                       [this, &first, &second, &third] {
@@ -242,7 +242,7 @@ void Plots::figure_eight() {
                         after(100ms, [this, &first, &second, &third] {
                           apart({&first}, {&third}, true);
                           apart({&second}, {&third}, false);
-                          when([&second] { return second.up() && second.node().is_leader(); }, 6s,
+                          when([&second] { return second.up() && second.node().requests().is_leader(); }, 6s,
                                [this] { after(1s, [this] { finish(); }); });
                         });
                       });
@@ -255,7 +255,7 @@ void Plots::figure_eight() {
 void Plots::power_at_a_message() {
   if (!has(Fault::kPower)) return;
   constexpr raft::MessageType kTypes[] = {raft::MessageType::kAppResp, raft::MessageType::kApp, raft::MessageType::kVote,
-                                        raft::MessageType::kVoteResp, raft::MessageType::kSnap};
+                                          raft::MessageType::kVoteResp, raft::MessageType::kSnap};
   const raft::MessageType type = kTypes[rng().below(std::size(kTypes))];
   const bool sender = !rng().one_in(3);
   begin("power at a message of type " + std::to_string(static_cast<uint32_t>(type)));
@@ -285,7 +285,7 @@ void Plots::power_in_an_installation() {
   std::erase(all, leader);
   Machine& late = *all[rng().below(all.size())];
   begin("power in an installation at " + machine_name(late));
-  const base::Index was = late.node().applied_index();
+  const base::Index was = late.node().requests().applied_index();
   cut_power(late);
   // More than fits into one write of the engine, now and then: then there is a half.
   if (rng().one_in(2)) {
@@ -293,16 +293,16 @@ void Plots::power_in_an_installation() {
   }
   const auto far_ahead = [this, was, &late] {
     Machine* now = cluster_.leader();
-    return now != nullptr && now->node().applied_index().value() >
+    return now != nullptr && now->node().requests().applied_index().value() >
                                  was.value() + late.config().snapshot_count + late.config().snapshot_catchup_entries;
   };
   when(far_ahead, 15s, [this, &late] {
     cluster_.start(late);
-    when([&late] { return late.up() && late.node().installing(); }, 5s,
+    when([&late] { return late.up() && late.node().requests().installing(); }, 5s,
          [this, &late] {
            const Duration span = cluster_.world().random(20ms);
            after(span, [this, &late] {
-             if (late.up() && late.node().installing()) probe("power was cut in an installation");
+             if (late.up() && late.node().requests().installing()) probe("power was cut in an installation");
              cut_power(late);
              start_again(late, 1s);
              after(2s, [this] { finish(); });
@@ -347,7 +347,7 @@ void Plots::ask_cut_off(Machine& leader, const std::vector<Machine*>& company) {
   apart(side, others, true);
   for (Duration at = 0s; at < 2500ms; at += 20ms) {
     after(at, [this, &leader] {
-      if (leader.up() && leader.node().is_leader()) read(leader, cluster_.oracle().revision());
+      if (leader.up() && leader.node().requests().is_leader()) read(leader, cluster_.oracle().revision());
     });
   }
   after(4s, [this] { finish(); });

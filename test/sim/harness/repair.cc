@@ -66,7 +66,8 @@ base::Status repair_once(Cluster& cluster, Machine& machine, const recovery::Rep
 
 base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const recovery::SnapshotRequest& request) {
   if (base::Status verdict = donor.components().divergence.check_verdict(); !verdict.ok()) return verdict;
-  if (!donor.components().health.failure().ok() || donor.installing() || donor.applied_index() < request.applied_min) {
+  if (!donor.components().health.failure().ok() || donor.requests().installing() ||
+      donor.requests().applied_index() < request.applied_min) {
     return base::Status(base::Code::kUnavailable, "it has no usable store");
   }
   const base::Result<std::shared_ptr<member::DatabaseExport>> opened = donor.components().maintainer.open_export();
@@ -75,7 +76,7 @@ base::Result<base::Term> copy_database(member::Node& donor, io::Disk& to, const 
   while (database.more() && database.status().ok()) database.step();
   if (!database.status().ok()) return database.status();
   const base::Status written = io::write_file_durably(to, request.path, database.buffer());
-  return written.ok() ? base::Result<base::Term>(donor.term()) : written;
+  return written.ok() ? base::Result<base::Term>(donor.requests().term()) : written;
 }
 
 void lose_current_file(io::Disk& disk, const std::string& member_dir) {

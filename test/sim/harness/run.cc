@@ -21,11 +21,11 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr Duration kFoundedWithin = 20s;  // a new cluster, of virtual time
-constexpr Duration kServiceWithin = 20s;  // after the end of all faults
-constexpr Duration kAgreeWithin = 30s;    // all members at the same entry, watchers included
-constexpr Duration kLook = 20ms;          // between looks at all members
-constexpr Duration kLeaseLateMax = 20s;   // after peace: the longest TTL, an election and what piled up
+constexpr Duration kFoundedWithin = 20s;    // a new cluster, of virtual time
+constexpr Duration kServiceWithin = 20s;    // after the end of all faults
+constexpr Duration kAgreeWithin = 30s;      // all members at the same entry, watchers included
+constexpr Duration kLook = 20ms;            // between looks at all members
+constexpr Duration kLeaseLateMax = 20s;     // after peace: the longest TTL, an election and what piled up
 constexpr Duration kAlarmEndsWithin = 25s;  // to free the space, elect a leader and let a follower clear the alarm
 constexpr Duration kCleanupPace = 1s;
 constexpr double kDriftMax = 0.011;
@@ -125,18 +125,18 @@ class Story {
     (void)world().after(kLook, [this] {
       watch_over();
       for (const auto& machine : cluster_.machines()) {
-        if (!machine->up() || machine->node().installing()) continue;
+        if (!machine->up() || machine->node().requests().installing()) continue;
         member::Node& node = machine->node();
-        if (node.is_leader()) {
-          const auto [known, fresh] = leader_of_.emplace(node.term().value(), node.id());
+        if (node.requests().is_leader()) {
+          const auto [known, fresh] = leader_of_.emplace(node.requests().term().value(), node.id());
           if (!fresh && known->second != node.id()) {
-            cluster_.fail("two leaders of term " + std::to_string(node.term().value()));
+            cluster_.fail("two leaders of term " + std::to_string(node.requests().term().value()));
           }
         }
         const uint64_t state = state_of(node);
-        if (state_at_.try_emplace(node.applied_index().value(), state).first->second != state) {
+        if (state_at_.try_emplace(node.requests().applied_index().value(), state).first->second != state) {
           cluster_.fail("member " + std::to_string(machine->number()) + " differs from another at entry " +
-                        std::to_string(node.applied_index().value()));
+                        std::to_string(node.requests().applied_index().value()));
         }
       }
       while (state_at_.size() > 20000) state_at_.erase(state_at_.begin());
@@ -151,7 +151,7 @@ class Story {
       Work work =
           only_creates_and_deletes() ? kCreateAndDelete[i % std::size(kCreateAndDelete)] : kMixed[i % std::size(kMixed)];
       if (history_.for_validator && work == Work::kSameKey) work = Work::kObjects;  // Its model has no range deletes.
-      if (history_.for_validator && work == Work::kLeases) continue;  // They end by themselves.
+      if (history_.for_validator && work == Work::kLeases) continue;                // They end by themselves.
       clients_.push_back(make_client(work, cluster_, history_, static_cast<int>(i), plan_.pace));
     }
     if (!history_.for_validator) clients_.push_back(make_client(Work::kCompactions, cluster_, history_, 99, plan_.pace));
@@ -245,8 +245,9 @@ class Story {
     if (all.empty()) return false;
     const member::Node& leader = cluster_.leader()->node();
     return std::ranges::all_of(all, [&leader](Machine* machine) {
-      return machine->up() && !machine->node().installing() && machine->node().applied_index() == leader.committed_index() &&
-             machine->node().leader() == leader.id();
+      return machine->up() && !machine->node().requests().installing() &&
+             machine->node().requests().applied_index() == leader.requests().committed_index() &&
+             machine->node().requests().leader() == leader.id();
     });
   }
 
@@ -260,9 +261,9 @@ class Story {
         where += " down;";
         continue;
       }
-      where += " applied " + std::to_string(machine->node().applied_index().value()) + " leader " +
-               std::to_string(machine->node().leader() == base::kNoNode) + " term " +
-               std::to_string(machine->node().term().value()) + ";";
+      where += " applied " + std::to_string(machine->node().requests().applied_index().value()) + " leader " +
+               std::to_string(machine->node().requests().leader() == base::kNoNode) + " term " +
+               std::to_string(machine->node().requests().term().value()) + ";";
     }
     cluster_.fail("the members do not come to one state after the faults ended:" + where);
     return false;
@@ -390,8 +391,8 @@ std::string describe(const Plan& plan) {
          std::to_string(std::chrono::duration_cast<std::chrono::seconds>(plan.storm).count()) + " s, " +
          std::to_string(plan.clients) + " clients, " + (plan.users ? "users, " : "") +
          (plan.create_and_delete_only ? "create and delete only, " : "") +
-         (plan.quota_bytes > 0 ? "quota " + std::to_string(plan.quota_bytes) + ", " : "") +
-         std::to_string(plan.watchers) + " watchers";
+         (plan.quota_bytes > 0 ? "quota " + std::to_string(plan.quota_bytes) + ", " : "") + std::to_string(plan.watchers) +
+         " watchers";
 }
 
 Verdict run(const Plan& plan) { return Story(plan).tell(); }

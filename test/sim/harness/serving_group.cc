@@ -31,7 +31,7 @@ ServingGroup::ServingGroup(uint64_t seed, size_t members, const std::map<size_t,
   run_for(1s);
   settle();
   REQUIRE(cluster.leader() == &(*this)[0]);
-  first_term_ = cluster.leader()->node().term();
+  first_term_ = cluster.leader()->node().requests().term();
 }
 
 void ServingGroup::transfer_to(size_t number) {
@@ -146,7 +146,8 @@ std::string ServingGroup::check_goal(const std::set<size_t>& numbers, base::Dura
 uint64_t ServingGroup::terms() {
   base::Term highest = first_term_;
   for (const auto& machine : cluster.machines()) {
-    if (machine->up() && machine->node().leader() != base::kNoNode) highest = std::max(highest, machine->node().term());
+    if (machine->up() && machine->node().requests().leader() != base::kNoNode)
+      highest = std::max(highest, machine->node().requests().term());
   }
   return highest - first_term_;
 }

@@ -32,8 +32,9 @@ struct Three {
     REQUIRE(cluster.world().run_while_not(kReadyWithin, [this] {
       Machine* leader = cluster.leader();
       return leader != nullptr && std::ranges::all_of(cluster.machines(), [&](const auto& machine) {
-               return !machine->up() || (machine->serves() && machine->node().leader() == leader->id() &&
-                                         machine->node().applied_index() == leader->node().committed_index());
+               return !machine->up() ||
+                      (machine->serves() && machine->node().requests().leader() == leader->id() &&
+                       machine->node().requests().applied_index() == leader->node().requests().committed_index());
              });
     }));
   }
@@ -48,7 +49,7 @@ struct Three {
   // The others' processes die, and it knows that nobody leads.
   void leave_alone(Machine& one) {
     for (Machine* machine : others(one)) machine->kill();
-    REQUIRE(cluster.world().run_while_not(kReadyWithin, [&one] { return one.node().leader() == base::kNoNode; }));
+    REQUIRE(cluster.world().run_while_not(kReadyWithin, [&one] { return one.node().requests().leader() == base::kNoNode; }));
   }
   void bring_back() {
     for (const auto& machine : cluster.machines()) {
@@ -61,7 +62,7 @@ struct Three {
     cluster.call(
         machine,
         [op, body = request.SerializeAsString()](member::Node& node, const Cluster::Reply& reply) {
-          node.propose_own(op, body, std::make_unique<ReplyWaiter>(reply));
+          node.requests().propose_own(op, body, std::make_unique<ReplyWaiter>(reply));
         },
         kPatience, std::move(done));
   }

@@ -113,7 +113,7 @@ void probe_thresholds(Machine& machine) {
   member::Node& node = machine.node();
   // A follower that restarted or received a snapshot has a short log for that reason.
   const bool has_whole_history = machine.life() == 1 && !machine.received_snapshot();
-  if (has_whole_history && !node.is_leader() && node.components().driver.log().first_index().value() > 1) {
+  if (has_whole_history && !node.requests().is_leader() && node.components().driver.log().first_index().value() > 1) {
     probe("threshold: a follower dropped entries from memory");
   }
 }

@@ -227,7 +227,7 @@ void Deployment::end_faults() {
 
 void Deployment::save_snapshot() {
   member::Node& node = era()->cluster.machine(0).node();
-  (void)run_until(1s, [&node] { return !node.is_mid_entry(); });
+  (void)run_until(1s, [&node] { return !node.requests().is_mid_entry(); });
   const std::shared_ptr<member::DatabaseExport> database = node.components().maintainer.open_export().value();
   while (database->more() && database->status().ok()) database->step();
   VERIFY(database->status().ok());

@@ -119,7 +119,7 @@ struct AuthGroup : sim::Three {
           entry.header.auth_revision = node.components().access.store().revision();
           entry.op = wire::Op::kAuthUserRevokeRole;
           entry.body = bytes;
-          REQUIRE(node.components().access.apply(node.applied_index(), entry).status.ok());
+          REQUIRE(node.components().access.apply(node.requests().applied_index(), entry).status.ok());
         },
         sim::kPatience, [&answer](Answer got) { answer = std::move(got); });
     REQUIRE(cluster.world().run_while_not(2 * sim::kPatience, [&answer] { return answer.has_value(); }));

@@ -48,7 +48,7 @@ TEST_CASE("commit stall: the leader reports it, and leaves the leadership to the
 
 TEST_CASE("commit stall: the leader stays if one follower is enough, or if the others are no quorum") {
   NarrowPath group;
-  const base::Term term = group.cluster.leader()->node().term();
+  const base::Term term = group.cluster.leader()->node().requests().term();
   bool is_stalled = false;
   SUBCASE("one follower gets the entries") { (void)group.block_entries(1); }
   SUBCASE("one follower is down") {
@@ -58,7 +58,7 @@ TEST_CASE("commit stall: the leader stays if one follower is enough, or if the o
   }
   group.cluster.world().run_for(20s);
   REQUIRE(group.cluster.leader() != nullptr);
-  CHECK(group.cluster.leader()->node().term() == term);
+  CHECK(group.cluster.leader()->node().requests().term() == term);
   CHECK(group.cluster.leader()->node().components().driver.cannot_commit() == is_stalled);
 }
 
@@ -83,6 +83,6 @@ TEST_CASE("commit stall: reads go on if a writer dies while the other follower i
   group.cluster.check_reads();
   group.cluster.world().run_for(6s);
   REQUIRE(group.cluster.leader() == &leader);
-  CHECK(leader.node().committed_index() == before);
+  CHECK(leader.node().requests().committed_index() == before);
   CHECK(group.cluster.failure() == "");
 }

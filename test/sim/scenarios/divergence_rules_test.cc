@@ -22,7 +22,7 @@ base::Index diverge(Three& group, Machine& machine) {
   etcdserverpb::PutRequest put;
   put.set_key("key");
   REQUIRE(group.propose(wire::Op::kPut, put).empty());
-  return group.cluster.leader()->node().applied_index();
+  return group.cluster.leader()->node().requests().applied_index();
 }
 
 Divergence divergence_of(Machine& machine) { return machine.node().components().divergence.state().kind; }

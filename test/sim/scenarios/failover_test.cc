@@ -34,7 +34,7 @@ class Trial {
   bool agreed() {
     const Machine* leader = cluster.leader();
     return leader != nullptr && std::ranges::all_of(cluster.machines(), [&](const auto& machine) {
-             return !machine->up() || (machine->serves() && machine->node().leader() == leader->id());
+             return !machine->up() || (machine->serves() && machine->node().requests().leader() == leader->id());
            });
   }
   Machine& other_than(const Machine& one) { return *cluster.machines()[one.number() == 0 ? 1 : 0]; }
@@ -119,7 +119,7 @@ TEST_CASE("failover: a member that founds a cluster alone is elected once") {
     cluster.machines()[0]->set_slowness(20, 1);  // the vote for itself takes a while to be durable
     cluster.start_all();
     REQUIRE(cluster.world().run_while_not(kFailoverReadyWithin, [&cluster] { return cluster.leader() != nullptr; }));
-    CHECK(cluster.leader()->node().term() == base::Term(2));  // 1 is that of the entries that name the members
+    CHECK(cluster.leader()->node().requests().term() == base::Term(2));  // 1 is that of the entries that name the members
   }
 }
 
@@ -129,7 +129,7 @@ TEST_CASE("failover: who believes a living leader gone disturbs nobody and finds
     Trial trial(seed);
     Machine& leader = *trial.cluster.leader();
     Machine& mistaken = trial.other_than(leader);
-    const base::Term term = leader.node().term();
+    const base::Term term = leader.node().requests().term();
     for (int i = 0; i < 10; ++i) {
       trial.cluster.at_once(mistaken, [&leader](member::Node& node) { node.components().driver.on_gone(leader.id()); });
       trial.put(mistaken);
@@ -138,7 +138,7 @@ TEST_CASE("failover: who believes a living leader gone disturbs nobody and finds
     }
     trial.cluster.world().run_for(kFailoverPatience);
     CHECK(trial.cluster.leader() == &leader);
-    CHECK(leader.node().term() == term);
+    CHECK(leader.node().requests().term() == term);
     CHECK(trial.agreed());
     CHECK(trial.done == trial.sent);
   }
@@ -211,7 +211,7 @@ TEST_CASE("failover: a leader whose disk stands still hands over; its writes wer
 TEST_CASE("failover: a leader stays whose disk pauses for a second, or for longer along with all others") {
   Trial trial(1);
   const Machine* leader = trial.cluster.leader();
-  const base::Term term = trial.cluster.leader()->node().term();
+  const base::Term term = trial.cluster.leader()->node().requests().term();
   for (int i = 0; i < 20; ++i) {
     for (const auto& machine : trial.cluster.machines()) {
       if (i % 2 == 0 || machine.get() == leader) machine->disk_worker().stall(i % 2 == 0 ? 3s : 1s);
@@ -222,7 +222,7 @@ TEST_CASE("failover: a leader stays whose disk pauses for a second, or for longe
     }
   }
   CHECK(trial.cluster.leader() == leader);
-  CHECK(trial.cluster.leader()->node().term() == term);
+  CHECK(trial.cluster.leader()->node().requests().term() == term);
 }
 
 TEST_CASE("failover: a leader that was removed reads nothing old while the one that is left leads") {
@@ -242,7 +242,7 @@ TEST_CASE("failover: a leader that was removed reads nothing old while the one t
   cluster.network().cut(removed.id(), left.id());
   cluster.network().cut(left.id(), removed.id());
   cluster.at_once(left, [&removed](member::Node& node) { node.components().driver.on_gone(removed.id()); });
-  REQUIRE(cluster.world().run_while_not(500ms, [&left] { return left.node().is_leader(); }));
+  REQUIRE(cluster.world().run_while_not(500ms, [&left] { return left.node().requests().is_leader(); }));
   const auto ask = [&cluster](Machine& machine, wire::Op op, const google::protobuf::Message& request) {
     auto revision = std::make_shared<int64_t>(0);  // 0: no answer
     cluster.call(
@@ -277,7 +277,7 @@ TEST_CASE("failover: a leader that stood still renews no lease before a quorum s
     trial.cluster.call(
         leader,
         [body = grant.SerializeAsString()](member::Node& node, const sim::Cluster::Reply& reply) {
-          node.propose_own(wire::Op::kLeaseGrant, body, std::make_unique<sim::ReplyWaiter>(reply));
+          node.requests().propose_own(wire::Op::kLeaseGrant, body, std::make_unique<sim::ReplyWaiter>(reply));
         },
         kFailoverPatience, [&granted](const sim::Answer& answer) { granted = answer.kind == sim::Answer::kOk; });
     REQUIRE(trial.cluster.world().run_while_not(2s, [&granted] { return granted; }));

@@ -35,7 +35,7 @@ TEST_CASE("first election: a leadership transfer at any moment after it takes on
     cluster.world().run_for(pause_ms * 1ms);
     Machine& first = *cluster.leader();
     Machine& second = cluster.machine((first.number() + 1) % 3);
-    const base::Term term = first.node().term();
+    const base::Term term = first.node().requests().term();
     bool moved = false;
     cluster.at_once(first, [&](member::Node& node) {
       node.components().reconfiguration.move_leader(second.id(), 500ms, [&moved](const base::Status& s) { moved = s.ok(); });
@@ -43,7 +43,7 @@ TEST_CASE("first election: a leadership transfer at any moment after it takes on
     cluster.world().run_for(600ms);
     CHECK(moved);
     CHECK(cluster.leader() == &second);
-    CHECK(second.node().term().value() == term.value() + 1);
+    CHECK(second.node().requests().term().value() == term.value() + 1);
   }
 }
 
@@ -59,7 +59,7 @@ TEST_CASE("first election: it takes one term, also with distance and slow disks"
         start_founders(cluster, one_way_ms * 1ms, sync_ms * 1ms);
         cluster.world().run_for(5s);
         CHECK(founders_serve(cluster));
-        CHECK(cluster.machine(0).node().term().value() == 2);  // The founders start in term 1.
+        CHECK(cluster.machine(0).node().requests().term().value() == 2);  // The founders start in term 1.
       }
     }
   }

@@ -19,7 +19,7 @@ struct LateFollower : Three {
   explicit LateFollower(size_t members = 3) : Three(7, members), late(follower()) {
     late.kill();
     write_a_lot();
-    cluster.go_behaviour().name_in_snapshots(cluster.leader()->node().applied_index());
+    cluster.go_behaviour().name_in_snapshots(cluster.leader()->node().requests().applied_index());
     put("once");
   }
 
@@ -92,10 +92,10 @@ TEST_CASE("go snapshot: a membership change that only the database holds counts,
 
 TEST_CASE("go snapshot: a copy that the follower makes at once names the entry that it holds") {
   LateFollower three;
-  const base::Index held = three.cluster.leader()->node().applied_index();
+  const base::Index held = three.cluster.leader()->node().requests().applied_index();
   three.install();
   // Backups and snapshots take their position from the first, and their rows from the second.
-  CHECK(three.late.node().applied_index() == held);
+  CHECK(three.late.node().requests().applied_index() == held);
   CHECK(three.late.node().components().commits.index() == held);
   CHECK(three.log_start() == held + 1);
 }
@@ -124,7 +124,7 @@ TEST_CASE("go snapshot: a second one with the same database changes nothing") {
 TEST_CASE("go snapshot: the log corrects a term and a configuration that Go etcd has left behind its rows") {
   Three three;
   Machine& member = three.follower();
-  const base::Term earlier_term = member.node().term();
+  const base::Term earlier_term = member.node().requests().term();
   three.at(*three.cluster.leader(), [&](member::Node& node) { node.components().driver.transfer_leader(member.id()); });
   three.cluster.world().run_for(std::chrono::seconds(6));  // The store commits the new leader's empty entry.
   const raft::ConfState members = member.node().components().driver.conf_state();

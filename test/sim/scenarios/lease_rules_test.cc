@@ -81,7 +81,7 @@ TEST_CASE("lease rules: whoever is asked while nobody leads answers when somebod
   group.grant(kLease, 60);
   Machine& dead = *group.cluster.leader();
   dead.kill();
-  const auto knows_no_leader = [](Machine* machine) { return machine->node().leader() == base::kNoNode; };
+  const auto knows_no_leader = [](Machine* machine) { return machine->node().requests().leader() == base::kNoNode; };
   for (Machine* machine : group.others(dead)) {
     group.cluster.at_once(*machine, [&dead](member::Node& node) { node.components().driver.on_gone(dead.id()); });
   }
@@ -132,7 +132,7 @@ TEST_CASE("lease rules: a leader that does not know yet that another one leads c
   }
   REQUIRE(group.cluster.world().run_while_not(800ms, [&] { return group.cluster.leader() != &old; }));
   group.grant(kLease, 60);
-  REQUIRE(old.node().is_leader());
+  REQUIRE(old.node().requests().is_leader());
   const auto renewal = group.renew(old, kLease);
   std::optional<Result<member::Leases::Found>> found;
   group.cluster.at_once(old, [&found](member::Node& node) {
@@ -165,7 +165,7 @@ TEST_CASE("lease rules: what a leader promised while another one led already is 
       (void)group.renew(*group.cluster.leader(), kLease);
     }
     Instant promised{};
-    while (old.node().is_leader()) {
+    while (old.node().requests().is_leader()) {
       const auto renewal = group.renew(old, kLease);
       group.run_for(10ms);
       if (renewal->ttl && renewal->ttl->ok()) promised = group.cluster.world().now() + std::chrono::seconds(**renewal->ttl);
@@ -188,7 +188,7 @@ TEST_CASE("lease rules: who waits for an end that a leader without a quorum cann
   group.run_for(100ms);
   CHECK_FALSE(renewal->ttl.has_value());
   group.run_for(3s);  // It has stepped down by now.
-  REQUIRE(old.node().leader() == base::kNoNode);
+  REQUIRE(old.node().requests().leader() == base::kNoNode);
   group.cluster.network().heal();
   group.run_for(kPatience);
   REQUIRE(renewal->ttl.has_value());
@@ -242,9 +242,9 @@ TEST_CASE("lease rules: while ends are refused they are asked for at a rate; whe
   REQUIRE(node.components().leases.lessor().size() == kLeases);
   REQUIRE(group.alarm(etcdserverpb::AlarmRequest::ACTIVATE, etcdserverpb::CORRUPT).empty());
   group.run_for(3s);
-  const base::Index before = node.applied_index();
+  const base::Index before = node.requests().applied_index();
   group.run_for(kRefused);
-  const uint64_t asked = node.applied_index().value() - before.value();
+  const uint64_t asked = node.requests().applied_index().value() - before.value();
   CHECK(node.components().leases.lessor().size() == kLeases);
   CHECK(asked > 0);
   CHECK(asked <= (kRefused / member::Leases::kRevokePause + 1) * member::Leases::kRevokesInFlightMax);
@@ -299,7 +299,7 @@ TEST_CASE("lease rules: what is left is told later if the log takes nothing just
     const std::string body = nothing.SerializeAsString();
     const auto ignore = [](const Status&, int64_t, const std::string&) {};
     for (size_t i = 0; i < member::kProposalsMax; ++i) {
-      node.propose_own(Op::kDeleteRange, body, std::make_unique<sim::ReplyWaiter>(ignore));
+      node.requests().propose_own(Op::kDeleteRange, body, std::make_unique<sim::ReplyWaiter>(ignore));
     }
   });
   group.run_for(60s);
@@ -363,8 +363,8 @@ TEST_CASE("lease rules: what a leader says of ends is for its own term, and is h
     group.cluster.call(
         machine,
         [revoke](member::Node& node, const sim::Cluster::Reply& reply) {
-          node.propose_in_term(Op::kLeaseRevoke, revoke,
-                               [reply](const Status& status) { sim::ReplyWaiter(reply).done({status, 0, {}}); });
+          node.requests().propose_in_term(Op::kLeaseRevoke, revoke,
+                                          [reply](const Status& status) { sim::ReplyWaiter(reply).done({status, 0, {}}); });
         },
         kPatience, [&said](const sim::Answer& answer) { said = answer.error; });
     group.run_for(1s);

@@ -101,7 +101,7 @@ TEST_CASE("membership rules: a change requested without a leader is made once th
     group.cluster.at_once(*machine, [&dead](member::Node& node) { node.components().driver.on_gone(dead.id()); });
   }
   group.cluster.world().run_for(1ms);
-  REQUIRE(others[0]->node().leader() == base::kNoNode);
+  REQUIRE(others[0]->node().requests().leader() == base::kNoNode);
   const auto result = group.update(*others[0], *others[1]);
   group.cluster.world().run_for(2s);
   REQUIRE(group.cluster.leader() != nullptr);
@@ -124,7 +124,9 @@ TEST_CASE("membership rules: changes are forwarded to a new leader only after a 
   constexpr base::Duration kSettled = 250ms;
   MembershipGroup group;
   Machine& before = *group.cluster.leader();
-  const auto another_leads = [&] { return before.node().leader() != base::kNoNode && !before.node().is_leader(); };
+  const auto another_leads = [&] {
+    return before.node().requests().leader() != base::kNoNode && !before.node().requests().is_leader();
+  };
   std::optional<base::Instant> forwarded_at;
   group.cluster.set_on_sent([&](base::NodeId, const raft::Message& message) {
     if (message.type == raft::MessageType::kProp && message.entries[0].type != raft::EntryType::kNormal)

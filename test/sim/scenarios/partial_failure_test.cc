@@ -37,8 +37,8 @@ TEST_CASE("partial failure: a transfer to a member whose disk has stalled leaves
   ServingGroup group(1);
   group.stall_log(1);
   group.transfer_to(1);
-  REQUIRE(group[1].node().term() > group[0].node().term());
-  CHECK(member::status_of(group[1].node().components()).raftterm() == group[0].node().term().value());
+  REQUIRE(group[1].node().requests().term() > group[0].node().requests().term());
+  CHECK(member::status_of(group[1].node().components()).raftterm() == group[0].node().requests().term().value());
   group.run_for(1s);
   group.start_clients();
   group.run_for(8s);
@@ -306,7 +306,7 @@ TEST_CASE("partial failure: a leader whose store is blocked answers forwarded re
   group.stall_store(0);
   group.write_bulk(1);
   group.run_for(3s);
-  REQUIRE(group[0].node().applied_index() < group[0].node().committed_index());
+  REQUIRE(group[0].node().requests().applied_index() < group[0].node().requests().committed_index());
   group[0].pause();
   group.run_for(600ms);
   group[0].resume();

@@ -62,8 +62,8 @@ TEST_CASE("quota: the alarm of a live member is its own to end, until the member
   CHECK_FALSE(group.alarm_ends());
   const base::NodeId id = small.id();
   group.at(*group.cluster.leader(), [id](member::Node& node) {
-    node.propose_conf_change({0, raft::ConfChangeType::kRemoveNode, id, ""},
-                             std::make_unique<ReplyWaiter>([](const base::Status&, int64_t, const std::string&) {}));
+    node.requests().propose_conf_change({0, raft::ConfChangeType::kRemoveNode, id, ""},
+                                        std::make_unique<ReplyWaiter>([](const base::Status&, int64_t, const std::string&) {}));
   });
   CHECK(group.alarm_ends());
 }

@@ -24,7 +24,7 @@ struct ReadGroup : sim::Three {
   Seen read(Machine& machine) {
     const Seen seen = std::make_shared<std::optional<int64_t>>();
     cluster.at_once(machine, [seen](member::Node& node) {
-      node.linearizable_barrier([seen, &node](const base::Status& status) {
+      node.requests().linearizable_barrier([seen, &node](const base::Status& status) {
         if (status.ok()) *seen = node.components().store.current_revision();
       });
     });
@@ -87,8 +87,8 @@ TEST_CASE("read rules: a deposed leader confirms no read of a member with which 
     group.depose_leader_with(companion);
     const int64_t written = group.write();
     const ReadGroup::Seen at_companion = group.read(companion), at_old = group.read(old);
-    REQUIRE(old.node().is_leader());
-    REQUIRE(companion.node().leader() == old.id());
+    REQUIRE(old.node().requests().is_leader());
+    REQUIRE(companion.node().requests().leader() == old.id());
     group.cluster.world().run_for(200ms);
     group.cluster.network().heal();
     group.expect_revision(at_companion, written);

@@ -54,7 +54,8 @@ class LoneMember : public SimMember {
     run_until([this, end = clock_.now() + 1s] { return clock_.now() >= end; });
   }
   void propose(wire::Op op, const google::protobuf::Message& request) {
-    node().propose_message(op, request, [](const Status& status) { CHECK_MESSAGE(status.ok(), status.to_string()); });
+    node().requests().propose_message(op, request,
+                                      [](const Status& status) { CHECK_MESSAGE(status.ok(), status.to_string()); });
   }
   void put_keys(int count) {
     for (int i = 0; i < count; ++i) {
@@ -159,7 +160,7 @@ TEST_CASE("recovery: the members decide who votes if the stored configuration is
       lone.put_keys(2);
       lone.power_cut();
       REQUIRE(lone.boot().ok());
-      CHECK(lone.node().is_leader());
+      CHECK(lone.node().requests().is_leader());
       lone.check_keys();
     }
   }
@@ -240,7 +241,7 @@ TEST_CASE("lease rules: a lookup waits for a long entry, and lists all keys even
   half.set_key("d");
   half.set_range_end("e");
   lone.propose(wire::Op::kDeleteRange, half);
-  lone.run_until([&lone] { return lone.node().is_mid_entry(); });
+  lone.run_until([&lone] { return lone.node().requests().is_mid_entry(); });
   std::optional<size_t> keys_when_answered;
   lone.node().components().leases.find(kHeldLease, false, [&](const Result<member::Leases::Found>& answer) {
     CHECK(answer.ok());
@@ -283,7 +284,7 @@ TEST_CASE("rules: a forwarded proposal that cannot be applied never enters the l
   Three group;
   Machine& leader = *group.cluster.leader();
   group.cluster.world().run_for(5s);  // The members' own first proposals are done.
-  const base::Index before = leader.node().committed_index();
+  const base::Index before = leader.node().requests().committed_index();
   raft::Message proposal;
   proposal.type = raft::MessageType::kProp;
   proposal.from = group.follower().id();
@@ -293,7 +294,7 @@ TEST_CASE("rules: a forwarded proposal that cannot be applied never enters the l
   REQUIRE(group.propose(wire::Op::kLeaseGrant, grant_request()).empty());
   group.settle();
   for (const auto& machine : group.cluster.machines()) {
-    CHECK(machine->node().applied_index() == before + 1);
+    CHECK(machine->node().requests().applied_index() == before + 1);
     CHECK(machine->node().components().leases.exists(kHeldLease));
   }
   CHECK(group.cluster.failure() == "");
@@ -313,7 +314,7 @@ TEST_CASE("recovery: a small write is only in the WAL of a sole voter for 100 ms
     put.set_key("key");
     REQUIRE(one.propose(wire::Op::kPut, put).empty());
     const auto is_in_store = [&] {
-      return member.node().components().commits.durable_index() == member.node().applied_index();
+      return member.node().components().commits.durable_index() == member.node().requests().applied_index();
     };
     CHECK_FALSE(one.cluster.world().run_while_not(window / 2, is_in_store));
     CHECK(one.cluster.world().run_while_not(window / 2 + milliseconds(50), is_in_store));

@@ -114,7 +114,7 @@ TEST_CASE("repair: entries that were never committed give way to the fetched dat
   group.settle();
   group.put_keys(2);
   group.repair_and_start(deposed);
-  CHECK(deposed.node().term().value() == group.cluster.leader()->node().term().value());
+  CHECK(deposed.node().requests().term().value() == group.cluster.leader()->node().requests().term().value());
   group.put_keys(1);
   group.check_all_have_the_keys();
 }

@@ -191,7 +191,7 @@ TEST_CASE("round trips: each kind of call, at the leader and at a follower") {
         Row{"time to live", "Lease/LeaseTimeToLive", time_to_live, "0 R + 0 S", "1 R + 0 S", 0},
         Row{"login", "Auth/Authenticate", login, "2 R + 1 S", "3 R + 1 S", 1}}) {
     for (Machine* machine : {group.cluster.leader(), &group.follower()}) {
-      const bool is_leader = machine->node().is_leader();
+      const bool is_leader = machine->node().requests().is_leader();
       CAPTURE(row.name);
       CAPTURE(is_leader);
       const auto wal_syncs = [&group] {
@@ -294,7 +294,7 @@ TEST_CASE("round trips: only calls that read the leader's own state wait for a p
   group.follower().serve("/etcdserverpb.KV/Put", put.SerializeAsString(), sim::as_root(),
                          [](const base::Status&, int64_t, const std::string&) {});
   group.run_for(kRoundTrip);
-  REQUIRE(leader.node().has_open_promise());
+  REQUIRE(leader.node().requests().has_open_promise());
   const ZoneGroup::Responses first = group.start(leader, "/etcdserverpb.KV/Range", get);
   group.rest();
   CHECK(first->size() == 1);
@@ -307,14 +307,14 @@ TEST_CASE("round trips: a wait for a promise ends before the next entry is appli
   etcdserverpb::PutRequest put;
   put.set_key("k");
   // The acknowledgements of the first write are lost, so the leader commits both at once.
-  const base::Index promised = leader.applied_index() + 1;
+  const base::Index promised = leader.requests().applied_index() + 1;
   group.cluster.network().set_loss(
       [promised](const raft::Message& m) { return m.type == raft::MessageType::kAppResp && m.index == promised; });
   (void)group.cost(group.follower(), "/etcdserverpb.KV/Put", put);
   base::Index applied, committed;
-  leader.after_promise([&] {
-    applied = leader.applied_index();
-    committed = leader.committed_index();
+  leader.requests().after_promise([&] {
+    applied = leader.requests().applied_index();
+    committed = leader.requests().committed_index();
   });
   (void)group.start(*group.cluster.leader(), "/etcdserverpb.KV/Put", put);
   group.rest();
@@ -358,7 +358,7 @@ TEST_CASE("round trips: a read waits for no entry that is promised, unless a fol
   SUBCASE("the entry is on a slow link") {
     (void)group.start(writer, "/etcdserverpb.KV/Put", put);
     group.run_for(kRoundTrip);
-    REQUIRE(leader.node().components().driver.raft().promised() > leader.node().committed_index());
+    REQUIRE(leader.node().components().driver.raft().promised() > leader.node().requests().committed_index());
     for (const auto& machine : group.cluster.machines()) {
       const base::Instant began = group.cluster.world().now();
       CHECK(group.cost(began, group.start(*machine, "/etcdserverpb.KV/Range", get)) ==
@@ -387,7 +387,8 @@ TEST_CASE("round trips: the keep-alives of nine leases on one stream") {
   for (Machine* machine : {group.cluster.leader(), &group.follower()}) {
     const base::Instant began = group.cluster.world().now();
     const ZoneGroup::Responses responses = group.start_stream(*machine, "/etcdserverpb.Lease/LeaseKeepAlive", requests);
-    CHECK(group.cost(began, responses, requests.size()) == (machine->node().is_leader() ? "0 R + 0 S" : "1 R + 0 S"));
+    CHECK(group.cost(began, responses, requests.size()) ==
+          (machine->node().requests().is_leader() ? "0 R + 0 S" : "1 R + 0 S"));
     group.rest();
   }
 }
@@ -396,7 +397,7 @@ TEST_CASE("round trips: the keep-alives of nine leases on one stream") {
 TEST_CASE("round trips: taking a free lock, and handing it over") {
   ZoneGroup group;
   for (Machine* machine : {group.cluster.leader(), &group.follower()}) {
-    const bool is_leader = machine->node().is_leader();
+    const bool is_leader = machine->node().requests().is_leader();
     CAPTURE(is_leader);
     v3lockpb::LockRequest lock;
     lock.set_name(is_leader ? "k1" : "k2");
@@ -429,7 +430,8 @@ TEST_CASE("round trips: replication takes 2,000 writes of 50 connections at once
       if (status.ok()) latencies.push_back(world.now() - began);
     };
     for (size_t i = 0; i < kWritesEach; ++i) {
-      group.cluster.leader()->node().propose_own(wire::Op::kDeleteRange, body, std::make_unique<sim::ReplyWaiter>(done));
+      group.cluster.leader()->node().requests().propose_own(wire::Op::kDeleteRange, body,
+                                                            std::make_unique<sim::ReplyWaiter>(done));
     }
   };
   for (size_t i = 0; i < kConnections; ++i) (void)world.after(world.random(kRoundTrip / 4), send_writes);

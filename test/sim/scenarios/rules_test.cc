@@ -170,10 +170,10 @@ TEST_CASE("rules: only so many proposals wait at a member, whoever is beyond hea
   const auto propose = [&](size_t count) {
     group.at(asked, [&](member::Node& node) {
       for (size_t i = 0; i < count; ++i) {
-        node.propose_own(Op::kPut, body,
-                         std::make_unique<sim::ReplyWaiter>([&](const Status& status, int64_t, const std::string&) {
-                           ++(status.to_string() == too_many ? refused : over);
-                         }));
+        node.requests().propose_own(Op::kPut, body,
+                                    std::make_unique<sim::ReplyWaiter>([&](const Status& status, int64_t, const std::string&) {
+                                      ++(status.to_string() == too_many ? refused : over);
+                                    }));
       }
     });
   };
@@ -303,8 +303,8 @@ TEST_CASE("rules: the log begins before the last snapshot that it knows of, when
     for (base::Duration left = time; left > base::Duration(0); left -= 2ms) {
       cluster.at_once(machine, [&](member::Node& node) {
         const std::string value = std::to_string(++written) + std::string(kSegmentBytes / 2, 'x');
-        node.propose_own(Op::kPut, put_request(value).SerializeAsString(),
-                         std::make_unique<sim::ReplyWaiter>([](const Status&, int64_t, const std::string&) {}));
+        node.requests().propose_own(Op::kPut, put_request(value).SerializeAsString(),
+                                    std::make_unique<sim::ReplyWaiter>([](const Status&, int64_t, const std::string&) {}));
       });
       cluster.world().run_for(2ms);
     }
@@ -385,7 +385,7 @@ TEST_CASE("rules: a vote in a term that is known already is on disk before it le
     if (machine.get() != &voter) machine->kill();
   }
   group.cluster.world().run_for(kPatience);
-  const base::Term term = voter.node().term() + 5;
+  const base::Term term = voter.node().requests().term() + 5;
   const auto ask_for_vote = [&](base::NodeId candidate, bool good_log) {
     raft::Message m;
     m.type = raft::MessageType::kVote;
@@ -566,7 +566,7 @@ TEST_CASE("rules: whoever dies while a database is on its way to it, again and a
   }
   group.cluster.start(late);
   group.settle();
-  CHECK(late.node().applied_index() == group.cluster.leader()->node().applied_index());
+  CHECK(late.node().requests().applied_index() == group.cluster.leader()->node().requests().applied_index());
 }
 
 TEST_CASE("rules: a proposal whose time is over is told why, as etcd tells it") {
@@ -606,7 +606,7 @@ TEST_CASE("rules: a proposal whose time is over is told why, as etcd tells it") 
     leader.pause();
     const auto told = ask(group, follower);
     // Soon after the next one leads, and not when the time of the request is over.
-    const auto soon = follower.node().request_timeout() / 2;
+    const auto soon = follower.node().requests().request_timeout() / 2;
     REQUIRE(group.cluster.world().run_while_not(soon, [&told] { return told->error.has_value(); }));
     CHECK(told->error == timeout_leader_fail().to_string());
   }
@@ -675,24 +675,24 @@ TEST_CASE("rules: a received snapshot waits until the committed membership chang
   group.cluster.world().run_for(1s);
   REQUIRE(leader.node().components().membership.find(added.id) != nullptr);
   REQUIRE(late.node().components().membership.find(added.id) == nullptr);
-  REQUIRE(late.node().committed_index() == leader.node().committed_index());
+  REQUIRE(late.node().requests().committed_index() == leader.node().requests().committed_index());
   // By the time of the snapshot it has been removed again.
   auto snapshot = std::make_shared<raft::Snapshot>();
-  snapshot->index = late.node().committed_index() + 100;
-  snapshot->term = leader.node().term();
+  snapshot->index = late.node().requests().committed_index() + 100;
+  snapshot->term = leader.node().requests().term();
   snapshot->conf_state = three;
   group.at(late, [&](member::Node& node) {
     raft::Message m;
     m.type = raft::MessageType::kSnap;
     m.from = leader.id();
     m.to = late.id();
-    m.term = node.term();
+    m.term = node.requests().term();
     m.snapshot = snapshot;
     CHECK(node.components().driver.step_snapshot(std::move(m)).ok());
   });
-  REQUIRE_FALSE(late.node().installing());
+  REQUIRE_FALSE(late.node().requests().installing());
   CHECK(late.node().components().driver.conf_state() == three);
-  while (!late.node().installing()) REQUIRE(group.cluster.world().step());
+  while (!late.node().requests().installing()) REQUIRE(group.cluster.world().step());
   REQUIRE(late.node().components().membership.find(added.id) != nullptr);
   CHECK(late.node().components().driver.conf_state().learners == std::vector{added.id});
   CHECK(late.node().components().driver.raft().pending_snapshot()->conf_state == three);
@@ -729,7 +729,7 @@ TEST_CASE("rules: an entry that cannot be applied stops the member, which names 
     const bool renames = row.data.empty();
     const std::string attributes = "/0/members/" + base::hex(machine.id().value()) + "/attributes";
     const auto data = std::make_shared<const std::string>(renames ? old_request(attributes, R"({"name":"new"})") : row.data);
-    const base::Index index = machine.node().committed_index() + 1;
+    const base::Index index = machine.node().requests().committed_index() + 1;
     cluster.at_once(machine, [&](member::Node& node) { CHECK(node.components().driver.propose(data).ok()); });
     cluster.world().run_for(1s);
     CAPTURE(cluster.failure());

@@ -118,7 +118,7 @@ void apply_as_root(member::Node& node, Op op, const google::protobuf::Message& r
   entry.header.auth_revision = node.components().access.store().revision();
   entry.op = op;
   entry.body = bytes;
-  REQUIRE(node.components().access.apply(node.applied_index(), entry).status.ok());
+  REQUIRE(node.components().access.apply(node.requests().applied_index(), entry).status.ok());
 }
 
 std::string bytes_or_code_of(rpc::Source& source) {

@@ -28,7 +28,7 @@ namespace {
 using base::Status;
 
 constexpr uint64_t kSeed = 11;
-constexpr uint64_t kEvents = 1500;       // of the loop, in a run
+constexpr uint64_t kEvents = 1500;               // of the loop, in a run
 const uint64_t kStrideDefault = sized(127, 41);  // a few seconds
 const uint64_t kRestoreStrideDefault = sized(17, 5);
 constexpr int kInFlightMax = 4;
@@ -152,7 +152,8 @@ class CrashMachine final : public sim::SimMember {
     request.key = key;
     request.value = value;
     ++in_flight;
-    node_->propose_own(wire::Op::kPut, wire::encode(request), std::make_unique<PutWaiter>(history, in_flight, key, value));
+    node_->requests().propose_own(wire::Op::kPut, wire::encode(request),
+                                  std::make_unique<PutWaiter>(history, in_flight, key, value));
   }
 
   // Replaces a short-lived key by the next one. Every third transaction also writes and deletes the same key.
@@ -166,15 +167,15 @@ class CrashMachine final : public sim::SimMember {
       rest->set_key("z");
       rest->set_range_end(std::string(1, '\0'));
     }
-    node_->propose_message(wire::Op::kTxn, txn, [](const Status&) {});
+    node_->requests().propose_message(wire::Op::kTxn, txn, [](const Status&) {});
   }
 
   void compact(Acknowledged& history) {
     wire::CompactionRequest request;
     request.revision = node_->components().store.current_revision() - 1;
     history.compaction_proposed = std::max(history.compaction_proposed, request.revision);
-    node_->propose_own(wire::Op::kCompaction, wire::encode(request),
-                       std::make_unique<CompactWaiter>(history, request.revision));
+    node_->requests().propose_own(wire::Op::kCompaction, wire::encode(request),
+                                  std::make_unique<CompactWaiter>(history, request.revision));
   }
 
   uint64_t proposed_ = 0, locks_ = 0;

@@ -129,7 +129,7 @@ class Dispute : public Three {
   }
 
   void check(Machine& machine) {
-    if (!machine.up() || machine.node().installing() || machine.node().is_mid_entry()) return;
+    if (!machine.up() || machine.node().requests().installing() || machine.node().requests().is_mid_entry()) return;
     wire::RangeRequest request;
     request.key = kDisputedKey;
     const auto reply = mvcc::execute_read(machine.node().components().store, wire::Op::kRange, wire::encode(request));

@@ -116,20 +116,20 @@ class Holder final : public sim::SimMember {
     request.set_id(id);
     request.set_ttl(ttl_s);
     const Instant asked = now();
-    node_->propose_own(wire::Op::kLeaseGrant, request.SerializeAsString(),
-                       std::make_unique<CallbackWaiter>([=, this](bool granted) {
-                         if (!granted) return;
-                         const auto ttl = std::chrono::seconds(ttl_s);
-                         leases_[id] = {ttl_s, asked + ttl, now() + ttl + kLateMax};
-                       }));
+    node_->requests().propose_own(wire::Op::kLeaseGrant, request.SerializeAsString(),
+                                  std::make_unique<CallbackWaiter>([=, this](bool granted) {
+                                    if (!granted) return;
+                                    const auto ttl = std::chrono::seconds(ttl_s);
+                                    leases_[id] = {ttl_s, asked + ttl, now() + ttl + kLateMax};
+                                  }));
     wire::PutRequest put;
     const std::string name = key(id);
     put.key = name;
     put.value = "v";
     put.lease = id;
-    node_->propose_own(wire::Op::kPut, wire::encode(put), std::make_unique<CallbackWaiter>([=, this](bool is_there) {
-                         if (is_there) with_key_.insert(id);
-                       }));
+    node_->requests().propose_own(wire::Op::kPut, wire::encode(put), std::make_unique<CallbackWaiter>([=, this](bool is_there) {
+                                    if (is_there) with_key_.insert(id);
+                                  }));
   }
 
   void renew(int64_t id) {

@@ -82,16 +82,16 @@ class PowerCutMachine final : public sim::SimMember {
     request.key = key;
     request.value = value;
     ++in_flight;
-    node_->propose_own(wire::Op::kPut, wire::encode(request),
-                       std::make_unique<PowerCutPutWaiter>(history, in_flight, key, value));
+    node_->requests().propose_own(wire::Op::kPut, wire::encode(request),
+                                  std::make_unique<PowerCutPutWaiter>(history, in_flight, key, value));
   }
 
   void compact(History& history) {
     wire::CompactionRequest request;
     request.revision = node_->components().store.current_revision() - static_cast<int64_t>(rng_.below(5));
     history.compaction_proposed = std::max(history.compaction_proposed, request.revision);
-    node_->propose_own(wire::Op::kCompaction, wire::encode(request),
-                       std::make_unique<PowerCutCompactWaiter>(history, request.revision));
+    node_->requests().propose_own(wire::Op::kCompaction, wire::encode(request),
+                                  std::make_unique<PowerCutCompactWaiter>(history, request.revision));
   }
 };
 
