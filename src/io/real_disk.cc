@@ -19,6 +19,7 @@
 #include "base/verify.h"
 #include "io/file_descriptors.h"
 #include "io/held_directories.h"
+#include "io/reserved_blocks.h"
 #include "io/slow_read_detector.h"
 
 namespace io {
@@ -378,14 +379,15 @@ Result<uint64_t> RealDisk::free_bytes(const std::string& path) {
   const int fd = open_at(place, O_PATH);
   if (fd < 0) return trouble("statfs", path, errno);
   const int error = ::fstatvfs(fd, &info) == 0 ? 0 : errno;
+  const bool has_reserve = may_use_reserved_blocks(fd);
   ::close(fd);
   if (error != 0) return trouble("statfs", path, error);
   if (info.f_blocks == 0) return trouble("statfs", path, ENOSYS);  // as some FUSE file systems report
   const uint64_t available = static_cast<uint64_t>(info.f_bavail) * info.f_frsize;
-  // Root may also use the reserved blocks, except those that ext4 keeps for itself.
+  // ext4 keeps some of the reserved blocks for itself.
   constexpr uint64_t kKeptBytes = 16u << 20;
   const uint64_t unused = static_cast<uint64_t>(info.f_bfree) * info.f_frsize;
-  return ::geteuid() == 0 && unused > available + kKeptBytes ? unused - kKeptBytes : available;
+  return has_reserve && unused > available + kKeptBytes ? unused - kKeptBytes : available;
 }
 
 std::optional<uint64_t> RealDisk::free_inodes(const std::string& path) {

@@ -1,6 +1,7 @@
 """Small file systems, for tests of full disks."""
 
 import os
+import shutil
 import subprocess
 
 
@@ -11,6 +12,20 @@ def small_disk(test, directory, size):
     if os.geteuid() != 0 or subprocess.run(mount, stderr=subprocess.DEVNULL).returncode != 0:
         test.skipTest("may not mount a tmpfs")
     test.addCleanup(subprocess.run, ["umount", "-l", directory])
+
+
+def loop_disk(test, directory, size_bytes, make):
+    """The same with a real file system, which the command `make` creates in a file beside `directory`."""
+    image = directory.with_suffix(".image")
+    if os.geteuid() != 0 or not shutil.which(make[0]):
+        test.skipTest(f"needs root and {make[0]}")
+    directory.mkdir(parents=True)
+    with open(image, "wb") as file:
+        file.truncate(size_bytes)
+    subprocess.run([*make, image], check=True, capture_output=True)
+    if subprocess.run(["mount", "-o", "loop", image, directory], stderr=subprocess.DEVNULL).returncode != 0:
+        test.skipTest("may not mount a loop device")
+    test.addCleanup(subprocess.run, ["umount", "-l", directory])  # That also detaches the device.
 
 
 def add_on_small_disk(test, cluster, size):
