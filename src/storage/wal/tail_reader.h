@@ -1,6 +1,6 @@
 // Finds the records that follow the last damage in a log. They alone decide the hard state and all entries from their first one
 // on, because a later record replaces what an earlier one said. No byte is corrected: a record counts only if its checksum
-// continues that of the record before it. Takes no lock, changes nothing, and holds one segment in memory. Blocking.
+// continues that of the record before it. Takes no lock, changes nothing, and holds one window of a file in memory. Blocking.
 //
 // Where damage hides the boundaries of records, what looks like records may lie inside a value or be left from an earlier use
 // of the file. Such entries count only if they are later than all that were found at known boundaries, and if nothing but zeros
@@ -18,7 +18,7 @@
 
 namespace storage::wal {
 
-// Of the entries before the wanted ones, this much is kept for a backup or a follower that lags.
+// Of the entries before the wanted ones, at most this much is kept for a backup or a follower that lags.
 inline constexpr uint64_t kTailExtraBytes = 32u << 20;
 
 struct Tail {
@@ -39,6 +39,6 @@ struct Tail {
 // The entries after `applied` must be there, and those from `first_kept` on are returned if they are. A block that gives an I/O
 // error counts as damage. Errors: those of opening files. REQUIRES: `first_kept` <= `applied`.
 base::Result<Tail> read_tail(io::Disk& disk, const std::string& dir, base::Index applied, base::Index first_kept,
-                             const WalOptions& options);
+                             const WalOptions& options, uint64_t extra_bytes = kTailExtraBytes);
 
 }  // namespace storage::wal
