@@ -45,7 +45,8 @@ Status unsupported_store(std::string text) { return Status(Code::kFailedPrecondi
 Result<StoreHead> read_store_head(const storage::Engine& engine) {
   StoreHead head;
   std::string last_request;
-  const std::unique_ptr<storage::EngineIterator> row = engine.iterate();
+  // Outlines, because the row after a bucket may have a damaged value. None of the values that count here is long.
+  const std::unique_ptr<storage::EngineIterator> row = engine.iterate_outlines();
   // In bucket order, because a database can only be iterated forward.
   const std::pair<Bucket, RowVisitor> buckets[] = {
       {Bucket::kCluster,

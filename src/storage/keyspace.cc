@@ -53,10 +53,13 @@ base::Result<std::optional<std::string>> read_row(const Backend& backend, Bucket
 base::Status for_each_row(const Backend& backend, Bucket bucket,
                           const std::function<void(std::string_view key, std::string_view value)>& visit) {
   const std::shared_ptr<const View> view = backend.view();
-  const std::unique_ptr<EngineIterator> rows = view->iterate();
+  // Outlines, because the row after the bucket may have a damaged value.
+  const std::unique_ptr<EngineIterator> rows = view->iterate_outlines();
   const std::string end = bucket_end(bucket);
+  std::string value;
   for (rows->seek(row_key(bucket, "")); rows->valid() && rows->key() < end; rows->next()) {
-    visit(rows->key().substr(1), rows->value());
+    if (base::Status read = rows->read_value(&value); !read.ok()) return read;
+    visit(rows->key().substr(1), value);
   }
   return rows->status();
 }

@@ -54,6 +54,18 @@ std::string record_header(std::string_view key, std::string_view part, uint32_t 
 
 uint64_t record_bytes(std::string_view key, uint64_t part_bytes) { return kValueHeaderBytes + key.size() + part_bytes; }
 
+// For a file that has its size, but not its last record at `last_record`. Another member's file has sound records there.
+bool has_damaged_record(const ValueFiles& files, uint32_t file, uint64_t last_record) {
+  const Result<std::unique_ptr<ValueFileScanner>> opened = ValueFileScanner::open(files, file);
+  if (!opened.ok()) return false;
+  ValueFileScanner& scanner = **opened;
+  for (;;) {
+    const Result<bool> more = scanner.next();
+    if (!more.ok()) return is_unreadable(more.status());
+    if (!*more || uint64_t{scanner.location().offset} + scanner.location().bytes > last_record) return false;
+  }
+}
+
 }  // namespace
 
 std::string value_file_name(uint32_t number) {
@@ -164,6 +176,13 @@ Status ValueFiles::open(const std::function<Status(uint32_t file)>& verify_live,
     size_bytes_ += state.size;
     const Status mismatch = check(number, state);
     if (mismatch.ok()) continue;
+    // A bad block here is no worse than one elsewhere: only the reads of those values fail, and they may be written again.
+    const Result<io::FileInfo> info = disk_.stat(path_of(number));
+    if (info.ok() && info->size_bytes >= state.size && has_damaged_record(*this, number, state.last_record)) {
+      base::log::warn("the last record of a value file is damaged", {{"error", mismatch}});
+      due_.insert(number);
+      continue;
+    }
     if (mismatch.code() != Code::kDataLoss) return mismatch;
     if (!verify_live(number).ok()) return corrupt_value_file(std::string(mismatch.text()));
     // If the file is missing, an empty one lets GC treat it like any other.

@@ -52,7 +52,7 @@ class ValueFiles {
   // --- opening: load() each ledger row, then open() ---
   base::Status load(std::string_view key, std::string_view row);
   // Checks each file against the ledger and deletes unlisted files. A file that does not match is accepted, and collected
-  // first, if `verify_live` can read all its live values. Otherwise kDataLoss names the file.
+  // first, if only its last record is damaged or `verify_live` can read all its live values. Otherwise kDataLoss names it.
   // With a `left_over_suffix` (left_over.h), unlisted files are renamed instead.
   base::Status open(const std::function<base::Status(uint32_t file)>& verify_live, const std::string& left_over_suffix);
   // See LevelDbEngine::check_value_files.

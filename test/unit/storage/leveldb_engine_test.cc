@@ -1077,6 +1077,11 @@ TEST_CASE("long values: files that are cut, missing, altered or of another membe
   }
   SUBCASE("altered") {
     disk.damage_for_test(path, 6000, 1);
+    SUBCASE("only there") {}
+    SUBCASE("and in the head and the value of its last record") {
+      const uint64_t last_record = disk.stat(path)->size_bytes / 4 * 3;
+      for (const uint64_t at : {0, 100}) disk.damage_for_test(path, last_record + at, 1);
+    }
     const auto engine = open(disk);
     std::string value;
     CHECK(*engine->get("f" + number(0), &value));
