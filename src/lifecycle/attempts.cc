@@ -1,5 +1,7 @@
 #include "lifecycle/attempts.h"
 
+#include <utility>
+
 namespace lifecycle {
 namespace {
 
@@ -33,6 +35,8 @@ void record_closing(const Event& outcome, Attempts& attempts) {
     if (damaged->found.is_divergence) attempts.closed = *damaged;
     attempts.start.store_error = {base::Code::kDataLoss, damaged->found.cause};
     attempts.start.can_serve = damaged->can_serve;
+    attempts.start.may_have_passed =
+        damaged->was_open && !damaged->can_serve && !std::exchange(attempts.was_stopped_by_damage, true);
   }
 }
 
@@ -63,7 +67,10 @@ void Attempts::record(const Action& action, const Event& outcome) {
   } else if (!std::holds_alternative<action::SetStoreAside>(action)) {
     // The directory may be another one now, so what was learned of it no longer counts.
     start = {};
-    if (std::holds_alternative<action::ReplaceStore>(action)) has_replaced_store = true;
+    if (std::holds_alternative<action::ReplaceStore>(action)) {
+      has_replaced_store = true;
+      was_stopped_by_damage = false;
+    }
     if (wait == nullptr && !std::holds_alternative<action::Consult>(action)) failed_repairs = {};
   }
 }

@@ -26,9 +26,10 @@ struct Attempts {
 
   // What is forgotten whenever the start begins again, so that the member passes the same checks as a new process.
   struct Start {
-    bool is_admitted = false;  // Consult is done
-    base::Status store_error;  // what opening or running has met; only that reads enough of a store to find all damage
-    bool can_serve = false;    // despite that error
+    bool is_admitted = false;      // Consult is done
+    base::Status store_error;      // what opening or running has met; only that reads enough of a store to find all damage
+    bool can_serve = false;        // despite that error
+    bool may_have_passed = false;  // it has stopped the member for the first time since the last repair
     base::Status log_repair_error;
     Tries tries;
   };
@@ -46,6 +47,7 @@ struct Attempts {
   std::optional<std::variant<event::Damaged, event::FilesLost, event::Removed>> closed;
   std::optional<event::Answered> answers;  // of the last action
   base::Duration waited_for_log{0};
+  bool was_stopped_by_damage = false;  // since the last repair of the store
 
   // --- since the member was last open ---
   int repairs_given_up = 0;

@@ -41,7 +41,9 @@ class Planner {
       if (std::optional<Action> repair = repair_log()) return *repair;
       if (std::optional<Action> repair = repair_store(error)) return *repair;
     }
-    if (!error.ok()) return start_.can_serve ? action::GiveUpRepair() : refuse(error);
+    // A repair finds nothing to do if the member has written the value again while it closed.
+    const bool tries_again = start_.can_serve || (start_.may_have_passed && start_.tries.last);
+    if (!error.ok()) return tries_again ? action::GiveUpRepair() : refuse(error);
     if (is_store_abandoned() || is_store_purged()) return action::SetStoreAside{.has_log = log_.exists};
     return action::Run{attempts_.failed_repairs};
   }

@@ -46,6 +46,13 @@ class Prediction final : public Shell {
     if (replace.plan.has_diverged) return end("needs another member, because its store has diverged", done);
     const base::Status repaired = datadir::repair_store_in_place(config_, trial_).status();
     if (repaired.ok()) return end("repairs the store from its own log if no other member can, and nothing is lost", done);
+    if (lacks_only_values_ && replace.plan.peers.empty()) {
+      return end(
+          "fails the requests that need that value until its key is overwritten or deleted, and compacted; if it exits "
+          "instead, it needs `etcdutl salvage`: " +
+              replace.plan.cause,
+          done);
+    }
     end("needs another member with a sound store, or else `etcdutl salvage`: " + replace.plan.cause, done);
   }
 
@@ -60,7 +67,11 @@ class Prediction final : public Shell {
     if (!store.ok()) return done(event::OpenFailed{store.status()});
     const base::Status read = datadir::check_all_rows(**store);
     if (read.ok()) return end("runs, and needs none of the damaged parts", done);
-    steps_.emplace_back("runs, unless it needs the damaged part of the store");
+    const std::unique_ptr<storage::EngineIterator> row = (*store)->iterate_outlines();
+    for (row->seek(std::string(1, '\0')); row->valid();) row->next();
+    lacks_only_values_ = row->status().ok();
+    steps_.emplace_back(lacks_only_values_ ? "runs, and finds a damaged value"
+                                           : "runs, unless it needs the damaged part of the store");
     done(event::Damaged{{datadir::cause_of(read)}});
   }
 
@@ -84,7 +95,7 @@ class Prediction final : public Shell {
   const base::RealClock clock_;
   Life life_{config_, *this};
   std::vector<std::string> steps_;
-  bool is_restarting_log_ = false, runs_ = false;
+  bool is_restarting_log_ = false, runs_ = false, lacks_only_values_ = false;
 };
 
 }  // namespace

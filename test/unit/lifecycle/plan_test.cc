@@ -114,6 +114,21 @@ TEST_CASE("plan: a damaged member that turns out to be beyond repair is opened a
   }
 }
 
+TEST_CASE("plan: a single member that damage has stopped tries its store once more before it exits") {
+  Walk walk;
+  walk.survey.log.peers.clear();
+  const event::Damaged damaged{{"a bad checksum"}};
+  for (int repairs = 0; repairs < 2; ++repairs) {
+    walk.take<action::Run>(damaged);
+    walk.fail_repair();
+    walk.take<action::GiveUpRepair>();
+    walk.take<action::Run>(damaged);
+    if (repairs == 0) walk.take<action::ReplaceStore>();
+  }
+  walk.fail_repair();
+  CHECK(walk.wants<action::Refuse>());
+}
+
 TEST_CASE("plan: the own log is used after the peers have had a try, and after an I/O error has lasted") {
   for (const auto& [is_alone, error, repairs] :
        {std::tuple(true, kCorrupt, 0), {false, kCorrupt, 1}, {true, kUnreadable, 3}, {false, kUnreadable, 3}}) {
