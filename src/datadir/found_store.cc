@@ -13,6 +13,7 @@
 #include "datadir/proof/log_match.h"
 #include "datadir/proof/store_choice.h"
 #include "datadir/received_database.h"
+#include "datadir/repair/reached_index.h"
 #include "datadir/snapshot_file.h"
 #include "io/overlay_disk.h"
 #include "mvcc/revision.h"
@@ -401,6 +402,8 @@ Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const F
     return mismatch("the store " + store.path + " holds entry " + text(applied_index) + " but the log ends at " + text(last) +
                     ": the log was damaged or replaced" + advice_for_copy(disk, config, store));
   }
+  const Index reached = store.kind == FoundStore::Kind::kOurs ? index_behind_damage(disk, store.path) : Index(0);
+  if (Status whole = check_log_reaches(reached, last, config.effective_wal_dir()); !whole.ok()) return whole;
   if (applied_index == Index(0)) return {};
   const auto term_of = [&](Index index) {
     return index <= snapshot.index ? snapshot.term : log.entries[index - snapshot.index - 1].term;

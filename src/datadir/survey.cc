@@ -7,8 +7,9 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/force_new_cluster.h"
-#include "datadir/repair/log_replay.h"
+#include "datadir/repair/reached_index.h"
 #include "datadir/repair/set_aside.h"
+#include "datadir/repair/store_finding.h"
 #include "datadir/unfinished_restore.h"
 #include "datadir/upgrade.h"
 #include "etcdserver.pb.h"
@@ -166,22 +167,25 @@ class Surveyor {
     } else {
       set_unreadable(read.status());
     }
-    const std::vector<RepairRecord>& repairs = out_.marks.repairs.recent;
-    const bool store_may_lag = !repairs.empty() && repairs.back().replays_log;
-    if (out_.log.misfit.ok() || !store_may_lag || !out_.store.error.ok()) return;
-    files_.log.reset();  // It has locked the segments.
-    Result<storage::Wal::Read> older = read_log_for_replay(config_, disk_, files_.store.head.index);
-    if (!older.ok() || !check_fit(older->contents).ok()) return;
-    out_.log.misfit = {};
-    files_.log = std::move(*older);
   }
 
   Status check_fit(const storage::WalContents& log) const {
     return check_log_of_store(disk_, config_, files_.store, log.start, log);
   }
 
-  // A log is damaged if it has lost entries: it is cut short, or a readable store is ahead of it or contradicts it. A member
-  // with such a log must not vote again. A store that is unreadable, or behind the log's snapshot, says nothing about the log.
+  // For a store that a repair would rebuild or replace, after which nothing would show how far it had got.
+  Status check_remains(const storage::WalContents& log) const {
+    const FoundStore& store = files_.store;
+    const bool is_usable = store.kind == FoundStore::Kind::kOurs
+                               ? store.head.index >= log.start.index
+                               : store.kind == FoundStore::Kind::kDatabase && !store.is_store_damaged;
+    if (out_.store.error.ok() ? is_usable : !storage::is_unreadable(out_.store.error)) return {};
+    return check_log_reaches(index_in_remains(disk_, paths_.member), log.start.index + log.entries.size(),
+                             config_.effective_wal_dir());
+  }
+
+  // A log is damaged if it has lost entries: it is cut short, or the store or its remains are ahead of it, or the store
+  // contradicts it. A member with such a log must not vote again.
   void judge_log(const storage::WalContents& log) {
     const std::string dir = config_.effective_wal_dir();
     const StoreHead& head = files_.store.head;
@@ -194,6 +198,9 @@ class Surveyor {
       if (misfit.ok()) misfit = damage;
     } else if (log.is_shortened && !files_.store.follows_go() && !config_.unsafe_no_fsync) {
       damage = Status(Code::kDataLoss, "the last file of the log in " + dir + " ends inside a record");
+    } else if (Status lost = check_remains(log); !lost.ok()) {
+      damage = misfit = std::move(lost);
+      if (!has_store) out_.store.error = out_.store.error.with_context(cause_of(damage));
     } else if (has_store && head.index >= log.start.index && !head.is_installing) {
       damage = misfit;
     }

@@ -15,6 +15,8 @@
 #include "datadir/locked_file.h"
 #include "datadir/proof/log_match.h"
 #include "datadir/received_database.h"
+#include "datadir/repair/reached_index.h"
+#include "datadir/repair/store_finding.h"
 #include "datadir/upgrade.h"
 #include "etcdserver.pb.h"
 #include "io/overlay_disk.h"
@@ -117,13 +119,17 @@ class Check {
     if (ours_ && log_->is_shortened) {
       problem("the last file of the log in " + wal_dir_ + " ends in the middle of a record: it was cut short");
     }
+    last_index_ = log_->entries.empty() ? snapshot_.index : log_->entries.back().index;
+    const Index reached = ours_ ? datadir::index_behind_damage(disk_, store_dir()) : Index(0);
+    if (const Status whole = datadir::check_log_reaches(reached, last_index_, wal_dir_); !whole.ok()) {
+      problem(datadir::cause_of(whole));
+    }
     etcdserverpb::Metadata metadata;
     if (!metadata.ParseFromString(log_->metadata) || metadata.nodeid() == 0) {
       problem("the metadata record in " + wal_dir_ + " does not name a member");
     }
     self_ = NodeId(metadata.nodeid());
     cluster_id_ = metadata.clusterid();
-    last_index_ = log_->entries.empty() ? snapshot_.index : log_->entries.back().index;
     fact("log " + wal_dir_ + ": snapshot " + number(snapshot_.index.value()) + ", last entry " + number(last_index_.value()) +
          ", commit " + number(log_->state.commit.value()) +
          (log_->cut_bytes > 0 ? ", " + number(log_->cut_bytes) + " bytes of a torn record at the end" : ""));

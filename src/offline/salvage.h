@@ -59,6 +59,7 @@ class Salvage {
   void recover_values_from_log(const std::string& wal_dir);
   // The store as it was found. Values that cannot be read are empty in it.
   const storage::SalvageEngine& remains() const { return *remains_; }
+  const std::string& store_dir() const { return store_dir_; }
   // Whether rows were lost whose keys are unknown.
   bool has_unidentified_rows() const { return !unidentified_.empty(); }
   bool has_losses() const { return has_unidentified_rows() || !unreadable_values_.empty() || !report_.other_losses.empty(); }

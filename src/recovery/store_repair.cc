@@ -19,6 +19,7 @@
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/verdict.h"
 #include "io/tree.h"
+#include "recovery/store_catch_up.h"
 #include "storage/bolt/database_engine.h"
 #include "storage/snap/snap.h"
 
@@ -66,30 +67,44 @@ class StoreReplacement {
   }
 
   Status in_place() {
-    const Result<Index> applied = datadir::repair_store_in_place(config_, disk_);
-    if (!applied.ok()) return applied.status();
+    const Result<datadir::RepairedStore> store = datadir::repair_store_in_place(config_, disk_);
+    if (!store.ok()) return store.status();
     stage_ = Stage::kLocked;  // The store stays in place. After a kill it is behind the log, and the repair is repeated.
-    Status done = record(datadir::kOwnLogSource, *applied);
-    if (done.ok()) finish(datadir::kOwnLogSource, *applied);
+    Status done = store->missing ? catch_up(store_, *store->missing) : Status();
+    if (done.ok()) done = record(datadir::kOwnLogSource);
+    if (done.ok()) finish(datadir::kOwnLogSource, store->applied);
     return done;
   }
 
-  // Leaves no store, so that the start applies the log from its first entry. Only beside a running Go member that cannot give
-  // a snapshot: a replay need not repeat the results of the first time, and only a comparison with a peer shows that.
+  // Applies the log from its first entry. Only beside a running Go member that cannot give a snapshot: a replay need not
+  // repeat the results of the first time, and only a comparison with a peer shows that.
   Status from_own_log() {
     VERIFY(!plan_.has_diverged);
-    const Result<storage::Wal::Read> log = datadir::read_log_for_replay(config_, disk_, Index(0));
+    const Result<storage::Wal::Read> log = storage::Wal::read_newest(disk_, wal_dir_, datadir::wal_options(config_));
     if (!log.ok()) return log.status();
-    stage_ = Stage::kHasReplacement;
-    Status done = lock_old_store();
-    if (done.ok()) done = record(datadir::kOwnLogSource, Index(0));
-    if (done.ok()) done = put_in_place(datadir::NewStore::kNone);
+    // The start applies what follows the newest snapshot. Without one, that is all, and it needs no store.
+    const bool needs_store = log->contents.start.index > Index(0);
+    Status done = reach(Stage::kHasReplacement, needs_store ? build_next_store(log->contents.start) : Status());
+    if (done.ok()) done = lock_old_store();
+    if (done.ok()) done = record(datadir::kOwnLogSource);
+    if (done.ok()) done = put_in_place(needs_store ? datadir::NewStore::kImported : datadir::NewStore::kNone);
     if (done.ok()) finish(datadir::kOwnLogSource, Index(0));
+    (void)io::remove_tree(disk_, importing_);  // The disk may be full.
     return done;
   }
 
  private:
   enum class Stage { kBegun, kHasReplacement, kLocked, kRecorded };
+
+  Status catch_up(const std::string& store_dir, const datadir::OlderEntries& entries) {
+    return catch_up_store(config_, disk_, clock_, plan_.cluster_id, store_dir, entries);
+  }
+
+  Status build_next_store(const storage::WalSnapshot& snapshot) {
+    const Result<datadir::OlderEntries> entries = datadir::OlderEntries::find(disk_, wal_dir_, Index(0), snapshot);
+    const Status ready = entries.ok() ? io::remove_tree(disk_, importing_) : entries.status();
+    return ready.ok() ? catch_up(importing_, *entries) : ready;
+  }
 
   // Moves on to `next` if its step has succeeded.
   Status reach(Stage next, Status step) {
@@ -101,19 +116,26 @@ class StoreReplacement {
     bool is_removed = false;
     const Result<storage::SnapFile> fetched = describe_database(&is_removed);
     if (!fetched.ok()) return {is_removed ? Outcome::kRemoved : Outcome::kFailed, fetched.status()};
-    const std::string wal_dir = config_.effective_wal_dir();
     const storage::WalOptions options = datadir::wal_options(config_);
-    Result<storage::Wal::Read> read = fetched->index < plan_.log_start
-                                          ? datadir::read_log_for_replay(config_, disk_, fetched->index)
-                                          : storage::Wal::read_newest(disk_, wal_dir, options);
-    if (Status same = read.ok() ? check_same_lineage(read->contents, *fetched) : read.status(); !same.ok()) return same;
-    const Result<storage::Wal::Opened> log = storage::Wal::open(disk_, wal_dir, std::move(*read), options);
+    Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, wal_dir_, options);
+    if (!read.ok()) return read.status();
+    std::optional<datadir::OlderEntries> missing;
+    storage::WalContents older_log;  // as it was at the database's last entry
+    if (fetched->index < read->contents.start.index) {
+      Result<datadir::OlderEntries> older = datadir::OlderEntries::find(disk_, wal_dir_, fetched->index, read->contents.start);
+      if (!older.ok()) return older.status();
+      older_log.start = older->start();
+      missing = std::move(*older);
+    }
+    if (Status same = check_same_lineage(missing ? older_log : read->contents, *fetched); !same.ok()) return same;
+    const Result<storage::Wal::Opened> log = storage::Wal::open(disk_, wal_dir_, std::move(*read), options);
     if (!log.ok()) return log.status();
     Status done = datadir::import_next_store(config_, disk_, fetched_).status();
+    if (done.ok() && missing) done = catch_up(importing_, *missing);
     if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
     if (done.ok()) done = lock_old_store();
     if (done.ok()) done = advance_log(*log->first, log->second, *fetched, peer_term);
-    if (done.ok()) done = record(source, fetched->index);
+    if (done.ok()) done = record(source);
     if (done.ok()) done = put_in_place(datadir::NewStore::kImported);
     if (done.ok()) finish(source, fetched->index);
     return done;
@@ -175,12 +197,12 @@ class StoreReplacement {
     return {};
   }
 
-  // Comes before the renames, because the next start needs `replays_log`. A kill in between counts a repair twice.
-  Status record(const std::string& source, Index applied) {
+  // Comes before the renames, so that the back-off knows of every repair. A kill in between counts one twice.
+  Status record(const std::string& source) {
     VERIFY(stage_ == Stage::kLocked);
     datadir::PastRepairs past = datadir::load_past_repairs(disk_, config_.member_dir());
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(clock_.now() - started_at_);
-    past.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source, applied < plan_.log_start});
+    past.add({clock_.unix_ns() / 1'000'000, took.count(), plan_.cause, source});
     return reach(Stage::kRecorded, datadir::save_past_repairs(disk_, config_.member_dir(), past));
   }
 
@@ -209,6 +231,7 @@ class StoreReplacement {
   const base::Clock& clock_;
   const RepairPlan& plan_;
   const base::Instant started_at_ = clock_.now();
+  const std::string wal_dir_ = config_.effective_wal_dir();
   const std::string store_ = config_.paths().store();
   const std::string importing_ = config_.paths().next_store();
   const std::string fetched_ = config_.paths().fetched_database();

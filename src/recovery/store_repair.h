@@ -3,7 +3,7 @@
 // part in Raft. Blocking. With a snapshot:
 //
 //   1. fetch a database to member/store.fetched, and check that it continues our log
-//   2. import it into member/store.importing
+//   2. import it into member/store.importing, and bring it up to the log's newest snapshot (store_catch_up.h)
 //   3. if the log does not hold the database's last entry, append a snapshot record, as for a snapshot from a leader
 //   4. rename store to store.set-aside-N, and store.importing to store
 //

@@ -1,7 +1,6 @@
 #include "backup/restore/replay_member.h"
 
 #include <asio.hpp>
-#include <limits>
 #include <optional>
 
 #include "backup/restore/log_suppressor.h"
@@ -12,14 +11,13 @@
 #include "io/disk_wrappers.h"
 #include "io/mem_disk.h"
 #include "io/real_disk.h"
-#include "member/applier.h"
 #include "member/metrics.h"
 #include "member/node.h"
 #include "member/replication/raft_driver.h"
 #include "mvcc/range_reader.h"
 #include "net/asio_loop.h"
 #include "net/run_until.h"
-#include "raft/membership.h"
+#include "recovery/detached_node.h"
 #include "storage/bolt/buckets.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
@@ -27,28 +25,19 @@
 namespace backup {
 namespace {
 
-using base::NodeId;
 using base::Result;
 using base::Status;
 
-constexpr NodeId kReplayNodeId{1};  // not a member of the cluster
 constexpr int kEntriesBetweenTurns = 256;
 constexpr size_t kPairsBatchBytes = 1u << 20;
-
-cluster::Config config_of(const std::string& folder) {
-  cluster::Config config = cluster::Config::defaults();
-  config.data_dir = folder;
-  config.quota_backend_bytes = -1;
-  config.snapshot_count = std::numeric_limits<uint64_t>::max();
-  config.warning_apply_duration = std::chrono::hours(1);
-  return config;
-}
 
 }  // namespace
 
 struct ReplayMember::Runtime {
   Runtime(const std::string& folder, std::unique_ptr<io::Disk> files)
-      : config(config_of(folder)), inner_disk(std::move(files)), metrics(config) {}
+      : config(recovery::DetachedNode::config_for(cluster::Config::defaults(), folder)),
+        inner_disk(std::move(files)),
+        metrics(config) {}
 
   const cluster::Config config;
   asio::io_context io_context{1};
@@ -58,9 +47,9 @@ struct ReplayMember::Runtime {
   const std::unique_ptr<io::Disk> inner_disk;
   io::UnsyncedDisk disk{*inner_disk};
   member::Metrics metrics;
-  std::unique_ptr<member::Node> node;
+  std::unique_ptr<recovery::DetachedNode> detached;
+  member::Node* node = nullptr;  // of `detached`
   std::optional<mvcc::Store::Hold> kept_history;
-  raft::ConfState conf_state;
   int entries_since_poll = 0;
   net::WorkerThread disk_worker{io_context, "replay-disk"}, helper_worker{io_context, "replay-helper"};
 };
@@ -98,40 +87,20 @@ Status ReplayMember::apply_to(std::unique_ptr<storage::Engine> engine, std::span
 
 Result<std::unique_ptr<ReplayMember>> ReplayMember::open(std::unique_ptr<Runtime> runtime,
                                                          std::unique_ptr<storage::Engine> engine, const Header& copy) {
-  const std::string& folder = runtime->config.data_dir;
-  io::Disk& disk = runtime->disk;
-  if (Status created = io::make_dirs(disk, cluster::Paths::in(folder).snap()); !created.ok()) return created;
-  datadir::DataDir data;
-  data.self = kReplayNodeId;
-  data.cluster_id = copy.cluster_id;
-  data.engine = std::move(engine);
-  Result<std::unique_ptr<storage::Wal>> wal = storage::Wal::create(disk, cluster::Paths::in(folder).default_wal(), "");
-  if (!wal.ok()) return wal.status();
-  data.wal = std::move(*wal);
-  data.snapshot.index = copy.last;
-  data.snapshot.term = data.log.state.term = copy.last_term;
-  data.log.state.commit = copy.last;
-  const member::Environment environment{runtime->loop, runtime->disk_worker, runtime->helper_worker, disk, 1, runtime->metrics};
-  Result<std::unique_ptr<member::Node>> node = member::Node::open(runtime->config, environment, std::move(data));
-  if (!node.ok()) return node.status();
-  runtime->node = std::move(*node);
-  runtime->node->components().commits.disable_wal_wait();
-  runtime->conf_state = runtime->node->components().driver.conf_state();
+  const member::Environment environment{runtime->loop,   runtime->disk_worker, runtime->helper_worker, runtime->disk, 1,
+                                        runtime->metrics};
+  Result<std::unique_ptr<recovery::DetachedNode>> detached = recovery::DetachedNode::open(
+      runtime->config, environment, std::move(engine), copy.cluster_id, {copy.last_term, copy.last});
+  if (!detached.ok()) return detached.status();
+  runtime->detached = std::move(*detached);
+  runtime->node = &runtime->detached->node();
   return std::unique_ptr<ReplayMember>(new ReplayMember(std::move(runtime)));
 }
 
 void ReplayMember::apply(const raft::Entry& entry) {
   Runtime& runtime = *runtime_;
   member::Node& node = *runtime.node;
-  if (entry.type == raft::EntryType::kConfChange) {
-    const raft::ConfChange change = node.components().applier.apply_conf_change(entry.index, entry.term, entry.data);
-    Result<raft::ConfState> changed = raft::changed(runtime.conf_state, change);
-    if (!changed.ok()) base::fatal("cannot apply a membership change: " + changed.status().to_string());
-    runtime.conf_state = std::move(*changed);
-    node.components().applier.save_conf_state(runtime.conf_state);
-  } else {
-    node.components().applier.apply(entry.index, entry.term, entry.data);
-  }
+  runtime.detached->apply(entry);
   if (++runtime.entries_since_poll < kEntriesBetweenTurns) return;
   runtime.entries_since_poll = 0;
   node.components().commits.schedule();

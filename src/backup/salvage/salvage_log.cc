@@ -11,6 +11,7 @@
 #include "backup/restore/replay_member.h"
 #include "base/log.h"
 #include "cluster/paths.h"
+#include "datadir/repair/reached_index.h"
 #include "datadir/store_head.h"
 #include "io/tree.h"
 #include "mvcc/index/store_image.h"
@@ -199,7 +200,8 @@ bool rebuild(offline::Salvage& salvage, io::Disk& disk, const std::string& wal_d
   if (!end.ok()) salvage.add_loss(unreadable_text(end.status()));
   if (end.ok() && end->damaged_end) salvage.add_loss(damaged_end_text(*end->damaged_end));
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
-  if (applied < (head ? head->index : Index(salvage.remains().unverified_index()))) salvage.add_loss(early_end_text());
+  const Index position = head ? head->index : Index(salvage.remains().unverified_index());
+  if (applied < std::max(position, datadir::index_behind_damage(disk, salvage.store_dir()))) salvage.add_loss(early_end_text());
   return true;
 }
 
@@ -264,6 +266,7 @@ std::vector<std::string> roll_forward(offline::Salvage& salvage, io::Disk& disk,
     report_outdated(salvage, disk, wal_dir, applied);
   }
   if (log->damaged_end) losses.push_back(damaged_end_text(*log->damaged_end));
+  if (log->last < datadir::index_behind_damage(disk, salvage.store_dir())) losses.push_back(early_end_text());
   return losses;
 }
 

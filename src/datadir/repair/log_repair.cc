@@ -10,11 +10,13 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/membership.h"
+#include "cluster/memory_plan.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/found_store.h"
 #include "datadir/proof/log_match.h"
 #include "datadir/repair/past_repairs.h"
+#include "datadir/repair/reached_index.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
 #include "datadir/repair/store_from_log.h"
@@ -95,10 +97,13 @@ class LogRepair {
     if (!lock.ok()) return lock.status();
     lock_ = std::move(*lock);
     const Index requested = head.last_request ? std::min(head.last_request->index, head.index) : head.index;
-    Result<Tail> tail = storage::wal::read_tail(disk_, wal_dir_, head.index, requested, wal_options(config_));
+    const uint64_t extra_bytes = std::min(storage::wal::kTailExtraBytes, cluster::plan_memory(config_).log_kept);
+    Result<Tail> tail = storage::wal::read_tail(disk_, wal_dir_, head.index, requested, wal_options(config_), extra_bytes);
     if (!tail.ok()) return tail.status();
     tail_ = std::move(*tail);
     if (Status evident = check_evidence(tail_, head); !evident.ok()) return evident;
+    const Index reached = index_behind_damage(disk_, found_.store.path);
+    if (Status whole = check_log_reaches(reached, tail_.last(), wal_dir_); !whole.ok()) return whole;
     return read_store(found_.store);
   }
 

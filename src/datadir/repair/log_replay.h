@@ -1,18 +1,44 @@
-// Reads the log from an older snapshot than its newest. A repair needs this when the store that it could get is behind: the
-// only sound peer lags, or there is no store at all and the whole log is applied again. Blocking.
+// The entries between a store and the newest snapshot of its log. A repair needs them when the store that it could get is
+// behind: its recent writes were taken back, the only sound peer lags, or the whole log is applied again. They may be many
+// times the memory limit, so they are read twice and never collected. Takes no lock, changes nothing. Blocking.
 #pragma once
 
-#include <memory>
-#include <utility>
+#include <functional>
+#include <map>
+#include <string>
 
-#include "cluster/config.h"
+#include "base/ids.h"
+#include "base/status.h"
 #include "io/disk.h"
-#include "storage/wal/wal.h"
+#include "storage/raft_state.h"
 
 namespace datadir {
 
-// Reads it from the newest snapshot at or below `applied`. kDataLoss unless the entries from there on are the cluster's whole
-// history: segments may be purged, a received snapshot leaves a gap, and a restore brings data that no entry describes.
-base::Result<storage::Wal::Read> read_log_for_replay(const cluster::Config& config, io::Disk& disk, base::Index applied);
+class OlderEntries {
+ public:
+  // Those after `applied`, up to `snapshot`. kDataLoss unless they are the cluster's whole history in between: segments may be
+  // purged, a received snapshot leaves a gap, and a restore brings data that no entry describes.
+  // REQUIRES: `applied` < snapshot.index. `disk` outlives the result.
+  static base::Result<OlderEntries> find(io::Disk& disk, const std::string& wal_dir, base::Index applied,
+                                         const storage::WalSnapshot& snapshot);
+
+  // The entry that they continue, without a configuration.
+  storage::WalSnapshot start() const { return {applied_, term_at(applied_), {}}; }
+  // Visits them in order, without those that a later leader has replaced.
+  base::Status for_each(const std::function<void(const storage::WalEntry&)>& visit) const;
+
+ private:
+  OlderEntries(io::Disk& disk, std::string wal_dir, base::Index applied)
+      : disk_(&disk), wal_dir_(std::move(wal_dir)), applied_(applied), last_(applied) {}
+  // 0: there is no such entry.
+  base::Term term_at(base::Index index) const;
+  // The entry replaces all from its index on.
+  void add(base::Index index, base::Term term);
+
+  io::Disk* disk_;
+  std::string wal_dir_;
+  base::Index applied_, last_;
+  std::map<base::Index, base::Term> terms_;  // by the first entry of each, from `applied_` on
+};
 
 }  // namespace datadir

@@ -61,9 +61,8 @@ PastRepairs load_past_repairs(io::Disk& disk, const std::string& member_dir) {
   const auto recent = file.find("recent");
   if (recent == file.end() || !recent->is_array()) return past;
   for (const nlohmann::json& item : *recent) {
-    const auto replays = item.find("replays_log");
     past.add({number_in(item, "unix_ms"), number_in(item, "took_ms"), base::string_field(item, "cause"),
-              base::string_field(item, "source"), replays != item.end() && *replays == true});
+              base::string_field(item, "source")});
   }
   past.total = std::max(past.total, static_cast<uint64_t>(number_in(file, "total")));
   return past;
@@ -72,11 +71,8 @@ PastRepairs load_past_repairs(io::Disk& disk, const std::string& member_dir) {
 base::Status save_past_repairs(io::Disk& disk, const std::string& member_dir, const PastRepairs& past) {
   nlohmann::json recent = nlohmann::json::array();
   for (const RepairRecord& repair : past.recent) {
-    recent.push_back({{"unix_ms", repair.unix_ms},
-                      {"took_ms", repair.took_ms},
-                      {"cause", repair.cause},
-                      {"source", repair.source},
-                      {"replays_log", repair.replays_log}});
+    recent.push_back(
+        {{"unix_ms", repair.unix_ms}, {"took_ms", repair.took_ms}, {"cause", repair.cause}, {"source", repair.source}});
   }
   const nlohmann::json file{{"total", past.total}, {"recent", std::move(recent)}};
   return io::write_file_durably(disk, cluster::Paths{member_dir}.repairs(), base::dump_json(file, 2) + "\n");

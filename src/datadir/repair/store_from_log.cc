@@ -11,10 +11,12 @@
 #include "datadir/found_store.h"
 #include "datadir/member_log.h"
 #include "datadir/proof/logged_puts.h"
-#include "datadir/repair/log_replay.h"
 #include "datadir/repair/set_aside.h"
+#include "datadir/repair/store_finding.h"
+#include "io/disk_wrappers.h"
 #include "io/overlay_disk.h"
 #include "storage/leveldb/leveldb_records.h"
+#include "storage/leveldb/value_files.h"
 #include "wire/codec.h"
 
 namespace datadir {
@@ -64,28 +66,121 @@ Result<bool> cut_recent_writes(io::Disk& disk, const std::string& member_dir, Cu
   return true;
 }
 
-Result<Index> repair_with(const cluster::Config& config, io::Disk& disk, Cut cut) {
-  const Result<bool> was_cut = cut_recent_writes(disk, config.member_dir(), cut);
+// For a trial. An OverlayDisk would copy each value file that is written to into memory.
+class UnwrittenValues final : public io::ForwardingDisk {
+ public:
+  using ForwardingDisk::ForwardingDisk;
+  Result<std::unique_ptr<io::File>> open(const std::string& path, io::OpenMode how, uint32_t mode) override {
+    if (how == io::OpenMode::kRead || !path.ends_with(storage::kValueFileSuffix)) return ForwardingDisk::open(path, how, mode);
+    Result<std::unique_ptr<io::File>> file = ForwardingDisk::open(path, io::OpenMode::kRead, mode);
+    if (!file.ok()) return ForwardingDisk::open(path, how, mode);
+    return std::unique_ptr<io::File>(std::make_unique<UnwrittenFile>(std::move(*file)));
+  }
+
+ private:
+  class UnwrittenFile final : public io::ForwardingFile {
+   public:
+    using ForwardingFile::ForwardingFile;
+    Status write_at(uint64_t /*offset*/, std::string_view /*bytes*/) override { return {}; }
+    Status sync() override { return {}; }
+  };
+  std::unique_ptr<io::File> wrap(std::unique_ptr<io::File> file) override { return file; }
+};
+
+struct Rewritten {
+  size_t count = 0;
+  Status rest;  // why the rows that were looked at are not all sound now
+};
+
+Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
+                                  std::string_view first_row, uint64_t bytes_max) {
+  struct Damaged {
+    std::string row;
+    Status error;
+  };
+  std::multimap<std::string, Damaged, std::less<>> damaged;  // by key
+  Rewritten result;
+  const std::unique_ptr<storage::EngineIterator> row = store.iterate_outlines();
+  std::string value;
+  uint64_t bytes = 0;
+  for (row->seek(first_row.empty() ? std::string_view("\0", 1) : first_row); row->valid() && bytes < bytes_max; row->next()) {
+    bytes += row->value_bytes();
+    const Status read = row->read_value(&value);
+    if (read.ok()) continue;
+    wire::KeyValue pair;
+    if (damaged.size() < kRewrittenValuesMax && wire::parse(row->value(), pair)) {
+      damaged.emplace(pair.key, Damaged{std::string(row->key()), {read.code(), cause_of(read), read.cause()}});
+    } else {
+      result.rest = read;
+    }
+  }
+  if (result.rest.ok()) result.rest = row->status();
+  if (damaged.empty()) return result;
+  const Result<std::vector<storage::wal::SegmentName>> segments = storage::Wal::segments(disk, wal_dir);
+  if (!segments.ok()) return segments.status();
+
+  const auto on_put = [&](const wire::PutRequest& put) {
+    auto [at, end] = damaged.equal_range(put.key);
+    if (at == end) return;
+    std::string part;
+    wire::append(wire::KeyValue{{}, 0, 0, 0, put.value, 0}, part);
+    while (at != end) {
+      const bool is_written = store.rewrite_long_part(at->second.row, part).ok();
+      result.count += is_written ? 1 : 0;
+      at = is_written ? damaged.erase(at) : std::next(at);
+    }
+  };
+  const auto on_entry = [&](const storage::WalEntry& entry) -> Result<bool> {
+    for_each_put(entry, on_put);
+    return damaged.empty();
+  };
+  // A scan ends with an error at the end of the log, or at damage, after which the next segment may still have the put.
+  for (size_t next = 0; next < segments->size() && !damaged.empty();) {
+    Index last((*segments)[next].first_index);
+    const auto note_entry = [&](const storage::WalEntry& entry) {
+      last = std::max(last, entry.index);
+      return on_entry(entry);
+    };
+    (void)storage::Wal::scan(disk, wal_dir, Index((*segments)[next].first_index),
+                             {note_entry, [](const storage::WalSnapshot&) {}});
+    while (next < segments->size() && (*segments)[next].first_index <= last.value()) ++next;
+  }
+  if (!damaged.empty()) result.rest = damaged.begin()->second.error;
+  return result;
+}
+
+// Changes the store on `store_disk`, and only reads `disk`.
+Result<RepairedStore> repair_with(const cluster::Config& config, io::Disk& disk, io::Disk& store_disk, Cut cut) {
+  const std::string wal_dir = config.effective_wal_dir();
+  const Result<bool> was_cut = cut_recent_writes(store_disk, config.member_dir(), cut);
   if (!was_cut.ok()) return was_cut.status();
   FoundStore store{.kind = FoundStore::Kind::kOurs, .path = config.paths().store()};
-  const auto engine = storage::LevelDbEngine::open(disk, store.path, store_options(config));
+  const auto engine = storage::LevelDbEngine::open(store_disk, store.path, store_options(config));
   if (!engine.ok()) return engine.status();
-  const Result<size_t> rewritten = rewrite_values(**engine, disk, config.effective_wal_dir(), {}, UINT64_MAX);
-  if (!rewritten.ok()) return rewritten.status();
+  const Result<Rewritten> rewritten = rewrite_damaged(**engine, disk, wal_dir, {}, UINT64_MAX);
+  if (!rewritten.ok() || !rewritten->rest.ok()) return rewritten.ok() ? rewritten->rest : rewritten.status();
   Result<StoreHead> head = read_store_head(**engine);
   if (!head.ok()) return head.status();
   store.head = std::move(*head);
-  if (Status read = check_all_rows(**engine); !read.ok()) return read;
   if (store.head.is_installing) return Status(Code::kDataLoss, "a snapshot was being installed");
 
-  const auto fits = [&](const storage::WalContents& log) { return check_log_of_store(disk, config, store, log.start, log); };
-  if (visit_log(config, disk, fits).ok()) {
-    if (!*was_cut && *rewritten == 0) return Status(Code::kFailedPrecondition, "its recent writes and its values are sound");
-    return store.head.index;
+  const Result<storage::Wal::Read> read = storage::Wal::read_newest(disk, wal_dir, wal_options(config));
+  if (!read.ok()) return read.status();
+  const storage::WalContents& log = read->contents;
+  const Status fit = check_log_of_store(disk, config, store, log.start, log);
+  if (fit.ok() && !*was_cut && rewritten->count == 0) {
+    return Status(Code::kFailedPrecondition, "its recent writes and its values are sound");
   }
-  const Result<storage::Wal::Read> older = read_log_for_replay(config, disk, store.head.index);
-  const Status replayed = older.ok() ? fits(older->contents) : older.status();
-  return replayed.ok() ? Result<Index>(store.head.index) : replayed;
+  if (fit.ok()) return RepairedStore{store.head.index, std::nullopt};
+  if (store.head.index >= log.start.index) return fit;
+  Result<OlderEntries> older = OlderEntries::find(disk, wal_dir, store.head.index, log.start);
+  if (!older.ok()) return older.status();
+  // The store is compared with the log as it was at the store's last entry.
+  storage::WalContents older_log;
+  older_log.start = older->start();
+  if (Status older_fit = check_log_of_store(store_disk, config, store, older_log.start, older_log); !older_fit.ok())
+    return older_fit;
+  return RepairedStore{store.head.index, std::move(*older)};
 }
 
 }  // namespace
@@ -101,46 +196,20 @@ Status check_all_rows(const storage::Engine& store) {
 
 Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
                               std::string_view first_row, uint64_t bytes_max) {
-  std::multimap<std::string, std::string, std::less<>> damaged;  // keys, and their rows
-  const std::unique_ptr<storage::EngineIterator> row = store.iterate_outlines();
-  std::string value;
-  uint64_t bytes = 0;
-  row->seek(first_row.empty() ? std::string_view("\0", 1) : first_row);
-  for (; row->valid() && bytes < bytes_max && damaged.size() < kRewrittenValuesMax; row->next()) {
-    bytes += row->value_bytes();
-    wire::KeyValue pair;
-    if (!row->read_value(&value).ok() && wire::parse(row->value(), pair)) damaged.emplace(pair.key, row->key());
-  }
-  const size_t found = damaged.size();
-  const Result<std::vector<storage::wal::SegmentName>> segments = storage::Wal::segments(disk, wal_dir);
-  if (!segments.ok()) return segments.status();
-  if (damaged.empty() || segments->empty()) return size_t{0};
-
-  const auto on_put = [&](const wire::PutRequest& put) {
-    auto [at, end] = damaged.equal_range(put.key);
-    if (at == end) return;
-    std::string part;
-    wire::append(wire::KeyValue{{}, 0, 0, 0, put.value, 0}, part);
-    while (at != end) at = store.rewrite_long_part(at->second, part).ok() ? damaged.erase(at) : std::next(at);
-  };
-  const auto on_entry = [&](const storage::WalEntry& entry) -> Result<bool> {
-    for_each_put(entry, on_put);
-    return damaged.empty();
-  };
-  // It ends with an error if a value is not in the log.
-  (void)storage::Wal::scan(disk, wal_dir, Index(segments->front().first_index), {on_entry, [](const storage::WalSnapshot&) {}});
-  return found - damaged.size();
+  const Result<Rewritten> rewritten = rewrite_damaged(store, disk, wal_dir, first_row, bytes_max);
+  return rewritten.ok() ? Result<size_t>(rewritten->count) : rewritten.status();
 }
 
-Result<Index> repair_store_in_place(const cluster::Config& config, io::Disk& disk) {
+Result<RepairedStore> repair_store_in_place(const cluster::Config& config, io::Disk& disk) {
   if (Status present = disk.stat(config.paths().store_current()).status(); !present.ok()) return present;
   if (Status free = open_locked(disk, config.paths().store_lock(), io::OpenMode::kCreate, nullptr).status(); !free.ok())
     return free;
   Status error;
   for (const Cut cut : {Cut::kAtDamage, Cut::kAllRecentWrites}) {
-    io::OverlayDisk trial(disk);
-    error = repair_with(config, trial, cut).status();
-    if (error.ok()) return repair_with(config, disk, cut);
+    io::OverlayDisk overlay(disk);
+    UnwrittenValues trial(overlay);
+    error = repair_with(config, disk, trial, cut).status();
+    if (error.ok()) return repair_with(config, disk, disk, cut);
     if (error.code() == Code::kFailedPrecondition) break;
   }
   return error;

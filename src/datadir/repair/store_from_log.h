@@ -3,11 +3,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "base/ids.h"
 #include "cluster/config.h"
+#include "datadir/repair/log_replay.h"
 #include "io/disk.h"
 #include "storage/leveldb/leveldb_engine.h"
 
@@ -21,9 +23,14 @@ base::Status check_all_rows(const storage::Engine& store);
 base::Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
                                     std::string_view first_row, uint64_t bytes_max);
 
-// For a closed member. Rewrites values, and takes back the store's recent writes from the first damaged one on, so that the
-// start applies them again. Returns the store's last entry. Changes nothing unless the result is sound and the log continues
-// it. kFailedPrecondition: no such damage was found.
-base::Result<base::Index> repair_store_in_place(const cluster::Config& config, io::Disk& disk);
+struct RepairedStore {
+  base::Index applied;                  // its last entry
+  std::optional<OlderEntries> missing;  // what it still needs to reach the log's newest snapshot
+};
+
+// For a closed member. Rewrites values, and takes back the store's recent writes from the first damaged one on, so that they
+// are applied again. Changes nothing unless the result is sound and the log continues it. kFailedPrecondition: no such damage
+// was found. REQUIRES: the survey has found the log sound, because what is taken back may be the only sign that it is short.
+base::Result<RepairedStore> repair_store_in_place(const cluster::Config& config, io::Disk& disk);
 
 }  // namespace datadir

@@ -194,9 +194,7 @@ void SelfRepair::restart() {
 void SelfRepair::on_file_replaced(std::string_view message, const base::Status& damage, const char* source) {
   const std::string cause = datadir::cause_of(damage);
   const int64_t unix_ms = environment_.loop.clock().unix_ns() / 1'000'000;
-  // A start looks for `replays_log` in the newest record, and this repair has not changed the store.
-  const bool replays_log = !past_.recent.empty() && past_.recent.back().replays_log;
-  past_.add({unix_ms, 0, cause, source, replays_log});
+  past_.add({unix_ms, 0, cause, source});
   environment_.metrics.repairs.set_total(past_.total);
   base::log::warn(message, {{"local-member-id", base::hex(membership_.self().value())}, {"cause", cause}, {"source", source}});
   if (const size_t count = past_.count_within(std::chrono::hours(24), unix_ms); count > 1) {

@@ -11,10 +11,12 @@ from pathlib import Path
 
 import harness
 from harness import wait_until
+from harness.etcdutl import utl
 
 REPAIRED = '"repaired the store"'
 WAITING = "waiting for a healthy member"
 SMALL_LOG = ("--snapshot-count=10", "--snapshot-catchup-entries=5")
+BLOCK = 4096
 SMALL_COMMIT_SECONDS = 5  # a few writes wait this long for the store's commit
 
 
@@ -90,6 +92,35 @@ def overwrite(folder, needle, pattern="*"):
         file.seek(path.read_bytes().index(needle) + len(needle) // 2)
         file.write(b"?")
     return path
+
+
+def flip_bit(path, offset):
+    """A negative offset counts from the end."""
+    with open(path, "r+b") as file:
+        file.seek(offset, os.SEEK_END if offset < 0 else os.SEEK_SET)
+        byte = file.read(1)[0]
+        file.seek(-1, os.SEEK_CUR)
+        file.write(bytes([byte ^ 4]))
+
+
+def zero_block(path, offset):
+    with open(path, "r+b") as file:
+        file.seek(offset // BLOCK * BLOCK)
+        file.write(bytes(min(BLOCK, max(path.stat().st_size - file.tell(), 0))))
+
+
+def segment_of(member):
+    return max(wal_of(member).glob("*.wal"))
+
+
+def next_start(member):
+    done = utl("check", member.data_dir)
+    assert done.returncode == 1, done.stdout + done.stderr
+    return done.stdout.split("next start: ")[1]
+
+
+def repairs_of(member):
+    return [item["source"] for item in json.loads((member.data_dir / "member/repairs.json").read_text())["recent"]]
 
 
 def damage_end_of_log(member):

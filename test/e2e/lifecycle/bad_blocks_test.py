@@ -18,38 +18,21 @@ from harness.store_damage import (
     doctor,
     drop_from_log,
     fill,
+    next_start,
     overwrite,
     put,
+    repairs_of,
+    segment_of,
     set_aside,
     stop,
     store_of,
     wait_for_line,
     wait_until_idle,
     wal_of,
+    zero_block,
 )
 
 LOG_REPAIRED = '"repaired the log"'
-BLOCK = 4096
-
-
-def zero_block(path, offset):
-    with open(path, "r+b") as file:
-        file.seek(offset // BLOCK * BLOCK)
-        file.write(bytes(BLOCK))
-
-
-def segment_of(member):
-    return max(wal_of(member).glob("*.wal"))
-
-
-def next_start(member):
-    done = utl("check", member.data_dir)
-    assert done.returncode == 1, done.stdout + done.stderr
-    return done.stdout.split("next start: ")[1]
-
-
-def repairs_of(member):
-    return [item["source"] for item in json.loads((member.data_dir / "member/repairs.json").read_text())["recent"]]
 
 
 class OneMember(unittest.TestCase):

@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
 """Members with a memory limit of 128 MiB and 100,000 keys stay below it, under floods of writes and through outages.
 
-By default they get the limit as a flag, and their anonymous memory and the unread bytes of their client sockets are sampled. If
-CGROUP names a directory of the memory controller (v1 or v2) in which the test may create groups, each member runs in a group
-with that limit instead, and the kernel enforces it. SCALE multiplies the load."""
+By default they get the limit as a flag, and their anonymous memory and the unread bytes of their client sockets are sampled.
+With CGROUP the kernel enforces it instead (harness/memory_limit.py). SCALE multiplies the load."""
 
 import json
 import os
@@ -17,14 +16,13 @@ from harness.backup_load import backup_lag
 from harness.etcdutl import utl
 from harness.health_reports import doctor
 from harness.large_store import overwrite, put_keys
+from harness.memory_limit import CODE_BYTES, LIMIT, limit_memory
 from harness.socket_queues import socket_queues
 from harness.stalled_clients import MB, anonymous_bytes
 
-LIMIT = 128 * MB
-CODE_BYTES = 12 * MB  # of the limit, for the pages of the program
 WRITER_BYTES = 120_000  # what the manual adds to the limit for each connection that sends a large request
 KEYS = 100_000
-CGROUP, SCALE = os.environ.get("CGROUP"), int(os.environ.get("SCALE", "1"))
+SCALE = int(os.environ.get("SCALE", "1"))
 WARNING = "the memory limit is too small for the keys"
 NEW_TIMELINE = "starting a new one with a full copy"
 
@@ -42,14 +40,7 @@ class Limited(unittest.TestCase):
     limit_bytes = LIMIT
 
     def limit(self, member: harness.Member) -> None:
-        if CGROUP is None:
-            member.flags.append(f"--memory-limit-bytes={self.limit_bytes}")
-            return
-        group = Path(tempfile.mkdtemp(prefix="etcd-e2e-", dir=CGROUP))
-        self.addCleanup(group.rmdir)
-        setting = "memory.max" if (group / "memory.max").exists() else "memory.limit_in_bytes"
-        (group / setting).write_text(str(self.limit_bytes))
-        member.limits = lambda: (group / "cgroup.procs").write_text("0")
+        limit_memory(self, member, self.limit_bytes)
 
     def start(self, *flags: str, size: int) -> harness.Cluster:
         self.cluster = harness.Cluster("--election-timeout=10000", *flags, size=size)

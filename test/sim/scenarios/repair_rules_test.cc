@@ -95,7 +95,7 @@ TEST_CASE("repair: two members keep the writes that only they acknowledged, alth
   group.cluster.world().run_for(1s);
   for (Machine* machine : group.others(lagging)) {
     group.repair_and_start(*machine);
-    CHECK(machine->node().components().repair.past().recent.back().replays_log);
+    CHECK(machine->node().components().store.keys() > 3);  // The repair has applied the older entries of its log.
   }
   group.check_all_have_the_keys();
 }

@@ -27,14 +27,13 @@ TEST_CASE("repair history: the file keeps the total and the last 16 repairs, and
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, "/m").ok());
   PastRepairs saved;
-  for (int i = 1; i <= 20; ++i) saved.add({i, 5, "bad \xff", "member m2", true});
+  for (int i = 1; i <= 20; ++i) saved.add({i, 5, "bad \xff", "member m2"});
   REQUIRE(save_past_repairs(disk, "/m", saved).ok());
   const PastRepairs loaded = load_past_repairs(disk, "/m");
   CHECK(loaded.total == 20);
   REQUIRE(loaded.recent.size() == 16);
   CHECK(loaded.recent[0].unix_ms == 5);
   CHECK(loaded.recent[0].source == "member m2");
-  CHECK(loaded.recent[0].replays_log);
   for (const char* text : {"", "[]", R"({"recent":7})", R"({"recent":[7,{"unix_ms":9223372036854775807,"took_ms":-1}]})"}) {
     REQUIRE(io::write_file_durably(disk, "/m/repairs.json", text).ok());
     CHECK(load_past_repairs(disk, "/m").backoff(1'700'000'000'000).count() == 0);
