@@ -1,6 +1,7 @@
 #include "datadir/data_dir.h"
 
 #include <algorithm>
+#include <span>
 
 #include "base/bytes.h"
 #include "base/log.h"
@@ -91,12 +92,21 @@ Result<DataDir> create(const cluster::Config& config, io::Disk& disk, discovery:
   return out;
 }
 
-Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask, SurveyedFiles& files,
-                       LegacyStore* legacy) {
-  const FoundStore& store = files.store;
+// Writes the entries that the survey has added to the log of a backup. They must be durable before the store that names them.
+Status write_padding(const DataDir& data) {
+  const base::Index last = data.snapshot.index + data.log.entries.size();
+  if (last <= data.wal->last_index()) return {};
+  storage::WalBatch batch;
+  data.wal->encode(std::span(data.log.entries).last(last - data.wal->last_index()), data.log.state, &batch);
+  return data.wal->write(batch);
+}
+
+Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const discovery::PeerGetter& ask, SurveyedFiles& files) {
   storage::Wal::Read& log = files.log.value();
-  Status checked = legacy->inspect(disk, config, ask, store, log.contents);
-  if (checked.ok()) checked = check_releases_for_takeover(disk, config, ask, store, log.contents);
+  etcdserverpb::Metadata metadata;
+  VERIFY(metadata.ParseFromString(log.contents.metadata));
+  Status checked = files.legacy.check_peers(ask, NodeId(metadata.nodeid()));
+  if (checked.ok()) checked = check_releases_for_takeover(disk, config, ask, files.store, files.legacy.members(), log.contents);
   if (!checked.ok()) return checked;
   Result<storage::Wal::Opened> opened =
       storage::Wal::open(disk, config.effective_wal_dir(), std::move(log), wal_options(config));
@@ -105,8 +115,7 @@ Result<DataDir> reopen(const cluster::Config& config, io::Disk& disk, const disc
   out.snapshot = opened->second.start;
   out.wal = std::move(opened->first);
   out.log = std::move(opened->second);
-  etcdserverpb::Metadata metadata;
-  VERIFY(metadata.ParseFromString(out.log.metadata));
+  if (Status padded = write_padding(out); !padded.ok()) return padded;
   out.self = NodeId(metadata.nodeid());
   out.cluster_id = metadata.clusterid();
   if (out.log.entries.empty() && out.log.state.empty() && out.snapshot.index == base::Index(0)) {
@@ -152,6 +161,16 @@ Result<DataDir> create_first_log(const cluster::Config& config, io::Disk& disk, 
   return create(config, disk, std::move(*identity));
 }
 
+Status reconcile_members(const cluster::Config& config, io::Disk& disk, const DataDir& data) {
+  const Result<StoreHead> head = read_store_head(*data.engine);
+  if (!head.ok()) return head.status();
+  storage::Backend rows(*data.engine);
+  const auto dropped = drop_stale_members(rows, *head, disk, config, data.log);
+  if (!dropped.ok() || dropped->empty()) return dropped.status();
+  for (const auto& [id, row] : *dropped) log_stale_member(id, row);
+  return rows.commit_now();
+}
+
 // Opens the store for the log in `out`, and finishes what an earlier process has left undone.
 Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const FoundStore& store, bool had_log,
                           LegacyStore* legacy, DataDir* out) {
@@ -179,9 +198,8 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   Status installed = finish_installation(*out->engine, disk, config.snap_dir(), out->snapshot.index, install);
   if (!installed.ok()) return installed;
   Status completed = legacy->complete(*out->engine);  // earlier releases did this after the import, and may have been killed
-  if (completed.ok()) completed = fill_snapshot_members(out);
-  // --force-new-cluster removes stale members through the log.
-  if (completed.ok() && !config.force_new_cluster) completed = drop_stale_members(*out);
+  if (completed.ok()) completed = fill_snapshot_members(disk, config, out);
+  if (completed.ok()) completed = reconcile_members(config, disk, *out);
   if (!completed.ok()) return completed;
   remove_received_databases(disk, config.snap_dir());
   remove_received_databases(disk, config.member_dir());  // of a repair
@@ -261,11 +279,10 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (!status.ok()) return status;
   warn_of_unknown_files(config, disk);
   const bool had_log = files.log.has_value();
-  LegacyStore legacy;
-  Result<DataDir> out = had_log ? reopen(config, disk, ask, files, &legacy) : create_first_log(config, disk, ask);
+  Result<DataDir> out = had_log ? reopen(config, disk, ask, files) : create_first_log(config, disk, ask);
   if (!out.ok()) return out;
   out->marks = std::move(files.marks);
-  status = open_store_for_log(config, disk, files.store, had_log, &legacy, &*out);
+  status = open_store_for_log(config, disk, files.store, had_log, &files.legacy, &*out);
   if (!status.ok()) return status;
   const bool is_first_start = !out->bootstrap_members.empty() || !out->existing_members.empty() || !had_log;
   if (is_first_start) {

@@ -7,10 +7,10 @@
 #include "base/brief_log.h"
 #include "base/bytes.h"
 #include "base/log.h"
-#include "cluster/conf_state_json.h"
 #include "cluster/membership.h"
+#include "datadir/store_head.h"
 #include "raft.pb.h"
-#include "storage/keyspace.h"
+#include "storage/backend.h"
 
 namespace datadir {
 namespace {
@@ -20,17 +20,6 @@ using base::Index;
 using base::NodeId;
 using base::Result;
 using base::Status;
-using storage::Bucket;
-
-// The placeholder that etcd uses for a member that its own log does not list.
-constexpr const char* kUnknownPeerUrl = "http://localhost:2380";
-
-Result<std::optional<std::string>> read_meta(const storage::Engine& engine, std::string_view name) {
-  std::string value;
-  Result<bool> found = engine.get(storage::row_key(Bucket::kMeta, name), &value);
-  if (!found.ok()) return found.status();
-  return *found ? std::optional<std::string>(std::move(value)) : std::nullopt;
-}
 
 void drop(std::vector<NodeId>* ids, NodeId id) { std::erase(*ids, id); }
 
@@ -38,29 +27,10 @@ void include(std::vector<NodeId>* ids, NodeId id) {
   if (std::count(ids->begin(), ids->end(), id) == 0) ids->push_back(id);
 }
 
-// The members in the store. Raft may know fewer: a half-applied change can leave a stale row.
-Result<std::vector<NodeId>> ids_in_store(const storage::Engine& engine) {
-  std::vector<NodeId> ids;
-  const std::unique_ptr<storage::EngineIterator> row = engine.iterate();
-  const std::string end = storage::bucket_end(Bucket::kMembers);
-  for (row->seek(storage::row_key(Bucket::kMembers, "")); row->valid() && row->key() < end; row->next()) {
-    if (const std::optional<uint64_t> id = base::parse_hex(row->key().substr(1))) ids.emplace_back(*id);
-  }
-  if (!row->valid() && !row->status().ok()) return row->status();
-  return ids;
-}
-
 bool removes(const storage::WalEntry& entry, NodeId id) {
   raftpb::ConfChange change;
   return entry.type == storage::kEntryConfChange && entry.data != nullptr && change.ParseFromString(*entry.data) &&
          change.type() == raftpb::ConfChangeRemoveNode && change.node_id() == id.value();
-}
-
-// Go etcd starts in this state and crashes later.
-Status removed_for_good() {
-  return Status(Code::kFailedPrecondition,
-                "the member has been permanently removed from the cluster; its data directory "
-                "cannot become a new cluster: take that of another member, or a snapshot");
 }
 
 storage::WalEntry to_entry(const raft::ConfChange& change, base::Term term, Index index) {
@@ -105,7 +75,7 @@ Result<raft::ConfState> conf_state_after(const raft::ConfState& state, Index app
   return out;
 }
 
-std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, NodeId self) {
+std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, NodeId self, const std::string& peer_url) {
   std::vector<raft::ConfChange> out;
   const auto holds = [self](const std::vector<NodeId>& ids) { return std::count(ids.begin(), ids.end(), self) > 0; };
   // First, since a cluster is never without a voter.
@@ -115,7 +85,7 @@ std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, 
   } else if (!holds(state.voters)) {
     cluster::Member member;
     member.id = self;
-    member.peer_urls = {kUnknownPeerUrl};
+    member.peer_urls = {peer_url};
     out.push_back({0, raft::ConfChangeType::kAddNode, self, cluster::member_json(member)});
   }
   std::set<NodeId> others(state.voters.begin(), state.voters.end());
@@ -125,50 +95,35 @@ std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, 
   return out;
 }
 
+// Go etcd starts in this state and crashes later.
+Status check_not_removed(const cluster::Membership& stored, NodeId self, Index applied, const storage::WalContents& log) {
+  const auto is_removal = [&](const storage::WalEntry& entry) {
+    return entry.index > applied && entry.index <= log.state.commit && removes(entry, self);
+  };
+  if (!stored.is_removed(self) && std::ranges::none_of(log.entries, is_removal)) return {};
+  return Status(Code::kFailedPrecondition,
+                "the member has been permanently removed from the cluster; its data directory "
+                "cannot become a new cluster: take that of another member, or a snapshot");
+}
+
 namespace {
 
-// Raft's configuration as of an entry.
-struct Group {
-  Index applied;
-  raft::ConfState state;
-};
-
-// Read from the store, or from the log's snapshot if the store predates those rows.
-Result<Group> group_in_store(const DataDir& data) {
-  Result<std::optional<std::string>> applied = read_meta(*data.engine, "consistent_index");
-  if (!applied.ok()) return applied.status();
-  Result<std::optional<std::string>> state = read_meta(*data.engine, "confState");
-  if (!state.ok()) return state.status();
-  Group group{data.snapshot.index, data.snapshot.conf_state};
-  if (applied->has_value() && (*applied)->size() == sizeof(uint64_t) && state->has_value()) {
-    Result<raft::ConfState> parsed = cluster::parse_conf_state(**state);
-    if (!parsed.ok()) return parsed.status();
-    group = {Index(base::load_be64((*applied)->data())), std::move(*parsed)};
-  }
-  // Members that only the store lists have to be removed, too.
-  Result<std::vector<NodeId>> listed = ids_in_store(*data.engine);
-  if (!listed.ok()) return listed.status();
-  const auto holds = [](const std::vector<NodeId>& ids, NodeId id) { return std::count(ids.begin(), ids.end(), id) > 0; };
-  for (const NodeId id : *listed) {
-    const bool known = holds(group.state.voters, id) || holds(group.state.learners, id);
-    if (!known && id != data.self) group.state.learners.push_back(id);
-  }
-  return group;
+// An addition at another member's URL would be rejected, and the removal of the others would then leave no voter.
+std::string free_peer_url(const cluster::Membership& stored) {
+  std::set<std::string> taken;
+  for (const auto& [id, member] : stored.members()) taken.insert(member.peer_urls.begin(), member.peer_urls.end());
+  std::string url = kUnknownPeerUrl;
+  for (int port = 2381; taken.contains(url); ++port) url = "http://localhost:" + std::to_string(port);
+  return url;
 }
 
-Result<bool> is_removed(const DataDir& data) {
-  std::string ignored;
-  return data.engine->get(storage::row_key(Bucket::kMembersRemoved, base::hex(data.self.value())), &ignored);
-}
-
-// Replaces the removal of this member by an empty entry, since nothing could follow it. Returns which entry is the first that
-// changed (their number if none did); nullopt if the removal was committed.
-std::optional<size_t> drop_own_removal(std::vector<storage::WalEntry>& entries, NodeId self, Index applied, Index committed) {
+// Replaces an uncommitted removal of this member by an empty entry, since nothing could follow it. Returns which entry is the
+// first that changed; their number if none did.
+size_t drop_own_removal(std::vector<storage::WalEntry>& entries, NodeId self, Index committed) {
   size_t first_changed = entries.size();
   for (size_t i = 0; i < entries.size(); ++i) {
     storage::WalEntry& entry = entries[i];
-    if (entry.index <= applied || !removes(entry, self)) continue;
-    if (entry.index <= committed) return std::nullopt;
+    if (entry.index <= committed || !removes(entry, self)) continue;
     entry = {entry.term, entry.index, storage::kEntryNormal, nullptr};
     first_changed = std::min(first_changed, i);
   }
@@ -184,18 +139,18 @@ std::optional<size_t> drop_own_removal(std::vector<storage::WalEntry>& entries, 
 Status force_new_cluster(DataDir* data) {
   storage::WalContents& log = data->log;
   // 1. Read the configuration. A removed member cannot come back.
-  const Result<bool> removed = is_removed(*data);
-  if (!removed.ok()) return removed.status();
-  if (*removed) return removed_for_good();
-  const Result<Group> group = group_in_store(*data);
-  if (!group.ok()) return group.status();
+  const Result<StoreHead> head = read_store_head(*data->engine);
+  if (!head.ok()) return head.status();
+  storage::Backend rows(*data->engine);
+  cluster::Membership stored(rows, data->self, data->cluster_id, 0);
+  Status allowed = stored.recover();
+  if (allowed.ok()) allowed = check_not_removed(stored, data->self, head->index, log);
+  if (!allowed.ok()) return allowed;
 
   // 2. Keep the whole log: entries that a quorum acknowledged may not be marked as committed here.
   const Index commit_before = log.state.commit;
-  const Index committed = std::max({commit_before, group->applied, data->snapshot.index});
-  const std::optional<size_t> changed = drop_own_removal(log.entries, data->self, group->applied, committed);
-  if (!changed.has_value()) return removed_for_good();
-  size_t first_changed = *changed;
+  const Index committed = std::max({commit_before, head->index, data->snapshot.index});
+  size_t first_changed = drop_own_removal(log.entries, data->self, committed);
   Index commit = log.entries.empty() ? committed : log.entries.back().index;
   if (commit > committed) {
     base::log::info("kept WAL entries that were not known to be committed", {{"commit-index-from-wal", commit_before.value()},
@@ -207,10 +162,10 @@ Status force_new_cluster(DataDir* data) {
   }
 
   // 3. Remove all others, as of the end of the log.
-  const Result<raft::ConfState> last_state = conf_state_after(group->state, group->applied, log.entries);
+  const Result<raft::ConfState> last_state = conf_state_after(stored.conf_state(), head->index, log.entries);
   if (!last_state.ok()) return last_state.status();
   std::string dropped;
-  for (const raft::ConfChange& change : changes_to_be_alone(*last_state, data->self)) {
+  for (const raft::ConfChange& change : changes_to_be_alone(*last_state, data->self, free_peer_url(stored))) {
     if (change.type == raft::ConfChangeType::kRemoveNode) dropped += " " + base::hex(change.node_id.value());
     if (data->forced_after == Index(0)) data->forced_after = commit;
     commit = commit + 1;

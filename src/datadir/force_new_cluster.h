@@ -6,6 +6,7 @@
 #pragma once
 
 #include <span>
+#include <string>
 #include <vector>
 
 #include "base/ids.h"
@@ -22,8 +23,16 @@ namespace datadir {
 base::Result<raft::ConfState> conf_state_after(const raft::ConfState& state, base::Index applied,
                                                std::span<const storage::WalEntry> entries);
 
-// The changes, in order, that leave `self` as the only voter and no learner.
-std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, base::NodeId self);
+// The placeholder that etcd uses for a member that its own log does not list.
+inline constexpr const char* kUnknownPeerUrl = "http://localhost:2380";
+
+// The changes, in order, that leave `self` as the only voter and no learner. If it is no member, it is added at `peer_url`.
+std::vector<raft::ConfChange> changes_to_be_alone(const raft::ConfState& state, base::NodeId self,
+                                                  const std::string& peer_url = kUnknownPeerUrl);
+
+// kFailedPrecondition if `stored`, which has applied the entry `applied`, or a committed entry of the log removes `self`.
+base::Status check_not_removed(const cluster::Membership& stored, base::NodeId self, base::Index applied,
+                               const storage::WalContents& log);
 
 // Changes the log in `data`, on disk and in memory. Blocking. Returns disk errors, and kFailedPrecondition for a member that
 // was removed from its cluster. REQUIRES: the log has entries or a snapshot.

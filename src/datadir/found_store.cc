@@ -15,6 +15,7 @@
 #include "datadir/received_database.h"
 #include "datadir/repair/reached_index.h"
 #include "datadir/snapshot_file.h"
+#include "datadir/takeover/old_tools.h"
 #include "io/overlay_disk.h"
 #include "mvcc/revision.h"
 #include "storage/bolt/database_engine.h"
@@ -410,7 +411,9 @@ Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const F
   };
   // Go etcd updates the index and the term separately, and may commit in between.
   const base::Term logged = term_of(applied_index);
-  if (store.head.term > base::Term(0) && store.head.term != logged && store.head.term != term_of(applied_index - 1)) {
+  const bool is_database = store.kind == FoundStore::Kind::kDatabase;
+  const bool has_term = store.head.term > base::Term(0) && !(is_database && may_have_foreign_term(store.head, snapshot));
+  if (has_term && store.head.term != logged && store.head.term != term_of(applied_index - 1)) {
     return mismatch("the store " + store.path + " has entry " + text(applied_index) + " of term " +
                     std::to_string(store.head.term.value()) + ", the log in " + config.effective_wal_dir() +
                     " has it of term " + std::to_string(logged.value()) +

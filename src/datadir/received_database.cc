@@ -14,6 +14,7 @@
 #include "datadir/store_head.h"
 #include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/member_rows.h"
+#include "datadir/takeover/stale_members.h"
 #include "io/big_files.h"
 #include "raft/membership.h"
 #include "storage/backend.h"
@@ -95,6 +96,9 @@ Status describe_received_database(io::Disk& disk, const std::string& path, raft:
   cluster::Membership membership(rows, base::kNoNode, 0, 0);
   if (Status read = membership.recover(); !read.ok()) return read;
   complete_member_rows(rows, membership, named.data);
+  std::set<base::NodeId> known(named.conf_state.voters.begin(), named.conf_state.voters.end());
+  known.insert(named.conf_state.learners.begin(), named.conf_state.learners.end());
+  if (Status dropped = drop_foreign_members(rows, known); !dropped.ok()) return dropped;
   if (Status read = membership.recover(); !read.ok()) return read;
   base::log::info(
       "the received database is ahead of its snapshot message; using the database's index",

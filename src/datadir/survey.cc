@@ -10,6 +10,7 @@
 #include "datadir/repair/reached_index.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
+#include "datadir/takeover/old_tools.h"
 #include "datadir/unfinished_restore.h"
 #include "datadir/upgrade.h"
 #include "etcdserver.pb.h"
@@ -70,8 +71,8 @@ std::map<NodeId, cluster::Member> members_outside_store(const cluster::Config& c
 
 // Empty if the log names no other member.
 std::vector<cluster::Member> find_peers(const cluster::Config& config, std::map<NodeId, cluster::Member> members,
-                                        const storage::WalContents& log, NodeId self) {
-  Result<raft::ConfState> state = conf_state_after(log.start.conf_state, log.start.index, log.entries);
+                                        const raft::ConfState& at_start, const storage::WalContents& log, NodeId self) {
+  Result<raft::ConfState> state = conf_state_after(at_start, log.start.index, log.entries);
   if (!state.ok()) return {};
   std::vector<NodeId>& ids = state->voters;
   ids.insert(ids.end(), state->learners.begin(), state->learners.end());
@@ -126,6 +127,7 @@ class Surveyor {
       set_unreadable(has_wal.status());
     } else if (*has_wal) {
       read_log();
+      inspect_takeover();
     } else {
       look_for_traces();
     }
@@ -162,11 +164,20 @@ class Surveyor {
   void read_log() {
     Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, config_.effective_wal_dir(), wal_options(config_));
     if (read.ok()) {
+      const FoundStore& store = files_.store;
+      if (store.kind == FoundStore::Kind::kDatabase && is_unstarted_backup(disk_, paths_.snap(), store.head, read->contents)) {
+        pad_backup_log(store.head.index, &read->contents);
+      }
       judge_log(read->contents);
       files_.log = std::move(*read);
     } else {
       set_unreadable(read.status());
     }
+  }
+
+  void inspect_takeover() {
+    if (!out_.store.error.ok() || !out_.log.misfit.ok() || !files_.log) return;
+    out_.store.takeover = files_.legacy.inspect(disk_, config_, files_.store, files_.log->contents);
   }
 
   Status check_fit(const storage::WalContents& log) const {
@@ -222,7 +233,8 @@ class Surveyor {
     facts.last_write = last_write == log.entries.rend() ? log.start.index : last_write->index;
     facts.is_empty = log.entries.empty() && log.state.empty() && log.start.index == base::Index(0);
     facts.is_shortened = log.is_shortened;
-    if (log.entries.empty() && log.start.term == base::Term(1)) facts.restored_voters = log.start.conf_state.voters;
+    const raft::ConfState at_start = members_at(disk_, paths_.snap(), log.start);
+    if (log.entries.empty() && log.start.term == base::Term(1)) facts.restored_voters = at_start.voters;
     Lineage& lineage = out_.lineage;
     lineage = out_.marks.lineage_of(facts.self);
     if (!facts.restored_voters.empty()) {
@@ -232,7 +244,7 @@ class Surveyor {
     }
     std::map<NodeId, cluster::Member> members = members_outside_store(config_, disk_, log);
     facts.known_as = members[facts.self];
-    facts.peers = find_peers(config_, std::move(members), log, facts.self);
+    facts.peers = find_peers(config_, std::move(members), at_start, log, facts.self);
   }
 
   // Without a log: whether the directory has held a member, or was about to.

@@ -16,6 +16,7 @@
 #include "datadir/lineage.h"
 #include "datadir/locked_file.h"
 #include "datadir/markers.h"
+#include "datadir/takeover/legacy_store.h"
 #include "io/disk.h"
 #include "storage/wal/wal.h"
 
@@ -65,6 +66,7 @@ struct Survey {
     std::string path;
     StoreHead head;
     base::Status unsupported;  // this version cannot run on it
+    base::Status takeover;     // it fits the log, but what Go etcd has left cannot be taken over with these flags
   };
 
   // Runbooks for Go etcd reset a member by deleting or emptying member/snap, which holds its data but not ours.
@@ -89,6 +91,7 @@ struct Survey {
 struct SurveyedFiles {
   FoundStore store;
   std::optional<storage::Wal::Read> log;
+  LegacyStore legacy;
   Marks marks;
 };
 

@@ -71,6 +71,7 @@ class Planner {
     if (attempts_.answers) return action::Consult{recovery::decide(attempts_.answers->local, attempts_.answers->contacts)};
     if (!survey_.marks.error.ok()) return refuse(survey_.marks.error);
     if (is_store_in_doubt()) return refuse(store_.error);
+    if (store_.takeover.code() == Code::kFailedPrecondition) return refuse(store_.takeover);
     if (std::optional<Action> repair = repair_log()) return *repair;
     return log_.state == LogState::kUnknown ? refuse(log_.error) : action::Consult();
   }
@@ -102,7 +103,7 @@ class Planner {
                   "directory; if it was lost in a copy, create it again, empty, to continue with " +
                   store_.path + " as it is"};
     }
-    return log_.misfit;
+    return log_.misfit.ok() ? store_.takeover : log_.misfit;
   }
 
   // A new member has neither a log nor a store. We create the log first, so a store without one has lost it: it was deleted,

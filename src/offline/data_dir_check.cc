@@ -304,7 +304,7 @@ class Check {
     } else if (*index > last_index_.value()) {
       problem("the store of " + member_dir_ + " holds entry " + number(*index) + " but the log ends at " +
               number(last_index_.value()));
-    } else if (*term > 0 && *index > 0) {
+    } else if (*term > 0 && *index > 0 && ours_) {  // The plan of the start judges Go etcd's term and members.
       const bool in_log = *index > snapshot_.index.value();
       const base::Term logged = in_log ? log_->entries[*index - snapshot_.index.value() - 1].term : snapshot_.term;
       if (logged.value() != *term) {
@@ -327,7 +327,7 @@ class Check {
     if (Status read = membership.recover(); !read.ok()) return problem(store_path() + ": " + std::string(read.text()));
     fact("members: " + number(membership.members().size()) + ", removed " + number(membership.removed().size()));
     if (membership.members().empty()) return;  // the bootstrap entries may not be applied yet
-    if (log_.has_value() && membership.find(self_) == nullptr && !membership.is_removed(self_)) {
+    if (ours_ && log_.has_value() && membership.find(self_) == nullptr && !membership.is_removed(self_)) {
       problem(store_path() + ": member " + base::hex(self_.value()) + ", whose log this is, is not in the store");
     }
     Result<std::optional<std::string>> row = storage::read_row(backend, Bucket::kMeta, "confState");

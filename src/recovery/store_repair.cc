@@ -17,6 +17,7 @@
 #include "datadir/store_head.h"
 #include "datadir/store_replacement.h"
 #include "datadir/takeover/downgrade_guard.h"
+#include "datadir/takeover/stale_members.h"
 #include "datadir/verdict.h"
 #include "io/tree.h"
 #include "recovery/store_catch_up.h"
@@ -150,6 +151,9 @@ class StoreReplacement {
     if (!head.ok()) return head.status();
     if (head->index == Index(0) || head->term == Term(0)) return unusable_snapshot("its snapshot names no applied entry");
     storage::Backend rows(**database);
+    std::set<base::NodeId> known{plan_.self};
+    for (const cluster::Member& peer : plan_.peers) known.insert(peer.id);
+    if (Status dropped = datadir::drop_foreign_members(rows, known); !dropped.ok()) return dropped;
     cluster::Membership membership(rows, plan_.self, plan_.cluster_id, 0);
     if (Status read = membership.recover(); !read.ok()) return read;
     *is_removed = membership.is_removed(plan_.self);

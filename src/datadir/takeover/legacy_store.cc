@@ -1,6 +1,7 @@
 #include "datadir/takeover/legacy_store.h"
 
 #include <algorithm>
+#include <limits>
 #include <optional>
 
 #include "base/bytes.h"
@@ -9,9 +10,15 @@
 #include "cluster/membership.h"
 #include "cluster/v2_store.h"
 #include "cluster/v2_store_json.h"
+#include "datadir/data_dir.h"
+#include "datadir/force_new_cluster.h"
+#include "datadir/takeover/member_rows.h"
+#include "datadir/takeover/old_tools.h"
+#include "datadir/takeover/stale_members.h"
 #include "etcdserver.pb.h"
 #include "membership.pb.h"
 #include "raft.pb.h"
+#include "storage/bolt/database_engine.h"
 #include "storage/keyspace.h"
 #include "storage/recovery_advice.h"
 #include "storage/snap/snap.h"
@@ -32,21 +39,18 @@ constexpr discovery::MinorVersion kFirstWithoutV2{3, 6};      // older members s
 
 // The state machine of an old member's v2 store. Rows stay pending until they are committed to `engine`.
 struct Replay {
-  Replay(storage::Engine& engine, size_t learners_max)
-      : rows(engine), membership(rows, base::kNoNode, 0, learners_max), keys(rows) {}
+  explicit Replay(storage::Engine& engine)
+      : rows(engine), membership(rows, base::kNoNode, 0, std::numeric_limits<int32_t>::max()), keys(rows) {}
 
   Status load(cluster::V2Snapshot snapshot) {
-    for (const cluster::Member& member : snapshot.members) {
-      storage::put_row(rows, Bucket::kMembers, base::hex(member.id.value()), cluster::member_json(member));
-    }
-    for (const NodeId id : snapshot.removed) storage::put_row(rows, Bucket::kMembersRemoved, base::hex(id.value()), "removed");
+    if (Status written = replace_member_rows(rows, snapshot.members, snapshot.removed); !written.ok()) return written;
     membership.set_cluster_version(snapshot.cluster_version);
     keys.load_legacy(std::move(snapshot.nodes), snapshot.index, snapshot.had_writes);
     return membership.recover();
   }
 
   // Applies the entries with an index in (after, last].
-  Status apply(const storage::WalContents& log, Index after, Index last) {
+  Status apply(const storage::WalContents& log, Index after, Index last, const StoreHead& head) {
     for (const storage::WalEntry& entry : log.entries) {
       if (entry.index <= after || entry.index > last) continue;
       if (entry.type == storage::kEntryNormal && entry.data != nullptr) apply_normal(*entry.data);
@@ -58,7 +62,10 @@ struct Replay {
       }
       const raft::ConfChange change{message.id(), static_cast<raft::ConfChangeType>(message.type()), NodeId(message.node_id()),
                                     message.context()};
-      if (!membership.validate(change).ok()) continue;
+      // The limit on learners may have changed since, so the database shows whether one was accepted.
+      const bool is_refused_learner = change.type == raft::ConfChangeType::kAddLearnerNode && entry.index <= head.index &&
+                                      !head.members.contains(change.node_id) && !head.removed.contains(change.node_id);
+      if (is_refused_learner || !membership.validate(change).ok()) continue;
       membership.apply(change);
       keys.count_conf_change(change.type);
     }
@@ -98,9 +105,7 @@ Result<cluster::V2Snapshot> read_v2_snapshot(io::Disk& disk, const std::string& 
                       std::string(status.text()) + "; " + std::string(storage::kRecoveryAdvice),
                   status.cause());
   };
-  const Result<std::string> bytes = io::read_file(disk, path, storage::kSnapFileBytesMax);
-  if (!bytes.ok()) return unreadable(bytes.status());
-  const Result<storage::SnapFile> file = storage::decode_snap(*bytes);
+  const Result<storage::SnapFile> file = read_snap_file(disk, snap_dir, at);
   if (!file.ok()) return unreadable(file.status());
   Result<cluster::V2Snapshot> snapshot = cluster::parse_v2_store_json(file->data);
   if (!snapshot.ok()) return unreadable(snapshot.status());
@@ -137,33 +142,10 @@ Status check_way_back(const cluster::Config& config, std::optional<discovery::Mi
                     "start without the flag");
 }
 
-// Refuses if another member answers with a version below `oldest`.
-Status check_peer_versions(const discovery::PeerGetter& ask, const cluster::Membership& membership,
-                           const storage::WalContents& log, discovery::MinorVersion oldest) {
-  etcdserverpb::Metadata metadata;
-  if (!metadata.ParseFromString(log.metadata)) return {};  // reported when the log is opened
-  for (const auto& [id, member] : membership.members()) {
-    if (id == NodeId(metadata.nodeid())) continue;
-    const Result<discovery::PeerVersions> answer = discovery::fetch_versions(ask, member, discovery::kBootstrapPeerTimeout);
-    const std::optional<discovery::MinorVersion> version =
-        answer.ok() ? discovery::parse_minor_version(answer->server) : std::nullopt;
-    if (!version || *version >= oldest) continue;
-    const char* problem = *version < kFirstLogCompatible ? "cannot read what this version writes to the log"
-                                                         : "would not see this version's changes to the v2 keys";
-    return Status(Code::kFailedPrecondition,
-                  "member " + base::hex(id.value()) + " runs etcd " + answer->server + ", which " + problem +
-                      ": stop all members of the cluster before you start the first one with this version");
-  }
-  return {};
-}
-
-// complete_3_4() replaces all member rows. This logs the dropped members that the rest of the log does not add either.
-void log_stale_members(const StoreHead& head, const cluster::Membership& at_end_of_log) {
-  for (const NodeId id : head.members) {
-    if (at_end_of_log.find(id) != nullptr || at_end_of_log.is_removed(id)) continue;
-    base::log::warn("dropped a stale member that is not in Raft's configuration",
-                    {{"member-id", base::hex(id.value())}, base::log::shown()});
-  }
+std::vector<cluster::Member> list_of(const cluster::Membership& membership) {
+  std::vector<cluster::Member> members;
+  for (const auto& [id, member] : membership.members()) members.push_back(member);
+  return members;
 }
 
 // Replaces the rows of `bucket` whose keys start with `prefix` by those of `source`.
@@ -179,50 +161,34 @@ Status replace_rows(storage::Backend& store, const storage::Backend& source, Buc
   });
 }
 
-// The store has the newest names and client URLs.
-Status keep_attributes(const storage::Backend& store, cluster::Membership& into) {
-  return storage::for_each_row(store, Bucket::kMembers, [&](std::string_view key, std::string_view value) {
-    const std::optional<uint64_t> id = base::parse_hex(key);
-    Result<cluster::Member> row = cluster::parse_attributes(value);
-    if (id && row.ok() && !row->name.empty()) {
-      into.set_attributes(NodeId(*id), std::move(row->name), std::move(row->client_urls));
-    }
-  });
+Status write_members(storage::Backend& store, storage::Engine& rebuilt) {
+  Replay from(rebuilt);
+  if (Status read = from.membership.recover(); !read.ok()) return read;
+  const cluster::Membership& members = from.membership;
+  Status done = replace_member_rows(store, list_of(members), {members.removed().begin(), members.removed().end()});
+  if (members.members().empty()) {
+    storage::erase_row(store, Bucket::kMeta, "confState");
+  } else {
+    storage::put_row(store, Bucket::kMeta, "confState", cluster::conf_state_json(members.conf_state()));
+  }
+  // A backup keeps the cluster version only in the v2 store.
+  const Result<std::optional<std::string>> version = storage::read_row(store, Bucket::kCluster, "clusterVersion");
+  if (version.ok() && !version->has_value() && !members.cluster_version().empty()) {
+    storage::put_row(store, Bucket::kCluster, "clusterVersion", members.cluster_version());
+  }
+  return done.ok() ? version.status() : done;
 }
 
-Status complete_3_4(storage::Backend& store, Replay& rebuilt, base::Term term) {
-  Status done = keep_attributes(store, rebuilt.membership);
-  if (done.ok()) done = replace_rows(store, rebuilt.rows, Bucket::kMembers);
-  if (done.ok()) done = replace_rows(store, rebuilt.rows, Bucket::kMembersRemoved);
-  if (!done.ok()) return done;
-  const raft::ConfState state = rebuilt.membership.conf_state();
-  base::log::info("completed the store of etcd 3.4 or older", {{"term", term.value()}, {"voters", state.voters.size()}});
-  if (term == base::Term(0)) return {};
-  std::string number;
-  base::append_be64(number, term.value());
-  storage::put_row(store, Bucket::kMeta, "term", number);
-  storage::put_row(store, Bucket::kMeta, "confState", cluster::conf_state_json(state));
-  return {};
-}
-
-// etcd 3.5 reads the members from its v2 store, so it runs well with a database that lacks some of them. Up to 3.5.19 it
-// never updates a member's row either, which then has no client URLs and may have old peer URLs.
-Status complete_members(storage::Backend& store, const cluster::Membership& rebuilt) {
-  cluster::Membership stored(store, base::kNoNode, 0, 0);
-  if (Status read = stored.recover(); !read.ok()) return read;
+// Logs how the rebuilt members differ from the rows. Those of etcd 3.4 may be ahead, which is no fault.
+void log_corrections(const StoreHead& head, const cluster::Membership& rebuilt, const std::vector<cluster::Member>& at_end) {
+  for (const NodeId id : head.members) {
+    if (rebuilt.find(id) == nullptr && std::ranges::count(at_end, id, &cluster::Member::id) == 0) log_stale_member(id, "");
+  }
   for (const auto& [id, member] : rebuilt.members()) {
-    if (stored.is_removed(id)) continue;
-    if (const cluster::Member* row = stored.find(id)) {
-      if (!member.client_urls.empty() && *row != member) {
-        storage::put_row(store, Bucket::kMembers, base::hex(id.value()), cluster::member_json(member));
-      }
-      continue;
-    }
-    storage::put_row(store, Bucket::kMembers, base::hex(id.value()), cluster::member_json(member));
+    if (head.members.contains(id) || head.removed.contains(id)) continue;
     base::log::warn("restored a member that was missing in the database",
                     {{"member-id", base::hex(id.value())}, {"peer-urls", member.peer_urls}, base::log::shown()});
   }
-  return {};
 }
 
 Status write_v2_rows(storage::Backend& store, const storage::Backend& rebuilt, bool has_v2_data) {
@@ -236,73 +202,135 @@ Status write_v2_rows(storage::Backend& store, const storage::Backend& rebuilt, b
 
 }  // namespace
 
-Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const discovery::PeerGetter& ask,
-                            const FoundStore& store, const storage::WalContents& log) {
+Status LegacyStore::inspect(io::Disk& disk, const cluster::Config& config, const FoundStore& store,
+                            const storage::WalContents& log) {
   const StoreHead& head = store.head;
   const storage::WalSnapshot& start = log.start;
+  const bool is_database = store.kind == FoundStore::Kind::kDatabase;
   const bool is_empty = head.index == Index(0) && head.members.empty();
-  is_3_4_ = !head.has_conf_state && !is_empty && (start.index == Index(0) || start.conf_state.voters.empty());
-  if (!is_3_4_ && !store.follows_go()) {
+  const bool is_3_4 = !head.has_conf_state && !is_empty && (start.index == Index(0) || lacks_members(start));
+  if (!is_3_4 && !store.follows_go()) {
     // A restored store has the version of its snapshot. 3.0 is that of a new cluster of ours.
     const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(head.cluster_version);
     return version > discovery::MinorVersion{3, 0} ? check_way_back(config, version, nullptr) : Status();
   }
+  if (is_database && !config.force_new_cluster && is_unstarted_backup(disk, config.snap_dir(), head, log)) {
+    return Status(Code::kFailedPrecondition,
+                  config.data_dir + " was made by `etcdutl backup` or `etcdctl backup`, and belongs to no cluster: start it " +
+                      "once with --force-new-cluster");
+  }
+  if (Status rebuilt = rebuild(disk, config, store, log, is_3_4); !rebuilt.ok()) return rebuilt;
+  if (head.index < start.index) return {};
+  // Our own store has the rebuilt rows already, and gets the rest by applying the log.
+  if (!is_3_4 && !is_database) rebuilt_.reset();
+  if (is_3_4 || is_database) term_ = head.index == start.index ? start.term : log.entries[head.index - start.index - 1].term;
+  return is_database ? try_members(disk, config, store, log) : Status();
+}
 
-  // 1. The .snap file. Since 3.6 it holds no keys that are still served, so only unapplied entries are looked at.
+Status LegacyStore::rebuild(io::Disk& disk, const cluster::Config& config, const FoundStore& store,
+                            const storage::WalContents& log, bool is_3_4) {
+  const StoreHead& head = store.head;
+  const storage::WalSnapshot& start = log.start;
+  // 1. The .snap file. Since 3.6 it holds no keys that are still served, so only unapplied entries are looked at. The versions
+  // in a restored database are those of its snapshot.
   auto engine = std::make_unique<storage::MemoryEngine>();
-  Replay replay(*engine, static_cast<size_t>(std::max<int64_t>(config.max_learners, 1)));
-  bool rebuilds = is_3_4_ || head.storage_version.empty();
-  if (rebuilds && start.index > Index(0)) {
+  Replay replay(*engine);
+  const bool is_old_restore = lacks_members(start) && head.index == start.index;
+  const bool needs_file = is_3_4 || is_old_restore || (lacks_members(start) && is_before_version(head, 7));
+  bool rebuilds = is_3_4 || is_old_restore || head.storage_version.empty() || is_before_version(head, 6);
+  if ((rebuilds || needs_file) && start.index > Index(0)) {
     Result<cluster::V2Snapshot> snapshot = read_v2_snapshot(disk, config.snap_dir(), start);
-    if (head.index < start.index && (is_3_4_ || (snapshot.ok() && snapshot->had_writes))) {
+    if (head.index < start.index && (is_3_4 || (snapshot.ok() && snapshot->had_writes))) {
       return Status(Code::kFailedPrecondition,
                     "the old etcd was stopped while it received a snapshot: start it once more, then this version");
     }
-    if (!snapshot.ok() && (is_3_4_ || config.enable_v2)) return snapshot.status();
+    if (!snapshot.ok() && (needs_file || config.enable_v2)) return snapshot.status();
     if (!snapshot.ok()) base::log::warn("cannot check for v2 keys; none are taken over", {{"error", snapshot.status()}});
-    rebuilds = snapshot.ok() && head.index >= start.index;
+    rebuilds = rebuilds && snapshot.ok() && head.index >= start.index;
     if (Status loaded = rebuilds ? replay.load(std::move(*snapshot)) : Status(); !loaded.ok()) return loaded;
   }
 
   // 2. The entries that the database has applied. This is the state to write.
   if (rebuilds) {
-    Status done = replay.apply(log, start.index, head.index);
+    Status done = replay.apply(log, start.index, head.index, head);
     if (done.ok()) done = replay.rows.commit_now();
     if (!done.ok()) return done;
     has_v2_data_ = replay.keys.is_inherited();
-    term_ = head.index == start.index ? start.term : log.entries[head.index - start.index - 1].term;
   }
 
   // 3. The rest of the log, only for the checks. These changes are never committed.
-  Status done = replay.apply(log, head.index, log.entries.empty() ? start.index : log.entries.back().index);
+  Status done = replay.apply(log, head.index, log.entries.empty() ? start.index : log.entries.back().index, head);
   if (done.ok() && store.follows_go()) {
     const std::optional<discovery::MinorVersion> logged = discovery::parse_minor_version(replay.membership.cluster_version());
     done = check_way_back(config, std::max(discovery::parse_minor_version(head.cluster_version), logged), &replay.keys);
   }
   if (done.ok()) done = check_v2_keys(config, replay.keys);
-  if (done.ok() && (is_3_4_ || replay.keys.has_keys())) {
-    done = check_peer_versions(ask, replay.membership, log, replay.keys.has_keys() ? kFirstWithoutV2 : kFirstLogCompatible);
+  if (!done.ok()) return done;
+  final_members_ = list_of(replay.membership);
+  if (is_3_4) oldest_peer_ = kFirstLogCompatible;
+  if (replay.keys.has_keys()) oldest_peer_ = kFirstWithoutV2;
+  if (rebuilds) rebuilt_ = std::move(engine);
+  return {};
+}
+
+// Takes the steps of the start on rows that are never committed, so that a refusal comes before the import.
+Status LegacyStore::try_members(io::Disk& disk, const cluster::Config& config, const FoundStore& store,
+                                const storage::WalContents& log) {
+  const auto database = storage::bolt::DatabaseEngine::open_unchecked(disk, store.path);
+  if (!database.ok()) return database.status();
+  storage::Backend rows(**database);
+  cluster::Membership membership(rows, base::kNoNode, 0, 0);
+  Status done = rebuilt_ != nullptr ? write_members(rows, *rebuilt_) : Status();
+  if (done.ok()) done = drop_stale_members(rows, store.head, disk, config, log).status();
+  if (done.ok()) done = membership.recover();
+  if (!done.ok()) return done.with_context("cannot take over " + store.path);
+  members_ = list_of(membership);
+  etcdserverpb::Metadata metadata;
+  if (!config.force_new_cluster || !metadata.ParseFromString(log.metadata)) return {};
+  return check_not_removed(membership, NodeId(metadata.nodeid()), store.head.index, log);
+}
+
+Status LegacyStore::check_peers(const discovery::PeerGetter& ask, NodeId self) const {
+  if (!oldest_peer_) return {};
+  for (const cluster::Member& member : final_members_) {
+    if (member.id == self) continue;
+    const Result<discovery::PeerVersions> answer = discovery::fetch_versions(ask, member, discovery::kBootstrapPeerTimeout);
+    const std::optional<discovery::MinorVersion> version =
+        answer.ok() ? discovery::parse_minor_version(answer->server) : std::nullopt;
+    if (!version || *version >= *oldest_peer_) continue;
+    const char* problem = *version < kFirstLogCompatible ? "cannot read what this version writes to the log"
+                                                         : "would not see this version's changes to the v2 keys";
+    return Status(Code::kFailedPrecondition,
+                  "member " + base::hex(member.id.value()) + " runs etcd " + answer->server + ", which " + problem +
+                      ": stop all members of the cluster before you start the first one with this version");
   }
-  if (done.ok() && is_3_4_) log_stale_members(head, replay.membership);
-  // Our own store has these rows already, and gets the rest by applying the log.
-  if (done.ok() && rebuilds && (is_3_4_ || store.kind == FoundStore::Kind::kDatabase)) rebuilt_ = std::move(engine);
-  return done;
+  return {};
 }
 
 Status LegacyStore::complete(storage::Engine& engine) {
   const std::unique_ptr<storage::MemoryEngine> rows = std::move(rebuilt_);
-  if (rows == nullptr) return {};
-  Replay rebuilt(*rows, 0);
+  const base::Term term = std::exchange(term_, base::Term(0));
+  if (rows == nullptr && term == base::Term(0)) return {};
   storage::Backend store(engine);
-  Status done = rebuilt.membership.recover();
-  if (done.ok()) done = is_3_4_ ? complete_3_4(store, rebuilt, term_) : complete_members(store, rebuilt.membership);
+  if (term > base::Term(0)) {
+    std::string number;
+    base::append_be64(number, term.value());
+    storage::put_row(store, Bucket::kMeta, "term", number);
+  }
+  if (rows == nullptr) return store.commit_now();
+  Replay rebuilt(*rows);
+  const Result<StoreHead> head = read_store_head(engine);
+  Status done = head.ok() ? rebuilt.membership.recover() : head.status();
+  if (done.ok()) log_corrections(*head, rebuilt.membership, final_members_);
+  if (done.ok()) done = write_members(store, *rows);
   if (done.ok()) done = write_v2_rows(store, rebuilt.rows, has_v2_data_);
   return done.ok() ? store.commit_now() : done;
 }
 
-Status fill_snapshot_members(DataDir* data) {
+Status fill_snapshot_members(io::Disk& disk, const cluster::Config& config, DataDir* data) {
   storage::ConfState& first = data->snapshot.conf_state;
-  if (data->snapshot.index == Index(0) || !first.voters.empty()) return {};
+  first = members_at(disk, config.snap_dir(), data->snapshot);
+  if (!lacks_members(data->snapshot)) return {};
   std::string row;
   const Result<bool> found = data->engine->get(storage::row_key(Bucket::kMeta, "confState"), &row);
   if (!found.ok() || !*found) return found.status();

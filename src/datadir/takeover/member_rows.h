@@ -1,9 +1,11 @@
-// etcd 3.5.0 to 3.5.19 never update a member's row in their database, so a snapshot from them lists the members without client
-// URLs, and with the peer URLs that they were added with. The v2 store, which comes with the snapshot, has the current ones.
+// The member rows in a snapshot from etcd 3.5 or 3.6 need not be its members (old_tools.h), and 3.5.0 to 3.5.19 never update a
+// row, which then lacks its client URLs and has the peer URLs that it was added with. Raft's configuration and the v2 store,
+// which come with the snapshot, are right.
 #pragma once
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/status.h"
 #include "cluster/membership.h"
@@ -12,9 +14,15 @@
 
 namespace datadir {
 
-// Completes the rows without client URLs from the newest .snap file, which is read only at cluster version 3.5. Blocking.
+// Replaces the rows of all members, and of all removed ones.
+base::Status replace_member_rows(storage::Backend& store, const std::vector<cluster::Member>& members,
+                                 const std::vector<base::NodeId>& removed);
+
+// Corrects the rows of a snapshot that was just installed from its .snap file, which is read only at those cluster versions.
+// Blocking.
 base::Status complete_member_rows(storage::Backend& store, io::Disk& disk, const std::string& snap_dir);
-// The same from the JSON of a v2 store. REQUIRES: `stored` has been recovered from `store`; it does not see the changes.
+// Completes the rows that are missing or lack client URLs, from the JSON of a v2 store that may be older than they are.
+// REQUIRES: `stored` has been recovered from `store`; it does not see the changes.
 void complete_member_rows(storage::Backend& store, const cluster::Membership& stored, std::string_view v2_json);
 
 }  // namespace datadir

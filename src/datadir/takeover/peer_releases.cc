@@ -103,7 +103,8 @@ Result<cluster::ClusterUse> read_cluster_use(const storage::Backend& rows) {
 }
 
 Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config, const discovery::PeerGetter& ask,
-                                   const FoundStore& store, const storage::WalContents& log) {
+                                   const FoundStore& store, std::vector<cluster::Member> members,
+                                   const storage::WalContents& log) {
   if (!store.follows_go()) return {};
   // The takeover reports an unreadable log or database.
   etcdserverpb::Metadata metadata;
@@ -119,8 +120,9 @@ Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config
   }
   if (config.force_new_cluster) return {};
   use->v2 = config.enable_v2;
-  std::vector<cluster::Member> members;
-  for (const auto& [id, member] : membership.members()) members.push_back(member);
+  if (members.empty()) {
+    for (const auto& [id, member] : membership.members()) members.push_back(member);
+  }
   return check_releases(fetch_releases(ask, members, NodeId(metadata.nodeid())), *use);
 }
 

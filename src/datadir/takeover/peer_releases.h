@@ -17,9 +17,11 @@ namespace datadir {
 base::Result<cluster::ClusterUse> read_cluster_use(const storage::Backend& rows);
 
 // For the takeover of a Go etcd's database; accepts any other store. kFailedPrecondition names the release to upgrade to.
-// Also logs the settings that this Go etcd ignored (cluster/leftover_settings.h).
+// `members` are asked, or if there are none, those of the database's rows. Also logs the settings that this Go etcd ignored
+// (cluster/leftover_settings.h).
 base::Status check_releases_for_takeover(io::Disk& disk, const cluster::Config& config, const discovery::PeerGetter& ask,
-                                         const FoundStore& store, const storage::WalContents& log);
+                                         const FoundStore& store, std::vector<cluster::Member> members,
+                                         const storage::WalContents& log);
 
 // For a new member of a running cluster; accepts a founder. If a member's release is unsafe with authentication, the client
 // ports are asked whether it is enabled. Errors as above.

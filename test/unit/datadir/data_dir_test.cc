@@ -192,21 +192,19 @@ TEST_CASE("data dir: a forced new cluster keeps all of the log, and lists one me
   const Result<DataDir> data = start(disk);
   REQUIRE(data.ok());
   const std::vector<storage::WalEntry>& log = data->log.entries;
-  REQUIRE(log.size() == 3 + 3);
+  REQUIRE(log.size() == 3 + 2);
   CHECK(payload(log[0]) == "acknowledged");
   CHECK(payload(log[1]).empty());  // it would have stopped this member
   CHECK(log[1].type == storage::kEntryNormal);
   CHECK(payload(log[2]) == "and this");
   CHECK(data->log.state.commit == log.back().index);
-  std::vector<uint64_t> removed;
   for (size_t i = 3; i < log.size(); ++i) {
     raftpb::ConfChange change;
     REQUIRE(change.ParseFromString(payload(log[i])));
     CHECK(change.type() == raftpb::ConfChangeRemoveNode);
     CHECK(change.node_id() != self.value());
-    removed.push_back(change.node_id());
   }
-  CHECK(std::count(removed.begin(), removed.end(), 2748) == 1);
+  CHECK_FALSE(datadir::read_store_head(*data->engine)->members.contains(NodeId(2748)));
 }
 
 TEST_CASE("data dir: a committed removal of the member itself cannot be undone by force") {

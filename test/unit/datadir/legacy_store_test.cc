@@ -118,8 +118,8 @@ storage::WalEntry v2_entry(uint64_t index, const char* method, const char* path,
 // A directory of 3.5 or later. Raft knows members 1 and 2 at the snapshot; the database has applied `applied` and lists
 // `member_rows`.
 void make_newer(io::Disk& disk, const std::string& storage_version, const std::vector<uint64_t>& member_rows,
-                const std::string& snap_json, const std::vector<storage::WalEntry>& entries = {},
-                uint64_t applied = kSnapshot) {
+                const std::string& snap_json, const std::vector<storage::WalEntry>& entries = {}, uint64_t applied = kSnapshot,
+                const Content& other_rows = {}) {
   raft::ConfState voters;
   voters.voters = {NodeId(1), NodeId(2)};
   Content rows = content();
@@ -128,6 +128,7 @@ void make_newer(io::Disk& disk, const std::string& storage_version, const std::v
   rows[{"meta", "consistent_index"}] = number(applied);
   rows[{"meta", "confState"}] = cluster::conf_state_json(voters);
   for (const uint64_t id : member_rows) rows[{"members", base::hex(id)}] = cluster::member_json(member(id));
+  for (const auto& [key, value] : other_rows) rows[key] = value;
   make_database(disk, rows);
   etcdserverpb::Metadata metadata;
   metadata.set_nodeid(1);
@@ -308,7 +309,91 @@ TEST_CASE("legacy store: the member rows are made to match Raft's configuration"
   }
   io::MemDisk disk;
   make_newer(disk, "3.7.0", {1}, "");
-  CHECK(start_old(disk).status().text().starts_with("member 2 is in Raft's configuration but missing"));
+  const auto before = blocks_of(disk, kDataDir);
+  CHECK(start_old(disk).status().text().find("member 2 is in Raft's configuration but missing") != std::string_view::npos);
+  CHECK(blocks_of(disk, kDataDir) == before);
+}
+
+TEST_CASE("legacy store: the rows that an old restore has kept count only where they do in Go etcd") {
+  const SilentLog silent;
+  struct Row {
+    const char *rule, *version;
+    Content kept;
+    std::vector<uint64_t> members;
+  };
+  const Content::value_type old_cluster{{"meta", "confState"}, R"({"voters":[9]})"},
+      removal{{"members_removed", "2"}, "removed"};
+  for (const Row& row : {Row{"3.5 reads the v2 store", "3.5.0", {old_cluster}, {1, 2}},
+                         Row{"a founder that the old cluster had removed", "3.5.0", {old_cluster, removal}, {1, 2}},
+                         Row{"3.6 takes its voters from the log", "3.6.0", {old_cluster}, {1, 2}},
+                         Row{"3.7 takes them from the rows", "3.7.0", {old_cluster}, {1, 2, 9}}}) {
+    CAPTURE(row.rule);
+    Content rows = row.kept;
+    rows[{"cluster", "clusterVersion"}] = row.version;
+    io::MemDisk disk;
+    make_newer(disk, "3.7.0", {1, 2, 9}, snapshot_json(false), {}, kSnapshot, rows);
+    const Result<DataDir> data = start_old(disk);
+    REQUIRE_MESSAGE(data.ok(), data.status().to_string());
+    CHECK(stored_members(*data) == row.members);
+    CHECK_FALSE(datadir::read_store_head(*data->engine)->removed.contains(NodeId(2)));
+  }
+}
+
+TEST_CASE("legacy store: the database shows which learners were accepted, whatever the limit is now") {
+  const SilentLog silent;
+  std::vector<storage::WalEntry> entries;
+  for (const uint64_t id : {6, 7, 8}) {
+    cluster::Member learner = member(id);
+    learner.is_learner = true;
+    const std::string change = raft::encode({0, ConfChangeType::kAddLearnerNode, learner.id, cluster::member_json(learner)});
+    entries.push_back({Term(2), Index(id), storage::kEntryConfChange, std::make_shared<const std::string>(change)});
+  }
+  io::MemDisk disk;
+  make_newer(disk, "", {1, 2, 6, 7}, snapshot_json(false), entries, 8);
+  const Result<DataDir> data = start_old(disk);
+  REQUIRE_MESSAGE(data.ok(), data.status().to_string());
+  CHECK(stored_members(*data) == std::vector<uint64_t>{1, 2, 6, 7});
+}
+
+TEST_CASE("legacy store: a forced start of a removed member is refused before the import") {
+  const SilentLog silent;
+  io::MemDisk disk;
+  make_newer(disk, "", {1, 2}, snapshot_json(false), {change_entry(6, ConfChangeType::kRemoveNode, 1)});
+  const auto before = blocks_of(disk, kDataDir);
+  cluster::Config config = datadir::config_of_directory(kDataDir, "");
+  config.force_new_cluster = true;
+  CHECK(start_on(config, disk).status().text().find("permanently removed") != std::string_view::npos);
+  CHECK(blocks_of(disk, kDataDir) == before);
+}
+
+TEST_CASE("legacy store: a forced backup is added at a peer URL that its old members do not have") {
+  const SilentLog silent;
+  storage::MemoryEngine engine;
+  storage::Backend rows(engine);
+  cluster::Membership old(rows, NodeId(2), 7, 1);
+  old.apply({0, ConfChangeType::kAddNode, NodeId(2), cluster::member_json({NodeId(2), "m2", {"http://localhost:2380"}, {}})});
+  io::MemDisk disk;
+  make_database(disk, {{{"meta", "consistent_index"}, number(kSnapshot + 2)}});
+  etcdserverpb::Metadata metadata;
+  metadata.set_nodeid(1);
+  {
+    const auto log = storage::Wal::create(disk, kLogDir, metadata.SerializeAsString());
+    storage::WalBatch batch;
+    const storage::WalSnapshot record{Index(kSnapshot), Term(2), {}};
+    (*log)->encode({}, {Term(2), NodeId(2), Index(kSnapshot)}, &batch, &record);
+    REQUIRE((*log)->write(batch).ok());
+  }
+  const storage::SnapFile file{Index(kSnapshot), Term(2), old.conf_state(), cluster::v2_store_json(old)};
+  REQUIRE(storage::SnapDir(disk, "/data/member/snap").save(file).ok());
+  cluster::Config config = datadir::config_of_directory(kDataDir, "");
+  config.force_new_cluster = true;
+  const auto nobody = [](const auto&...) { return Result<peer::Answer>(Status(Code::kUnavailable, "no answer")); };
+  for (int start = 0; start < 2; ++start) {
+    const Result<DataDir> data = start_on(config, disk, nobody);
+    REQUIRE_MESSAGE(data.ok(), data.status().to_string());
+    REQUIRE(data->log.entries.size() == 4);  // two for the cut ones, an addition and a removal
+    CHECK(old.validate(*raft::decode_conf_change(*data->log.entries[2].data)).ok());
+  }
 }
 
 TEST_CASE("downgrade: the database for an older etcd comes with a snapshot after the newer cluster version") {

@@ -41,7 +41,7 @@ struct TwoMembers {
   Status take_over() const {
     io::MemDisk disk;
     data::make_database(disk, rows);
-    return datadir::check_releases_for_takeover(disk, config, ask, store, log);
+    return datadir::check_releases_for_takeover(disk, config, ask, store, {}, log);
   }
   Status join() const { return datadir::check_releases_for_join(config, ask, {NodeId(1), 7, {}, members}); }
 

@@ -114,5 +114,25 @@ TEST_CASE("received database: one that is ahead brings its membership changes") 
   }
 }
 
+TEST_CASE("received database: one that is ahead does not bring the members of the cluster that it was restored from") {
+  struct Row {
+    const char *rule, *conf_state, *name, *url;
+    bool votes;
+  };
+  for (const Row& row : {Row{"a new member", R"({"voters":[1,2,4]})", "m4", "http://10.0.0.4:2380", true},
+                         Row{"a new member that confState lacks", R"({"voters":[1,2]})", "m4", "http://10.0.0.4:2380", true},
+                         Row{"confState is of another cluster", R"({"voters":[4]})", "m4", "http://10.0.0.4:2380", false},
+                         Row{"at the URL of a member", R"({"voters":[1,2]})", "m4", "http://10.0.0.1:2380", false},
+                         Row{"that member may have moved", R"({"voters":[1,2]})", "", "http://10.0.0.1:2380", true}}) {
+    CAPTURE(row.rule);
+    Content rows = with_members("vvl");
+    rows[{"members", "4"}] = cluster::member_json({NodeId(4), row.name, {row.url}, {}, false});
+    rows[{"meta", "confState"}] = row.conf_state;
+    raft::Message message = snapshot_message();
+    REQUIRE(describe(rows, message).ok());
+    CHECK(message.snapshot->conf_state.voters.size() == (row.votes ? 3 : 2));
+  }
+}
+
 }  // namespace
 }  // namespace received_database_test
