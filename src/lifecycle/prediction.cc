@@ -19,7 +19,7 @@ class Prediction final : public Shell {
 
   PredictedStart tell() {
     life_.run();
-    return {"it " + absl::StrJoin(steps_, "; then it "), runs_};
+    return {"it " + absl::StrJoin(steps_, "; then it "), runs_, members_};
   }
 
   io::Disk& disk() override { return trial_; }
@@ -59,6 +59,7 @@ class Prediction final : public Shell {
   // A running member finds the damage that a start does not read.
   void run(const action::Run& /*run*/, datadir::SurveyedFiles files, const Done& done) override {
     runs_ = true;
+    members_ = files.legacy.members();
     if (files.store.kind == datadir::FoundStore::Kind::kDatabase) return end("tries to import " + files.store.path, done);
     if (is_sound_) return end("runs", done);
     files = {};
@@ -95,6 +96,7 @@ class Prediction final : public Shell {
   const base::RealClock clock_;
   Life life_{config_, *this};
   std::vector<std::string> steps_;
+  std::vector<cluster::Member> members_;
   bool is_restarting_log_ = false, runs_ = false, lacks_only_values_ = false;
 };
 

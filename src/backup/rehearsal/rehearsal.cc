@@ -7,6 +7,7 @@
 
 #include "auth/store.h"
 #include "backup/rehearsal/copied_wal.h"
+#include "backup/rehearsal/staged_member.h"
 #include "backup/restore/log_suppressor.h"
 #include "backup/restore/replay_member.h"
 #include "base/bytes.h"
@@ -14,6 +15,7 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/snapshot_file.h"
 #include "datadir/store_head.h"
+#include "datadir/takeover/old_tools.h"
 #include "datadir/takeover/peer_releases.h"
 #include "discovery/bootstrap.h"
 #include "io/tree.h"
@@ -135,7 +137,7 @@ class Rehearser {
   Result<Rehearsal> run() {
     for (const auto step : {&Rehearser::open_snapshots, &Rehearser::check_wal, &Rehearser::read_cluster,
                             &Rehearser::count_v2_keys, &Rehearser::take_over, &Rehearser::replay, &Rehearser::compare,
-                            &Rehearser::find_differing_entry, &Rehearser::find_ambiguous_entry}) {
+                            &Rehearser::find_differing_entry, &Rehearser::find_ambiguous_entry, &Rehearser::stage}) {
       const Status done = (this->*step)();
       if (done.ok()) continue;
       if (member_ != nullptr) member_->close();
@@ -154,7 +156,9 @@ class Rehearser {
         return Status(read.status().code(), "cannot read the snapshot " + path + " (" + std::string(read.status().text()) +
                                                 "); copy it again, or save a new one with `etcdctl snapshot save`");
       }
-      if (read->head.term == base::Term(0)) {
+      // A database that 3.4 has restored or served may have the term of a later release.
+      const bool is_3_4 = datadir::is_before_version(read->head, 5) && !datadir::is_before_version(read->head, 1);
+      if (read->head.term == base::Term(0) || is_3_4) {
         return Status(Code::kFailedPrecondition, path +
                                                      " was not written by etcd 3.5 or later; older releases cannot share a " +
                                                      "cluster with this program, so upgrade them or switch with a full stop");
@@ -188,6 +192,7 @@ class Rehearser {
           result_.v2_writes += is_v2_write(entry) ? 1 : 0;
         });
     if (!writer.ok()) return writer.status();
+    self_ = *writer;
     const auto knows = [](const datadir::StoreHead& head, base::NodeId id) {
       return head.members.contains(id) || head.removed.contains(id);
     };
@@ -374,12 +379,23 @@ class Rehearser {
     return read_wal("searching", result_.first_index, last, visit).status();
   }
 
+  Status stage() {
+    progress_("staging", 0, 0);
+    const std::string dir = io::join(inputs_.scratch, "staged");
+    const Status staged = stage_member(disk_, wal_dir_, inputs_.later_snapshot, later_.head, self_, dir);
+    if (staged.ok()) result_.staged_dir = dir;
+    if (staged.code() != Code::kNotFound) return staged;
+    result_.not_staged = staged.text();
+    return {};
+  }
+
   io::Disk& disk_;
   const base::Clock& clock_;
   const RehearsalInputs& inputs_;
   const RehearsalProgress& progress_;
   CopiedSnapshot first_, later_;
   std::string wal_dir_;
+  base::NodeId self_;  // whose log that is
   uint64_t entry_bytes_ = 0;
   std::unique_ptr<ReplayMember> member_;
   std::vector<Index> entry_of_revision_;  // from first_revision + 1 on

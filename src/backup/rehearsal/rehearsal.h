@@ -2,6 +2,7 @@
 //
 //   first snapshot --import--> our store --apply the WAL's entries--> our store  <--compare-->  later snapshot
 //
+// It also stages the member's data directory, for the plan of a start.
 // The inputs are only read, and all of them are validated before the import begins. Blocking.
 #pragma once
 
@@ -32,11 +33,14 @@ struct RehearsalInputs {
 struct Rehearsal {
   // The cluster, as of the later snapshot. `use` also includes what was in use at the first one.
   std::string cluster_version;
-  std::vector<cluster::Member> members;
+  std::vector<cluster::Member> members;  // as its rows list them
   cluster::ClusterUse use;
   bool corrupt_alarm = false;
   std::optional<uint64_t> v2_keys;  // nullopt: the copied files do not tell
   uint64_t v2_writes = 0;           // among the entries
+
+  // The member's data directory, in the scratch folder (staged_member.h); or what has to be copied for it.
+  std::string staged_dir, not_staged;
 
   // The import of the first snapshot.
   base::Duration takeover_time{};

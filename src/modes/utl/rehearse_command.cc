@@ -1,3 +1,5 @@
+#include <absl/strings/str_replace.h>
+
 #include <optional>
 
 #include "backup/rehearsal/rehearsal.h"
@@ -8,6 +10,7 @@
 #include "cluster/go_releases.h"
 #include "io/disk_wrappers.h"
 #include "io/real_disk.h"
+#include "lifecycle/prediction.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/switch_report.h"
 #include "net/interruption.h"
@@ -29,7 +32,24 @@ struct RehearseFlags {
   std::string config_file;
 };
 
-base::Result<backup::Rehearsal> rehearse_with_progress(const Invocation& invocation, io::Disk& disk) {
+// Runs the plan of a start on the staged directory, with the flags that the report will tell the operator to use.
+void rehearse_start(io::Disk& disk, SwitchReport& report) {
+  const std::string& staged = report.rehearsal.staged_dir;
+  if (staged.empty()) return;
+  cluster::Config config = report.flags ? report.flags->config : cluster::Config::defaults();
+  config.data_dir = staged;
+  config.wal_dir.clear();
+  config.initial_cluster_state = "existing";  // With `auto` the plan would first ask the peers.
+  config.hold_cluster_version = config.hold_cluster_version || needs_hold(report.rehearsal);
+  lifecycle::PredictedStart start = lifecycle::predict_start(std::move(config), disk, /*is_sound=*/true);
+  if (start.runs) {
+    report.rehearsal.members = std::move(start.members);
+  } else {
+    report.failed_start = absl::StrReplaceAll(start.sentence, {{staged, report.flags ? report.flags->data_dir : "$DATA_DIR"}});
+  }
+}
+
+base::Status rehearse_with_progress(const Invocation& invocation, io::Disk& disk, SwitchReport& report) {
   ScratchFolder scratch;
   if (base::Status made = scratch.make("etcd-rehearse"); !made.ok()) return made;
   std::optional<ProgressLine> line;
@@ -42,7 +62,12 @@ base::Result<backup::Rehearsal> rehearse_with_progress(const Invocation& invocat
   CountingDisk counted(disk, [&line](uint64_t bytes) {
     if (line) line->count_read(bytes);
   });
-  return backup::rehearse(counted, base::RealClock(), {paths[0], paths[1], paths[2], scratch.path()}, progress);
+  base::Result<backup::Rehearsal> rehearsal =
+      backup::rehearse(counted, base::RealClock(), {paths[0], paths[1], paths[2], scratch.path()}, progress);
+  if (!rehearsal.ok()) return rehearsal.status();
+  report.rehearsal = std::move(*rehearsal);
+  rehearse_start(disk, report);
+  return {};
 }
 
 // Mistakes in how the member's settings were given. A review of them would give a verdict on something else.
@@ -93,10 +118,9 @@ Exit run_rehearse(const Invocation& invocation, const RehearseFlags& flags) {
   io::RealDisk real_disk;
   io::StoppableDisk disk(real_disk);
   const net::Interruption interruption([&disk] { disk.stop(); });
-  base::Result<backup::Rehearsal> rehearsal = rehearse_with_progress(invocation, disk);
+  const base::Status rehearsed = rehearse_with_progress(invocation, disk, report);
   if (interruption.interrupted()) return fail(kExitInterrupted, "interrupted");
-  if (!rehearsal.ok()) return fail(kExitError, std::string(rehearsal.status().text()));
-  report.rehearsal = std::move(*rehearsal);
+  if (!rehearsed.ok()) return fail(kExitError, std::string(rehearsed.text()));
   judge(report);
   if (format == "json") {
     print_report_json(report, invocation.terminal.out);

@@ -26,11 +26,6 @@ using Verdict = SwitchReport::Verdict;
 // "3.5"
 std::string minor_of(const std::string& version) { return version.substr(0, version.find('.', version.find('.') + 1)); }
 
-bool needs_hold(const backup::Rehearsal& rehearsal) {
-  const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(rehearsal.cluster_version);
-  return version && *version < discovery::MinorVersion{3, 7};
-}
-
 double seconds_of(base::Duration duration) { return std::chrono::duration<double>(duration).count(); }
 
 // --- obstacles ---
@@ -92,6 +87,13 @@ void judge_v2(SwitchReport& report) {
   } else if (!rehearsal.v2_keys) {
     report.missing.emplace_back(
         "v2 keys from before the first snapshot; copy all .wal files, and member/snap/*.snap into the WAL folder");
+  }
+}
+
+void judge_start(SwitchReport& report) {
+  if (!report.failed_start.empty()) report.obstacles.push_back("The member would not run: " + report.failed_start + ".");
+  if (!report.rehearsal.not_staged.empty()) {
+    report.missing.push_back("whether the member would start, and with which voters; " + report.rehearsal.not_staged);
   }
 }
 
@@ -179,10 +181,16 @@ Lines findings_of(const SwitchReport& report) {
 
 }  // namespace
 
+bool needs_hold(const backup::Rehearsal& rehearsal) {
+  const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(rehearsal.cluster_version);
+  return version && *version < discovery::MinorVersion{3, 7};
+}
+
 void judge(SwitchReport& report) {
   judge_data(report);
   judge_releases(report);
   judge_v2(report);
+  judge_start(report);
   if (report.flags) {
     for (const std::string& error : report.flags->refused) report.obstacles.push_back("A flag is refused: " + error);
     judge_leftovers(report, report.flags->config);
@@ -233,6 +241,11 @@ void print_report_json(const SwitchReport& report, std::ostream& out) {
   if (rehearsal.difference) json.field("difference", *rehearsal.difference);
   if (rehearsal.differing_entry > base::Index(0)) json.field("differingEntry", rehearsal.differing_entry.value());
   json.field("clusterVersion", rehearsal.cluster_version);
+  Lines voters;
+  for (const cluster::Member& member : rehearsal.members) {
+    if (!member.is_learner) voters.push_back(base::hex(member.id.value()));
+  }
+  if (!rehearsal.staged_dir.empty()) json.key("voters").array(voters);
   json.field("authEnabled", rehearsal.use.auth);
   json.field("firstIndex", rehearsal.first_index.value());
   json.field("laterIndex", rehearsal.later_index.value());

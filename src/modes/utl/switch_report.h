@@ -14,6 +14,7 @@ namespace cli::utl {
 struct SwitchReport {
   backup::Rehearsal rehearsal;
   std::optional<FlagReview> flags;
+  std::string failed_start;           // what the plan of a start does instead of running
   std::vector<std::string> releases;  // as the operator stated them
 
   std::vector<std::string> obstacles;
@@ -26,6 +27,9 @@ struct SwitchReport {
     return !obstacles.empty() ? Verdict::kUnsafe : missing.empty() ? Verdict::kSafe : Verdict::kIncomplete;
   }
 };
+
+// Whether the switch keeps the way back only with --hold-cluster-version.
+bool needs_hold(const backup::Rehearsal& rehearsal);
 
 // Fills in the second group of fields from the first.
 void judge(SwitchReport& report);
