@@ -108,8 +108,8 @@
 # Memory for requests in flight, responses and watch queues (0: a quarter of the memory limit, at most 1 GiB).
 #memory-budget-bytes: 0
 
-# Keep a copy of the data at member/snap/db for scripts, and renew it at this interval (0: disabled).
-#db-file-interval: 0s
+# How often the copy of the data at member/snap/db is renewed (0: no copy; not set: by load and size).
+#db-file-interval: 5m
 
 # Number of network threads (0: use the Raft thread; auto: half of the usable CPUs, at most 8, or 0 below three CPUs).
 #net-threads: auto

@@ -178,11 +178,6 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   if (had_log && store.kind == FoundStore::Kind::kDatabase) {
     if (Status taken = take_over(config, disk, store.path, legacy); !taken.ok()) return taken;
     out->marks.store = {};
-    if (config.db_file_interval.count() <= 0) {
-      base::log::warn(
-          "does any script, init container or backup look at member/snap/db? Then set --db-file-interval, or the "
-          "file is absent from now on");
-    }
   }
   Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, store_options(config));
   if (!engine.ok()) return engine.status();

@@ -2,8 +2,7 @@
 //   <data-dir>/member/wal        the Raft log, in etcd's format
 //   <data-dir>/member/snap       .snap files
 //   <data-dir>/member/store      LevelDB: all buckets (storage/keyspace.h)
-//   <data-dir>/member/snap/db    the database of a Go etcd that ran here; imported if found_store.h selects it
-//                                (and renamed when the member starts: member_database.h)
+//   <data-dir>/member/snap/db    our export, or the database of a Go etcd that ran here; imported if found_store.h selects it
 // Blocking; called once, before the loops run.
 #pragma once
 

@@ -12,6 +12,7 @@ using base::Result;
 using base::Status;
 
 constexpr size_t kChunkBytes = 1u << 20;  // size of one write
+constexpr uint64_t kCheckedSyncBytes = 8u << 20;
 
 Status put_in_place(io::Disk& disk, const DatabaseFile& file) {
   const Status done = disk.rename(file.unfinished, file.path);
@@ -20,20 +21,29 @@ Status put_in_place(io::Disk& disk, const DatabaseFile& file) {
 
 Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const DatabaseFile& file, uint64_t bytes,
                       const Progress& progress) {
+  const auto report = [&](uint64_t done, uint64_t total) {
+    if (progress) progress(done, total);
+    return file.check ? file.check(done, total) : Status();
+  };
   for (;;) {
     Result<bool> measured = writer.measure(kChunkBytes);
     if (!measured.ok()) return measured.status();
     if (*measured) break;
-    if (progress) progress(std::min(writer.size(), bytes), 2 * bytes);
+    if (Status checked = report(std::min(writer.size(), bytes), 2 * bytes); !checked.ok()) return checked;
   }
   Result<std::unique_ptr<io::File>> out = disk.open(file.unfinished, io::OpenMode::kTruncate);
   if (!out.ok()) return out.status();
   Sha256 digest;
   Status status;
   std::string chunk;
-  uint64_t offset = 0;
+  uint64_t offset = 0, synced = 0;
   for (bool more = true; more && status.ok(); offset += chunk.size(), chunk.clear()) {
-    if (progress) progress(writer.size() + offset, 2 * writer.size());
+    if (file.check && offset - synced >= kCheckedSyncBytes) {
+      status = (*out)->sync();
+      synced = offset;
+    }
+    if (status.ok()) status = report(writer.size() + offset, 2 * writer.size());
+    if (!status.ok()) break;
     Result<bool> read = writer.read(&chunk, kChunkBytes);
     status = read.status();
     more = read.ok() && *read;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "datadir/progress.h"
@@ -10,10 +11,14 @@
 
 namespace datadir {
 
+// Is told the progress before each step. Its error ends the work.
+using WriteCheck = std::function<base::Status(uint64_t done, uint64_t total)>;
+
 struct DatabaseFile {
   std::string path;
-  std::string unfinished;  // the temporary name, in the same directory
-  bool has_digest = true;  // append a SHA-256 digest, as in snapshot files
+  std::string unfinished;      // the temporary name, in the same directory
+  bool has_digest = true;      // append a SHA-256 digest, as in snapshot files
+  WriteCheck check = nullptr;  // with one, the file is synced as it grows, so that no long sync follows the last check
 };
 
 // Durably gives the complete, synced file its name.

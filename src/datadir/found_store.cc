@@ -7,9 +7,9 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/paths.h"
+#include "datadir/data_dir.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/member_database.h"
-#include "datadir/member_log.h"
 #include "datadir/proof/log_match.h"
 #include "datadir/proof/store_choice.h"
 #include "datadir/received_database.h"
@@ -112,13 +112,7 @@ Status cannot_choose(const cluster::Config& config, const Status& error) {
                  "/db: " + std::string(error.text()) + "; try again, and if one of the two stays unreadable, move it away");
 }
 
-void warn_of_damaged_database(const cluster::Config& config, const Status& damage) {
-  base::log::warn("cannot read the database of Go etcd; using the store, which is older if Go etcd ran here last",
-                  {{"store", config.paths().store()}, {"error", damage}});
-}
-
-// Beside a store, a damaged one counts as none: it is not needed, and it may be an incomplete copy.
-Result<FoundStore> find_database(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait, bool has_store) {
+Result<FoundStore> find_database(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait) {
   const MemberDatabase owner(disk, config.member_dir());
   FoundStore database;
   database.path = owner.path();
@@ -129,11 +123,7 @@ Result<FoundStore> find_database(io::Disk& disk, const cluster::Config& config, 
   Result<std::unique_ptr<io::File>> file = open_locked(disk, database.path, io::OpenMode::kRead, wait);
   if (!file.ok()) return file.status();
   Result<StoreHead> head = owner.head();
-  if (!head.ok()) {
-    if (!has_store || database.is_snapshot_file || !storage::is_damage(head.status())) return head.status();
-    warn_of_damaged_database(config, head.status());
-    return database;
-  }
+  if (!head.ok()) return head.status();
   database.kind = FoundStore::Kind::kDatabase;
   database.head = std::move(*head);
   database.database_lock = std::move(*file);
@@ -146,13 +136,13 @@ struct Candidates {
   const cluster::Config& config;
   const storage::WalContents& log;
   const OpenStore& open_store;
-  Result<FoundStore>& ours;  // not ok: it cannot be opened
+  const Result<FoundStore>& ours;  // not ok: it cannot be opened
   const FoundStore& database;
-  bool is_ahead;
+  bool is_ahead, is_export;
+  Status database_fit = check_log_of_store(disk, config, database, log.start, log);
 
   Result<bool> prefers_database() const {
-    const Status database_fit = check_log_of_store(disk, config, database, log.start, log);
-    Result<StoreFacts> facts = read_facts(database_fit);
+    Result<StoreFacts> facts = read_facts();
     if (!facts.ok()) return cannot_choose(config, facts.status());
     if (choose_store(*facts) == StoreChoice::kReadRows) {
       const Result<RowFacts> rows = read_rows(*facts);
@@ -177,28 +167,26 @@ struct Candidates {
       case StoreChoice::kRefuseUnreadable:
         return cannot_choose(config, ours.status());
       default:
-        if (ours.ok() || !database_fit.ok()) return false;
-        return Status(ours.status().code(),
-                      std::string(ours.status().text()) + "; to start on " + database.path + " and the log instead, move " +
-                          config.member_dir() + "/store away",
-                      ours.status().cause());
+        return false;
     }
   }
 
-  Result<StoreFacts> read_facts(const Status& database_fit) const {
+  Result<StoreFacts> read_facts() const {
     using Database = StoreFacts::Database;
     if (!database_fit.ok() && !is_misfit(database_fit)) return database_fit;
     StoreFacts facts;
     if (database_fit.ok()) facts.database = database.head.index < log.start.index ? Database::kBeforeSnapshot : Database::kFits;
     facts.is_snapshot_file = database.is_snapshot_file;
-    facts.database_is_complete = database.head.index >= log.state.commit && !log.is_shortened;
+    // An export is older than the store after a kill, so a log that has lost its end may end just there.
+    const bool may_be_cut = log.is_shortened || (is_export && log.cut_bytes > 0);
+    facts.database_is_complete = database.head.index >= log.state.commit && !may_be_cut;
     const Result<bool> has_diverged = io::exists(disk, config.paths().diverged());
     if (!has_diverged.ok()) return has_diverged.status();
     facts.store_has_diverged = *has_diverged;
-    if (!ours.ok() && !storage::is_damage(ours.status())) facts.store = StoreFacts::Store::kUnreadable;
+    // An export replaces such a store only in a repair, which waits for an I/O error to pass.
+    if (!ours.ok() && !storage::is_damage(ours.status()) && !is_export) facts.store = StoreFacts::Store::kUnreadable;
     if (database.is_store_damaged) return facts;
     facts.database_is_ahead = is_ahead;
-    ours->is_behind_database = facts.database_is_ahead && database_fit.ok();
     const Result<StoreFacts::Store> store = read_state_of_store();
     if (!store.ok()) return store.status();
     facts.store = *store;
@@ -238,7 +226,7 @@ struct Candidates {
     const auto rows = DatabaseEngine::open(disk, database.path);
     if (!rows.ok()) {
       if (!storage::is_damage(rows.status())) return rows.status();
-      warn_of_damaged_database(config, rows.status());
+      base::log::warn("the database is damaged", {{"path", database.path}, {"error", rows.status()}});
       return RowFacts{.comparison = Comparison::kDatabaseDamaged};
     }
     if (agree.ok() && *agree) return RowFacts{.comparison = Comparison::kAgree};
@@ -319,40 +307,128 @@ std::string advice_for_copy(io::Disk& disk, const cluster::Config& config, const
   return "; if an earlier copy of the log and the snap directory was put back on purpose, move " + store.path + " away";
 }
 
+class StoreFinder {
+ public:
+  StoreFinder(io::Disk& disk, const cluster::Config& config, StoreSearch& search)
+      : disk_(disk), config_(config), search_(search) {}
+
+  Result<FoundStore> find(const WaitForLock& wait) {
+    ours_ = open_store_.find(config_.member_dir(), wait);
+    if (!ours_.ok() && !storage::is_unreadable(ours_.status())) return ours_.status();
+    const Result<bool> has_store = has_store_files();
+    if (!has_store.ok()) return has_store.status();
+    database_ = find_database(disk_, config_, wait);
+    if (database_.ok() && database_->kind == FoundStore::Kind::kNone) return std::move(ours_);
+    // Go etcd removes the probe at each start, and only an operator puts a snapshot file here.
+    const Result<bool> has_probe = io::exists(disk_, config_.paths().probe());
+    if (!has_probe.ok()) return cannot_choose(config_, has_probe.status());
+    const bool is_snapshot_file =
+        database_.ok() ? database_->is_snapshot_file : MemberDatabase(disk_, config_.member_dir()).is_snapshot_file();
+    is_export_ = *has_probe && !is_snapshot_file;
+    if (is_export_) search_.database = DatabaseRole::kExport;
+
+    if (!database_.ok()) {
+      const Status& error = database_.status();
+      if (!*has_store) return std::move(is_export_ && storage::is_damage(error) ? ours_ : database_);
+      const bool may_be_ignored = is_export_ ? storage::is_unreadable(error) : storage::is_damage(error);
+      if (is_snapshot_file || !may_be_ignored) return cannot_choose(config_, error);
+    } else if (!*has_store || !database_->head.holds_data()) {
+      return std::move(*has_store ? ours_ : database_);
+    }
+    return choose();
+  }
+
+ private:
+  bool is_store_open() const { return ours_.ok() && ours_->kind == FoundStore::Kind::kOurs; }
+
+  Result<bool> has_store_files() const {
+    if (!ours_.ok() || is_store_open()) return true;
+    const Result<std::vector<std::string>> files = disk_.list(ours_->path);
+    if (!files.ok() && files.status().code() != Code::kNotFound) return files.status();
+    return files.ok() && !files->empty();
+  }
+
+  Result<FoundStore> choose() {
+    const bool is_ahead = is_store_open() && database_.ok() && database_->head.index > ours_->head.index;
+    if (database_.ok()) database_->is_store_damaged = !is_store_open();
+    Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, config_.effective_wal_dir(), wal_options(config_));
+    if (!read.ok()) {
+      // Opening the log reports its damage. An export has nothing that the store lacks.
+      const bool needs_log = !is_export_ || is_ahead;
+      if (needs_log && read.status().code() != Code::kNotFound && !storage::is_damage(read.status()))
+        return cannot_choose(config_, read.status());
+      const bool is_later = is_ahead || (database_.ok() && !is_export_ && ours_.ok() && !is_store_open());
+      return std::move(is_later || (database_.ok() && database_->is_snapshot_file) ? database_ : ours_);
+    }
+    const storage::WalContents& log = search_.log.emplace(std::move(*read)).contents;
+    if (!database_.ok()) return beside_unreadable_database(log);
+
+    const Candidates candidates{disk_, config_, log, open_store_, ours_, *database_, is_ahead, is_export_};
+    const Result<bool> uses_database = candidates.prefers_database();
+    if (is_export_ && !is_store_open()) {
+      if (uses_database.ok() && *uses_database) search_.database = DatabaseRole::kWholeExport;
+    } else if (!uses_database.ok() || *uses_database) {
+      return uses_database.ok() ? std::move(database_) : uses_database.status();
+    }
+    if (!ours_.ok() && candidates.database_fit.ok()) {
+      return Status(ours_.status().code(),
+                    std::string(ours_.status().text()) + "; to start on " + database_->path + " and the log instead, move " +
+                        config_.paths().store() + " away",
+                    ours_.status().cause());
+    }
+    if (is_ahead && candidates.database_fit.ok()) return lost_results("is damaged, or the log does not explain its data");
+    if (may_have_entries_of_go(log)) {
+      const Result<bool> is_unchanged = is_earlier_state(disk_, database_->path, open_store_.rows());
+      if (!is_unchanged.ok() && !storage::is_damage(is_unchanged.status()))
+        return cannot_choose(config_, is_unchanged.status());
+      if (is_unchanged.ok() && !*is_unchanged) return lost_results("is not the database that it has used");
+    }
+    if (is_ahead) {
+      base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
+                      {{"ignored", database_->path}, {"used", ours_->path}});
+    }
+    return std::move(ours_);
+  }
+
+  Result<FoundStore> beside_unreadable_database(const storage::WalContents& log) {
+    const Status& error = database_.status();
+    if (may_have_entries_of_go(log)) return lost_results("cannot be read (" + std::string(error.text()) + ")");
+    // An operator may have put it back together with this log.
+    if (!storage::is_damage(error) && is_store_open() && !check_log_of_store(disk_, config_, *ours_, log.start, log).ok()) {
+      return cannot_choose(config_, error);
+    }
+    base::log::warn("cannot read the database file; using the store", {{"store", config_.paths().store()}, {"error", error}});
+    return std::move(ours_);
+  }
+
+  bool may_have_entries_of_go(const storage::WalContents& log) const {
+    return !is_export_ && is_store_open() && log.start.index + log.entries.size() > ours_->head.index;
+  }
+
+  Status lost_results(const std::string& state) {
+    search_.database = DatabaseRole::kLostResults;
+    return {Code::kDataLoss,
+            "Go etcd seems to have run here after this program, and " + config_.paths().database() + " " + state +
+                "; put its database back, or replace this member. If that file is moved away, the store applies "
+                "the entries after " +
+                text(ours_->head.index) + " itself, and their results may differ from Go's"};
+  }
+
+  io::Disk& disk_;
+  const cluster::Config& config_;
+  StoreSearch& search_;
+  OpenStore open_store_{disk_};
+  Result<FoundStore> ours_ = FoundStore(), database_ = FoundStore();
+  bool is_export_ = false;
+};
+
 }  // namespace
 
-Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait) {
-  OpenStore open_store(disk);
-  Result<FoundStore> ours = open_store.find(config.member_dir(), wait);
-  if (!ours.ok() && !storage::is_unreadable(ours.status())) return ours;
-  bool has_store = !ours.ok() || ours->kind == FoundStore::Kind::kOurs;
-  if (!has_store) {
-    const Result<std::vector<std::string>> files = disk.list(ours->path);
-    if (!files.ok() && files.status().code() != Code::kNotFound) return files.status();
-    has_store = files.ok() && !files->empty();
-  }
-  Result<FoundStore> database = find_database(disk, config, wait, has_store);
-  if (!database.ok()) return has_store ? cannot_choose(config, database.status()) : database.status();
-  if (database->kind == FoundStore::Kind::kNone) return ours;
-  if (!has_store) return database;
-  if (!database->head.holds_data()) return ours;
-
-  database->is_store_damaged = !ours.ok() || ours->kind == FoundStore::Kind::kNone;
-  const bool is_ahead = ours.ok() && database->head.index > ours->head.index;
-  Result<bool> uses_database = database->is_snapshot_file || is_ahead;
-  const Status read = visit_log(config, disk, [&](const storage::WalContents& log) {
-    uses_database = Candidates{disk, config, log, open_store, ours, *database, is_ahead}.prefers_database();
-    return Status();
-  });
-  // Opening the log reports its damage.
-  if (!read.ok() && read.code() != Code::kNotFound && !storage::is_damage(read)) return cannot_choose(config, read);
-  if (!uses_database.ok()) return uses_database.status();
-  if (*uses_database) return database;
-  if (is_ahead && !database->is_store_damaged) {
-    base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
-                    {{"ignored", database->path}, {"used", ours->path}});
-  }
-  return ours;
+Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait, StoreSearch* search) {
+  StoreSearch own;
+  StoreSearch& learned = search != nullptr ? *search : own;
+  learned = {};
+  return StoreFinder(disk, config, learned).find(wait);
 }
 
 cluster::Config config_of_directory(const std::string& data_dir, const std::string& wal_dir) {

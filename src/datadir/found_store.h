@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "cluster/config.h"
@@ -21,12 +22,27 @@ struct FoundStore {
   StoreHead head;
   // Held during the import, so that Go etcd waits. Null unless kDatabase.
   std::unique_ptr<io::File> database_lock;
-  bool is_behind_database = false;  // kOurs: the database fits later entries of the log, but its rows cannot be trusted
-  bool is_store_damaged = false;    // kDatabase: member/store has files, but cannot be opened
-  bool is_snapshot_file = false;    // kDatabase: it ends with a digest
+  bool is_store_damaged = false;  // kDatabase: member/store has files, but cannot be opened
+  bool is_snapshot_file = false;  // kDatabase: it ends with a digest
 
   // Go etcd may have written the end of the log, so the checks of a takeover apply.
-  bool follows_go() const { return kind == Kind::kDatabase || is_behind_database; }
+  bool follows_go() const { return kind == Kind::kDatabase; }
+};
+
+// What member/snap/db means for a repair of the store.
+enum class DatabaseRole {
+  kNone,
+  kExport,       // Go etcd has not run here since this program has
+  kWholeExport,  // the same, and it has every committed entry, while the store cannot be opened
+  // Go etcd has applied entries that the store lacks, and its database cannot be used. Our replay of them need not give Go's
+  // results, so only a peer can tell what was served.
+  kLostResults,
+};
+
+// What find_store() has learned on its way, also if it has failed.
+struct StoreSearch {
+  DatabaseRole database = DatabaseRole::kNone;
+  std::optional<storage::Wal::Read> log;  // nullopt: it was not needed, or cannot be read
 };
 
 // `wait` is called while another process has the store open. Errors as for open_locked(); kDataLoss: corrupt;
@@ -34,7 +50,8 @@ struct FoundStore {
 // candidate with the higher index is chosen.
 // The result need not fit the log: see check_log_of_store(). On an io::OverlayDisk it needs no write access, and takes no lock
 // but a shared one of the database.
-base::Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait);
+base::Result<FoundStore> find_store(io::Disk& disk, const cluster::Config& config, const WaitForLock& wait,
+                                    StoreSearch* search = nullptr);
 
 // For tools, which know only the directories of a member. `wal_dir`: empty for member/wal.
 cluster::Config config_of_directory(const std::string& data_dir, const std::string& wal_dir);

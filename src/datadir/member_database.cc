@@ -1,27 +1,90 @@
 #include "datadir/member_database.h"
 
+#include <algorithm>
+
 #include "base/log.h"
 #include "datadir/received_database.h"
+#include "datadir/repair/set_aside.h"
 #include "datadir/snapshot_file.h"
+#include "mvcc/index/store_image.h"
+#include "mvcc/revision.h"
+#include "storage/backend.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/damage.h"
+#include "storage/row_pairs.h"
 #include "storage/wal/wal.h"
 
 namespace datadir {
 namespace {
 
+using base::Code;
 using base::Result;
 using base::Status;
 
-Result<StoreHead> head_of_database(io::Disk& disk, const std::string& path) {
-  const auto engine = storage::bolt::DatabaseEngine::open_unchecked(disk, path);
-  return engine.ok() ? read_store_head(**engine) : engine.status().with_context("cannot take over " + path);
+constexpr uint64_t kComparedRowBytesMax = 2u << 20;  // every start reads them
+constexpr uint64_t kSmallExportBytes = 1u << 20;     // its room makes no difference to the member
+
+// Whether `store` has the revisions of `file`, except for those that it has compacted, and no others before them. Clusters that
+// were founded with the same flags have the same ids, so only this tells them apart.
+Result<bool> has_earlier_rows(const storage::Engine& file, const storage::Engine& store) {
+  int64_t newest_erased = 0;
+  uint64_t bytes = 0;
+  bool has_ended = false, agrees = true;
+  const auto compare = [&](const storage::RowPair& row) {
+    const mvcc::ParsedRowKey key = mvcc::parse_row_key(row.key).value_or(mvcc::ParsedRowKey());
+    if (row.first) {
+      if (!row.second) newest_erased = key.revision.main;
+      agrees = !has_ended && (!row.second || *row.first == *row.second);
+    } else {
+      has_ended = has_ended || !key.tombstone;  // Releases differ in the tombstones that a compaction keeps.
+    }
+    bytes += row.key.size() + row.first.value_or(row.second.value_or("")).size();
+    return agrees && bytes < kComparedRowBytesMax;
+  };
+  Status read = storage::for_each_row_pair(file, store, storage::Bucket::kKey, compare);
+  mvcc::StoreImage image;
+  if (read.ok()) read = mvcc::read_compactions(storage::View({}, store, store.snapshot()), &image);
+  if (!read.ok()) return read;
+  return agrees && newest_erased <= std::max<int64_t>(image.compact_revision(), 0);
 }
 
 }  // namespace
 
-Result<StoreHead> MemberDatabase::head() const { return head_of_database(disk_, path_); }
+ExportMode export_mode(const cluster::Config& config) {
+  if (config.db_file_interval.count() > 0) return ExportMode::kAtInterval;
+  return config.set_explicitly.contains("db-file-interval") ? ExportMode::kOff : ExportMode::kAutomatic;
+}
 
-Result<StoreHead> MemberDatabase::outdated_head() const { return head_of_database(disk_, outdated_path()); }
+Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const storage::Engine& store) {
+  const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk, path);
+  const Result<StoreHead> earlier = file.ok() ? read_store_head(**file) : file.status();
+  const Result<StoreHead> later = earlier.ok() ? read_store_head(store) : earlier.status();
+  if (!later.ok()) return later.status();
+  if (!earlier->holds_data()) return true;  // A failed start of Go etcd leaves such a file.
+  const auto is_known = [&later](base::NodeId id) { return later->members.contains(id) || later->removed.contains(id); };
+  const bool has_other_members = !earlier->members.empty() && std::ranges::none_of(earlier->members, is_known);
+  if (earlier->index > later->index || has_other_members) return false;
+  return has_earlier_rows(**file, store);
+}
+
+uint64_t releasable_export_bytes(const cluster::Config& config, io::Disk& disk) {
+  if (export_mode(config) != ExportMode::kAutomatic) return 0;
+  const Result<io::FileInfo> file = disk.stat(config.paths().database());
+  // Without the probe, Go etcd has run here last, and the file is its own.
+  return file.ok() && file->size_bytes > kSmallExportBytes && disk.stat(config.paths().probe()).ok() ? file->size_bytes : 0;
+}
+
+bool release_export(const cluster::Config& config, io::Disk& disk) {
+  const MemberDatabase database(disk, config.member_dir());
+  if (releasable_export_bytes(config, disk) == 0 || !database.remove().ok()) return false;
+  base::log::warn("deleted the database file, because the member needs its disk space", {{"path", database.path()}});
+  return true;
+}
+
+Result<StoreHead> MemberDatabase::head() const {
+  const auto engine = storage::bolt::DatabaseEngine::open_unchecked(disk_, path_);
+  return engine.ok() ? read_store_head(**engine) : engine.status().with_context("cannot take over " + path_);
+}
 
 bool MemberDatabase::is_snapshot_file() const {
   const Result<io::FileInfo> info = disk_.stat(path_);
@@ -32,31 +95,37 @@ DatabaseFile MemberDatabase::replacement() const {
   return {.path = path_, .unfinished = io::join(io::parent(path_), kUnfinishedDatabase), .has_digest = false};
 }
 
-void MemberDatabase::set_aside_unless_own(base::NodeId self, base::Index last) const {
-  const Result<StoreHead> found = head();
-  if (!found.ok() || found->index > last || !found->members.contains(self) || is_snapshot_file()) set_aside();
+Status MemberDatabase::check_room(uint64_t size, uint64_t unwritten) const {
+  const Result<uint64_t> room = disk_.free_bytes(io::parent(path_));
+  const uint64_t reserve = size <= kSmallExportBytes ? 4 * kSmallExportBytes : 2 * storage::kWalSegmentBytes;
+  if (!room.ok() || *room >= unwritten + reserve) return {};
+  return {Code::kResourceExhausted, "the copy would leave too little disk space for the member"};
 }
 
-bool MemberDatabase::set_aside() const {
-  if (disk_.stat(path_).status().code() == base::Code::kNotFound) return false;
-  const Result<StoreHead> found = head();
-  const bool is_empty = found.ok() && !found->holds_data();
-  Status moved = is_empty ? disk_.unlink(path_) : disk_.rename(path_, outdated_path());
-  if (moved.ok()) moved = disk_.sync_dir(io::parent(path_));
-  if (!moved.ok()) {
-    base::log::warn("failed to rename the database of Go etcd, which is outdated from now on",
-                    {{"path", path_}, {"error", moved}});
-  } else if (!is_empty) {
-    base::log::info("renamed the database of Go etcd, which is outdated from now on", {{"path", outdated_path()}});
+void MemberDatabase::settle(const storage::Engine& store, ExportMode mode) const {
+  if (disk_.stat(path_).status().code() == Code::kNotFound) return;
+  const Result<bool> is_own = is_earlier_state(disk_, path_, store);
+  Status done;
+  if (is_own.ok() && *is_own) {
+    // The next start would import a snapshot file again.
+    if (mode == ExportMode::kOff || is_snapshot_file()) done = remove();
+  } else if (is_own.ok() || is_snapshot_file() || storage::is_damage(head().status())) {
+    done = set_aside();
   }
-  return moved.ok();
+  if (!done.ok()) base::log::warn("cannot remove the database file", {{"path", path_}, {"error", done}});
 }
 
-bool MemberDatabase::log_reaches_outdated(const std::string& wal_dir) const {
-  const Result<StoreHead> outdated = outdated_head();
-  if (!outdated.ok()) return false;
-  const Result<storage::WalSnapshot> snapshot = storage::Wal::newest_snapshot(disk_, wal_dir);
-  return snapshot.ok() && snapshot->index <= outdated->index;
+Status MemberDatabase::set_aside() const {
+  const Result<std::string> aside = datadir::set_aside(disk_, path_);
+  if (!aside.ok()) return aside.status().code() == Code::kNotFound ? Status() : aside.status();
+  base::log::warn("set aside a database that may be of another history", {{"path", *aside}, base::log::shown()});
+  return {};
+}
+
+Status MemberDatabase::remove() const {
+  const Status removed = disk_.unlink(path_);
+  if (removed.code() == Code::kNotFound) return {};
+  return removed.ok() ? disk_.sync_dir(io::parent(path_)) : removed;
 }
 
 }  // namespace datadir

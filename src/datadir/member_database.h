@@ -1,16 +1,35 @@
-// The owner of member/snap/db, the file in which Go etcd keeps its data. Scripts copy that file, and nothing in a copy shows
-// that the member has moved on. So a running member has none, unless --db-file-interval keeps renewing it.
-// Whether a start uses the file is decided by found_store.h. Blocking.
+// The owner of member/snap/db, the file in which Go etcd keeps its data. It is our export of the store, unless Go etcd has
+// continued it: found_store.h decides that. Tools for Go etcd take a directory without it for empty. Blocking.
+//
+// Invariants:
+// - The export is never ahead of the store. Go etcd applies the log to it, or refuses if the log no longer reaches back to it.
+// - Only an earlier state of the store is overwritten or deleted. Any other file is set aside.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
+#include "cluster/config.h"
 #include "cluster/paths.h"
 #include "datadir/database_file.h"
 #include "datadir/store_head.h"
 #include "io/disk.h"
+#include "storage/engine.h"
 
 namespace datadir {
+
+// What --db-file-interval says. Only an automatic export is limited in its cost, and gives way on a short disk.
+enum class ExportMode { kOff, kAutomatic, kAtInterval };
+ExportMode export_mode(const cluster::Config& config);
+
+// Whether the database at `path` is of the same cluster as `store`, not ahead of it, and has its revisions. Reads a few
+// megabytes at most.
+base::Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const storage::Engine& store);
+
+// The space that deleting an automatic export would free; 0 if it is not worth that.
+uint64_t releasable_export_bytes(const cluster::Config& config, io::Disk& disk);
+// Deletes such an export, because the member needs its room. Returns whether it has.
+bool release_export(const cluster::Config& config, io::Disk& disk);
 
 class MemberDatabase {
  public:
@@ -23,18 +42,15 @@ class MemberDatabase {
 
   // Where to write a new file. The old one stays until the new one is complete.
   DatabaseFile replacement() const;
+  // Fails if a new file of `size` bytes, of which `unwritten` are still to come, would take room that the member needs.
+  base::Status check_room(uint64_t size, uint64_t unwritten) const;
 
-  // For a member that starts with --db-file-interval and whose log ends at `last`: sets aside a file that cannot be a copy of
-  // its data, because the next copy would overwrite it.
-  void set_aside_unless_own(base::NodeId self, base::Index last) const;
-  // Renames the file to db.outdated, replacing an earlier one, and returns whether there was one. An empty database, which a
-  // failed start of Go etcd leaves, is removed instead. Failures are logged.
-  bool set_aside() const;
-  base::Result<StoreHead> outdated_head() const;
-  bool has_outdated() const { return disk_.stat(outdated_path()).ok(); }
-  // Whether Go etcd could still have resumed from db.outdated, because the log has no later snapshot.
-  bool log_reaches_outdated(const std::string& wal_dir) const;
-  std::string outdated_path() const { return path_ + ".outdated"; }
+  // For a member that starts on `store`: afterwards the file, if any, is an export that the next one may overwrite. Failures
+  // are logged.
+  void settle(const storage::Engine& store, ExportMode mode) const;
+  // Both are durable, and succeed if there is no file.
+  base::Status set_aside() const;
+  base::Status remove() const;
 
  private:
   io::Disk& disk_;

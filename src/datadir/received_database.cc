@@ -54,7 +54,7 @@ std::string received_database_path(const std::string& snap_dir, base::Index inde
 }
 
 Status check_room_for_database(io::Disk& disk, const std::string& dir, io::File& file, std::string_view head,
-                               uint64_t store_bytes) {
+                               uint64_t store_bytes, const std::function<bool()>& make_room) {
   const std::optional<uint64_t> size = storage::bolt::database_bytes(head);
   const Result<uint64_t> available = disk.free_bytes(dir);
   if (!size || !available.ok()) return {};
@@ -63,6 +63,7 @@ Status check_room_for_database(io::Disk& disk, const std::string& dir, io::File&
     needed = std::max(needed, 2 * *size - std::min(*size, store_bytes) + kTableMergeBytes);
   }
   if (needed <= *available) return {};
+  if (make_room && make_room()) return check_room_for_database(disk, dir, file, head, store_bytes, nullptr);
   return Status(base::Code::kResourceExhausted, "no space left for the snapshot: it needs " + base::size_text(needed) +
                                                     ", and " + dir + " has " + base::size_text(*available) + " free");
 }

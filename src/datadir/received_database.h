@@ -1,6 +1,7 @@
 // The files of database snapshots received from other members, until they are installed.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -24,9 +25,9 @@ inline constexpr std::string_view kConsumedSuffix = ".installing";
 std::string received_database_path(const std::string& snap_dir, base::Index index);
 // kResourceExhausted if the disk of `dir` cannot take the database that begins with `head`, and what its installation needs
 // beside it. If `file`, which is still empty, cannot have holes, that is a second copy, less the `store_bytes` that are
-// installed already. Ok if either size is unknown.
+// installed already. Ok if either size is unknown. `make_room`, which may be null, returns whether it has freed any.
 base::Status check_room_for_database(io::Disk& disk, const std::string& dir, io::File& file, std::string_view head,
-                                     uint64_t store_bytes);
+                                     uint64_t store_bytes, const std::function<bool()>& make_room = nullptr);
 // Checks that this version can use the database. kFailedPrecondition says why not; other errors come from reading it.
 base::Status check_received_database(io::Disk& disk, const std::string& path);
 // Makes the snapshot in `message` describe the database that came with it. A Go leader that has just restarted may name an

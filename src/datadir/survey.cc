@@ -135,10 +135,10 @@ class Surveyor {
 
  private:
   void read_store(const WaitForLock& wait) {
-    Result<FoundStore> found = find_store(disk_, config_, wait);
+    Result<FoundStore> found = find_store(disk_, config_, wait, &search_);
     // One read that fails must not cost a sound store.
-    if (!found.ok() && storage::is_unreadable(found.status())) found = find_store(disk_, config_, wait);
-    out_.store = {.error = found.status(), .has_folder = disk_.stat(paths_.store()).ok()};
+    if (!found.ok() && storage::is_unreadable(found.status())) found = find_store(disk_, config_, wait, &search_);
+    out_.store = {.error = found.status(), .has_folder = disk_.stat(paths_.store()).ok(), .database = search_.database};
     if (!found.ok()) return;
     files_.store = std::move(*found);
     out_.store.kind = files_.store.kind;
@@ -162,7 +162,9 @@ class Surveyor {
   }
 
   void read_log() {
-    Result<storage::Wal::Read> read = storage::Wal::read_newest(disk_, config_.effective_wal_dir(), wal_options(config_));
+    Result<storage::Wal::Read> read = search_.log
+                                          ? std::move(*search_.log)
+                                          : storage::Wal::read_newest(disk_, config_.effective_wal_dir(), wal_options(config_));
     if (read.ok()) {
       const FoundStore& store = files_.store;
       if (store.kind == FoundStore::Kind::kDatabase && is_unstarted_backup(disk_, paths_.snap(), store.head, read->contents)) {
@@ -275,6 +277,7 @@ class Surveyor {
   io::Disk& disk_;
   Survey& out_;
   SurveyedFiles& files_;
+  StoreSearch search_;
   const cluster::Paths paths_ = config_.paths();
 };
 

@@ -60,8 +60,9 @@ struct Survey {
 
   // The data that a start would use: found_store.h has chosen between the store and member/snap/db.
   struct Store {
-    base::Status error;  // it cannot be opened, is in use, or the choice is in doubt; only `has_folder` is known then
+    base::Status error;  // it cannot be opened, is in use, or the choice is in doubt; only the next two are known then
     bool has_folder = false;
+    DatabaseRole database = DatabaseRole::kNone;
     FoundStore::Kind kind = FoundStore::Kind::kNone;
     std::string path;
     StoreHead head;

@@ -11,6 +11,7 @@
 #include "datadir/data_dir.h"
 #include "datadir/markers.h"
 #include "datadir/member_database.h"
+#include "datadir/repair/set_aside.h"
 #include "datadir/verdict.h"
 #include "io/overlay_disk.h"
 #include "io/tree.h"
@@ -94,9 +95,17 @@ Status upgrade_list_of_copies(const OldFile& list) {
     return is_ahead.status();
   }
   const MemberDatabase database(list.disk, list.config.member_dir());
-  if (is_ahead.ok() && *is_ahead && !database.set_aside())
-    return Status(Code::kUnavailable, "cannot rename " + database.path());
-  return delete_old_file(list);
+  const Status moved = is_ahead.ok() && *is_ahead ? database.set_aside() : Status();
+  return moved.ok() ? delete_old_file(list) : moved;
+}
+
+// Up to release 8, a start renamed member/snap/db to this, whatever it held.
+Status upgrade_outdated_database(const OldFile& file) {
+  io::OverlayDisk unchanged(file.disk);
+  const auto store = storage::LevelDbEngine::open(unchanged, file.config.paths().store());
+  const Result<bool> is_own = store.ok() ? is_earlier_state(file.disk, file.path, **store) : store.status();
+  if (is_own.ok() && *is_own) return delete_old_file(file);
+  return set_aside(file.disk, file.path, file.config.paths().database()).status();
 }
 
 struct UpgradeStep {
@@ -105,10 +114,11 @@ struct UpgradeStep {
   bool (*is_old)(std::string_view text) = nullptr;  // null: the name shows that
 };
 
-constexpr std::array<UpgradeStep, 5> kUpgradeSteps = {{
+constexpr std::array<UpgradeStep, 6> kUpgradeSteps = {{
     {"store/DAMAGED", upgrade_damage_mark},
     {"EXCLUDED", upgrade_exclusion, is_old_exclusion},
     {"DB-COPY", upgrade_list_of_copies},
+    {"snap/db.outdated", upgrade_outdated_database},
     {"store.outdated", delete_old_file},  // a takeover had replaced it, and was about to delete it
     {"index", delete_old_file},           // the saved index, when it was one file
 }};

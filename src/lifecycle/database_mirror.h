@@ -1,5 +1,5 @@
-// --db-file-interval: keeps a complete database at member/snap/db while the member runs, for scripts that look for that file.
-// The store stays the member's data (datadir/member_database.h). Owner: core loop.
+// Keeps a complete database at member/snap/db while the member runs, for tools that look for that file. The store stays the
+// member's data (datadir/member_database.h). Owner: core loop.
 #pragma once
 
 #include <functional>
@@ -11,6 +11,7 @@
 #include "member/engine_commits.h"
 #include "member/environment.h"
 #include "member/maintenance/maintainer.h"
+#include "member/maintenance/pacer.h"
 #include "member/observe/health.h"
 
 namespace lifecycle {
@@ -29,7 +30,7 @@ class DatabaseMirror {
 
   // The core loop must not run after this is destroyed.
   explicit DatabaseMirror(Parts parts);
-  // Renews the file. Runs `done` once there is a readable one, or an attempt to write it has failed.
+  // Runs `done` once there is a readable file, or an attempt to write it has failed.
   void on_caught_up(std::function<void()> done);
   // Runs `done` once a copy that begins from now on is written, or has failed. One call at a time.
   void renew(std::function<void()> done);
@@ -37,15 +38,20 @@ class DatabaseMirror {
  private:
   struct Job;
   void schedule(base::Duration pause);
-  void begin();
+  void inspect();
+  void decide(const base::Result<datadir::StoreHead>& file, uint64_t bytes);
   void step(const std::shared_ptr<Job>& job);
-  void finish(const base::Status& status);
+  void finish(const base::Status& status, uint64_t written_bytes = 0);
+  bool is_awaited() const { return on_present_ != nullptr || on_renewed_ != nullptr; }
+  base::Instant now() const { return parts_.environment.loop.clock().now(); }
 
   const Parts parts_;
   const datadir::MemberDatabase database_;
-  base::Index written_;
-  bool is_due_ = false;                   // the next copy does not wait for the interval
-  base::TimerId timer_ = base::kNoTimer;  // none while a copy is written
+  const bool is_automatic_;
+  member::Pacer pacer_;
+  base::Instant current_at_;              // when the file had all data
+  bool is_due_ = false;                   // the next copy does not wait for its turn
+  base::TimerId timer_ = base::kNoTimer;  // none while the file is inspected or written
   std::function<void()> on_present_, on_renewed_;
 };
 

@@ -38,6 +38,7 @@ class LeaderSnapshot final : private peer::Events {
   bool serve(const std::shared_ptr<rpc::HttpCall>& call) { return port_.serve(call); }
   // No other snapshot is requested until discard().
   const std::optional<Received>& received() const { return received_; }
+  void set_make_room(std::function<bool()> make_room) { receiver_.set_make_room(std::move(make_room)); }
   bool is_on_its_way() const { return received_.has_value() || receiver_.is_receiving(); }
   void discard() { received_.reset(); }
 

@@ -11,6 +11,7 @@ namespace {
 
 using base::Code;
 using base::Status;
+using datadir::DatabaseRole;
 using datadir::Survey;
 using LogState = Survey::Log::State;
 using SnapFolder = Survey::SnapFolder;
@@ -161,7 +162,7 @@ class Planner {
   bool is_store_at_fault(const Status& error) const {
     if (!store_.error.ok()) return store_.has_folder && storage::is_unreadable(store_.error);
     if (!survey_.marks.store.divergence && error.code() != Code::kDataLoss) return false;
-    if (store_.kind != StoreKind::kDatabase) return true;
+    if (store_.kind != StoreKind::kDatabase || store_.database == DatabaseRole::kExport) return true;
     // The errors of a takeover are for the operator.
     const bool is_behind = store_.head.is_installing || store_.head.index < log_.start;
     return is_behind && (!log_.is_shortened || config_.unsafe_no_fsync);
@@ -172,8 +173,9 @@ class Planner {
     const std::optional<std::string>& divergence = survey_.marks.store.divergence;
     // A forced start says that the peers are gone.
     const bool has_peers = !log_.peers.empty() && !config_.force_new_cluster;
-    // The own log would repeat a divergence. Nor does it help a store that fails to open after a repair.
-    const bool has_own_log = !divergence && !attempts_.has_replaced_store;
+    // The own log would repeat a divergence, and need not repeat Go's results. Nor does it help a store that fails to open
+    // after a repair.
+    const bool has_own_log = !divergence && store_.database != DatabaseRole::kLostResults && !attempts_.has_replaced_store;
     if (!has_peers && !has_own_log) return std::nullopt;
     const int repairs_first = error.cause() == base::Cause::kIoError ? kRepairsBeforeRebuildForIoError : has_peers ? 1 : 0;
     return continue_repair({.cause = divergence.value_or(datadir::cause_of(error)),
@@ -185,7 +187,8 @@ class Planner {
                             .has_diverged = divergence.has_value(),
                             .lineage = survey_.lineage,
                             .last_index = log_.last_index,
-                            .may_use_own_log = has_own_log && attempts_.repairs_given_up >= repairs_first});
+                            .may_use_own_log = has_own_log && attempts_.repairs_given_up >= repairs_first,
+                            .database = store_.database});
   }
 
   // nullopt: nothing is left to try.

@@ -44,6 +44,7 @@ class Prediction final : public Shell {
   void replace_store(const action::ReplaceStore& replace, const Done& done) override {
     runs_ = false;
     if (replace.plan.has_diverged) return end("needs another member, because its store has diverged", done);
+    if (!replace.plan.trusts_own_files()) return end("needs another member: " + replace.plan.cause, done);
     const base::Status repaired = datadir::repair_store_in_place(config_, trial_).status();
     if (repaired.ok()) return end("repairs the store from its own log if no other member can, and nothing is lost", done);
     if (lacks_only_values_ && replace.plan.peers.empty()) {
@@ -52,6 +53,9 @@ class Prediction final : public Shell {
           "instead, it needs `etcdutl salvage`: " +
               replace.plan.cause,
           done);
+    }
+    if (replace.plan.database == datadir::DatabaseRole::kWholeExport) {
+      return end("rebuilds the store from member/snap/db if no other member can repair it, and nothing is lost", done);
     }
     end("needs another member with a sound store, or else `etcdutl salvage`: " + replace.plan.cause, done);
   }

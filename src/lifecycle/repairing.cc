@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "cluster/paths.h"
+#include "datadir/member_database.h"
 #include "datadir/repair/past_repairs.h"
 #include "datadir/verdict.h"
 #include "lifecycle/leader_snapshot.h"
@@ -136,6 +137,7 @@ void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (plan_.peers.empty() && plan_.may_use_own_log) base::log::warn(kRepairFailed, {{"error", result.error}});
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) {
     leader_ = std::make_unique<LeaderSnapshotSource>(context_, runtime_, plan_);
+    leader_->snapshot.set_make_room([this] { return datadir::release_export(context_.config, runtime_.disk()); });
   }
   const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
   context_.probes.set_outage(outage());
@@ -171,6 +173,10 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   Standby standby(context);
   Runtime& runtime = standby.runtime();
   const cluster::Paths paths = context.config.paths();
+  // Go etcd does not know the mark, and would serve the export. It has nothing that the store lacks.
+  if (const base::Status removed = datadir::MemberDatabase(runtime.disk(), paths.member).remove(); !removed.ok()) {
+    base::log::warn("cannot remove the database file of a diverged store", {{"error", removed}});
+  }
   // A mark that is there already is durable once its directory is. Writing it again would need space.
   if (runtime.disk().stat(paths.diverged()).ok() && runtime.disk().sync_dir(paths.store()).ok()) return event::Done();
   datadir::Verdict mark(runtime.disk(), runtime.loop(), paths.diverged());

@@ -9,6 +9,7 @@
 #include "datadir/member_database.h"
 #include "io/real_disk.h"
 #include "lifecycle/directory_claim.h"
+#include "lifecycle/export_limits.h"
 #include "lifecycle/life.h"
 #include "lifecycle/ports.h"
 #include "lifecycle/probes.h"
@@ -51,8 +52,7 @@ class Runner final : public Shell {
   Failure hold_clients();
   Event serve();
   bool close();
-  bool needs_database();
-  void write_database_for_downgrade();
+  void renew_database(bool may_be_downgraded);
 
   cluster::Config config_;
   const Observer& observer_;
@@ -198,7 +198,7 @@ Event Runner::serve() {
   const bool is_stopped = std::holds_alternative<event::Stopped>(result);
   const bool may_be_downgraded = is_stopped && service_->may_be_downgraded();
   if (close()) {
-    if (may_be_downgraded || (is_stopped && needs_database())) write_database_for_downgrade();
+    if (is_stopped) renew_database(may_be_downgraded);
     return result;
   }
   if (context_.stop.stop_requested() || std::holds_alternative<event::Removed>(result)) return event::Stopped();
@@ -216,16 +216,16 @@ bool Runner::close() {
   return false;
 }
 
-// Shortly after a takeover, Go etcd could have resumed from its own file. A stop keeps that way back without a flag.
-bool Runner::needs_database() {
-  return config_.hold_cluster_version || config_.db_file_interval.count() > 0 ||
-         datadir::MemberDatabase(disk_, config_.member_dir()).log_reaches_outdated(config_.effective_wal_dir());
-}
-
-// Writes the store as a bbolt database, so that an older etcd can be started on the same directory.
-void Runner::write_database_for_downgrade() {
-  const auto member = offline::StoppedMember::open(disk_, config_.data_dir, [] { return false; }, config_.wal_dir);
-  const base::Status written = member.ok() ? (*member)->leave_database() : member.status();
+// Go etcd starts on the directory after this. A member that keeps the way back open takes all the time and room that it needs.
+void Runner::renew_database(bool may_be_downgraded) {
+  const datadir::ExportMode mode = datadir::export_mode(config_);
+  const bool is_required = may_be_downgraded || config_.hold_cluster_version || mode == datadir::ExportMode::kAtInterval;
+  const datadir::WriteCheck limit = limit_export_at_stop(clock_, datadir::MemberDatabase(disk_, config_.member_dir()));
+  if (!is_required && (mode == datadir::ExportMode::kOff || datadir::is_database_current(disk_, config_.member_dir()))) return;
+  // Opening the store for writing would hide that this run has written to it (storage/leveldb/left_over.h).
+  const auto member = offline::StoppedMember::open_read_only(disk_, config_.data_dir, [] { return false; }, config_.wal_dir);
+  const base::Status written =
+      member.ok() ? (*member)->leave_database(nullptr, is_required ? nullptr : limit) : member.status();
   if (!written.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", written}});
 }
 

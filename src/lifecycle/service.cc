@@ -241,6 +241,7 @@ void Service::open_frontends() {
   const auto step = [this](raft::Message message) { return node_->components().driver.step_snapshot(std::move(message)); };
   receiver_ = std::make_unique<member::SnapshotReceiver>(home, all.environment, config_.snap_dir(), link_->transport(), step,
                                                          [this] { return node_->db_size_in_use_bytes(); });
+  receiver_->set_make_room([this] { return datadir::release_export(config_, runtime_.disk()); });
   if (config_.is_auto()) auto_member_ = make_auto_member(*node_);
   peer_port_ = std::make_unique<web::PeerPort>(runtime_.clock(), link_->transport(), receiver_.get(), auto_member_.get());
   peer_guard_ = std::make_unique<web::PeerGuard>(all);
@@ -306,7 +307,7 @@ void Service::start() {
   }
   recorder_->start();
   node_->set_on_removed([this] { on_removed(); });
-  if (config_.db_file_interval.count() > 0) {
+  if (datadir::export_mode(config_) != datadir::ExportMode::kOff) {
     database_mirror_ = std::make_unique<DatabaseMirror>(database_mirror_parts(*node_));
     node_->components().defragmenter.set_renew_database(std::bind_front(&DatabaseMirror::renew, database_mirror_.get()));
   }

@@ -129,7 +129,7 @@ class Service {
   std::unique_ptr<member::ActivityRecorder> recorder_;
   std::unique_ptr<web::ActivityPages> activity_pages_;
   std::optional<FileWatch> file_watch_;
-  std::unique_ptr<DatabaseMirror> database_mirror_;  // null without --db-file-interval
+  std::unique_ptr<DatabaseMirror> database_mirror_;  // null with --db-file-interval=0
   std::optional<base::FatalHandler> fatal_handler_;
 
   bool had_log_ = false;  // before it was opened

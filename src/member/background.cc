@@ -85,7 +85,6 @@ void Background::create_maintenance(const datadir::DataDir& data) {
       .environment = parts_.environment,
       .membership = parts_.membership,
       .store = *parts_.store,
-      .engine = parts_.engine,
       .consensus = parts_.consensus,
       .maintainer = *maintainer,
       .is_sound =
@@ -161,7 +160,7 @@ void Background::create_repair(const datadir::DataDir& data) {
       .keys = *parts_.store,
       .store = data.store,
       .saved_index = [this] { return parts_.driver->saved(); },
-      .has_room_for_copy = [this] { return quota->disk().has_room_for(parts_.db_size_in_use_bytes()); },
+      .has_room_for_copy = [this] { return quota->disk().has_room_for_copy(parts_.db_size_in_use_bytes()); },
       .rebuild_index = std::bind_front(&IndexKeeper::rebuild, index.get()),
       .take_snapshot = [this](base::Index at) { parts_.driver->force_snapshot(at); },
       .restart_wal = [this](std::function<void()> done) { parts_.driver->restart_wal(std::move(done)); },

@@ -224,9 +224,8 @@ void Node::start(std::function<void()> on_ready) {
   environment_.metrics.set_server_id(base::hex(id().value()));
   set_alarm_gauges(alarms_, metrics(), true);
   const datadir::MemberDatabase database(environment_.files, config_.member_dir());
-  if (config_.db_file_interval.count() > 0) {
-    database.set_aside_unless_own(id(), driver_->log().last_index());
-  } else if (database.set_aside() && driver_->log().first_index() > Index(1)) {
+  database.settle(*engine_, datadir::export_mode(config_));
+  if (!environment_.files.stat(database.path()).ok() && driver_->log().first_index() > Index(1)) {
     // Without a database, an older etcd can start only on a log that begins at the first entry.
     datadir::guard_before_snapshot(environment_.files, config_, membership_);
   }

@@ -141,7 +141,6 @@ Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>&
 
 Status StoppedMember::try_open(const datadir::FoundStore& found, io::OpenMode mode) {
   if (found.kind != datadir::FoundStore::Kind::kOurs) return lock_database(mode);
-  is_behind_database_ = found.is_behind_database;
   auto engine = storage::LevelDbEngine::open(overlay_disk_ != nullptr ? *overlay_disk_ : disk_, found.path);
   if (engine.ok()) engine_ = std::move(*engine);
   return engine.status();
@@ -280,8 +279,6 @@ Status StoppedMember::rewrite_store(const datadir::Progress& progress) {
 // The files beside the store that may hold compacted keys and values. REQUIRES: all of the store could be read.
 Status StoppedMember::erase_copies() {
   const cluster::Config config = datadir::config_of_directory(data_dir_, wal_dir_);
-  const Result<datadir::StoreHead> head = datadir::read_store_head(*engine_);
-  if (!head.ok()) return head.status();
   // A write without the seal ends the chain of the saved index. The next start reads the keys from the store.
   Status done = engine_->write(storage::WriteBatch(), /*sync=*/true);
   const Result<std::vector<std::string>> names = disk_.list(config.member_dir());
@@ -294,16 +291,13 @@ Status StoppedMember::erase_copies() {
   const datadir::Marks marks = datadir::Markers(disk_, config.member_dir()).read();
   const bool is_trusted =
       marks.error.ok() && !marks.store.is_copy && !marks.store.dispute && !marks.store.divergence && entries_not_applied().ok();
-  if (const datadir::MemberDatabase database = member_database();
-      done.ok() && is_trusted && datadir::is_earlier_state(database.head(), *head)) {
-    const Result<bool> is_own = datadir::has_earlier_rows(disk_, database.path(), *engine_);
-    if (is_own.ok() && *is_own) {
-      done = save(database.replacement(), nullptr);
-    } else {
-      base::log::warn("keeping a database that may be of another history", {{"path", database.path()}, base::log::shown()});
-    }
+  if (done.ok() && is_trusted) {
+    const datadir::MemberDatabase database = member_database();
+    const bool had_database = disk_.stat(database.path()).ok();
+    database.settle(*engine_, datadir::ExportMode::kAutomatic);
+    if (had_database) done = save(database.replacement(), nullptr);
   }
-  if (done.ok() && is_trusted) done = datadir::remove_copies(disk_, datadir::find_own_copies(config, disk_, *head, *engine_));
+  if (done.ok() && is_trusted) done = datadir::remove_copies(disk_, datadir::find_own_copies(config, disk_));
   for (const datadir::OldData& kept : datadir::find_old_data(config, disk_)) {
     const std::string size = base::size_text(kept.bytes);
     base::log::warn("keeping old data, which may hold deleted values",
@@ -317,7 +311,7 @@ Status StoppedMember::save_snapshot(const std::string& path, const datadir::Prog
   return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
 }
 
-Status StoppedMember::leave_database(const datadir::Progress& progress) {
+Status StoppedMember::leave_database(const datadir::Progress& progress, const datadir::WriteCheck& check) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
@@ -327,10 +321,10 @@ Status StoppedMember::leave_database(const datadir::Progress& progress) {
       return Status(Code::kFailedPrecondition, "the store must not be served (" + *mark +
                                                    "): start this member and let it repair itself, or replace the member");
     }
-    if (is_behind_database_ && !member_database().set_aside()) {
-      return Status(Code::kUnavailable, "cannot rename " + database_path());
-    }
-    if (Status saved = save(member_database().replacement(), progress); !saved.ok()) return saved;
+    member_database().settle(*engine_, datadir::ExportMode::kAutomatic);
+    datadir::DatabaseFile file = member_database().replacement();
+    file.check = check;
+    if (Status saved = save(file, progress); !saved.ok()) return saved;
     if (Status taken = snapshot_after_downgrade(disk_, *engine_, wal_dir_, snap_dir); !taken.ok()) return taken;
     base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
   }
@@ -361,7 +355,6 @@ Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied() cons
   store.kind = is_database() ? datadir::FoundStore::Kind::kDatabase : datadir::FoundStore::Kind::kOurs;
   store.path = is_database() ? database_path() : cluster::Paths::in(data_dir_).store();
   store.head = std::move(*head);
-  store.is_behind_database = is_behind_database_;
   std::vector<storage::WalEntry> entries;
   io::OverlayDisk overlay(disk_);
   const Status read = datadir::visit_log(config, overlay, [&](const storage::WalContents& log) {

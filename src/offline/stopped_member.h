@@ -30,7 +30,7 @@ class StoppedMember {
   // `wal_dir`: empty for member/wal. The log decides if there are both kinds of store.
   static base::Result<std::unique_ptr<StoppedMember>> open(io::Disk& disk, const std::string& data_dir,
                                                            const std::function<bool()>& wait, const std::string& wal_dir = "");
-  // The same with shared locks, and without changing any file. Only the functions that read may be called.
+  // The same with shared locks, and without changing any file. Only leave_database() and the functions that read may be called.
   static base::Result<std::unique_ptr<StoppedMember>> open_read_only(io::Disk& disk, const std::string& data_dir,
                                                                      const std::function<bool()>& wait,
                                                                      const std::string& wal_dir = "");
@@ -54,8 +54,9 @@ class StoppedMember {
   // only the applied entries. kFailedPrecondition: a snapshot installation is unfinished.
   base::Status save_snapshot(const std::string& path, const datadir::Progress& progress = nullptr);
   // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
-  // Writes nothing if the store already is such a database. A file that is ahead of the store is set aside. Errors as above.
-  base::Status leave_database(const datadir::Progress& progress = nullptr);
+  // Writes nothing if the store already is such a database. A file of another history is set aside. Errors as above, and those
+  // of `check`.
+  base::Status leave_database(const datadir::Progress& progress = nullptr, const datadir::WriteCheck& check = nullptr);
   // The entries that the store has not applied, committed or not. kNotFound: there is no log.
   // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
   base::Result<std::vector<storage::WalEntry>> entries_not_applied() const;
@@ -90,7 +91,6 @@ class StoppedMember {
   std::unique_ptr<io::Disk> overlay_disk_;
   std::shared_ptr<storage::LevelDbEngine> engine_;
   std::shared_ptr<storage::Engine> below_overlay_, overlay_;
-  bool is_behind_database_ = false;  // as in FoundStore
   // Null unless is_database(). What Go etcd locks: its database, and the newest segment of a WAL in the default place.
   std::unique_ptr<io::File> database_lock_, log_lock_;
 };

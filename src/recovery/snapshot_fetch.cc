@@ -36,7 +36,7 @@ constexpr size_t kErrorBodyBytesMax = 512;
 // Writes a snapshot file without its trailing digest, and verifies that digest. The file is not synced: no start relies on it.
 class Download {
  public:
-  Download(io::Disk& disk, std::string path) : disk_(disk), path_(std::move(path)) {}
+  Download(io::Disk& disk, const SnapshotRequest& request) : disk_(disk), path_(request.path), make_room_(request.make_room) {}
 
   Status add(std::string_view bytes) {
     buffer_ += bytes;
@@ -54,7 +54,8 @@ class Download {
     if (file_ == nullptr) {
       Result<std::unique_ptr<io::File>> file = disk_.open(path_, io::OpenMode::kTruncate);
       if (!file.ok()) return file.status();
-      if (Status room = datadir::check_room_for_database(disk_, io::parent(path_), **file, buffer_, 0); !room.ok()) return room;
+      if (Status room = datadir::check_room_for_database(disk_, io::parent(path_), **file, buffer_, 0, make_room_); !room.ok())
+        return room;
       file_ = std::move(*file);
     }
     const std::string_view bytes(buffer_.data(), buffer_.size() - datadir::kSnapshotDigestBytes);
@@ -67,6 +68,7 @@ class Download {
 
   io::Disk& disk_;
   const std::string path_;
+  const std::function<bool()> make_room_;
   std::unique_ptr<io::File> file_;
   datadir::Sha256 digest_;
   std::string buffer_;  // its last bytes may be the digest
@@ -139,7 +141,7 @@ RepairResult fetch_from_peer_port(io::Disk& disk, const peer::DialOptions& dial_
   net::TimerQueue timers(loop, clock);
   const std::unique_ptr<peer::Dialer> dialer = peer::make_dialer(loop, dial_options);
   peer::HttpClient client(*dialer, timers);
-  Download download(disk, request.path);
+  Download download(disk, request);
   return net::run_blocking(loop, "repair", read_snapshot_and_close(&client, &timers, url, proof, &request, &download));
 }
 
@@ -186,7 +188,7 @@ Result<Term> fetch_from_client_port(io::Disk& disk, const std::string& url, clie
   if (!client.ok()) return client.status();
   if (Result<Term> term = term_of_healthy_member(**client, clock, request.plan.cluster_id); !term.ok()) return term;
   base::log::info("fetching a snapshot for the repair", {{"address", url}});
-  Download download(disk, request.path);
+  Download download(disk, request);
   const auto on_message = [&download](const std::string& message) {
     etcdserverpb::SnapshotResponse response;
     return response.ParseFromString(message) ? download.add(response.blob()) : Status(Code::kInternal, "malformed response");

@@ -34,6 +34,8 @@ using base::Status;
 using base::Term;
 using Outcome = RepairResult::Outcome;
 
+constexpr const char* kExportSource = "member/snap/db";
+
 Status unusable_snapshot(std::string why) { return Status(Code::kFailedPrecondition, std::move(why)); }
 
 // nullopt: the log does not hold that entry.
@@ -59,7 +61,8 @@ class StoreReplacement {
       : config_(config), disk_(disk), clock_(clock), plan_(plan) {}
 
   RepairResult from_peer(const cluster::Member& peer, const std::string& name, Index applied_min, const FetchSnapshot& fetch) {
-    RepairResult done = fetch({plan_, peer, applied_min, fetched_});
+    const auto make_room = [this] { return datadir::release_export(config_, disk_); };
+    RepairResult done = fetch({plan_, peer, applied_min, fetched_, make_room});
     if (done.ok()) done = install(done.peer_term, "member " + name);
     // The disk may be full.
     (void)disk_.unlink(fetched_);
@@ -77,10 +80,24 @@ class StoreReplacement {
     return done;
   }
 
+  Status from_export() {
+    VERIFY(plan_.trusts_own_files());
+    const datadir::MemberDatabase file(disk_, config_.member_dir());
+    const Result<datadir::StoreHead> head = file.head();
+    Status done = head.ok() ? datadir::import_next_store(config_, disk_, file.path()).status() : head.status();
+    // The old store may have been a copy, or in dispute.
+    if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
+    if (done.ok()) done = lock_old_store();
+    if (done.ok()) done = record(kExportSource);
+    if (done.ok()) done = put_in_place(datadir::NewStore::kImported);
+    if (done.ok()) finish(kExportSource, head->index);
+    return done;
+  }
+
   // Applies the log from its first entry. Only beside a running Go member that cannot give a snapshot: a replay need not
   // repeat the results of the first time, and only a comparison with a peer shows that.
   Status from_own_log() {
-    VERIFY(!plan_.has_diverged);
+    VERIFY(plan_.trusts_own_files());
     const Result<storage::Wal::Read> log = storage::Wal::read_newest(disk_, wal_dir_, datadir::wal_options(config_));
     if (!log.ok()) return log.status();
     // The start applies what follows the newest snapshot. Without one, that is all, and it needs no store.
@@ -212,9 +229,10 @@ class StoreReplacement {
 
   Status put_in_place(datadir::NewStore next) {
     VERIFY(stage_ == Stage::kRecorded);
-    // A copy of the old store may share its fault, and a start that finds no store would import it.
-    const datadir::MemberDatabase copy(disk_, config_.member_dir());
-    if (disk_.stat(copy.path()).ok() && !copy.set_aside()) return Status(Code::kUnavailable, "cannot rename " + copy.path());
+    // The database may hold wrong data too, and a start that finds no store would import it.
+    if (!plan_.trusts_own_files() || next == datadir::NewStore::kNone) {
+      if (Status moved = datadir::MemberDatabase(disk_, config_.member_dir()).set_aside(); !moved.ok()) return moved;
+    }
     const Result<std::string> aside = datadir::replace_store(config_, disk_, datadir::OldStore::kDamaged, next);
     if (aside.ok() && !aside->empty()) base::log::info("set the damaged store aside", {{"path", *aside}, base::log::shown()});
     return aside.status();
@@ -270,8 +288,10 @@ RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const b
   }
   // Go members may have applied an entry differently than we do, and a replay would repeat that divergence.
   const bool will_be_compared = has_running_peer || has_unconfirmed_peer;
-  if ((will_be_compared || plan.may_use_own_log) && !plan.has_diverged) {
+  if ((will_be_compared || plan.may_use_own_log) && plan.trusts_own_files()) {
     Status done = StoreReplacement(config, disk, clock, plan).in_place();
+    if (!done.ok() && plan.database == datadir::DatabaseRole::kWholeExport)
+      done = StoreReplacement(config, disk, clock, plan).from_export();
     if (!done.ok() && will_be_compared) done = StoreReplacement(config, disk, clock, plan).from_own_log();
     if (done.ok()) return done;
     reasons += (reasons.empty() ? "" : "; ") + std::string(datadir::kOwnLogSource) + ": " + datadir::cause_of(done);

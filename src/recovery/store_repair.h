@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "cluster/config.h"
 #include "cluster/membership.h"
+#include "datadir/found_store.h"
 #include "datadir/lineage.h"
 #include "datadir/locked_file.h"
 #include "io/disk.h"
@@ -37,6 +38,10 @@ struct RepairPlan {
   datadir::Lineage lineage = {};
   base::Index last_index{};
   bool may_use_own_log = false;  // for the damaged parts, also without a running peer
+  datadir::DatabaseRole database = datadir::DatabaseRole::kNone;
+
+  // Otherwise only a peer has the right data.
+  bool trusts_own_files() const { return !has_diverged && database != datadir::DatabaseRole::kLostResults; }
 };
 
 // The result of fetching a snapshot, or of a whole attempt to repair.
@@ -63,8 +68,9 @@ struct RepairResult {
 struct SnapshotRequest {
   const RepairPlan& plan;
   const cluster::Member& peer;
-  base::Index applied_min;  // an older database is useless
-  std::string path;         // where to write it
+  base::Index applied_min;                    // an older database is useless
+  std::string path;                           // where to write it
+  std::function<bool()> make_room = nullptr;  // as for datadir::check_room_for_database()
 };
 using FetchSnapshot = std::function<RepairResult(const SnapshotRequest&)>;
 

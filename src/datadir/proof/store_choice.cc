@@ -52,7 +52,8 @@ StoreChoice choose_store(const StoreFacts& facts) {
   if (facts.store == Store::kDamaged || facts.store == Store::kUnreadable || facts.store == Store::kAheadOfLog) {
     if (!is_whole_replacement(facts)) return StoreChoice::kStore;
     if (facts.store == Store::kUnreadable) return StoreChoice::kRefuseUnreadable;
-  } else if (facts.store != Store::kMisfit && facts.database == StoreFacts::Database::kBeforeSnapshot) {
+  } else if (facts.store != Store::kMisfit && facts.database == StoreFacts::Database::kBeforeSnapshot &&
+             !was_served_later(facts)) {
     return StoreChoice::kStore;
   }
   if (facts.store == Store::kProven && !was_served_later(facts)) return StoreChoice::kStore;

@@ -1,21 +1,15 @@
 #include "datadir/repair/old_data.h"
 
-#include <algorithm>
 #include <map>
 
 #include "base/log.h"
-#include "datadir/member_database.h"
 #include "datadir/proof/log_match.h"
 #include "datadir/repair/set_aside.h"
+#include "datadir/store_head.h"
 #include "io/overlay_disk.h"
 #include "io/tree.h"
-#include "mvcc/index/store_image.h"
-#include "mvcc/revision.h"
-#include "storage/backend.h"
-#include "storage/bolt/database_engine.h"
 #include "storage/leveldb/left_over.h"
 #include "storage/leveldb/leveldb_engine.h"
-#include "storage/row_pairs.h"
 
 namespace datadir {
 namespace {
@@ -53,41 +47,7 @@ bool is_store_of_log(io::Disk& disk, const std::string& dir, const std::string& 
 
 }  // namespace
 
-StoreHead head_of_member(base::NodeId self, base::Index applied) {
-  StoreHead head;
-  head.index = applied;
-  head.members = {self};
-  return head;
-}
-
-bool is_earlier_state(const Result<StoreHead>& database, const StoreHead& store) {
-  return database.ok() && database->index <= store.index &&
-         std::ranges::any_of(store.members, [&database](base::NodeId id) { return database->members.contains(id); });
-}
-
-Result<bool> has_earlier_rows(io::Disk& disk, const std::string& database, const storage::Engine& store) {
-  const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk, database);
-  if (!file.ok()) return file.status();
-  int64_t newest_erased = 0;
-  bool has_ended = false, agrees = true;
-  const auto compare = [&](const storage::RowPair& row) {
-    const mvcc::ParsedRowKey key = mvcc::parse_row_key(row.key).value_or(mvcc::ParsedRowKey());
-    if (!row.first) {
-      has_ended = has_ended || !key.tombstone;  // Releases differ in the tombstones that a compaction keeps.
-      return true;
-    }
-    if (!row.second) newest_erased = key.revision.main;
-    return agrees = !has_ended && (!row.second || *row.first == *row.second);
-  };
-  Status read = storage::for_each_row_pair(**file, store, storage::Bucket::kKey, compare);
-  // Last, because the member may have compacted meanwhile.
-  mvcc::StoreImage image;
-  if (read.ok()) read = mvcc::read_compactions(storage::View({}, store, store.snapshot()), &image);
-  if (!read.ok()) return read;
-  return agrees && newest_erased <= std::max<int64_t>(image.compact_revision(), 0);
-}
-
-std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk, const StoreHead* store) {
+std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk) {
   std::map<std::string, uint64_t> found;
   const auto add = [&](const std::string& dir, std::string_view part) {
     for (const std::string& path : paths_with(disk, dir, part)) found[path] = io::tree_bytes(disk, path);
@@ -104,17 +64,13 @@ std::vector<OldData> find_old_data(const cluster::Config& config, io::Disk& disk
   add(config.effective_wal_dir(), storage::kWalDamagedName);
   add_by_suffix(config.effective_wal_dir(), std::string(".wal") + kSetAsideInfix);
   add_by_suffix(config.paths().store(), storage::kLeftOverInfix);
-  const MemberDatabase database(disk, config.member_dir());
-  if (database.has_outdated() && (store == nullptr || !is_earlier_state(database.outdated_head(), *store)))
-    found[database.outdated_path()] = io::tree_bytes(disk, database.outdated_path());
   std::vector<OldData> all;
   all.reserve(found.size());
   for (const auto& [path, bytes] : found) all.push_back({path, bytes});
   return all;
 }
 
-std::vector<std::string> find_own_copies(const cluster::Config& config, io::Disk& disk, const StoreHead& store,
-                                         const storage::Engine& rows) {
+std::vector<std::string> find_own_copies(const cluster::Config& config, io::Disk& disk) {
   const std::string wal_dir = config.effective_wal_dir();
   const cluster::Paths paths = config.paths();
   std::vector<std::string> copies = paths_with(disk, config.snap_dir(), ".snap.broken");
@@ -127,20 +83,6 @@ std::vector<std::string> find_own_copies(const cluster::Config& config, io::Disk
   for (const std::string& path : paths_with(disk, wal_dir, kSetAsideInfix)) {
     if (is_numbered_copy(io::base_name(path), storage::kWalDamagedName)) copies.push_back(path);
   }
-  const MemberDatabase database(disk, config.member_dir());
-  if (!is_earlier_state(database.outdated_head(), store)) return copies;
-  const std::string outdated = database.outdated_path();
-  const Result<bool> is_own = has_earlier_rows(disk, outdated, rows);
-  if (is_own.ok() && *is_own) {
-    copies.push_back(outdated);
-    return copies;
-  }
-  // The new name records the finding, because a later compaction may erase the rows that show it.
-  const Result<std::string> aside = is_own.ok() ? set_aside(disk, outdated) : is_own.status();
-  base::log::warn("keeping a database that may be of another history",
-                  {{"path", aside.ok() ? *aside : outdated},
-                   {"reason", aside.ok() ? "its rows differ from the store's" : std::string(aside.status().text())},
-                   base::log::shown()});
   return copies;
 }
 

@@ -1,6 +1,6 @@
 // Makes etcd 3.5 and 3.6 stop with instructions, instead of a panic, when started on a directory without a current database.
 //
-// We write member/snap/db only at a clean stop or in `etcdutl migrate`. After a crash it is missing or older than the log's
+// member/snap/db is current only after a clean stop or `etcdutl migrate`. After a crash it may be older than the log's
 // snapshot, and they panic. At its start each deletes member/snap/db.tmp*, and exits with the file's name if that fails. The
 // guard is therefore a non-empty directory of such a name that spells out the missing step. etcd 3.7 ignores it.
 // Blocking, but it writes only when the guard appears or goes. Failures are logged: the guard protects no data.

@@ -29,14 +29,13 @@ void CopyRemover::run(std::function<void()> done) {
   attempts_ = 0;
   pause_ = base::Duration(0);
   const auto found = std::make_shared<std::vector<std::string>>();
-  const datadir::StoreHead store = datadir::head_of_member(membership_.self(), parts_.consensus.applied_index());
-  environment_.helper.submit([found, store, &config = parts_.config, &engine = parts_.engine,
-                              &disk = environment_.files] { *found = datadir::find_own_copies(config, disk, store, engine); },
-                             [this, found, run = ++runs_] {
-                               if (!is_current(run)) return;
-                               copies_ = std::move(*found);
-                               copies_.empty() ? report() : compare(run);
-                             });
+  environment_.helper.submit(
+      [found, &config = parts_.config, &disk = environment_.files] { *found = datadir::find_own_copies(config, disk); },
+      [this, found, run = ++runs_] {
+        if (!is_current(run)) return;
+        copies_ = std::move(*found);
+        copies_.empty() ? report() : compare(run);
+      });
 }
 
 void CopyRemover::compare(uint64_t run) {

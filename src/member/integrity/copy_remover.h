@@ -13,7 +13,6 @@
 #include "member/consensus.h"
 #include "member/environment.h"
 #include "member/maintenance/maintainer.h"
-#include "storage/engine.h"
 
 namespace member {
 
@@ -24,7 +23,6 @@ class CopyRemover {
     const Environment& environment;
     const cluster::Membership& membership;
     const mvcc::Store& store;
-    const storage::Engine& engine;
     const Consensus& consensus;
     Maintainer& maintainer;
     // No damage and no difference from another member is known.

@@ -276,7 +276,7 @@ MemberState state_in_memory(const Components& parts) {
 }
 
 // Blocks. Reads only what never changes while the member runs, so any thread may call it.
-MemberState state_on_disk(const cluster::Config& config, const Environment& environment, const datadir::StoreHead& store) {
+MemberState state_on_disk(const cluster::Config& config, const Environment& environment) {
   MemberState state;
   const auto check_certificate_files = [&state](const std::string& side, const net::TlsPolicy* policy) {
     if (policy == nullptr) return;
@@ -292,7 +292,7 @@ MemberState state_on_disk(const cluster::Config& config, const Environment& envi
   for (const std::string& other : datadir::find_other_data(environment.files, config.data_dir, config.name)) {
     state.add_other_data_dirs(printable(other));
   }
-  for (const datadir::OldData& old : datadir::find_old_data(config, environment.files, &store)) {
+  for (const datadir::OldData& old : datadir::find_old_data(config, environment.files)) {
     browsepb::OldData& added = *state.mutable_repair()->add_old_data();
     added.set_path(printable(old.path));
     added.set_bytes(old.bytes);
@@ -325,11 +325,8 @@ class LocalStateReader : public std::enable_shared_from_this<LocalStateReader> {
     const auto self = shared_from_this();
     const auto files = std::make_shared<MemberState>();
     state_.set_files_unchecked(true);
-    const datadir::StoreHead store = datadir::head_of_member(parts_.membership.self(), parts_.consensus.applied_index());
     parts_.environment.helper.submit(
-        [files, store, &config = parts_.config, &environment = parts_.environment] {
-          *files = state_on_disk(config, environment, store);
-        },
+        [files, &config = parts_.config, &environment = parts_.environment] { *files = state_on_disk(config, environment); },
         [self, files] {
           self->state_.MergeFrom(*files);
           self->state_.set_files_unchecked(false);

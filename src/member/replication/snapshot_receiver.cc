@@ -220,7 +220,8 @@ asio::awaitable<Status> SnapshotReceiver::save(Reception& reception) {
     if (!done.ok() || reception.held.empty()) continue;
     const std::string bytes = std::exchange(reception.held, std::string());
     work = [&] {
-      if (reception.bytes == 0) done = datadir::check_room_for_database(disk, snap_dir_, *reception.file, bytes, store_bytes);
+      if (reception.bytes == 0)
+        done = datadir::check_room_for_database(disk, snap_dir_, *reception.file, bytes, store_bytes, make_room_);
       if (done.ok()) done = reception.file->write_at(reception.bytes, bytes);
       // The WAL shares the disk, and its syncs would wait behind one large sync at the end.
       const bool ends_slice = (reception.bytes + bytes.size()) / kReceiveSyncBytes > reception.bytes / kReceiveSyncBytes;

@@ -31,6 +31,8 @@ class SnapshotReceiver {
   SnapshotReceiver(asio::io_context& loop, const Environment& environment, std::string snap_dir, peer::HttpTransport& transport,
                    Step step, std::function<uint64_t()> store_bytes);
 
+  // Runs on the helper thread if a snapshot does not fit on the disk, and returns whether it has freed any space.
+  void set_make_room(std::function<bool()> make_room) { make_room_ = std::move(make_room); }
   // `headers` are added to the response.
   void receive(std::shared_ptr<rpc::HttpCall> call, rpc::Metadata headers);
   bool is_receiving() const { return gate_.inside() > 0; }
@@ -51,6 +53,7 @@ class SnapshotReceiver {
   peer::HttpTransport& transport_;
   const Step step_;
   const std::function<uint64_t()> store_bytes_;
+  std::function<bool()> make_room_;
   net::Gate gate_;
   uint64_t received_ = 0;  // numbers temporary files
 };

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "datadir/data_dir.h"
+#include "datadir/member_database.h"
 #include "storage/wal/wal.h"
 
 namespace member {
@@ -13,6 +14,7 @@ namespace {
 constexpr base::Duration kDiskCheckInterval = std::chrono::seconds(1);
 constexpr uint64_t kMeasureEachTickBelowBytes = 1u << 30;
 constexpr uint64_t kSameDiskToleranceBytes = 4u << 20;  // the free space changes between two calls
+constexpr uint64_t kExportMarginBytes = 32u << 20;
 constexpr uint64_t kReserveInodes = 16;  // for the tables, logs and snapshot files that deletes and compactions create
 
 uint64_t minus(uint64_t from, uint64_t bytes) { return from - std::min(from, bytes); }
@@ -30,6 +32,7 @@ void measure_disk(io::Disk& disk, const cluster::Config& config, DiskFacts& fact
   facts.wal_free_bytes = free_bytes(wal_dir);
   const auto [less, more] = std::minmax(facts.store_free_bytes, facts.wal_free_bytes);
   facts.shares_disk = more - less < kSameDiskToleranceBytes;
+  facts.export_bytes = datadir::releasable_export_bytes(config, disk);
 }
 
 }  // namespace
@@ -42,6 +45,13 @@ uint64_t writable_bytes(const DiskFacts& facts) {
   return facts.wal_free_bytes > facts.segment_bytes ? for_store : within_segment;
 }
 
+bool needs_room_of_export(const DiskFacts& facts, uint64_t bytes) {
+  if (writable_bytes(facts) >= bytes) return false;
+  DiskFacts without = facts;
+  without.store_free_bytes += std::min(facts.export_bytes, UINT64_MAX - facts.store_free_bytes);
+  return writable_bytes(without) > writable_bytes(facts);
+}
+
 void DiskSpace::tick(base::Instant now) {
   if (measuring_ || (now < measure_at_ && has_room_for(kMeasureEachTickBelowBytes))) return;
   measuring_ = true;
@@ -50,7 +60,14 @@ void DiskSpace::tick(base::Instant now) {
   facts->store_used_bytes = parts_.store_used_bytes();
   facts->segment_bytes = datadir::wal_options(config_).segment_bytes;
   facts->segment_left_bytes = parts_.segment_left_bytes();
-  environment_.engine_writer().submit([this, facts] { measure_disk(environment_.files, config_, *facts); },
+  // The export goes before the writes until the next measurement can raise the alarm.
+  const uint64_t wanted = kExportMarginBytes + 2 * (written_since_ + parts_.uncommitted_bytes());
+  const auto measure = [this, facts, wanted] {
+    measure_disk(environment_.files, config_, *facts);
+    if (needs_room_of_export(*facts, wanted) && datadir::release_export(config_, environment_.files))
+      measure_disk(environment_.files, config_, *facts);
+  };
+  environment_.engine_writer().submit(measure,
                                       [this, facts, written = written_since_, uncommitted = parts_.uncommitted_bytes()] {
                                         written_before_ = std::max(written, uncommitted);
                                         written_since_ -= written;
@@ -61,6 +78,7 @@ void DiskSpace::tick(base::Instant now) {
 void DiskSpace::on_measured(const DiskFacts& facts) {
   measuring_ = false;
   writable_ = writable_bytes(facts);
+  export_bytes_ = facts.export_bytes;
   const base::Instant now = environment_.loop.clock().now();
   if (facts.wal_free_bytes >= storage::kWalShortDiskSegments * facts.segment_bytes || now < shrink_at_) return;
   shrink_at_ = now + kDiskCheckInterval;

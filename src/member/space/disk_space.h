@@ -2,6 +2,7 @@
 // compact. Owner: core loop. It measures on the commit thread, after the commits that were queued before.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 
@@ -16,11 +17,15 @@ struct DiskFacts {
   uint64_t store_used_bytes = 0;
   uint64_t segment_bytes = 0, segment_left_bytes = 0;  // of the WAL's current segment
   bool has_next_segment = false;                       // its space is taken already
+  uint64_t export_bytes = 0;                           // of member/snap/db, if that may be deleted
 };
 
 // The bytes that clients may still write. They must fit into the store beside its reserve, and into the WAL: either there is
 // space for another segment, or they leave an eighth of the current one.
 uint64_t writable_bytes(const DiskFacts& facts);
+
+// Whether the export must go, so that clients can write `bytes`.
+bool needs_room_of_export(const DiskFacts& facts, uint64_t bytes);
 
 class DiskSpace {
  public:
@@ -37,6 +42,8 @@ class DiskSpace {
 
   // True until the first measurement, and if the disk cannot be measured.
   bool has_room_for(uint64_t bytes) const { return written_before_ + written_since_ + bytes < writable_; }
+  // A repair deletes the export if it needs its room.
+  bool has_room_for_copy(uint64_t bytes) const { return has_room_for(bytes - std::min(bytes, export_bytes_)); }
   void on_written(uint64_t bytes) { written_since_ += bytes; }
   void tick(base::Instant now);
 
@@ -46,7 +53,7 @@ class DiskSpace {
   const Parts parts_;
   const cluster::Config& config_ = parts_.config;
   const Environment& environment_ = parts_.environment;
-  uint64_t writable_ = UINT64_MAX;
+  uint64_t writable_ = UINT64_MAX, export_bytes_ = 0;
   // The last measurement may have missed what was applied in the interval before it or was not committed yet.
   uint64_t written_before_ = 0, written_since_ = 0;
   bool measuring_ = false;

@@ -198,9 +198,7 @@ void judge(SwitchReport& report) {
     report.missing.emplace_back("the members' flags; give --config-file, or a command line after --");
   }
   report.not_checked = report.missing;
-  report.not_checked.emplace_back(
-      "whether anything looks at member/snap/db: does an init container, entry point or backup script test or copy that "
-      "file? Then add --db-file-interval, without which it is absent");
+  report.not_checked.emplace_back("whether a backup script copies member/snap/db, which may be up to an hour old");
   report.not_checked.emplace_back("reads and watches, which the log does not contain");
   report.not_checked.emplace_back("your clients, certificates and network");
   for (const cluster::Member& member : report.rehearsal.members) add_commands(report, member);

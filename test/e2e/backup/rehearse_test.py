@@ -174,7 +174,7 @@ class Rehearsal(unittest.TestCase):
 
     def test_the_report_asks_about_the_database_file_and_has_no_password(self):
         text = self.rehearse("--", "ETCD_ROOT_PASSWORD=hunter2", "ETCD_AUTH_TOKEN=simple", "etcd", "--name=m1").stdout
-        self.assertRegex(text, r"member/snap/db.*\?.*--db-file-interval")
+        self.assertRegex(text, "backup script copies member/snap/db")
         self.assertIn('ETCD_ROOT_PASSWORD="$ETCD_ROOT_PASSWORD" ETCD_AUTH_TOKEN=simple etcd', text)
         self.assertNotIn("hunter2", text)
 

@@ -21,9 +21,9 @@ from harness.small_disk import small_disk
 from harness.store_damage import (DAMAGES, contents, copy_over, put, store_of, text, truncate, wait_for_line,
                                   wait_until_repaired)
 
-KEEP = "--db-file-interval=1h"
+KEEP, OFF = "--db-file-interval=1h", "--db-file-interval=0"
 QUICK = ["--heartbeat-interval=10", "--election-timeout=50"]
-RUNS = ["stop", "kill", "stop with the flag", "kill with the flag"]
+RUNS = ["stop without the file", "kill without the file", "stop", "kill"]
 FILE_STEPS = ["damage the file", "alter the file", "foreign file"]
 GO_STEPS = ["Go has other results", "Go runs beside a damaged table", "Go runs between two migrations"]
 STEPS = RUNS + FILE_STEPS + GO_STEPS + ["copy in", "archive", "put back", "put back the log", "damage the store", "restore"]
@@ -105,7 +105,7 @@ class Story:
             self.is_store_sound = False
         elif step in RUNS:
             member.program = program or harness.SERVER
-            self.run(keeps_file="flag" in step, is_killed="kill" in step)
+            self.run(keeps_file="without" not in step, is_killed="kill" in step)
 
     def run_go(self, step):
         test, member, database = self.test, self.member, database_of(self.member)
@@ -131,7 +131,8 @@ class Story:
 
     def run(self, keeps_file, is_killed):
         test, member = self.test, self.member
-        member.flags = QUICK + [KEEP] * keeps_file
+        # Earlier releases keep the file only with the flag.
+        member.flags = QUICK + ([KEEP] * (member.program != harness.SERVER) if keeps_file else [OFF])
         before = data_files(member)
         if not member.launch().log.wait_for(harness.READY, harness.START_SECONDS_MAX):
             test.assertFalse(self.is_store_sound or self.has_whole_file, member.log.text())
@@ -162,10 +163,11 @@ class Sequences(unittest.TestCase):
 
     def sequences(self):
         first_steps = [step for step in STEPS if "archive" not in step and "put back" not in step]
-        return [*itertools.product(RUNS[2:], first_steps), ("stop", "damage the store", "kill", "copy in"),
+        return [*itertools.product(RUNS[2:], first_steps), (RUNS[0], "damage the store", RUNS[1], "copy in"),
                 *(("stop", "archive", "stop", step) for step in ("put back", "put back the log")),
                 *(("stop", step, "damage the store") for step in FILE_STEPS[1:]), ("kill", "restore"),
-                ("stop", "Go has other results", "Go runs between two migrations")]
+                ("stop", "Go has other results", "Go runs between two migrations"),
+                *(("stop", "Go has other results", step) for step in FILE_STEPS)]
 
     def alter_file(self, database):
         database.write_bytes(database.read_bytes().replace(b"of Go", b"of ??"))
@@ -179,6 +181,7 @@ class Sequences(unittest.TestCase):
         member.stop()
         self.tool(member, "migrate", "--target-version=3.7")
         shutil.rmtree(store_of(member))
+        database_of(member).with_name(".touch").unlink()
 
     @contextlib.contextmanager
     def running_as_go(self, member):
@@ -229,7 +232,7 @@ class Sequences(unittest.TestCase):
                 with self.subTest(steps):
                     member.kill()
                     story = Story(self, member, original, foreign)
-                    for step in (*steps, "kill with the flag"):
+                    for step in (*steps, "kill"):
                         story.take(step)
 
     def test_a_member_is_copied_over_the_directory_of_another_cluster_with_the_same_flags(self):
@@ -245,7 +248,7 @@ class Sequences(unittest.TestCase):
             self.tool(member, "snapshot", "save", member.root / "saved.db")
             self.assertNotIn(b"foreign", (member.root / "saved.db").read_bytes())
             self.assertEqual(contents(member.start()), data)
-            self.assertIn(b"foreign", database_of(member).with_name("db.outdated").read_bytes())
+            self.assertIn(b"foreign", database_of(member).with_name("db.set-aside-1").read_bytes())
 
     def test_an_archive_of_the_log_and_the_snap_directory_is_served(self):
         with Member("--hold-cluster-version") as member:
@@ -277,20 +280,31 @@ class Sequences(unittest.TestCase):
             self.assertEqual(contents(member.start()), {b"first": b"value", b"second": b"value"})
             self.assertTrue((member.data_dir / "member/store.displaced.set-aside-1/CURRENT").exists())
 
-    def test_the_store_applies_the_entries_of_go_etcd_if_its_database_has_changed_since(self):
-        for migrates in False, True:
-            with self.subTest(migrates=migrates), Member() as member:
-                self.assertTrue(put(member, b"first", b"value"))
-                member.stop()
-                self.tool(member, "migrate", "--target-version=3.7")
-                with self.running_as_go(member):
-                    self.assertTrue(put(member, b"second", b"of Go"))
-                self.alter_file(database_of(member))
-                if migrates:
-                    self.tool(member, "migrate", "--target-version=3.7")
-                    self.assertIn(b"second", database_of(member).with_name("db.outdated").read_bytes())
-                self.assertEqual(contents(member.start()), {b"first": b"value", b"second": b"of Go"})
-                self.assertNotIn("taking over", member.log.text())
+    def alter_results_of_go(self, member):
+        self.assertTrue(put(member, b"first", b"value"))
+        member.stop()
+        with self.running_as_go(member):
+            self.assertTrue(put(member, b"second", b"of Go"))
+        self.alter_file(database_of(member))
+
+    def test_a_database_that_has_changed_since_go_etcd_continued_it_is_refused(self):
+        with Member() as member:
+            self.alter_results_of_go(member)
+            self.assertEqual(member.launch().wait(), 1)
+            self.assertIn("put its database back", member.log.text())
+            for command in ["check"], ["migrate", "--target-version=3.7", "--data-dir"]:
+                done = utl(*command, member.data_dir)
+                self.assertEqual((done.returncode, "put its database back" in done.stdout + done.stderr), (1, True))
+            database_of(member).rename(member.root / "moved")
+            self.assertEqual(contents(member.start()), {b"first": b"value", b"second": b"of Go"})
+
+    def test_a_peer_replaces_such_a_database(self):
+        with Cluster() as cluster:
+            member = cluster.followers()[0]
+            self.alter_results_of_go(member)
+            wait_until_repaired(member.launch())
+            self.assertEqual(contents(member), {b"first": b"value", b"second": b"of Go"})
+            self.assertIn(b"of ??", database_of(member).with_name("db.set-aside-1").read_bytes())
 
     def test_a_restore_replaces_the_log_and_the_snap_directory_of_members_that_never_had_a_quorum(self):
         with Cluster() as cluster:
@@ -343,14 +357,14 @@ class Sequences(unittest.TestCase):
             member.ctl("defrag")  # commits the store
             member.kill()
             story.take("copy in")
-            story.take("kill with the flag")
+            story.take("kill")
 
     def test_the_directories_are_copied_in_again_after_runs_without_a_quorum(self):
         with Cluster(programs=[self.first_program] * 2) as cluster:
             cluster.put("old", "of Go")
             stories = [Story(self, member, self.take_directory(member)) for member in cluster.members]
             for member in cluster.members:
-                wait_for_line(member.launch(), "renamed the database of Go etcd")
+                wait_for_line(member.launch(), "starting etcd server")
                 member.stop()
                 self.assertTrue(database_of(member).exists())
             cluster.start()
@@ -433,10 +447,77 @@ class Repair(unittest.TestCase):
             (store_of(member) / "DIVERGED").write_text("data diverged from the majority at log index 9")
             wait_until_repaired(member.launch())
             self.assertEqual(contents(member), {b"key": b"right"})
-            self.assertTrue(database_of(member).with_name("db.outdated").read_bytes() == altered)
+            self.assertTrue(database_of(member).with_name("db.set-aside-1").read_bytes() == altered)
             member.stop()
             shutil.rmtree(store_of(member))
             self.assertEqual(contents(member.start()), {b"key": b"right"})
+
+
+class Export(unittest.TestCase):
+    def test_it_repairs_the_store_of_the_only_member_after_a_stop(self):
+        with Member("--snapshot-count=2") as member:
+            data = {b"key-%d" % number: b"value" for number in range(9)}
+            for key, value in data.items():
+                self.assertTrue(put(member, key, value))
+            member.stop()
+            DAMAGES["short manifest"](member)
+            self.assertIn("rebuilds the store from member/snap/db", utl("check", member.data_dir).stdout)
+            member.flags.append("--self-repair=false")
+            self.assertEqual(member.launch().wait(), 1)
+            member.flags.pop()
+            wait_until_repaired(member.launch())
+            self.assertEqual(contents(member), data)
+
+    def test_all_members_are_repaired_from_theirs_at_once(self):
+        with Cluster() as cluster:
+            cluster.put("key", "value")
+            cluster.wait_for_equal_hashes()
+            for member in cluster.members:
+                member.stop()
+                DAMAGES["short manifest"](member)
+            cluster.start()
+            for member in cluster.members:
+                self.assertEqual(contents(member), {b"key": b"value"})
+            cluster.wait_for_equal_hashes()
+
+    def test_a_damaged_one_stops_nothing(self):
+        with Member() as member:
+            self.assertTrue(put(member, b"key", b"value"))
+            member.kill()
+            database_of(member).write_bytes(bytes(8192))
+            self.assertEqual(contents(member.start()), {b"key": b"value"})
+            self.assertEqual(utl("snapshot", "status", database_of(member)).returncode, 0)
+
+    def test_it_is_renewed_by_its_age_also_across_restarts(self):
+        with Member() as member:
+            self.assertTrue(put(member, b"key", b"young"))
+            member.kill()
+            written = database_of(member).stat()
+            member.start().kill()
+            self.assertEqual(database_of(member).stat().st_mtime_ns, written.st_mtime_ns)
+            os.utime(database_of(member), (written.st_mtime - 3600,) * 2)
+            member.start()
+            wait_until("the value in the file", lambda: b"young" in database_of(member).read_bytes())
+
+    def test_it_gives_way_before_the_alarm(self):
+        member = Member()
+        self.addCleanup(member.remove)
+        member.flags.append(f"--wal-dir={member.root / 'wal'}")
+        small_disk(self, member.data_dir, "200m")
+        member.start()
+        for number in range(20):
+            self.assertTrue(put(member, b"%d" % number, os.urandom(1_000_000)))
+        member.ctl("defrag")
+        self.assertGreater(database_of(member).stat().st_size, 20_000_000)
+        (member.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 30_000_000))
+        wait_until("the file to go", lambda: not database_of(member).exists())
+        for number in range(8):
+            self.assertTrue(put(member, b"later-%d" % number, os.urandom(1_000_000)))
+        self.assertEqual(member.ctl("alarm", "list").stdout, "")
+        member.stop()
+        self.assertFalse(database_of(member).exists())
+        (member.data_dir / "filler").unlink()
+        self.assertIn(b"later-7", database_of(member.start()).read_bytes())
 
 
 class ReadOnlyVolume(unittest.TestCase):
@@ -467,6 +548,8 @@ class Presence(unittest.TestCase):
         self.addCleanup(member.remove)
         member.flags.append(f"--wal-dir={member.root / 'wal'}")
         small_disk(self, member.data_dir, "120m")
+        self.assertTrue(put(member.start(), b"large", os.urandom(1_200_000)))
+        member.stop()
         for value, end in (b"first", member.stop), (b"second", member.kill), (b"third", member.kill):
             wait_for_line(member.start(), "too little disk space")
             self.assertTrue(put(member, b"key", value))

@@ -159,7 +159,7 @@ class Scripts(unittest.TestCase):
 @harness.only_ours("A copy at member/snap/db")
 class DatabaseFile(unittest.TestCase):
     def test_it_exists_from_the_first_start_and_is_current_after_a_stop(self):
-        with Member("--db-file-interval=1h") as member:
+        with Member() as member:
             self.assertLess(copied_revision(member), 2)
             self.assertTrue(put(member, b"key", b"value"))
             self.assertEqual(contents(member.restart()), {b"key": b"value"})
@@ -168,11 +168,11 @@ class DatabaseFile(unittest.TestCase):
             self.assertEqual(copied_revision(member), 3)
 
     def test_a_file_of_the_operator_is_kept(self):
-        with Member("--db-file-interval=1h") as member, Member("--db-file-interval=1h") as other:
+        with Member() as member, Member() as other:
             for target in [member] * 9 + [other] * 3:
                 self.assertTrue(put(target, b"key", b"value"))
             member.stop()
-            aside = member.start().data_dir / "member/snap/db.outdated"
+            aside = member.start().data_dir / "member/snap/db.set-aside-1"
             self.assertFalse(aside.exists())
             member.stop()
             other.stop()

@@ -28,25 +28,21 @@ class Takeover(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         shutil.rmtree(member.data_dir / "member/store")
 
-    def test_the_database_is_current_or_absent(self):
-        with harness.Member() as member:
+    def test_the_database_is_always_there_and_current_after_a_stop(self):
+        with harness.Member("--snapshot-count=1") as member:
             database = member.data_dir / "member/snap/db"
             self.leave_as_go_directory(member, "3.7")
             for value in ("first run", "second run"):
                 member.start().ctl("put", "k", value)
-                self.assertFalse(database.exists())
+                self.assertTrue(database.exists())
                 member.stop()
                 self.assertIn(value.encode(), database.read_bytes())
                 self.assertEqual(utl("hashkv", database).stdout, utl("hashkv", member.data_dir).stdout)
             member.start().kill()
-            self.assertFalse(database.exists())
-            # After a snapshot of the log, Go etcd could not have resumed from the old database either.
-            member.flags.append("--snapshot-count=1")
-            member.start().ctl("put", "k", "third run")
-            self.assertTrue(member.log.wait_for("saved snapshot", harness.COMMAND_SECONDS_MAX))
-            member.stop()
-            self.assertFalse(database.exists())
-            self.assertIn(b"second run", database.with_name("db.outdated").read_bytes())
+            self.assertIn(b"second run", database.read_bytes())
+            member.flags.append("--db-file-interval=0")
+            member.start().stop()
+            self.assertEqual(list(database.parent.glob("db*")), [])
 
     def test_tools_warn_of_an_outdated_database(self):
         with harness.Member() as member:
@@ -65,7 +61,7 @@ class Takeover(unittest.TestCase):
                     self.assertEqual(done.returncode, 0, (command, path))
                     self.assertIn("lacks the member's latest entries", done.stderr)
             self.assertEqual(member.start().ctl("get", "k").stdout, "k\nnew\n")
-            self.assertFalse(database.exists())
+            self.assertEqual(list(database.parent.glob("db.*")), [])
 
     def test_only_a_takeover_names_the_variables_that_go_ignored(self):
         with harness.Member() as member:

@@ -46,7 +46,7 @@ def write_randomly(member, rng, count):
 
 
 class ThereAndBack(unittest.TestCase):
-    def test_twice_without_migrate_after_a_clean_stop_and_with_it_after_a_crash(self):
+    def test_twice_without_migrate_after_a_clean_stop_and_with_it_once_the_log_has_left_the_file_behind(self):
         for go in (REFERENCE / "etcd", REFERENCE / "etcd-last-release"):
             with self.subTest(go.name), harness.Cluster(programs=[go] * 3) as cluster:
                 member, keys = cluster.members[0], []
@@ -66,6 +66,11 @@ class ThereAndBack(unittest.TestCase):
                     member.stop()
                 run(harness.SERVER)
                 member.kill()
+                run(go)  # It applies the log to the export of the last stop.
+                member.stop()
+                run(harness.SERVER, "--snapshot-count=2")
+                wait_for_line(member, "saved snapshot")
+                member.kill()
                 member.program = go
                 self.assertNotEqual(member.launch().wait(), 0)
                 done = utl("migrate", "--data-dir", member.data_dir, "--target-version", "3.7" if go.name == "etcd" else "3.6")
@@ -79,11 +84,10 @@ class Sequences(sequences.Sequences):
 
     def sequences(self):
         with_archive = itertools.product(sequences.RUNS, ["archive"], sequences.RUNS, ["put back", "put back the log"])
-        # These change the only sound copy: of Go's results, of what a damaged table held, or of the restored values.
-        only_in_file = ["Go has other results", "Go runs beside a damaged table"]
-        loses_data = {("restore", "alter the file"), *itertools.product(only_in_file, sequences.FILE_STEPS)}
+        # Go's database has no checksums, so nothing shows a changed value that the log does not hold either.
+        undetectable = {("restore", "alter the file")}
         short = itertools.product(sequences.RUNS, sequences.STEPS, sequences.STEPS)
-        return [*(steps for steps in short if steps[1:] not in loses_data), *with_archive]
+        return [*(steps for steps in short if steps[1:] not in undetectable), *with_archive]
 
     def stop_as_go(self, member):
         member.stop()
@@ -108,7 +112,7 @@ class Upgrades(Sequences):
                     story = sequences.Story(self, member, original, foreign)
                     story.take(run, program)
                     story.take(step)
-                    story.take("stop with the flag")
+                    story.take("stop")
 
 
 class AfterGo(unittest.TestCase):

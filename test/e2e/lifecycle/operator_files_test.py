@@ -214,7 +214,7 @@ class Stopped(unittest.TestCase):
             self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version=3.7").returncode, 0)
             copy_over(member.root / "copy", member.data_dir)
             self.assertEqual(contents(member.start()), data)
-            self.assertIn(b"later", (member.data_dir / "member/snap/db.outdated").read_bytes())
+            self.assertIn(b"later", (member.data_dir / "member/snap/db.set-aside-1").read_bytes())
 
     def test_a_snapshot_in_the_place_of_the_database_is_served(self):
         with Member() as member:

@@ -107,8 +107,8 @@ class OneMember(ErasureCase):
             member.stop()
             self.assertIn("member/snap/db", files_with(member.data_dir, *secrets))
             member.start()
-        for flag in "--db-file-interval=1h", "--hold-cluster-version":
-            self.check_defragmentation(restart, flag)
+        for flags in [], ["--db-file-interval=1h"], ["--db-file-interval=0", "--hold-cluster-version"]:
+            self.check_defragmentation(restart, *flags)
 
     @harness.only_ours("Copies of the store")
     def test_the_store_from_before_a_rebuild(self):
@@ -216,7 +216,7 @@ class OldData(ErasureCase):
                 defrag_online(member.start())
                 delete_and_compact(member)
                 defrag_online(member)
-                self.assertEqual(files_with(member.data_dir, *secrets), ["member/snap/db.outdated.set-aside-1"])
+                self.assertEqual(files_with(member.data_dir, *secrets), ["member/snap/db.set-aside-1"])
                 self.assertIn(("old_data", "default"), doctor(member))
 
     def test_data_of_another_history_stays_and_is_listed(self):
@@ -224,7 +224,7 @@ class OldData(ErasureCase):
             secrets = plant(other)
             other.stop()
             member.stop()
-            kept = ["member.set-aside-1", "member/snap/db.outdated", "member/store.displaced.set-aside-1",
+            kept = ["member.set-aside-1", "member/snap/db.set-aside-1", "member/store.displaced.set-aside-1",
                     "member/store.set-aside-1.mine"]
             copy_over(other.data_dir / "member", member.data_dir / kept[0])
             (member.data_dir / "member/snap/db").unlink(missing_ok=True)

@@ -94,7 +94,9 @@ std::string choose(io::Disk& disk) {
   const QuietLog quiet;
   const cluster::Config config = datadir::config_of_directory(data::kDataDir, "");
   const auto before = data::blocks_of(disk, data::kDataDir);
-  const base::Result<datadir::FoundStore> found = datadir::find_store(disk, config, nullptr);
+  datadir::StoreSearch search;
+  const base::Result<datadir::FoundStore> found = datadir::find_store(disk, config, nullptr, &search);
+  search.log.reset();
   base::Status fits = found.status();
   if (found.ok()) {
     fits = datadir::visit_log(config, disk, [&](const storage::WalContents& log) {
@@ -102,12 +104,13 @@ std::string choose(io::Disk& disk) {
     });
   }
   CHECK((data::blocks_of(disk, data::kDataDir) == before));
+  if (search.database == datadir::DatabaseRole::kLostResults && !fits.ok()) return "only a peer";
+  if (search.database == datadir::DatabaseRole::kWholeExport && !fits.ok()) return "a repair from the export";
   if (!fits.ok()) {
     const bool names_remedy = fits.text().find(" away") != std::string::npos;
     return std::string(fits.code() == base::Code::kDataLoss ? "damage" : "doubt") + (names_remedy ? ", with a remedy" : "");
   }
-  if (found->kind == datadir::FoundStore::Kind::kDatabase) return "database";
-  return found->follows_go() ? "store, after Go" : "store";
+  return found->kind == datadir::FoundStore::Kind::kDatabase ? "database" : "store";
 }
 
 struct Row {
@@ -137,13 +140,13 @@ TEST_CASE("found store: a store whose last request is in the log yields only to 
               {"the same after a snapshot", "abcd", "ab", "abc", "database", 1},
               {"Go etcd has refused a transaction", "abCd", "ab", "ab-d", "database", 1},
               {"Go etcd has refused one that the store applied", "aBcd", "aB", "a-cd", "database"},
-              {"the same, and the log is too short to tell", "aBcd", "aB", "a-cd", "store, after Go", 1},
-              {"behind a foreign database", "abcd", "ab", "wxyz", "store, after Go"},
-              {"behind a database with a changed value", "abcd", "ab", "abcx", "store, after Go", 1},
-              {"behind a database that lacks a put", "abcd", "ab", "ab-d", "store, after Go"},
-              {"behind a foreign database without keys", "ABCD", "AB", "----", "store, after Go"},
+              {"the same, and the log is too short to tell", "aBcd", "aB", "a-cd", "only a peer", 1},
+              {"behind a foreign database", "abcd", "ab", "wxyz", "only a peer"},
+              {"behind a database with a changed value", "abcd", "ab", "abcx", "only a peer", 1},
+              {"behind a database that lacks a put", "abcd", "ab", "ab-d", "only a peer"},
+              {"behind a foreign database without keys", "ABCD", "AB", "----", "only a peer"},
               {"empty entries follow the request", "ab--", "ab--", "xy--", "store"},
-              {"the request precedes the snapshot", "ab-d", "ab-", "xy-", "store", 3},
+              {"the request precedes the snapshot", "ab-", "ab-", "xy-", "store", 3},
               {"another request", "abcd", "abx", "", "damage"},
               {"the same put by another request", "abcd", "axc", "", "damage"},
               {"it has skipped a request", "abcd", "ab-", "", "damage"},
@@ -163,7 +166,7 @@ TEST_CASE("found store: a store without a record is used if its rows agree with 
               {"beside its copy", "abcd", "abcd", "abcd", "store"},
               {"beside an earlier copy", "abcd", "abcd", "ab", "store"},
               {"Go etcd has continued the log", "abcd", "ab", "abcd", "database"},
-              {"behind a foreign database", "abcd", "ab", "wxyz", "store, after Go"},
+              {"behind a foreign database", "abcd", "ab", "wxyz", "only a peer"},
               {"beside a database that the log contradicts", "ab", "ab", "wxyz", "store"},
               {"beside a foreign database", "abcd", "abcd", "xy", "store"},
               {"the same, and the log is too short to tell", "abcd", "abcd", "xy", "doubt, with a remedy", 1},
@@ -238,6 +241,45 @@ TEST_CASE("found store: a database replaces an unreadable store only if it is so
     data::make_database(disk, rows_after(row.database));
     CHECK(choose(disk) == row.expected);
   }
+}
+
+void leave_probe(io::Disk& disk) { data::write_file(disk, cluster::Paths{"/data/member"}.probe(), ""); }
+
+TEST_CASE("found store: an export replaces an unreadable store only through a repair, and never prevents one") {
+  for (const auto& [file, expected] : {std::pair("abc", "a repair from the export"), std::pair("ab", "damage, with a remedy"),
+                                       std::pair("xyz", "damage, with a remedy")}) {
+    CAPTURE(file);
+    io::MemDisk disk;
+    write_log(disk, "abc");
+    write_store(disk, rows_after("abc"), "abc");
+    data::write_file(disk, std::string(data::kStoreDir) + "/CURRENT", "damaged");
+    data::make_database(disk, rows_after(file));
+    leave_probe(disk);
+    CHECK(choose(disk) == expected);
+  }
+}
+
+TEST_CASE("found store: a database that is unreadable or foreign matters only if Go etcd may have applied later entries") {
+  struct Case {
+    const char *rule, *store, *database;  // null: unreadable
+    bool has_probe;
+    const char* expected;
+  };
+  for (const Case& row : {Case{"our export after a kill", "ab", nullptr, true, "store"},
+                          Case{"a foreign file after a kill", "ab", "x", true, "store"},
+                          Case{"Go etcd has added nothing", "abcd", nullptr, false, "store"},
+                          Case{"it has added entries", "ab", nullptr, false, "only a peer"},
+                          Case{"and its file was replaced", "ab", "x", false, "only a peer"}}) {
+    CAPTURE(row.rule);
+    io::MemDisk disk;
+    write_log(disk, "abcd");
+    write_store(disk, rows_after(row.store), row.store);
+    data::make_database(disk, rows_after(row.database != nullptr ? row.database : "a"));
+    if (row.database == nullptr) data::write_file(disk, "/data/member/snap/db", std::string(8192, '?'));
+    if (row.has_probe) leave_probe(disk);
+    CHECK(choose(disk) == row.expected);
+  }
+  check_rows({{"Go etcd has refused to start on our export", "abcd", "abc", "a", "store", 2}}, /*has_record=*/true);
 }
 
 TEST_CASE("found store: a put may be missing from the database if an alarm or a permission can have refused it") {
@@ -340,7 +382,7 @@ TEST_CASE("found store: a later database is not imported if its pages are damage
       file.replace(file.find(data::revision_key(6)) / 4096 * 4096, 16, 16, '?');
       data::write_file(disk, path, file);
     }
-    CHECK(choose(disk) == "store, after Go");
+    CHECK(choose(disk) == "only a peer");
   }
 }
 
@@ -388,7 +430,6 @@ TEST_CASE("found store: an I/O error at any read fails the choice or leaves it a
   const cluster::Config config = datadir::config_of_directory(data::kDataDir, "");
   using Kind = datadir::FoundStore::Kind;
   for (const Row& row : {Row{"Go etcd has continued the log", "abcd", "ab", "abcd", "database", 1},
-                         Row{"behind a foreign database", "abcd", "ab", "wxyz", "store", 1},
                          Row{"beside a complete foreign database", "abcd", "abcd", "wxyz", "store", 1},
                          Row{"another request before the snapshot", "ab-d", "ax-", "ab-d", "database", 3}}) {
     CAPTURE(row.rule);

@@ -84,9 +84,6 @@ TEST_CASE("peer releases: a takeover checks the other members' releases against 
         Row{"v2 keys", "3.5.37", [](TwoMembers& two) { two.config.enable_v2 = true; }, "3.6.0"}, Row{"no answer", "", auth, ""},
         Row{"no way to ask", "3.5.7", [](TwoMembers& two) { two.ask = nullptr; }, ""},
         Row{"a forced start", "3.5.7", [](TwoMembers& two) { two.config.force_new_cluster = true; }, ""},
-        Row{"our store is behind Go's database", "3.5.7",
-            [](TwoMembers& two) { two.store = {.kind = datadir::FoundStore::Kind::kOurs, .is_behind_database = true}; },
-            "3.5.8"},
         Row{"a restart", "3.5.7", [](TwoMembers& two) { two.store.kind = datadir::FoundStore::Kind::kOurs; }, ""}}) {
     CAPTURE(row.rule);
     TwoMembers two(row.release);

@@ -144,7 +144,30 @@ TEST_CASE("upgrade: a listed copy that is ahead of the store is set aside, unles
     if (is_damaged) data::write_file(old, "/data/member/store/CURRENT", "nonsense");
     cut_power(old, 1, upgrade, [&](io::Disk& disk) {
       CHECK(disk.stat("/data/member/snap/db").ok() == is_damaged);
-      CHECK(disk.stat("/data/member/snap/db.outdated").ok() != is_damaged);
+      CHECK(disk.stat("/data/member/snap/db.set-aside-1").ok() != is_damaged);
+    });
+  }
+}
+
+TEST_CASE("upgrade: db.outdated is deleted only if it is an earlier state of a sound store") {
+  const QuietLog quiet;
+  struct Case {
+    const char* rule;
+    uint64_t index;
+    bool is_damaged, stays;
+  };
+  for (const Case& row :
+       {Case{"earlier", 0, false, false}, Case{"ahead", 1000, false, true}, Case{"no store", 0, true, true}}) {
+    CAPTURE(row.rule);
+    io::MemDisk old;
+    data::make_ours(old);
+    data::Content rows = data::content();
+    rows[{"meta", "consistent_index"}] = data::number(row.index);
+    data::write_file(old, "/data/member/snap/db.outdated", data::database_of(rows));
+    if (row.is_damaged) data::write_file(old, "/data/member/store/CURRENT", "nonsense");
+    cut_power(old, 1, upgrade, [&](io::Disk& disk) {
+      CHECK_FALSE(disk.stat("/data/member/snap/db.outdated").ok());
+      CHECK(disk.stat("/data/member/snap/db.set-aside-1").ok() == row.stays);
     });
   }
 }

@@ -64,6 +64,7 @@ spec:
             - --name=$(POD_NAME)
             - --data-dir=/var/lib/etcd/data
             - --initial-cluster-state=auto
+            - --db-file-interval=0
             - --initial-cluster-token={{ $name }}.{{ .Release.Namespace }}
             - --listen-peer-urls={{ $peer }}://0.0.0.0:2380
             - --initial-advertise-peer-urls={{ $peer }}://$(POD_NAME).{{ $domain }}:2380

@@ -58,7 +58,9 @@ Settings edits_in(const Settings& file, const Settings& generated, const Setting
   Settings edits = file;
   for (const auto& [key, value] : generated) {
     // These lock out revoked and removed members, so only cluster.yml can drop them, and an outdated copy of a file cannot.
-    if (!key.ends_with(".crl-file") && key != "rejoin-after-removal") edits.emplace(key, kNoValue);
+    const bool locks_out = key.ends_with(".crl-file") || key == "rejoin-after-removal";
+    // The folders of earlier releases lack db-file-interval, which is no edit.
+    if (!locks_out && key != "db-file-interval") edits.emplace(key, kNoValue);
   }
   std::erase_if(edits, [&](const auto& edit) {
     const auto& key = edit.first;
@@ -84,6 +86,7 @@ Settings settings_of(const InitMember& member, const ClusterDescription& descrip
       {"listen-metrics-urls", yaml_quoted(member.listen_metrics_url())},
       {"initial-cluster-state", "'auto'"},
       {"rejoin-after-removal", "false"},
+      {"db-file-interval", "'0s'"},
       {"initial-cluster-token", yaml_quoted(token)},
       {"initial-cluster", yaml_quoted(absl::StrJoin(founders, ","))},
       {"client-transport-security.cert-file", "'server.crt'"},
