@@ -193,13 +193,15 @@ class Rehearser {
         });
     if (!writer.ok()) return writer.status();
     self_ = *writer;
+    // etcd 3.5 runs without member rows after a backup by etcdctl 3.4.
+    const bool has_rows = !first_.head.members.empty();
     const auto knows = [](const datadir::StoreHead& head, base::NodeId id) {
       return head.members.contains(id) || head.removed.contains(id);
     };
-    if (std::ranges::none_of(first_.head.members, [&](base::NodeId id) { return knows(later_.head, id); })) {
+    if (has_rows && std::ranges::none_of(first_.head.members, [&](base::NodeId id) { return knows(later_.head, id); })) {
       return Status(Code::kInvalidArgument, "the two snapshots have no member in common; save both from one cluster");
     }
-    if (knows(later_.head, *writer) && last_term == later_.head.term) return {};
+    if ((!has_rows || knows(later_.head, *writer)) && last_term == later_.head.term) return {};
     return Status(Code::kInvalidArgument, "the WAL files in " + wal_dir_ + ", of member " + base::hex(writer->value()) +
                                               ", do not lead to the later snapshot; copy those of a member of the same " +
                                               "cluster, after saving that snapshot");

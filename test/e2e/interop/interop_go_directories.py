@@ -129,19 +129,17 @@ def wait_for_version(member, release):
     wait_until("the cluster version", lambda: json.loads(member.get("/version")[2])["etcdcluster"] == release + ".0")
 
 
-def live_through(members, history, prefix):
+def live_through(members, history, prefix, keeps_learner=False):
     """Ends with a write that all members have applied."""
     first = members[0]
     for number in range(2 * SNAPSHOT_COUNT if history == "snapshot" else 3):
         write(first, b"%s/%d" % (prefix, number))
-    if history == "change":  # Of two learners in turn, the second stays.
-        for is_last in (False, True):
-            url = f"unix://{prefix.decode()}:{1 + is_last}"
+    if history == "change":  # A learner that is never started would keep the cluster version from rising.
+        for number in range(1 + keeps_learner):
+            url = f"unix://{prefix.decode()}:{1 + number}"
             added = wait_until("an addition", lambda: call(first, "/v3/cluster/member/add", peerURLs=[url], isLearner=True))
-            if not is_last:
+            if number == 0:
                 wait_until("a removal", lambda: call(first, "/v3/cluster/member/remove", ID=added["member"]["ID"]))
-            if prefix == b"before":  # It must leave room for a later learner.
-                break
     if history == "removal":
         gone = members[-1].status()["header"]["member_id"]
         wait_until("a removal", lambda: call(first, "/v3/cluster/member/remove", ID=gone))
@@ -160,9 +158,15 @@ def pairs_of(member):
     return wait_until("a read", lambda: call(member, "/v3/kv/range", key="AA==", range_end="AA==")).get("kvs")
 
 
-def voters_in_raft(member):
+def voters_in_raft(member, release):
     """Of Go etcd, whose member list may have others."""
-    return {int(each) for each in re.findall(r"switched to configuration voters=\(([\d ]*)\)", member.log.text())[-1].split()}
+    voters = re.findall(r"switched to configuration voters=\(([\w ]*)\)", member.log.text())[-1]
+    return {int(each, 16 if release == "3.7" else 10) for each in voters.split()}
+
+
+def answers_a_write(member):
+    with contextlib.suppress(TimeoutError):
+        return member.get("/v3/kv/deleterange", "POST", '{"key": "YQ=="}', seconds=0.3)[0] == 200
 
 
 def listed_voters(member):
@@ -236,13 +240,11 @@ class Maker:
             if not start(members, server_of(release), *flags, *history_flags(history), seconds=ORACLE_SECONDS):
                 raise unittest.SkipTest(f"etcd {release} does not serve it")
             flags = []
-            if case.way == "backup":  # The writes that Go etcd skips as applied are never answered.
-                for _ in range(10):
-                    with contextlib.suppress(TimeoutError):
-                        members[0].get("/v3/kv/deleterange", "POST", '{"key": "YQ=="}', seconds=0.1)
+            # After a backup by etcdctl 3.4, Go etcd skips the first writes as applied, and never answers them.
+            wait_until("a write", lambda: answers_a_write(members[0]))
             wait_for_version(members[0], release)
             members[0].ctl("snapshot", "save", self.root / "first.db")
-            live_through(members, history, b"after" + release.encode())
+            live_through(members, history, b"after" + release.encode(), keeps_learner=len(case.servers) == 1)
             members[0].ctl("snapshot", "save", self.root / "later.db")
             stop(members)
         return flags
@@ -265,7 +267,7 @@ class GoDirectories(unittest.TestCase):
                     member.data_dir = member.root / "copy"
                     copy_over(original, member.data_dir)
                 if start(members, server_of(release), *flags, seconds=ORACLE_SECONDS):
-                    return pairs_of(members[0]), voters_in_raft(members[0])
+                    return pairs_of(members[0]), voters_in_raft(members[0], release)
             finally:
                 kill(members)
                 for member, original in zip(members, originals):
