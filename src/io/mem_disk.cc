@@ -6,10 +6,12 @@
 #include <map>
 #include <mutex>
 #include <set>
+#include <utility>
 
 #include "base/no_wait.h"
 #include "base/text/split.h"
 #include "base/verify.h"
+#include "io/page_cache.h"
 #include "io/zeros.h"
 
 namespace io {
@@ -21,7 +23,7 @@ using base::Status;
 
 namespace {
 
-constexpr size_t kPageBytes = 4096;
+constexpr size_t kPageBytes = kFileBlockBytes;
 constexpr size_t kSectorsPerPage = kPageBytes / kSectorBytes;
 
 // Missing pages read as zeros, now and after a power cut.
@@ -29,7 +31,12 @@ struct Page {
   std::array<char, kPageBytes> now{};
   std::array<char, kPageBytes> kept{};  // what a power cut cannot take
   uint8_t dirty = 0;                    // one bit per sector written since
+  bool is_unreadable = false;           // on the device
+  bool hides_fault = false;             // `now` is a cached copy of a block that was spoiled
+
+  bool fails() const { return is_unreadable && !hides_fault; }
 };
+constexpr uint8_t kAllSectors = 0xff;
 
 Status missing(std::string_view call, const std::string& path) {
   return Status(Code::kNotFound, std::string(call) + " " + path + ": no such file or directory", base::Cause::kNoSuchFile);
@@ -154,6 +161,8 @@ struct MemDisk::State {
         std::memcpy(it->second.now.data() + at, part.data(), n);
         const size_t last = (at + n - 1) / kSectorBytes;
         for (size_t s = at / kSectorBytes; s <= last; ++s) it->second.dirty |= static_cast<uint8_t>(1u << s);
+        if (it->second.is_unreadable) it->second.hides_fault = true;
+        if (it->second.hides_fault) it->second.dirty = kAllSectors;  // The kernel writes whole blocks.
         node.dirty_pages.insert(number);
       }
       bytes.remove_prefix(n);
@@ -161,11 +170,25 @@ struct MemDisk::State {
     }
   }
 
+  // Whether the kernel would have to read an unreadable block, to fill in what the write leaves of it.
+  static bool needs_bad_block(const Node& node, uint64_t offset, size_t n) {
+    return std::ranges::any_of(std::array{offset, offset + n}, [&](uint64_t edge) {
+      const auto it = node.pages.find(edge / kPageBytes);
+      return n > 0 && edge % kPageBytes != 0 && it != node.pages.end() && it->second.fails();
+    });
+  }
+
+  static void for_each_page(Node& node, const std::function<void(Page&)>& visit) {
+    for (auto& [number, page] : node.pages) visit(page);
+    for (const auto& [name, child] : node.names) for_each_page(*child, visit);
+  }
+
   void resize(Node& node, uint64_t size) {
     if (size < node.size) {
       const std::string zeros(kPageBytes, '\0');
       for (auto it = node.pages.lower_bound(size / kPageBytes); it != node.pages.end(); ++it) {
         const uint64_t from = std::max<uint64_t>(size, it->first * kPageBytes);
+        if (from == it->first * kPageBytes) it->second.is_unreadable = false;  // The file gives the block up.
         put(node, from, std::string_view(zeros).substr(0, (it->first + 1) * kPageBytes - from));
       }
       if (node.allocated > size) {
@@ -224,6 +247,7 @@ void MemDisk::State::keep_sectors(Node& node, const Keep& keep) {
     }
     page.kept = page.now;
     page.dirty = 0;
+    page.hides_fault = false;
   }
   node.dirty_pages.clear();
   // Sectors behind the end read as zeros when the file grows again.
@@ -283,7 +307,7 @@ std::shared_ptr<MemDisk::Node> MemDisk::State::copy(const std::shared_ptr<Node>&
   return node;
 }
 
-class MemDisk::Handle final : public File {
+class MemDisk::Handle final : public CachedFile {
  public:
   Handle(std::shared_ptr<State> state, std::shared_ptr<Node> node, std::string path, bool writable)
       : state_(std::move(state)),
@@ -303,27 +327,31 @@ class MemDisk::Handle final : public File {
     if (base::NoWait::refused() || (base::NoWait::active() && state_->is_cold && state_->is_cold())) {
       return base::NoWait::refuse();
     }
-    if (offset >= node_->size) return size_t{0};
-    n = static_cast<size_t>(std::min<uint64_t>(n, node_->size - offset));
-    for (size_t done = 0; done < n;) {
-      const size_t at = (offset + done) % kPageBytes;
-      const size_t part = std::min(n - done, kPageBytes - at);
-      const auto it = node_->pages.find((offset + done) / kPageBytes);
-      if (it == node_->pages.end()) {
-        std::memset(into + done, 0, part);
-      } else {
-        std::memcpy(into + done, it->second.now.data() + at, part);
-      }
-      done += part;
-    }
-    return n;
+    return read(offset, into, n, /*uses_cache=*/true);
+  }
+
+  Result<size_t> read_device(uint64_t offset, char* into, size_t n) override {
+    const std::lock_guard hold(state_->mutex);
+    if (dead()) return io_error("read", path_);
+    return read(offset, into, n, /*uses_cache=*/false);
+  }
+
+  Status mark_dirty(uint64_t offset) override {
+    const std::lock_guard hold(state_->mutex);
+    if (Status refused = begin("madvise"); !refused.ok()) return refused;
+    const auto it = node_->pages.find(offset / kPageBytes);
+    if (it == node_->pages.end()) return {};
+    if (it->second.fails()) return io_error("madvise", path_);
+    it->second.dirty = kAllSectors;
+    node_->dirty_pages.insert(it->first);
+    return {};
   }
 
   Status write_at(uint64_t offset, std::string_view bytes) override {
     const std::lock_guard hold(state_->mutex);
     if (Status refused = begin("write"); !refused.ok()) return refused;
     const State::Fate fate = state_->next_change(false);
-    if (fate == State::Fate::kFails) return io_error("write", path_);
+    if (fate == State::Fate::kFails || State::needs_bad_block(*node_, offset, bytes.size())) return io_error("write", path_);
     if (!state_->reserve(*node_, offset + bytes.size())) {
       return Status(Code::kResourceExhausted, "write " + path_ + ": no space left on device");
     }
@@ -343,6 +371,7 @@ class MemDisk::Handle final : public File {
         if ((page.dirty & 1u << s) == 0) continue;
         std::memcpy(page.kept.data() + s * kSectorBytes, page.now.data() + s * kSectorBytes, kSectorBytes);
       }
+      if (fate == State::Fate::kWorks) page.is_unreadable = page.hides_fault = false;
       page.dirty = 0;  // after a failure too: the kernel forgets that these were ever to be written
     }
     node_->dirty_pages.clear();
@@ -374,6 +403,25 @@ class MemDisk::Handle final : public File {
 
  private:
   bool dead() const { return state_->dead || generation_ != state_->generation; }
+  Result<size_t> read(uint64_t offset, char* into, size_t n, bool uses_cache) const {
+    if (offset >= node_->size) return size_t{0};
+    n = static_cast<size_t>(std::min<uint64_t>(n, node_->size - offset));
+    for (size_t done = 0; done < n;) {
+      const size_t at = (offset + done) % kPageBytes;
+      const size_t part = std::min(n - done, kPageBytes - at);
+      const auto it = node_->pages.find((offset + done) / kPageBytes);
+      if (it == node_->pages.end()) {
+        std::memset(into + done, 0, part);
+      } else {
+        const Page& page = it->second;
+        const bool is_from_device = !uses_cache && page.dirty == 0;
+        if (is_from_device ? page.is_unreadable : page.fails()) return io_error("read", path_);
+        std::memcpy(into + done, (is_from_device ? page.kept : page.now).data() + at, part);
+      }
+      done += part;
+    }
+    return n;
+  }
   Status begin(std::string_view call) const {
     if (dead()) return io_error(call, path_);
     if (!writable_) return Status(Code::kInternal, std::string(call) + " " + path_ + ": bad file descriptor");
@@ -384,6 +432,8 @@ class MemDisk::Handle final : public File {
     if (Status refused = begin(call); !refused.ok()) return refused;
     const State::Fate fate = state_->next_change(false);
     if (fate == State::Fate::kFails) return io_error(call, path_);
+    const bool shrinks = !only_grow && size_bytes < node_->size;
+    if (shrinks && State::needs_bad_block(*node_, 0, size_bytes)) return io_error(call, path_);
     if (only_grow && !state_->reserve(*node_, size_bytes)) {
       return Status(Code::kResourceExhausted, std::string(call) + " " + path_ + ": no space left on device");
     }
@@ -611,6 +661,31 @@ void MemDisk::damage_for_test(const std::string& path, uint64_t offset, uint8_t 
   Page& page = node->pages[offset / kPageBytes];
   page.now[offset % kPageBytes] = static_cast<char>(page.now[offset % kPageBytes] ^ mask);
   page.kept[offset % kPageBytes] = static_cast<char>(page.kept[offset % kPageBytes] ^ mask);
+}
+
+void MemDisk::spoil_block_for_test(const std::string& path, uint64_t offset, BlockFault fault) {
+  const std::lock_guard hold(state_->mutex);
+  const std::shared_ptr<Node> node = state_->find(path);
+  VERIFY(node != nullptr && !node->is_dir && offset < node->size);
+  Page& page = node->pages[offset / kPageBytes];
+  page.kept = page.now;  // The kernel has written it back by itself.
+  page.dirty = 0;
+  node->dirty_pages.erase(offset / kPageBytes);
+  page.hides_fault = true;
+  if (fault == BlockFault::kUnreadable) page.is_unreadable = true;
+  if (fault == BlockFault::kWrongByte) page.kept[offset % kPageBytes] ^= 1;
+}
+
+void MemDisk::drop_cache_for_test() {
+  const std::lock_guard hold(state_->mutex);
+  State::for_each_page(*state_->root, [](Page& page) {
+    if (page.dirty == 0 && std::exchange(page.hides_fault, false)) page.now = page.kept;
+  });
+}
+
+void MemDisk::end_read_errors_for_test() {
+  const std::lock_guard hold(state_->mutex);
+  State::for_each_page(*state_->root, [](Page& page) { page.is_unreadable = false; });
 }
 
 }  // namespace io

@@ -61,6 +61,15 @@ class MemDisk final : public Disk {
   // --- looking from outside, for tests: no faults, not counted ---
   // Flips the bits of `mask` in one byte, durably. REQUIRES: the byte exists.
   void damage_for_test(const std::string& path, uint64_t offset, uint8_t mask);
+  // Spoils the block of 4096 bytes at `offset` on the device only. Reads get the cached copy until drop_cache_for_test() or a
+  // power cut. After that, kUnreadable fails each read that touches the block, and each write of a part of it. Writing the
+  // block and syncing cures it. REQUIRES: the byte exists.
+  enum class BlockFault { kWrongByte, kUnreadable };
+  void spoil_block_for_test(const std::string& path, uint64_t offset, BlockFault fault);
+  // Forgets the cached copies of spoiled blocks, except those that wait to be written.
+  void drop_cache_for_test();
+  // All unreadable blocks can be read again, with the bytes that they had.
+  void end_read_errors_for_test();
 
  private:
   struct Node;

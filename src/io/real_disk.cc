@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
@@ -19,6 +20,7 @@
 #include "base/verify.h"
 #include "io/file_descriptors.h"
 #include "io/held_directories.h"
+#include "io/page_cache.h"
 #include "io/reserved_blocks.h"
 #include "io/slow_read_detector.h"
 
@@ -92,7 +94,10 @@ ssize_t pread_no_wait(int fd, char* into, size_t n, uint64_t offset) {
   return retry([&] { return ::preadv2(fd, &buffer, 1, static_cast<off_t>(offset), RWF_NOWAIT); });
 }
 
-class RealFile final : public File {
+// MADV_POPULATE_WRITE, which the headers of older C libraries lack.
+constexpr int kPopulateWrite = 23;
+
+class RealFile final : public CachedFile {
  public:
   RealFile(int fd, std::string path) : fd_(fd), path_(std::move(path)) {}
   ~RealFile() override { ::close(fd_); }
@@ -144,6 +149,30 @@ class RealFile final : public File {
     Result<size_t> got = read_waiting(offset, into, n);
     g_slow_reads.record(n, std::chrono::steady_clock::now() - began);
     return got;
+  }
+
+  Result<size_t> read_device(uint64_t offset, char* into, size_t n) override {
+    const int flags = ::fcntl(fd_, F_GETFL);
+    const auto read = [&] { return ::pread(fd_, into, n, static_cast<off_t>(offset)); };
+    const ssize_t got = ::fcntl(fd_, F_SETFL, flags | O_DIRECT) == 0 ? retry(read) : -1;
+    const int error = errno;
+    (void)::fcntl(fd_, F_SETFL, flags);
+    if (got >= 0) return static_cast<size_t>(got);
+    if (is_unsupported(error)) return Status(Code::kUnimplemented, "read " + path_ + ": cannot bypass the page cache");
+    return trouble("read", path_, error);
+  }
+
+  // A write fault without a write. Reading the block and writing it again could undo another thread's write.
+  Status mark_dirty(uint64_t offset) override {
+    const auto page_bytes = static_cast<size_t>(::sysconf(_SC_PAGESIZE));
+    const auto start = static_cast<off_t>(offset - offset % page_bytes);
+    void* const page = ::mmap(nullptr, page_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd_, start);
+    if (page == MAP_FAILED) return trouble("mmap", path_, errno);
+    const int error = ::madvise(page, page_bytes, kPopulateWrite) == 0 ? 0 : errno;
+    ::munmap(page, page_bytes);
+    if (is_unsupported(error))
+      return Status(Code::kUnimplemented, "madvise " + path_ + ": this kernel cannot write a page back");
+    return error == 0 ? Status() : trouble("madvise", path_, error);
   }
 
   Status write_at(uint64_t offset, std::string_view bytes) override {
