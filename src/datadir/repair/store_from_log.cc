@@ -13,6 +13,7 @@
 #include "datadir/proof/logged_puts.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
+#include "io/bad_blocks.h"
 #include "io/disk_wrappers.h"
 #include "io/overlay_disk.h"
 #include "storage/leveldb/leveldb_records.h"
@@ -39,29 +40,25 @@ Result<bool> cut_recent_writes(io::Disk& disk, const std::string& member_dir, Cu
   if (!names.ok()) return names.status();
   std::erase_if(*names, [](const std::string& name) { return !storage::is_log_name(name); });
   std::ranges::sort(*names, {}, [](const std::string& name) { return std::pair(name.size(), name); });
-  std::vector<std::pair<std::string, size_t>> lengths;
+  std::vector<std::pair<std::string, std::string>> kept;  // paths, and what remains of them
   for (const std::string& name : *names) {
-    const Result<std::string> bytes = io::read_file(disk, io::join(store, name), storage::kLogFileBytesMax);
-    if (!bytes.ok() && bytes.status().cause() != base::Cause::kIoError) return bytes.status();
-    storage::RecordReader reader(bytes.ok() ? std::string_view(*bytes) : std::string_view());
-    const bool keeps_some = bytes.ok() && cut == Cut::kAtDamage && lengths.empty();
+    const Result<std::string> bytes = io::read_file_around_bad_blocks(disk, io::join(store, name), storage::kLogFileBytesMax);
+    if (!bytes.ok()) return bytes.status();
+    storage::RecordReader reader(*bytes);
+    const bool keeps_some = cut == Cut::kAtDamage && kept.empty();
     while (keeps_some && reader.next()) continue;
-    if (keeps_some ? !reader.broken() : bytes.ok() && bytes->empty()) continue;
-    lengths.emplace_back(io::join(store, name), keeps_some ? reader.start() : 0);
+    if (keeps_some ? !reader.broken() : bytes->empty()) continue;
+    kept.emplace_back(io::join(store, name), bytes->substr(0, keeps_some ? reader.start() : 0));
     Status copied = io::make_dirs(disk, copies);
-    if (copied.ok() && bytes.ok()) copied = io::write_file_durably(disk, io::join(copies, name), *bytes);
+    if (copied.ok()) copied = io::write_file_durably(disk, io::join(copies, name), *bytes);
     if (!copied.ok()) return copied;
   }
-  if (lengths.empty()) return false;
+  if (kept.empty()) return false;
   if (Status aside = set_aside(disk, copies).status(); !aside.ok()) return aside;
   prune_set_aside(disk, copies);
-  // The newest first, so that a kill leaves no gap.
-  for (auto length = lengths.rbegin(); length != lengths.rend(); ++length) {
-    const auto how = length->second == 0 ? io::OpenMode::kTruncate : io::OpenMode::kReadWrite;
-    const Result<std::unique_ptr<io::File>> file = disk.open(length->first, how);
-    Status done = file.ok() ? (*file)->truncate(length->second) : file.status();
-    if (done.ok()) done = (*file)->sync();
-    if (!done.ok()) return done;
+  // The newest first, so that a kill leaves no gap. Each is replaced, because a trial cannot copy a file with a bad block.
+  for (auto file = kept.rbegin(); file != kept.rend(); ++file) {
+    if (Status done = io::write_file_durably(disk, file->first, file->second); !done.ok()) return done;
   }
   return true;
 }

@@ -10,6 +10,7 @@
 #include "base/crc32c.h"
 #include "base/varint.h"
 #include "base/verify.h"
+#include "io/bad_blocks.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/key_order.h"
 #include "storage/leveldb/leveldb_block.h"
@@ -138,7 +139,7 @@ class OpenTable {
     if (table->read_index()) return table;
     table->blocks_.clear();
     table->has_index_ = false;
-    const Result<std::string> bytes = io::read_file(disk, path, kTableBytesMax);
+    const Result<std::string> bytes = io::read_file_around_bad_blocks(disk, path, kTableBytesMax);
     if (!bytes.ok()) return bytes.status();
     table->find_blocks(*bytes);
     return table;
@@ -500,7 +501,7 @@ bool SalvageEngine::read_manifest(const FileListing& listing) {
     name = leveldb_file_name(*listing.manifests.rbegin(), "");
     name.insert(0, "MANIFEST-");
   }
-  const Result<std::string> bytes = io::read_file(disk_, path(name), kLogFileBytesMax);
+  const Result<std::string> bytes = io::read_file_around_bad_blocks(disk_, path(name), kLogFileBytesMax);
   Manifest manifest;
   RecordReader reader(bytes.ok() ? std::string_view(*bytes) : std::string_view());
   bool any = false, is_valid = true;
@@ -574,7 +575,7 @@ void SalvageEngine::read_logs(const FileListing& listing) {
 // False: later logs must be ignored.
 bool SalvageEngine::read_log(uint64_t number, std::optional<uint64_t>& next_sequence) {
   const std::string file = log_path(disk_, dir_, number);
-  const Result<std::string> bytes = io::read_file(disk_, file, kLogFileBytesMax);
+  const Result<std::string> bytes = io::read_file_around_bad_blocks(disk_, file, kLogFileBytesMax);
   RecordReader reader(bytes.ok() ? std::string_view(*bytes) : std::string_view());
   const auto end_here = [&](std::string what) {
     ends_early_ = Damage{file, reader.start(), std::move(what)};

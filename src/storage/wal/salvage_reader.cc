@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
+#include "io/bad_blocks.h"
 #include "storage/salvage/byte_repair.h"
 #include "storage/wal/contradiction.h"
 #include "storage/wal/record.h"
@@ -75,7 +76,7 @@ Status visit_records(io::Disk& disk, const std::string& dir, Index first, const 
                                   [first](const SegmentName& name) { return name.first_index > first.value(); });
   for (auto segment = after == segments.begin() ? after : after - 1; segment != segments.end(); ++segment) {
     const std::string path = io::join(dir, segment_name(*segment));
-    const Result<std::string> bytes = io::read_file(disk, path, kSegmentBytesMax);
+    const Result<std::string> bytes = io::read_file_around_bad_blocks(disk, path, kSegmentBytesMax);
     if (!bytes.ok()) return bytes.status();
     read_segment(*bytes, visit, [&](size_t at) { *damage = path + " at offset " + std::to_string(at); });
   }

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "io/bad_blocks.h"
+#include "io/disk_wrappers.h"
 #include "io/zeros.h"
 #include "storage/wal/reader.h"
 #include "storage/wal/record.h"
@@ -27,6 +28,24 @@ constexpr size_t kMetadataOffsetMax = 24;                  // it follows the che
 constexpr uint64_t kSearchedBytesMax = uint64_t{1} << 30;  // in one segment; a value could claim long records everywhere
 
 size_t data_bytes(const WalEntry& entry) { return sizeof entry + (entry.data != nullptr ? entry.data->size() : 0); }
+
+// A segment whose unreadable blocks read as damaged bytes.
+class FilledSegment final : public io::ForwardingFile {
+ public:
+  FilledSegment(const io::File& original, std::unique_ptr<io::File> owner)
+      : ForwardingFile(std::move(owner)), original_(original) {}
+  Result<size_t> read_at(uint64_t offset, char* into, size_t n) const override {
+    const Result<uint64_t> end = size();
+    if (!end.ok()) return end.status();
+    std::string bytes;
+    const Status read =
+        io::read_around_bad_blocks(original_, offset, std::min<uint64_t>(n, *end - std::min(*end, offset)), &bytes);
+    return read.ok() ? Result<size_t>(bytes.copy(into, n)) : read;
+  }
+
+ private:
+  const io::File& original_;
+};
 
 // The part of a segment that is in memory. After an error, which the caller must ask for, all bytes read as damaged.
 class TailWindow {
@@ -91,16 +110,18 @@ class TailReader {
 
   Status read_segment(io::Disk& disk, const std::string& dir, SegmentName name, bool is_last) {
     const std::string path = io::join(dir, segment_name(name));
-    const Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
+    Result<std::unique_ptr<io::File>> file = disk.open(path, io::OpenMode::kRead);
     const Result<uint64_t> size = file.ok() ? (*file)->size() : file.status();
     if (!size.ok()) return size.status();
-    window_.emplace(**file, *size);
+    const io::File& original = **file;
+    const FilledSegment filled(original, std::move(*file));
+    window_.emplace(original, *size);
     begin_segment(name);
     for (;;) {
       const std::optional<FoundFrame> frame = window_->frame(at_);
       if (frame && take(frame->record)) {
         at_ = frame->end;
-      } else if (is_last ? ends_log({path, file->get()}) : at_ > 0 && window_->is_empty_from(at_)) {
+      } else if (is_last ? ends_log(path, original, filled) : at_ > 0 && window_->is_empty_from(at_)) {
         return window_->status();
       } else {
         forget();
@@ -126,10 +147,12 @@ class TailReader {
   }
 
   // What a start would accept as the end, unless the store shows that more has been written.
-  bool ends_log(const LogReader::Source& segment) {
+  bool ends_log(const std::string& path, const io::File& original, const FilledSegment& filled) {
     if (!tail_.continues(applied_)) return false;
     if (!is_at_known_boundary_) return window_->is_empty_from(at_);  // The rest of a value looks like a torn write.
-    LogReader reader({segment});
+    // A bad block behind the mark of the end is unused. Behind a broken record, it may be what has broken it.
+    const bool has_end_mark = io::is_all_zeros(window_->at(at_, kFrameHeadBytes));
+    LogReader reader({{path, has_end_mark ? &filled : &original}});
     reader.start_at(at_, tail_.end.crc);
     if (!reader.read_all([](uint32_t, std::string_view) { return Status(base::Code::kDataLoss, "a record"); }).ok())
       return false;

@@ -144,6 +144,23 @@ std::string forged_records(uint64_t first, uint64_t last) {
   return other.bytes_of(other.paths()[0]).substr(0, places_of(other).back().end);
 }
 
+TEST_CASE("tail reader: an unreadable block behind the end is harmless, but one that may hold records is not") {
+  constexpr uint64_t kBlockBytes = 4096;
+  Log log(16 * kBlockBytes);
+  log.append_up_to(24);
+  // Its zeros would let this record pass for a torn write.
+  log.append(entry_of(25, std::string(2 * kBlockBytes, '\0') + "end"), state_of(24));
+  const Place last = places_of(log).back();
+  for (const uint64_t blocks_behind : {0, 1, 5}) {
+    log.disk.spoil_block_for_test(last.path, last.end + blocks_behind * kBlockBytes, io::MemDisk::BlockFault::kUnreadable);
+    log.disk.drop_cache_for_test();
+    const Tail tail = log.tail(20);
+    CHECK(tail.continues(Index(20)) == (blocks_behind > 0));
+    if (blocks_behind > 0) CHECK(tail.last() == Index(25));
+    log.disk.end_read_errors_for_test();
+  }
+}
+
 TEST_CASE("tail reader: records inside a value are no evidence") {
   for (size_t shift = 0; shift < 8; ++shift) {
     CAPTURE(shift);
