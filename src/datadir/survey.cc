@@ -7,6 +7,7 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/data_dir.h"
 #include "datadir/force_new_cluster.h"
+#include "datadir/read_errors.h"
 #include "datadir/repair/reached_index.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
@@ -113,10 +114,10 @@ class Surveyor {
   Surveyor(const cluster::Config& config, io::Disk& disk, Survey& out, SurveyedFiles& files)
       : config_(config), disk_(disk), out_(out), files_(files) {}
 
-  void run(const WaitForLock& wait) {
+  void run(const WaitForLock& wait, bool reads_whole_store) {
     if (config_.is_auto()) out_.log.fingerprint = log_fingerprint(config_, disk_);
     // The store comes first, because this waits for another process that uses the directory.
-    read_store(wait);
+    read_store(wait, reads_whole_store);
     out_.marks = files_.marks = Markers(disk_, paths_.member).read(config_.backup_url);
     out_.lineage = out_.marks.lineage;
     read_snap_folder();
@@ -134,10 +135,11 @@ class Surveyor {
   }
 
  private:
-  void read_store(const WaitForLock& wait) {
+  void read_store(const WaitForLock& wait, bool reads_all) {
     Result<FoundStore> found = find_store(disk_, config_, wait, &search_);
     // One read that fails must not cost a sound store.
     if (!found.ok() && storage::is_unreadable(found.status())) found = find_store(disk_, config_, wait, &search_);
+    if (Status read = found.ok() && reads_all ? find_unreadable_block(disk_, config_) : Status(); !read.ok()) found = read;
     out_.store = {.error = found.status(), .has_folder = disk_.stat(paths_.store()).ok(), .database = search_.database};
     if (!found.ok()) return;
     files_.store = std::move(*found);
@@ -158,7 +160,6 @@ class Surveyor {
   void set_unreadable(const Status& error) {
     out_.log.state = error.code() == Code::kDataLoss || error.code() == Code::kNotFound ? Found::kDamaged : Found::kUnknown;
     out_.log.error = out_.log.misfit = error;
-    out_.log.has_io_error = out_.log.state == Found::kUnknown && error.cause() == base::Cause::kIoError;
   }
 
   void read_log() {
@@ -218,7 +219,6 @@ class Surveyor {
       damage = misfit;
     }
     damage.ok() ? describe_log(log, metadata) : set_unreadable(damage);
-    out_.log.has_io_error = false;
     out_.log.misfit = misfit;
   }
 
@@ -284,14 +284,16 @@ class Surveyor {
 }  // namespace
 
 Survey survey(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
-              SurveyedFiles* files) {
+              SurveyedFiles* files, const SurveyOptions& options) {
   const base::Instant began = clock.now();
   Survey out;
   SurveyedFiles dropped;
   out.has_interrupted_swap = disk.stat(io::join(config.effective_wal_dir(), kLogBarrierName)).ok();
   Result<bool> is_old = needs_upgrade(disk, config);
   if (!out.has_interrupted_swap && !(is_old.ok() && *is_old)) {
-    Surveyor(config, disk, out, files != nullptr ? *files : dropped).run(wait);
+    ReadErrorDisk watched(disk, options.read_errors_have_lasted);
+    Surveyor(config, watched, out, files != nullptr ? *files : dropped).run(wait, options.reads_whole_store);
+    out.read_error = watched.first_error();
     is_old = needs_upgrade(disk, config);  // An earlier release may have run here while this waited for the store.
   }
   out.needs_upgrade = is_old.ok() && *is_old;

@@ -36,7 +36,6 @@ struct Survey {
     base::Status error;  // why it is lost, unknown or damaged
     // Why a start cannot open it on the store. It may be sound nevertheless, beside a store that is behind it.
     base::Status misfit;
-    bool has_io_error = false;         // it is unknown because a read of the log itself has failed
     bool is_at_default_place = false;  // there is one in member/wal, although --wal-dir may name another place
     std::string fingerprint;           // log_fingerprint(); only for --initial-cluster-state auto
 
@@ -84,6 +83,7 @@ struct Survey {
   SnapFolder snap_folder = SnapFolder::kFilled;
   // Without a log: the refusals of unfinished_restore.h.
   base::Status half_placed_restore, unfinished_restore;
+  base::Status read_error;  // the first read of any file that has given an I/O error
   int64_t unix_ms = 0;
   base::Duration took{0};
 };
@@ -96,9 +96,15 @@ struct SurveyedFiles {
   Marks marks;
 };
 
+// What earlier attempts have shown about I/O errors.
+struct SurveyOptions {
+  bool read_errors_have_lasted = false;  // a block that gives one counts as damaged
+  bool reads_whole_store = false;        // opening the member has met one; only a read shows whether the store is at fault
+};
+
 // `wait` is called while another process has the store open. `files` may be null.
 Survey survey(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const WaitForLock& wait,
-              SurveyedFiles* files = nullptr);
+              SurveyedFiles* files = nullptr, const SurveyOptions& options = {});
 
 // Whether the member directory has more than an interrupted first start of --initial-cluster-state auto leaves behind.
 base::Result<bool> has_member_files(const cluster::Config& config, io::Disk& disk);

@@ -5,6 +5,7 @@
 #include "base/brief_log.h"
 #include "base/log.h"
 #include "cluster/paths.h"
+#include "storage/damage.h"
 
 namespace datadir {
 
@@ -14,7 +15,7 @@ base::Result<std::optional<std::string>> read_verdict(io::Disk& disk, const std:
   if (found.cause() == base::Cause::kIoError) return found;
   if (!found.ok()) return std::optional<std::string>();
   base::Result<std::string> text = io::read_file(disk, path, kVerdictBytesMax);
-  if (text.status().cause() == base::Cause::kIoError) return text.status();
+  if (storage::may_pass(text.status())) return text.status();
   return std::optional(text.ok() ? std::move(*text) : std::string());
 }
 

@@ -33,7 +33,7 @@ struct StartOver {};  // the cluster was forced or restored without this member
 struct RecordDivergence {
   std::string cause;
 };
-struct WaitForLog {  // whose reads fail
+struct WaitForReads {  // that give I/O errors
   base::Duration pause;
   base::Duration survey_took;  // A read that fails may take long.
 };
@@ -68,7 +68,7 @@ struct Stop {};
 
 using Action =
     std::variant<action::FinishSwap, action::Upgrade, action::SetStoreAside, action::Consult, action::StartOver,
-                 action::RecordDivergence, action::WaitForLog, action::RestartLog, action::ReplaceStore, action::GiveUpRepair,
+                 action::RecordDivergence, action::WaitForReads, action::RestartLog, action::ReplaceStore, action::GiveUpRepair,
                  action::Run, action::AwaitDeletion, action::Halt, action::Refuse, action::Stop>;
 
 }  // namespace lifecycle

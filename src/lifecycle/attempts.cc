@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "storage/damage.h"
+
 namespace lifecycle {
 namespace {
 
@@ -28,6 +30,7 @@ void record_closing(const Event& outcome, Attempts& attempts) {
     attempts.repairs_given_up = 0;
   }
   attempts.forces_new_cluster = false;
+  attempts.waited_for_reads = {};
   attempts.start.log_repair_error = {};
   if (const auto* const lost = std::get_if<event::FilesLost>(&outcome)) attempts.closed = *lost;
   if (const auto* const removed = std::get_if<event::Removed>(&outcome)) attempts.closed = *removed;
@@ -42,11 +45,20 @@ void record_closing(const Event& outcome, Attempts& attempts) {
 
 }  // namespace
 
+datadir::SurveyOptions Attempts::survey_options() const {
+  return {.read_errors_have_lasted = waited_for_reads >= storage::kIoErrorPatience,
+          .reads_whole_store = storage::may_pass(start.store_error)};
+}
+
+void Attempts::record_survey(const datadir::Survey& survey) {
+  if (survey.read_error.ok()) waited_for_reads = {};
+}
+
 void Attempts::record(const Action& action, const Event& outcome) {
   closed.reset();
   answers.reset();
-  const auto* const wait = std::get_if<action::WaitForLog>(&action);
-  waited_for_log = wait != nullptr ? waited_for_log + wait->pause + wait->survey_took : base::Duration(0);
+  const auto* const wait = std::get_if<action::WaitForReads>(&action);
+  if (wait != nullptr) waited_for_reads += wait->pause + wait->survey_took;
 
   if (const auto* const answered = std::get_if<event::Answered>(&outcome)) {
     answers = *answered;

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "cluster/config.h"
+#include "datadir/survey.h"
 #include "lifecycle/action.h"
 #include "lifecycle/outcome.h"
 
@@ -40,13 +41,15 @@ struct Attempts {
   void record(const Action& action, const Event& outcome);
   // Whether plan() needs a new survey. Otherwise the last one still holds, or the directory must be left alone.
   bool needs_survey() const { return !closed && !answers && start.tries.count == 0; }
+  datadir::SurveyOptions survey_options() const;
+  void record_survey(const datadir::Survey& survey);
 
   Start start;
   bool forces_new_cluster;  // the flag holds until the member has been opened once
   // Why the member has closed, if that needs an action before the start begins again.
   std::optional<std::variant<event::Damaged, event::FilesLost, event::Removed>> closed;
   std::optional<event::Answered> answers;  // of the last action
-  base::Duration waited_for_log{0};
+  base::Duration waited_for_reads{0};      // since the last survey without a read error, or since the member was open
   bool was_stopped_by_damage = false;  // since the last repair of the store
 
   // --- since the member was last open ---

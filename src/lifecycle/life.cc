@@ -46,7 +46,9 @@ Action Life::choose() {
   if (attempts_.needs_survey() && !shell_.is_stopping()) {
     const bool is_waiting = config_.is_auto() && !attempts_.start.is_admitted;
     if (std::optional<Action> end = end_after(shell_.enter_directory(is_waiting))) return *end;
-    survey_ = datadir::survey(config_, shell_.disk(), shell_.clock(), shell_.wait_for_store(), &files_);
+    survey_ =
+        datadir::survey(config_, shell_.disk(), shell_.clock(), shell_.wait_for_store(), &files_, attempts_.survey_options());
+    attempts_.record_survey(survey_);
   }
   Action action = plan(survey_, config_, attempts_);
   // A verdict is worth one attempt to write it.
@@ -68,9 +70,9 @@ void Life::act(const Action& action) {
       [&](const action::Consult& consult) { shell_.consult(consult, survey_, done); },
       [&](const action::StartOver&) { done(event::Done()); },
       [&](const action::RecordDivergence& record) { shell_.record_divergence(record, done); },
-      [&](const action::WaitForLog& wait) {
-        if (attempts_.waited_for_log == base::Duration(0)) {
-          base::log::warn("cannot read the log; trying again before it counts as damaged", {{"error", survey_.log.error}});
+      [&](const action::WaitForReads& wait) {
+        if (attempts_.waited_for_reads == base::Duration(0)) {
+          base::log::warn("cannot read a file; trying again before it counts as damaged", {{"error", survey_.read_error}});
         }
         shell_.pause(wait.pause, done);
       },

@@ -17,7 +17,7 @@ using LogState = Survey::Log::State;
 using SnapFolder = Survey::SnapFolder;
 using StoreKind = datadir::FoundStore::Kind;
 
-constexpr base::Duration kLogRetryPause = std::chrono::milliseconds(250);
+constexpr base::Duration kReadRetryPause = std::chrono::milliseconds(250);
 constexpr size_t kRepairTriesMin = 2;  // the first accepts no peer that lags
 // A snapshot from a Go leader may need a transfer of the leadership first.
 constexpr base::Duration kLeaderSnapshotPatience = std::chrono::seconds(15);
@@ -44,7 +44,7 @@ class Planner {
     }
     // A repair finds nothing to do if the member has written the value again while it closed.
     const bool tries_again = start_.can_serve || (start_.may_have_passed && start_.tries.last);
-    if (!error.ok()) return tries_again ? action::GiveUpRepair() : refuse(error);
+    if (!error.ok()) return wait_for_reads().value_or(tries_again ? action::GiveUpRepair() : refuse(error));
     if (is_store_abandoned() || is_store_purged()) return action::SetStoreAside{.has_log = log_.exists};
     return action::Run{attempts_.failed_repairs};
   }
@@ -70,11 +70,11 @@ class Planner {
 
   Action consult_peers() const {
     if (attempts_.answers) return action::Consult{recovery::decide(attempts_.answers->local, attempts_.answers->contacts)};
-    if (!survey_.marks.error.ok()) return refuse(survey_.marks.error);
-    if (is_store_in_doubt()) return refuse(store_.error);
+    if (!survey_.marks.error.ok()) return wait_for_reads().value_or(refuse(survey_.marks.error));
+    if (is_store_in_doubt()) return wait_for_reads().value_or(refuse(store_.error));
     if (store_.takeover.code() == Code::kFailedPrecondition) return refuse(store_.takeover);
     if (std::optional<Action> repair = repair_log()) return *repair;
-    return log_.state == LogState::kUnknown ? refuse(log_.error) : action::Consult();
+    return log_.state == LogState::kUnknown ? wait_for_reads().value_or(refuse(log_.error)) : action::Consult();
   }
 
   // It is in use or forbidden, or the operator must choose between it and member/snap/db.
@@ -148,13 +148,18 @@ class Planner {
 
   // --- repairs ---
 
+  // Instead of a refusal that a failed read may have caused. Either the error passes, or a later survey takes it for damage.
+  std::optional<Action> wait_for_reads() const {
+    const base::Duration waited = attempts_.waited_for_reads;
+    if (!config_.self_repair || survey_.read_error.ok() || waited >= storage::kIoErrorPatience) return std::nullopt;
+    if (start_.tries.last) return std::nullopt;  // The repair of the store has had its own patience.
+    // The first survey may have spent its time before the error began, as in a wait for the store's lock.
+    return action::WaitForReads{kReadRetryPause, waited > base::Duration(0) ? survey_.took : base::Duration(0)};
+  }
+
   std::optional<Action> repair_log() const {
     if (!config_.self_repair || !start_.log_repair_error.ok() || log_.misfit.ok() || is_store_in_doubt()) return std::nullopt;
-    // The first survey may have spent its time before the error began, as in a wait for the store's lock.
-    const base::Duration took = attempts_.waited_for_log > base::Duration(0) ? survey_.took : base::Duration(0);
-    if (log_.has_io_error && attempts_.waited_for_log < storage::kIoErrorPatience)
-      return action::WaitForLog{kLogRetryPause, took};
-    if (log_.has_io_error || log_.state == LogState::kDamaged) return action::RestartLog();
+    if (log_.state == LogState::kDamaged) return action::RestartLog();
     return std::nullopt;
   }
 
@@ -177,7 +182,7 @@ class Planner {
     // after a repair.
     const bool has_own_log = !divergence && store_.database != DatabaseRole::kLostResults && !attempts_.has_replaced_store;
     if (!has_peers && !has_own_log) return std::nullopt;
-    const int repairs_first = error.cause() == base::Cause::kIoError ? kRepairsBeforeRebuildForIoError : has_peers ? 1 : 0;
+    const int repairs_first = storage::may_pass(error) ? kRepairsBeforeRebuildForIoError : has_peers ? 1 : 0;
     return continue_repair({.cause = divergence.value_or(datadir::cause_of(error)),
                             .self = log_.self,
                             .cluster_id = log_.cluster_id,

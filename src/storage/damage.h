@@ -22,6 +22,9 @@ inline bool is_damage(const base::Status& error) {
   return error.code() == base::Code::kDataLoss || error.cause() == base::Cause::kNoSuchFile;
 }
 
+// An I/O error that is not yet known to last.
+inline bool may_pass(const base::Status& error) { return error.cause() == base::Cause::kIoError && !is_damage(error); }
+
 // For the error of a read, where an unreadable sector counts too.
 inline bool is_unreadable(const base::Status& error) { return is_damage(error) || error.cause() == base::Cause::kIoError; }
 

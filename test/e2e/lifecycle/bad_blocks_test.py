@@ -184,7 +184,7 @@ class OneMember(unittest.TestCase):
         disk = faulty_disk.FaultyDisk(member.root)
         stop(member)
         member.environment = disk.environment
-        for sign in ("cannot read the log", '"found-damage":true'):  # at a start, and while it runs
+        for sign in ("cannot read a file", '"found-damage":true'):  # at a start, and while it runs
             disk.set_control(faulty_disk.BROKEN, faulty_disk.LOG_READS_FAIL)
             wait_for_line(member if member.runs() else member.launch(), sign)
             disk.set_control(faulty_disk.BROKEN, 0)

@@ -189,15 +189,46 @@ TEST_CASE("plan: the error of an opening does not count against the repaired sto
 
 TEST_CASE("plan: a log that cannot be read is restarted only after the error has lasted") {
   Walk walk;
-  walk.survey.log = {
-      .state = PlanLog::kUnknown, .exists = true, .error = kUnreadable, .misfit = kUnreadable, .has_io_error = true};
+  walk.survey.log = {.state = PlanLog::kUnknown, .exists = true, .error = kUnreadable, .misfit = kUnreadable};
+  walk.survey.read_error = kUnreadable;
   walk.survey.took = 60s;  // It has waited for the store.
-  base::Duration waited = walk.take<action::WaitForLog>().pause;
+  base::Duration waited = walk.take<action::WaitForReads>().pause;
   walk.survey.took = 1225ms;
-  while (walk.wants<action::WaitForLog>()) waited += walk.take<action::WaitForLog>().pause + walk.survey.took;
+  while (!walk.attempts.survey_options().read_errors_have_lasted) {
+    waited += walk.take<action::WaitForReads>().pause + walk.survey.took;
+  }
   CHECK((waited == storage::kIoErrorPatience));
+  walk.survey.log.state = PlanLog::kDamaged;
   walk.take<action::RestartLog>(event::LogNotRepaired{kCorrupt});
   CHECK(std::get<action::Refuse>(walk.next()).failure.error == kUnreadable);
+}
+
+TEST_CASE("plan: any refusal after a failed read waits, and the patience begins anew once all reads have succeeded") {
+  const base::Status in_doubt(base::Code::kFailedPrecondition, "cannot choose");
+  for (const char* cluster_state : {"new", "auto"}) {
+    for (const bool is_in_mark : {true, false}) {
+      Walk walk(cluster_state);
+      is_in_mark ? walk.survey.marks.error = kUnreadable : walk.survey.store.error = in_doubt;
+      CHECK(walk.wants<action::Refuse>());
+      walk.survey.read_error = kUnreadable;
+      while (walk.wants<action::WaitForReads>()) walk.take<action::WaitForReads>();
+      CHECK(walk.wants<action::Refuse>());
+      walk.attempts.record_survey(walk.survey);
+      CHECK(walk.attempts.survey_options().read_errors_have_lasted);
+      walk.attempts.record_survey(sound_directory());
+      CHECK_FALSE(walk.attempts.survey_options().read_errors_have_lasted);
+    }
+  }
+}
+
+TEST_CASE("plan: an I/O error of an opening leads to a repair only if a read of the store fails too") {
+  Walk walk;
+  CHECK_FALSE(walk.attempts.survey_options().reads_whole_store);
+  walk.take<action::Run>(event::OpenFailed{kUnreadable});
+  CHECK((walk.attempts.needs_survey() && walk.attempts.survey_options().reads_whole_store));
+  CHECK(walk.wants<action::Refuse>());
+  walk.survey.store.error = walk.survey.read_error = kUnreadable;
+  CHECK_FALSE(walk.take<action::ReplaceStore>().plan.may_use_own_log);
 }
 
 TEST_CASE("plan: --force-new-cluster holds for one opening") {
@@ -244,7 +275,7 @@ bool set_facts(size_t number, Walk& walk) {
       {.state = PlanLog::kSound, .exists = true, .misfit = kCorrupt, .start = base::Index(9), .peers = survey.log.peers},
       {.state = PlanLog::kSound, .exists = true, .start = base::Index(9), .peers = survey.log.peers},
       {.state = PlanLog::kDamaged, .exists = true, .error = kCorrupt, .misfit = kCorrupt},
-      {.state = PlanLog::kUnknown, .exists = true, .error = kUnreadable, .misfit = kUnreadable, .has_io_error = true},
+      {.state = PlanLog::kUnknown, .exists = true, .error = kUnreadable, .misfit = kUnreadable},
       {.state = PlanLog::kLost, .error = kCorrupt},
       {.state = PlanLog::kUnknown, .error = in_doubt, .is_at_default_place = true}};
   const Survey::Store stores[] = {{.has_folder = true, .kind = PlanStore::kOurs, .head = {.index = base::Index(3)}},
@@ -258,6 +289,9 @@ bool set_facts(size_t number, Walk& walk) {
   survey.store = stores[pick(std::size(stores))];
   survey.snap_folder = static_cast<Survey::SnapFolder>(pick(4));
   if (pick(2) == 1) survey.marks.error = kUnreadable;
+  for (const base::Status& error : {survey.log.error, survey.store.error, survey.marks.error}) {
+    if (error == kUnreadable) survey.read_error = error;
+  }
   if (pick(2) == 1) survey.marks.store.divergence = "other data";
   if (pick(2) == 1) survey.marks.exclusion.emplace();
   if (pick(2) == 1 && !survey.log.exists) survey.half_placed_restore = in_doubt;
@@ -305,7 +339,7 @@ TEST_CASE("plan: no combination of facts loses data, or acts on an error that ma
     kinds.insert(walk.next().index());
     if (const char* const broken = broken_invariant(walk)) FAIL("combination ", number, ": ", std::string(broken));
   }
-  CHECK(kinds.size() == 7);  // Run, Refuse, Consult, SetStoreAside, WaitForLog, RestartLog and ReplaceStore
+  CHECK(kinds.size() == 7);  // Run, Refuse, Consult, SetStoreAside, WaitForReads, RestartLog and ReplaceStore
 }
 
 }  // namespace
