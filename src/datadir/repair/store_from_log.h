@@ -19,7 +19,8 @@ namespace datadir {
 base::Status check_all_rows(const storage::Engine& store);
 
 // Writes damaged long values again, for which a put in the log has the same key, size and checksum. Looks at the rows from
-// `first_row` on, for about `bytes_max` of values. Returns how many it has written. The member may be running.
+// `first_row` on, for about `bytes_max` of values. Returns how many it has written. In a running member, from the thread
+// that writes.
 base::Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
                                     std::string_view first_row, uint64_t bytes_max);
 

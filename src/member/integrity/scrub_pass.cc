@@ -9,6 +9,7 @@
 #include "cluster/paths.h"
 #include "datadir/index/saved_index.h"
 #include "io/overlay_disk.h"
+#include "io/page_cache.h"
 #include "storage/damage.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_log.h"
@@ -28,6 +29,7 @@ using base::Result;
 using base::Status;
 
 constexpr uint64_t kScrubRowStepBytes = 1u << 20;
+constexpr uint64_t kScrubDeviceStepBytes = 1u << 20;
 constexpr uint64_t kScrubRowCostBytes = 256;  // added for each row, whose cost is CPU time
 
 Result<uint64_t> zero_bytes_or_error(const Status& status) { return status.ok() ? Result<uint64_t>(uint64_t{0}) : status; }
@@ -57,7 +59,7 @@ ScrubPass::ScrubPass(const cluster::Config& config, io::Disk& disk, const storag
       wal_dir_(config.effective_wal_dir()),
       snap_dir_(config.snap_dir()),
       saved_index_(saved_index.value_or(Index(0))),
-      steps_{{Kind::kRows, std::string(1, '\0')}, {Kind::kManifest, {}}, {Kind::kValueFiles, {}}} {
+      steps_{{Kind::kRows, std::string(1, '\0')}, {Kind::kManifest, {}}, {Kind::kValueFiles, {}}, {Kind::kListStore, {}}} {
   if (saved_index) steps_.insert(steps_.end(), {{Kind::kListIndex, {}}, {Kind::kListSegments, {}}});
 }
 
@@ -79,6 +81,10 @@ Result<uint64_t> ScrubPass::run(const Step& step) {
       return zero_bytes_or_error(store_.check_value_files_exist());
     case Kind::kRows:
       return read_rows(step.name);
+    case Kind::kListStore:
+      return list_store_files();
+    case Kind::kDevice:
+      return check_device(step);
     case Kind::kListIndex:
       return list_index_files();
     case Kind::kIndexFile:
@@ -154,6 +160,31 @@ Result<uint64_t> ScrubPass::read_rows(const std::string& first) {
   return row->status().ok() ? Result<uint64_t>(bytes) : row->status();
 }
 
+// Comes after all other steps, which show that the cached copy is the right one.
+Result<uint64_t> ScrubPass::list_store_files() {
+  if (steps_.size() > 1) {
+    steps_.push_back({Kind::kListStore, {}});
+    return uint64_t{0};
+  }
+  const Result<std::vector<std::string>> names = disk_.list(store_dir_);
+  if (!names.ok()) return names.status();
+  for (const std::string& name : *names) steps_.push_back({Kind::kDevice, io::join(store_dir_, name)});
+  return uint64_t{0};
+}
+
+Result<uint64_t> ScrubPass::check_device(const Step& step) {
+  const Result<io::FileInfo> info = disk_.stat(step.name);
+  if (!info.ok() && info.status().code() != Code::kNotFound) return info.status();
+  if (!info.ok() || info->is_dir || info->size_bytes <= step.offset) return uint64_t{0};
+  const uint64_t end = std::min(info->size_bytes, step.offset + kScrubDeviceStepBytes);
+  if (Status same = io::check_device_matches_cache(disk_, step.name, step.offset, end); !same.ok()) {
+    damaged_value_.is_cached = true;
+    return same;
+  }
+  if (end < info->size_bytes) steps_.insert(steps_.begin() + 1, {Kind::kDevice, step.name, 0, end});
+  return end - step.offset;
+}
+
 // --- the saved index ---
 
 Result<uint64_t> ScrubPass::list_index_files() {
@@ -169,7 +200,8 @@ Result<uint64_t> ScrubPass::check_index_file(uint32_t number) const {
   const auto file = std::ranges::find(*files, number, &datadir::IndexFile::number);
   if (file == files->end()) return uint64_t{0};  // merged
   if (Status checked = datadir::check_index_file(disk_, member_dir_, *file); !checked.ok()) return checked;
-  return file->digest.bytes;
+  const Status same = io::check_device_matches_cache(disk_, datadir::index_file_path(member_dir_, number), 0, UINT64_MAX);
+  return same.ok() ? Result<uint64_t>(file->digest.bytes) : same;
 }
 
 // --- the log ---
@@ -210,6 +242,7 @@ Result<uint64_t> ScrubPass::check_segment(const std::string& path) {
   if (reader.torn_bytes() > 0 && io::base_name(path) != segments_.back()) {
     return Status(Code::kDataLoss, "wal: incomplete record in " + reader.position());
   }
+  if (Status same = io::check_device_matches_cache(disk_, path, 0, reader.end_offset()); !same.ok()) return same;
   ++segments_read_;
   return reader.end_offset();
 }
@@ -250,7 +283,8 @@ Result<uint64_t> ScrubPass::check_snap_files() {
     const Result<std::string> content = io::read_file(disk_, path, storage::kSnapFileBytesMax);
     if (content.status().code() == Code::kNotFound) continue;  // purged
     if (content.ok()) bytes += content->size();
-    const Result<storage::SnapFile> snap = content.ok() ? storage::decode_snap(*content) : content.status();
+    const Status read = content.ok() ? io::check_device_matches_cache(disk_, path, 0, UINT64_MAX) : content.status();
+    const Result<storage::SnapFile> snap = read.ok() ? storage::decode_snap(*content) : read;
     if (snap.ok()) {
       newest = std::max(newest, snap->index);
       continue;

@@ -1,6 +1,7 @@
 // One pass of the scrub over a running member's files, in bounded steps: LevelDB's manifest, logs and tables, every row and its
-// value, the saved index, the WAL and the .snap files. It also notices files that are missing. Only the snap directory is
-// changed: it is created if it is gone, and a damaged file in it is renamed to *.broken. Blocking; one thread at a time.
+// value, the saved index, the WAL and the .snap files. Their checksums are verified through the page cache, and then the
+// device is compared with that (io/page_cache.h). It also notices files that are missing. Only the snap directory is changed:
+// it is created if it is gone, and a damaged file in it is renamed to *.broken. Blocking; one thread at a time.
 #pragma once
 
 #include <cstdint>
@@ -27,6 +28,7 @@ struct DamagedValue {
   std::string key;
   int64_t revision = 0;
   std::string row;
+  bool is_cached = false;  // the damage is only on the device: the whole store has passed its checks in the page cache
   friend bool operator==(const DamagedValue&, const DamagedValue&) = default;
 };
 
@@ -50,17 +52,33 @@ class ScrubPass {
   const ScrubOutcome& outcome() const { return outcome_; }
 
  private:
-  enum class Kind { kManifest, kTable, kValueFiles, kRows, kListIndex, kIndexFile, kListSegments, kSegment, kWholeLog, kSnaps };
+  enum class Kind {
+    kManifest,
+    kTable,
+    kValueFiles,
+    kRows,
+    kListStore,
+    kDevice,
+    kListIndex,
+    kIndexFile,
+    kListSegments,
+    kSegment,
+    kWholeLog,
+    kSnaps
+  };
   struct Step {
     Kind kind;
     std::string name;     // a path; for kRows, the first row
     uint32_t number = 0;  // of an index file
+    uint64_t offset = 0;  // for kDevice
   };
 
   base::Result<uint64_t> run(const Step& step);
   base::Result<uint64_t> list_tables();
   base::Result<uint64_t> check_table(const std::string& path) const;
   base::Result<uint64_t> read_rows(const std::string& first);
+  base::Result<uint64_t> list_store_files();
+  base::Result<uint64_t> check_device(const Step& step);
   base::Result<uint64_t> list_index_files();
   base::Result<uint64_t> check_index_file(uint32_t number) const;
   base::Result<uint64_t> list_segments();

@@ -9,6 +9,7 @@
 #include "base/read_time.h"
 #include "datadir/data_dir.h"
 #include "datadir/repair/store_from_log.h"
+#include "io/page_cache.h"
 #include "member/integrity/peer_hash.h"
 #include "member/metrics.h"
 #include "mvcc/store.h"
@@ -28,6 +29,23 @@ constexpr base::Duration kDonorHashTimeout = std::chrono::seconds(5);  // plus t
 constexpr base::Duration kDonorPatience = std::chrono::seconds(3);     // for an answer, before the own log is tried
 constexpr uint64_t kRewrittenRangeBytes = 64u << 20;  // of the values after a damaged one, which may share its block
 constexpr std::string_view kStoreDamageState = "store damage";
+constexpr const char* kPageCacheSource = "the page cache";
+
+// Returns the number of blocks.
+base::Result<size_t> write_back_folder(io::Disk& disk, const std::string& dir) {
+  const base::Result<std::vector<std::string>> names = disk.list(dir);
+  if (!names.ok()) return names.status();
+  size_t blocks = 0;
+  for (const std::string& name : *names) {
+    const std::string path = io::join(dir, name);
+    // Only files that need it are opened for writing.
+    if (!storage::is_unreadable(io::check_device_matches_cache(disk, path, 0, UINT64_MAX))) continue;
+    const base::Result<size_t> written = io::write_back_stale_blocks(disk, path);
+    if (written.ok()) blocks += *written;
+    if (!written.ok() && written.status().code() != base::Code::kNotFound) return written;
+  }
+  return blocks;
+}
 
 }  // namespace
 
@@ -130,6 +148,7 @@ std::optional<datadir::StoreFinding> SelfRepair::repair_cause() const {
 void SelfRepair::tick(base::Instant now) {
   if (is_ending_) return;
   if (now >= check_log_again_at_) scrubber_.check_log();
+  if (wants_write_back()) write_back();
   if (wants_own_log(now)) rewrite_values();
   if (now < restart_not_before_) return;
   // The alarm asks for an operator, who may want to examine the member first.
@@ -142,6 +161,7 @@ void SelfRepair::tick(base::Instant now) {
 
 // A member with a damaged log would not come back.
 bool SelfRepair::wants_donor() const {
+  if (damaged_value_.is_cached && is_rewriting_) return false;
   return is_confirmed_ && !divergence_.holds() && repair_cause() && environment_.members != nullptr && log_damage_.empty() &&
          parts_.has_room_for_copy();
 }
@@ -157,6 +177,27 @@ void SelfRepair::ask_for_hash(const cluster::Member& peer) {
   };
   const base::Duration timeout = kDonorHashTimeout + base::read_time_max(parts_.keys.row_bytes());
   fetch_hash(*environment_.members, membership_.cluster_id(), peer, 0, timeout, on_answer);
+}
+
+// Once for each damage. It comes before the peers, because it needs no restart.
+bool SelfRepair::wants_write_back() const {
+  return is_confirmed_ && config_.self_repair && damaged_value_.is_cached && !is_rewriting_ && tried_damage_ != store_damage();
+}
+
+void SelfRepair::write_back() {
+  const auto blocks = std::make_shared<base::Result<size_t>>(size_t{0});
+  tried_damage_ = store_damage();
+  is_rewriting_ = true;
+  const auto write = [blocks, &disk = environment_.files, dir = config_.paths().store()] {
+    *blocks = write_back_folder(disk, dir);
+  };
+  scrub_worker(environment_).submit(write, [this, blocks] {
+    is_rewriting_ = false;
+    if (is_ending_) return;
+    if (!blocks->ok()) return base::log::warn("cannot write the page cache back to the store", {{"error", blocks->status()}});
+    is_confirmed_ = false;  // until the check fails again
+    if (**blocks > 0) on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, kPageCacheSource);
+  });
 }
 
 // Once for each damage, and only while no peer is about to answer.
@@ -177,7 +218,7 @@ void SelfRepair::rewrite_values() {
     const base::Result<size_t> count = datadir::rewrite_values(store, disk, wal_dir, row, kRewrittenRangeBytes);
     if (count.ok()) *rewritten = *count;
   };
-  scrub_worker(environment_).submit(rewrite, [this, rewritten] {
+  environment_.engine_writer().submit(rewrite, [this, rewritten] {
     is_rewriting_ = false;
     if (is_ending_ || *rewritten == 0) return;
     on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, datadir::kOwnLogSource);

@@ -2,6 +2,7 @@
 //
 //   damage       1. A read, a write or the scrubber meets it. That is a finding in memory; only that request fails.
 //                2. The store is read again (store_check.h). The finding ends when all of it can be read.
+//                   Blocks that are still right in the page cache are written back from there.
 //                3. While the damage lasts, the peers are asked for a hash, which makes them read all of their values.
 //                4. When one has answered, the lifecycle closes the member and repairs the store (recovery/store_repair.h).
 //                   If none answers, damaged values are written again from the member's own log (store_from_log.h).
@@ -88,6 +89,8 @@ class SelfRepair {
   void replace_snap_file(const ScrubOutcome& outcome);
   bool wants_donor() const;
   void ask_for_hash(const cluster::Member& peer);
+  bool wants_write_back() const;
+  void write_back();
   bool wants_own_log(base::Instant now) const;
   void rewrite_values();
   void restart();
@@ -111,7 +114,7 @@ class SelfRepair {
   bool is_confirmed_ = false;
   base::Instant confirmed_at_{};
   DamagedValue damaged_value_, logged_value_;
-  std::string tried_damage_;                                 // the last one for which the own log was tried
+  std::string tried_damage_;                                 // the last one for which the cache or the own log was tried
   base::Instant check_log_again_at_ = base::Instant::max();  // after an I/O error
   bool is_rewriting_ = false;
   std::map<base::NodeId, base::Instant> next_hash_at_;

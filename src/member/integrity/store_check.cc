@@ -1,5 +1,7 @@
 #include "member/integrity/store_check.h"
 
+#include <utility>
+
 #include "member/integrity/scrubber.h"
 #include "storage/damage.h"
 
@@ -24,7 +26,8 @@ void StoreCheck::stop() {
 void StoreCheck::step() {
   if (pass_->done()) {
     pass_.reset();
-    return parts_.on_sound();
+    // A block is also no longer stale once the cache has dropped the right copy.
+    return std::exchange(has_met_stale_block_, false) ? start() : parts_.on_sound();
   }
   const auto read = std::make_shared<base::Status>();
   scrub_worker(parts_.environment)
@@ -37,6 +40,7 @@ void StoreCheck::step() {
 void StoreCheck::finish_step(const base::Status& read) {
   failures_ = read.ok() ? 0 : failures_ + 1;
   if (read.ok()) return step();
+  has_met_stale_block_ = has_met_stale_block_ || pass_->damaged_value().is_cached;
   // Rows are read through the engine. Its files change while they are read, which can look like damage.
   const bool is_confirmed = pass_->reads_rows() || failures_ >= kScrubConfirmations;
   if (is_confirmed && storage::is_unreadable(read)) parts_.on_damaged(read, pass_->damaged_value());

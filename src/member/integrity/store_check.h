@@ -36,6 +36,7 @@ class StoreCheck {
   const Parts parts_;
   std::shared_ptr<ScrubPass> pass_;  // the worker uses it during a step; null: no check is under way
   int failures_ = 0;                 // of the current step
+  bool has_met_stale_block_ = false;
   base::TimerId timer_ = base::kNoTimer;
   bool stopped_ = false;
 };

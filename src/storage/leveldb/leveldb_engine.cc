@@ -417,6 +417,7 @@ void set_leveldb_options_for_test(std::function<void(LevelDbOptions&)> adjust) {
 
 LevelDbEngine::LevelDbEngine(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 LevelDbEngine::~LevelDbEngine() {
+  impl_->env.set_read_patience({});
   impl_->env.let_go();
   impl_->db.close();
   while (impl_->env.remove_left_over()) {
@@ -467,6 +468,7 @@ Result<std::unique_ptr<LevelDbEngine>> LevelDbEngine::open(io::Disk& disk, const
   options.max_open_files = leveldb_files(effective.open_files_max);
   options.compression = effective.snappy ? leveldb::kSnappyCompression : leveldb::kNoCompression;
   impl->env.hold_back();
+  impl->env.set_read_patience(effective.merge_patience);
   if (const leveldb::Status opened = impl->db.open(options); !opened.ok()) return from_leveldb(opened);
   std::unique_ptr<LevelDbEngine> engine(new LevelDbEngine(std::move(impl)));
   if (Status rewritten = engine->rewrite_split_keys(found->split_keys); !rewritten.ok()) return rewritten;
@@ -566,7 +568,27 @@ Status LevelDbEngine::rewrite_long_part(std::string_view key, std::string_view p
   const ValueFiles::SetPointer files = impl_->values.pin([] {});  // None of them is recycled meanwhile.
   std::string row;
   if (const leveldb::Status found = impl_->db.get(key, &row); !found.ok()) return from_leveldb(found);
-  return impl_->values.rewrite(*files, parse_reference(row).value_or(Reference()).location, key, part);
+  const Status rewritten = impl_->values.rewrite(*files, parse_reference(row).value_or(Reference()).location, key, part);
+  return rewritten.cause() == base::Cause::kIoError ? move_long_part(key, row, part) : rewritten;
+}
+
+// The kernel must read a block before it can write a part of it. Writing the whole block would destroy the other values in it,
+// which may be the only copies and may become readable again.
+Status LevelDbEngine::move_long_part(std::string_view key, std::string_view row, std::string_view part) {
+  if (!impl_->failure.ok()) return impl_->failure;
+  ValueFiles& values = impl_->values;
+  Reference reference = parse_reference(row).value();
+  values.mark_damaged(reference.location.file);
+  const Result<ValueLocation> location = values.add(ValueFiles::Source::kMoved, key, part);
+  if (Status copied = location.ok() ? values.sync() : location.status(); !copied.ok()) {
+    values.roll_back();
+    return copied;
+  }
+  values.release(key, std::exchange(reference.location, *location));
+  leveldb::WriteBatch batch;
+  impl_->track_revisions({{key, {}, false}}, batch);  // The old copy of the row refers to a file that stays.
+  batch.Put(to_slice(key), encode_reference(reference));
+  return commit(batch);
 }
 
 Result<bool> LevelDbEngine::find(std::string_view key, std::string* value, const EngineSnapshot* snapshot) const {
@@ -624,7 +646,10 @@ Status LevelDbEngine::maintain() {
   }
   const LevelDbEnv::ManifestSize manifest = impl_->env.manifest_size();
   if (manifest.now < manifest.initial + std::max(manifest.initial, impl_->options.manifest_growth_bytes)) return {};
-  return from_leveldb(impl_->db.reopen_if_idle());
+  impl_->env.set_read_patience({});  // Readers wait until the merge has ended, and the reopened database repeats it.
+  const leveldb::Status reopened = impl_->db.reopen_if_idle();
+  impl_->env.set_read_patience(impl_->options.merge_patience);
+  return write_error(reopened);
 }
 
 Status LevelDbEngine::write_changes(const Changes& changes) {
@@ -703,7 +728,7 @@ Status LevelDbEngine::write_ahead(const Changes& changes) {
   batch.Clear();
   // In descending order: inserting at the front of a run takes a third of the steps in LevelDB's skip list.
   for (auto row = rows.rbegin(); row != rows.rend(); ++row) put_inline(row->key, row->value, batch);
-  return impl_->reporter.check_write(from_leveldb(impl_->db.write(batch, /*sync=*/false)));
+  return write_error(impl_->db.write(batch, /*sync=*/false));
 }
 
 // Every commit writes new revisions and rows of the later buckets, so each level can have one table that spans the end of the
@@ -724,10 +749,16 @@ Status LevelDbEngine::synced_write(leveldb::WriteBatch& batch) {
   const leveldb::Status written = impl_->db.write(batch, /*sync=*/true);
   impl_->unmerged_bytes += batch.ApproximateSize();
   (void)impl_->env.remove_left_over();
-  // A background compaction found corruption, and all writes fail from then on.
-  if (written.IsCorruption())
-    return impl_->reporter.check_write(locate_corrupt_table(impl_->disk, impl_->env.background_reads(), written));
-  return from_leveldb(written);
+  return write_error(written);
+}
+
+// Once a background compaction has found corruption or an unreadable block, all writes fail. That is damage, and is reported.
+Status LevelDbEngine::write_error(const leveldb::Status& status) const {
+  if (status.ok()) return {};
+  if (status.IsCorruption())
+    return impl_->reporter.check_write(locate_corrupt_table(impl_->disk, impl_->env.background_reads(), status));
+  const Status error = from_leveldb(status), read = impl_->env.failed_read();
+  return may_pass(error) && !read.ok() ? impl_->reporter.check_read(read) : impl_->reporter.check_write(error);
 }
 
 // Writes the batch together with the ledger's changes, then recycles or deletes unused value files.

@@ -20,8 +20,9 @@
 #include "storage/engine.h"
 
 namespace leveldb {
+class Status;
 class WriteBatch;
-}
+}  // namespace leveldb
 
 namespace storage {
 
@@ -40,6 +41,7 @@ struct LevelDbOptions {
   size_t value_gc_step_records = 4000;           // records or rows that one GC step looks at
   size_t rollback_batch_bytes = 1u << 20;        // of one write that erases rows left by write_ahead()
   uint64_t manifest_growth_bytes = 1u << 20;     // a manifest is replaced once it has doubled and grown by this much
+  base::Duration merge_patience = kIoErrorPatience;  // with a read that gives an I/O error
 };
 
 // `adjust` is applied to the options of every engine that is opened from now on; null turns it off.
@@ -80,7 +82,8 @@ class LevelDbEngine final : public Engine {
   // Reads go through open descriptors, so they do not notice a deleted file. Any thread.
   base::Status check_value_files_exist() const;
 
-  // Writes the long part of that row's value to its place again. kNotFound unless `part` has its size and checksum. Any thread.
+  // Writes the long part of that row's value to its place again, or to another file if that place gives an I/O error.
+  // kNotFound unless `part` has its size and checksum. From the thread that writes.
   base::Status rewrite_long_part(std::string_view key, std::string_view part);
 
   // `handler` sees each error that means damage (storage/damage.h), in the thread that met it and before the caller does.
@@ -98,6 +101,8 @@ class LevelDbEngine final : public Engine {
   base::Status load_ledger(const std::string& left_over_suffix);
   base::Status erase_unfinished(const std::string& first);
   base::Status write_changes(const Changes& changes);
+  base::Status move_long_part(std::string_view key, std::string_view row, std::string_view part);
+  base::Status write_error(const leveldb::Status& status) const;
   base::Status maintain();
   base::Status compact_tables(std::string_view begin, std::string_view limit);
   base::Status clear_rewritten_mark();

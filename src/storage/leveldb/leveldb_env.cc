@@ -7,6 +7,8 @@
 #include <cstring>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <thread>
 
 #include "base/failpoint/failpoint.h"
 #include "base/log.h"
@@ -26,10 +28,12 @@ constexpr size_t kBufferBytes = 64 << 10;
 constexpr size_t kAheadBytes = 64 << 10;
 constexpr uint64_t kSliceSyncBytes = 1u << 20;
 constexpr size_t kLogLineBytes = 512;
+constexpr auto kMergeRetryPause = std::chrono::milliseconds(50);
 
 leveldb::Status to_leveldb(const base::Status& status) {
   if (status.ok()) return leveldb::Status::OK();
   const std::string text(status.text());
+  if (status.code() == Code::kDataLoss) return leveldb::Status::Corruption(text);
   return status.code() == Code::kNotFound ? leveldb::Status::NotFound(text) : leveldb::Status::IOError(text);
 }
 
@@ -66,6 +70,8 @@ class LevelDbEnv::BackgroundReads {
   void begin() {
     const std::lock_guard lock(mutex_);
     paths_.clear();
+    failure_ = {};
+    failing_since_.reset();
   }
   void add(const std::string& path) {
     const std::lock_guard lock(mutex_);
@@ -76,9 +82,39 @@ class LevelDbEnv::BackgroundReads {
     return paths_;
   }
 
+  // For LevelDB's thread. After a failure LevelDB reads on, so all reads that fail in a row share one patience.
+  Result<size_t> read_patiently(const io::File& file, uint64_t offset, char* into, size_t n) {
+    for (;; std::this_thread::sleep_for(kMergeRetryPause)) {
+      Result<size_t> got = file.read_at(offset, into, n);
+      if (got.status().cause() != base::Cause::kIoError) {
+        if (failure().ok()) failing_since_.reset();
+        return got;
+      }
+      const base::Instant now = base::RealClock().now();
+      const bool is_first = !failing_since_;
+      if (is_first) failing_since_ = now;
+      // A file system that has shut down fails every call, and does not come back.
+      if (now - *failing_since_ >= patience.load() || !file.size().ok()) return note(std::move(got));
+      if (is_first) base::log::warn("a merge of the store cannot read a table; trying again", {{"error", got.status()}});
+    }
+  }
+  Result<size_t> note(Result<size_t> got) {
+    const std::lock_guard lock(mutex_);
+    if (failure_.ok() && got.status().cause() == base::Cause::kIoError) failure_ = got.status();
+    return got;
+  }
+  base::Status failure() const {
+    const std::lock_guard lock(mutex_);
+    return failure_;
+  }
+
+  std::atomic<base::Duration> patience{base::Duration(0)};
+
  private:
-  mutable std::mutex mutex_;
+  mutable std::mutex mutex_;        // guards the next two
   std::vector<std::string> paths_;  // a compaction reads a few dozen
+  base::Status failure_;
+  std::optional<base::Instant> failing_since_;
 };
 
 namespace {
@@ -116,11 +152,12 @@ std::atomic<uint64_t> g_files_opened{0};
 
 class SequentialFile final : public leveldb::SequentialFile {
  public:
-  SequentialFile(std::unique_ptr<io::File> file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
+  SequentialFile(std::unique_ptr<io::File> file, std::string path, LevelDbEnv::BackgroundReads& reads)
+      : file_(std::move(file)), path_(std::move(path)), reads_(reads) {}
 
   leveldb::Status Read(size_t n, leveldb::Slice* result, char* scratch) override {
     t_last_read.set(path_, offset_);
-    const Result<size_t> got = file_->read_at(offset_, scratch, n);
+    const Result<size_t> got = reads_.note(file_->read_at(offset_, scratch, n));
     if (!got.ok()) return to_leveldb(got.status());
     *result = leveldb::Slice(scratch, *got);
     offset_ += *got;
@@ -134,6 +171,7 @@ class SequentialFile final : public leveldb::SequentialFile {
  private:
   const std::unique_ptr<io::File> file_;
   const std::string path_;
+  LevelDbEnv::BackgroundReads& reads_;
   uint64_t offset_ = 0;
 };
 
@@ -163,13 +201,14 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
     }
     // LevelDB's own thread merges several tables at once: what it read ahead of one would push out that of another.
     if (goes_on && t_background == nullptr && n < kAheadBytes) {
-      if (base::Status done = t_ahead.read(number_, *file_, offset); !done.ok()) return to_leveldb(done);
-      if (t_ahead.copy(number_, offset, n, scratch)) {
+      // An error may be that of a later block, which nobody has asked for.
+      if (t_ahead.read(number_, *file_, offset).ok() && t_ahead.copy(number_, offset, n, scratch)) {
         *result = leveldb::Slice(scratch, n);
         return leveldb::Status::OK();
       }
     }
-    const Result<size_t> got = file_->read_at(offset, scratch, n);
+    const Result<size_t> got =
+        t_background != nullptr ? t_background->read_patiently(*file_, offset, scratch, n) : file_->read_at(offset, scratch, n);
     if (!got.ok()) return to_leveldb(got.status());
     *result = leveldb::Slice(scratch, *got);
     return leveldb::Status::OK();
@@ -293,7 +332,7 @@ leveldb::Status LevelDbEnv::NewSequentialFile(const std::string& asked, leveldb:
   const std::string path = path_on_disk(disk_, asked);
   Result<std::unique_ptr<io::File>> file = disk_.open(path, io::OpenMode::kRead);
   if (!file.ok()) return to_leveldb(file.status());
-  *result = new SequentialFile(std::move(*file), path);
+  *result = new SequentialFile(std::move(*file), path, *background_reads_);
   return leveldb::Status::OK();
 }
 
@@ -431,6 +470,10 @@ LevelDbEnv::LevelDbEnv(io::Disk& disk, ManifestObserver on_manifest)
     : disk_(disk), on_manifest_(std::move(on_manifest)), background_reads_(std::make_shared<BackgroundReads>()) {}
 
 std::vector<std::string> LevelDbEnv::background_reads() const { return background_reads_->get(); }
+
+void LevelDbEnv::set_read_patience(base::Duration patience) { background_reads_->patience = patience; }
+
+base::Status LevelDbEnv::failed_read() const { return background_reads_->failure(); }
 
 void LevelDbEnv::note_manifest_synced(uint64_t bytes, std::string_view added) {
   if (on_manifest_) on_manifest_(bytes - added.size(), added);

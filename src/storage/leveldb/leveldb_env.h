@@ -8,6 +8,8 @@
 // - Work in the background, and the removal of old files, waits until something is written (let_go).
 // - It remembers, per thread, where the last read was, and what work in the background read: LevelDB's reports of damage name
 //   no file.
+// - Work in the background waits for a read that gives an I/O error to succeed: once that work has failed, LevelDB refuses
+//   all writes until it is reopened.
 // Threads: LevelDB calls from any; compaction runs on the one background thread of LevelDB's own environment.
 #pragma once
 
@@ -21,6 +23,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/clock.h"
 #include "io/disk.h"
 
 namespace storage {
@@ -67,6 +70,10 @@ class LevelDbEnv final : public leveldb::Env {
   // The tables that LevelDB's last piece of work in the background read: what it finds damaged the next write reports, which is
   // done by another thread. Any thread.
   std::vector<std::string> background_reads() const;
+  // How long that work repeats a read that gives an I/O error. Zero, as at first, also ends a wait that has begun. Any thread.
+  void set_read_patience(base::Duration patience);
+  // The I/O error of a read by that work or by an opening. LevelDB reports it like one of a write. Any thread.
+  base::Status failed_read() const;
 
   leveldb::Status NewSequentialFile(const std::string& path, leveldb::SequentialFile** result) override;
   leveldb::Status NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** result) override;

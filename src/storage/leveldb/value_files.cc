@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/verify.h"
 #include "io/big_files.h"
+#include "io/page_cache.h"
 #include "io/real_disk.h"
 #include "storage/leveldb/leveldb_log.h"
 #include "storage/recovery_advice.h"
@@ -322,16 +323,40 @@ Status ValueFiles::open_target(Target& target) {
   Result<std::unique_ptr<io::File>> file =
       disk_.open(path_of(number), is_new && !reuses ? io::OpenMode::kTruncate : io::OpenMode::kReadWrite);
   if (!file.ok()) return file.status();
+  const Result<uint64_t> size = (*file)->size();
+  if (!size.ok()) return size.status();
+  target.old_bytes = *size;
   target.number = number;
   target.file = std::move(*file);
   target.written = target.synced = change(number).size;
   return {};
 }
 
+// No append to a file that ends in an unreadable block can succeed, so another file takes its place. This writes one unused
+// byte to find out, because a commit must not wait for reads of values.
+Status ValueFiles::avoid_bad_end(Target& target) {
+  if (target.is_dirty || target.written % io::kFileBlockBytes == 0) return {};
+  char byte = 0;
+  Status tried = target.file->write_at(target.written, {&byte, 1});
+  if (tried.cause() != base::Cause::kIoError || target.file->read_at(target.written - 1, &byte, 1).ok()) return tried;
+  mark_damaged(target.number);
+  return open_target(target);
+}
+
+Status ValueFiles::append(Target& target, std::string_view bytes) {
+  // Otherwise the kernel would read the unused block in which the bytes end, and nothing has checked that block.
+  const uint64_t end = target.written + bytes.size(), block = end - end % io::kFileBlockBytes;
+  if (block != end && block >= target.written && block < target.old_bytes) {
+    if (Status done = target.file->write_at(block, std::string(io::kFileBlockBytes, '\0')); !done.ok()) return done;
+  }
+  if (Status done = target.file->write_at(target.written, bytes); !done.ok()) return done;
+  target.written = end;
+  return {};
+}
+
 Status ValueFiles::flush(Target& target) {
   if (target.buffer.empty()) return {};
-  if (Status done = target.file->write_at(target.written, target.buffer); !done.ok()) return done;
-  target.written += target.buffer.size();
+  if (Status done = append(target, target.buffer); !done.ok()) return done;
   target.buffer.clear();
   return {};
 }
@@ -339,6 +364,7 @@ Status ValueFiles::flush(Target& target) {
 Result<ValueLocation> ValueFiles::add(Source source, std::string_view key, std::string_view part) {
   Target& target = targets_[static_cast<size_t>(source)];
   if (Status done = open_target(target); !done.ok()) return done;
+  if (Status done = avoid_bad_end(target); !done.ok()) return done;
   State& state = change(target.number);
   const uint32_t crc = base::crc32c(part);
   const std::string header = record_header(key, part, crc);
@@ -354,8 +380,7 @@ Result<ValueLocation> ValueFiles::add(Source source, std::string_view key, std::
     if (Status done = flush(target); !done.ok()) return done;
   }
   if (is_direct) {
-    if (Status done = target.file->write_at(target.written, part); !done.ok()) return done;
-    target.written += part.size();
+    if (Status done = append(target, part); !done.ok()) return done;
   }
   // The WAL shares the disk. Syncing in slices keeps its syncs from waiting behind one large one.
   if (target.written - target.synced >= options_.value_sync_bytes) {
@@ -555,6 +580,11 @@ void ValueFiles::mark_garbage() {
     due_.insert(number);
     stop_appending_to(number);
   }
+}
+
+void ValueFiles::mark_damaged(uint32_t file) {
+  due_.insert(file);
+  stop_appending_to(file);
 }
 
 std::optional<uint32_t> ValueFiles::choose_gc_victim(uint64_t dead_max, uint64_t live_divisor) {

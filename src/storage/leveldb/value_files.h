@@ -108,6 +108,8 @@ class ValueFiles {
   // --- garbage collection ---
   // Makes each file with a dead record due, and stops appending to it.
   void mark_garbage();
+  // The same for a file with a bad block.
+  void mark_damaged(uint32_t file);
   // Picks the file to collect and stops appending to it. Damaged and marked files come first. Otherwise it is the file with the
   // smallest live fraction, once the dead bytes exceed both `dead_max` and the live bytes divided by `live_divisor`.
   std::optional<uint32_t> choose_gc_victim(uint64_t dead_max, uint64_t live_divisor);
@@ -139,10 +141,13 @@ class ValueFiles {
     std::string buffer;
     uint64_t written = 0;  // the offset at which the buffer begins
     uint64_t synced = 0;   // approximate
+    uint64_t old_bytes = 0;  // the file's size when it was opened; a recycled file is longer than its records
   };
   struct HandleCache;
 
   base::Status open_target(Target& target);
+  base::Status avoid_bad_end(Target& target);
+  static base::Status append(Target& target, std::string_view bytes);
   static base::Status flush(Target& target);
   void stop_appending_to(uint32_t file);
   State& change(uint32_t file);
