@@ -203,7 +203,7 @@ $(MUTANTS_CHECKED): $(filter-out src/switch.cc,$(MUTANT_FILES)) $(wildcard test/
 # --- fuzzing and damage ---
 FUZZ_SECONDS ?= 60
 FLIPS ?= 20000
-.PHONY: fuzz fuzz-all fuzz-search damage damage-files
+.PHONY: fuzz fuzz-all fuzz-search damage damage-files damage-device
 fuzz: deps-fuzz  ## search with libFuzzer, FUZZ_SECONDS=60 for each target; for one: make fuzz FUZZERS=NAME
 	@$(MAKE) --no-print-directory CLANG=1 SAN=address,undefined,fuzzer-no-link OUT=build/fuzz fuzz-search
 fuzz-all:  ## the same as fuzz with SECONDS=n for each target
@@ -219,6 +219,8 @@ damage: $(DAMAGE)  ## flip FLIPS=20000 bits of members' files, one per start: SE
 damage-files: all  ## damage files of real members: SECONDS=60 alone, then as one of three (ARGS=--cluster: only that); SEED=n
 	@for how in $(or $(ARGS),"" --cluster); do \
 	  $(E2E_ENV) test/damage/files --seconds $(SECONDS) $(if $(SEED),--seed $(SEED)) $$how; done
+damage-device: all  ## damage ext4 and btrfs images below their mounts; needs root and a loop device: ARGS=word chooses cases
+	@$(E2E_ENV) test/damage/device $(ARGS)
 
 .PHONY: soak
 MINUTES ?= 60

@@ -238,6 +238,15 @@ void Machine::pause() { cluster_.world().pause(loop_.get()); }
 void Machine::resume() { cluster_.world().resume(loop_.get()); }
 
 bool Machine::start(std::string* why) {
+  const Status started = start([this](const discovery::PeerGetter& ask) {
+    if (!damaged_) cluster_.go_behaviour().alter_directory(*disk_, config_);
+    return start_on(config_, *disk_, ask);
+  });
+  if (!started.ok()) *why = started.to_string();
+  return started.ok();
+}
+
+Status Machine::start(const std::function<base::Result<datadir::DataDir>(const discovery::PeerGetter&)>& open) {
   VERIFY(!up());
   World& world = cluster_.world();
   ++life_;
@@ -266,17 +275,15 @@ bool Machine::start(std::string* why) {
     return to_answer(**got);
   };
   const auto fails = [&](const Status& status) {
-    *why = status.to_string();
     world.drop(loop_.get());
     metrics_.reset();
-    return false;
+    return status;
   };
   const base::Result<std::vector<std::string>> files = disk_->list(config_.snap_dir());
   if (files.ok() && std::any_of(files->begin(), files->end(), [](const auto& name) { return name.ends_with(".snap.db"); })) {
     probe("a member started with a database that was not taken over");
   }
-  if (!damaged_) cluster_.go_behaviour().alter_directory(*disk_, config_);
-  base::Result<datadir::DataDir> data = start_on(config_, *disk_, ask);
+  base::Result<datadir::DataDir> data = open(ask);
   if (!data.ok()) return fails(data.status());
   id_ = data->self;
   transport_ = std::make_unique<SimTransport>(
@@ -312,11 +319,11 @@ bool Machine::start(std::string* why) {
   });
   check_state("after a start");
   node_->start([this] { ready_ = true; });
-  return true;
+  return {};
 }
 
 void Machine::check_state(const std::string& when) {
-  if (damaged_ || node_->requests().installing() || node_->requests().is_mid_entry()) return;
+  if (damaged_ || has_bad_block || node_->requests().installing() || node_->requests().is_mid_entry()) return;
   probe(("memory was compared with the rows " + when).c_str());
   const std::string difference = compare_state_with_rows(*node_);
   if (!difference.empty()) cluster_.fail("member " + std::to_string(number_) + " " + when + ": " + difference);

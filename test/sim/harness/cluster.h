@@ -52,6 +52,8 @@ class Machine {
 
   // A process: from the disk as it is. False: it refused to start; `why` tells.
   bool start(std::string* why);
+  // The same, with the directory that `open` gives.
+  base::Status start(const std::function<base::Result<datadir::DataDir>(const discovery::PeerGetter&)>& open);
   // The process dies, what it gave to the system stays.
   void kill();
   // The machine dies: what was not synced is gone.
@@ -106,6 +108,8 @@ class Machine {
   bool change_planned() const { return fail_change_; }
   // Removed from the cluster for ever: does not come back.
   bool gone = false;
+  // Its rows may be unreadable, so its memory is not compared with them.
+  bool has_bad_block = false;
 
   // A unary call of its services, by the same door as all. `path`: "/etcdserverpb.KV/Put".
   void serve(std::string_view path, std::string request, rpc::LocalCaller caller, Reply reply);

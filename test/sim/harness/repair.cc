@@ -143,4 +143,14 @@ base::Status repair_if_damaged(Cluster& cluster, Machine& machine, bool has_wait
   return StartShell::start(machine.config(), machine.disk(), {open, repair});
 }
 
+base::Status start_with_repairs(Cluster& cluster, Machine& machine) {
+  const auto open = [&](const cluster::Config& config, datadir::SurveyedFiles files) {
+    return machine.start([&](const discovery::PeerGetter& ask) {
+      return datadir::open_data_dir(config, machine.disk(), ask, std::move(files));
+    });
+  };
+  const auto repair = [&](const recovery::RepairPlan& plan) { return repair_once(cluster, machine, plan); };
+  return StartShell::start(machine.config(), machine.disk(), {open, repair});
+}
+
 }  // namespace sim

@@ -25,5 +25,7 @@ std::string damage_block(io::MemDisk& disk, const std::string& member_dir, base:
 // a start. Fails the run if a file of the old store is gone afterwards.
 // `has_waited`: it has tried its peers before, so it may use its own log.
 base::Status repair_if_damaged(Cluster& cluster, Machine& machine, bool has_waited = false);
+// A whole start with its repairs, also those for what only the opening of the node meets. Ok: the machine is up.
+base::Status start_with_repairs(Cluster& cluster, Machine& machine);
 
 }  // namespace sim
