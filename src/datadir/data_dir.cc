@@ -277,6 +277,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   Result<DataDir> out = had_log ? reopen(config, disk, ask, files) : create_first_log(config, disk, ask);
   if (!out.ok()) return out;
   out->marks = std::move(files.marks);
+  if (!files.store.follows_go()) files.store.lock.reset();  // The engine takes it.
   status = open_store_for_log(config, disk, files.store, had_log, &files.legacy, &*out);
   if (!status.ok()) return status;
   const bool is_first_start = !out->bootstrap_members.empty() || !out->existing_members.empty() || !had_log;

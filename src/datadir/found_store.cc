@@ -47,7 +47,7 @@ class OpenStore {
     Result<std::unique_ptr<io::File>> lock =
         open_locked(disk_, cluster::Paths{member_dir}.store_lock(), io::OpenMode::kCreate, wait);
     if (!lock.ok()) return lock.status();
-    lock_ = std::move(*lock);
+    found.lock = std::move(*lock);
     Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(overlay_, found.path);
     if (!engine.ok()) return engine.status();
     engine_ = std::move(*engine);
@@ -72,7 +72,6 @@ class OpenStore {
 
   io::Disk& disk_;
   io::OverlayDisk overlay_;
-  std::unique_ptr<io::File> lock_;
   std::unique_ptr<storage::LevelDbEngine> engine_;
 };
 
@@ -126,7 +125,7 @@ Result<FoundStore> find_database(io::Disk& disk, const cluster::Config& config, 
   if (!head.ok()) return head.status();
   database.kind = FoundStore::Kind::kDatabase;
   database.head = std::move(*head);
-  database.database_lock = std::move(*file);
+  database.lock = std::move(*file);
   return database;
 }
 

@@ -20,8 +20,8 @@ struct FoundStore {
   Kind kind = Kind::kNone;
   std::string path;
   StoreHead head;
-  // Held during the import, so that Go etcd waits. Null unless kDatabase.
-  std::unique_ptr<io::File> database_lock;
+  // Of the database during its import, so that Go etcd waits. Of the store until it is opened, so that no tool gets in between.
+  std::unique_ptr<io::File> lock;
   bool is_store_damaged = false;  // kDatabase: member/store has files, but cannot be opened
   bool is_snapshot_file = false;  // kDatabase: it ends with a digest
 

@@ -98,7 +98,7 @@ class Check {
     ours_ = !is_database && disk_.stat(store_dir()).ok();
     if (ours_) return {};
     if (Status present = disk_.stat(store_path()).status(); !present.ok()) return present;
-    if (found.ok()) database_lock_ = std::move(found->database_lock);
+    if (found.ok()) database_lock_ = std::move(found->lock);
     Result<std::vector<std::string>> names = disk_.list(wal_dir_);
     if (!names.ok()) return names.status();
     std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal"); });

@@ -132,7 +132,7 @@ Status StoppedMember::open_store(io::OpenMode mode, const std::function<bool()>&
     if (found.status().code() == Code::kDataLoss && !disk_.stat(cluster::Paths::in(data_dir_).store()).ok())
       found = datadir::FoundStore();
     if (!found.ok()) return found.status();
-    found->database_lock.reset();
+    found->lock.reset();
     Status opened = try_open(*found, mode);
     if (opened.code() != Code::kFailedPrecondition) return opened;
     if (!wait()) return datadir::lock_timed_out();
