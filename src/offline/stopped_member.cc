@@ -318,6 +318,7 @@ Status StoppedMember::leave_database(const datadir::Progress& progress, const da
     const datadir::Marks marks = datadir::Markers(disk_, cluster::Paths::in(data_dir_).member).read();
     if (!marks.error.ok()) return marks.error;
     if (const std::optional<std::string>& mark = marks.store.divergence) {
+      member_database().settle(*engine_, datadir::ExportMode::kOff);
       return Status(Code::kFailedPrecondition, "the store must not be served (" + *mark +
                                                    "): start this member and let it repair itself, or replace the member");
     }

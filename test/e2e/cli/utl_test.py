@@ -119,9 +119,10 @@ class StoppedMember(unittest.TestCase):
     @harness.only_ours("Store")
     def test_hash(self):
         expected = f"{self.hash['hash']}, {self.hash['hash_revision']}, {self.hash['compact_revision']}\n"
-        for path in (str(self.root / "saved.db"), "data"):
+        for path in (str(self.root / "saved.db"), "data", "data/member/snap/db"):
             self.assertEqual(self.utl("hashkv", path).stdout, expected)
         # What the manual of etcd has people copy.
+        (self.dir / "data/member/snap/db").unlink()
         for command in (["hashkv"], ["snapshot", "status"], ["snapshot", "restore", "--data-dir=made"]):
             self.assertIn("`etcdutl snapshot save FILE --data-dir data` makes a snapshot of it",
                           self.utl(*command, "data/member/snap/db", code=1).stderr)
@@ -154,7 +155,7 @@ class StoppedMember(unittest.TestCase):
 
     @harness.only_ours("Store")
     def test_migrate_after_a_crash_before_the_first_commit(self):
-        with harness.Member("--backend-batch-interval=1h") as member:
+        with harness.Member("--backend-batch-interval=1h", "--db-file-interval=0") as member:
             member.ctl("put", "a", "b")
             member.kill()
             migrate = ("migrate", "--data-dir", member.data_dir, "--target-version", "3.7")
