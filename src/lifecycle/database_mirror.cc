@@ -121,7 +121,6 @@ void DatabaseMirror::decide(const base::Result<datadir::StoreHead>& file, uint64
   if (!source.ok()) return finish(source.status());
   (*source)->skip_digest();
   if (parts_.commits.durable_index() < index) parts_.commits.request_commit();
-  if (is_awaited()) parts_.maintainer.when_compacted([](const base::Status&) {});  // begins that commit at once
   step(std::make_shared<Job>(Job{parts_.environment.files, database_, *source, index, now()}));
 }
 
@@ -131,7 +130,11 @@ void DatabaseMirror::step(const std::shared_ptr<Job>& job) {
     parts_.environment.loop.after(pause, [this, job] { step(job); });
   };
   // A start takes a file that is ahead of the store for the work of Go etcd. The store in turn is never ahead of the log.
-  if (parts_.commits.durable_index() < job->index) return step_after(is_awaited() ? kAwaitedCommitPause : kCopyRetryPause);
+  if (parts_.commits.durable_index() < job->index) {
+    // This begins the commit at once. The job may have begun before anybody waited for it.
+    if (is_awaited() && !parts_.maintainer.awaits_commit()) parts_.maintainer.when_compacted([](const base::Status&) {});
+    return step_after(is_awaited() ? kAwaitedCommitPause : kCopyRetryPause);
+  }
   const auto work = [job] {
     job->status = job->step();
     if (!job->status.ok()) (void)job->disk.unlink(job->target.unfinished);
