@@ -187,15 +187,19 @@ class Surveyor {
     return check_log_of_store(disk_, config_, files_.store, log.start, log);
   }
 
-  // For a store that a repair would rebuild or replace, after which nothing would show how far it had got.
+  // After a repair of the store, or the next export, nothing would show how far it had got.
   Status check_remains(const storage::WalContents& log) const {
     const FoundStore& store = files_.store;
     const bool is_usable = store.kind == FoundStore::Kind::kOurs
                                ? store.head.index >= log.start.index
                                : store.kind == FoundStore::Kind::kDatabase && !store.is_store_damaged;
-    if (out_.store.error.ok() ? is_usable : !storage::is_unreadable(out_.store.error)) return {};
-    return check_log_reaches(index_in_remains(disk_, paths_.member), log.start.index + log.entries.size(),
-                             config_.effective_wal_dir());
+    base::Index reached;
+    if (out_.store.error.ok() ? !is_usable : storage::is_unreadable(out_.store.error)) {
+      reached = index_in_remains(disk_, paths_.member);
+    } else if (store.kind == FoundStore::Kind::kOurs && log.cut_bytes > 0) {
+      reached = exported_index(disk_, paths_.member);  // The store may have lost its end too, and then opens without an error.
+    }
+    return check_log_reaches(reached, log.start.index + log.entries.size(), config_.effective_wal_dir());
   }
 
   // A log is damaged if it has lost entries: it is cut short, or the store or its remains are ahead of it, or the store

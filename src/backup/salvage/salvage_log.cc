@@ -98,6 +98,12 @@ std::optional<datadir::StoreHead> find_position(const storage::SalvageEngine& re
   return head->index > Index(0) || !any->valid() ? std::optional(*head) : std::nullopt;
 }
 
+// How far the store had got, according to its damaged writes and its export.
+Index reached_index(const offline::Salvage& salvage, io::Disk& disk) {
+  return std::max(datadir::index_behind_damage(disk, salvage.store_dir()),
+                  datadir::exported_index(disk, io::parent(salvage.store_dir())));
+}
+
 // Returns the index of the last entry that was applied.
 Result<Index> apply(offline::Salvage& salvage, const datadir::StoreHead& head, std::span<const storage::WalEntry> entries) {
   const std::set<std::string> keys = salvage.keys_without_value();
@@ -201,7 +207,7 @@ bool rebuild(offline::Salvage& salvage, io::Disk& disk, const std::string& wal_d
   if (end.ok() && end->damaged_end) salvage.add_loss(damaged_end_text(*end->damaged_end));
   const std::optional<datadir::StoreHead> head = find_position(salvage.remains());
   const Index position = head ? head->index : Index(salvage.remains().unverified_index());
-  if (applied < std::max(position, datadir::index_behind_damage(disk, salvage.store_dir()))) salvage.add_loss(early_end_text());
+  if (applied < std::max(position, reached_index(salvage, disk))) salvage.add_loss(early_end_text());
   return true;
 }
 
@@ -266,7 +272,7 @@ std::vector<std::string> roll_forward(offline::Salvage& salvage, io::Disk& disk,
     report_outdated(salvage, disk, wal_dir, applied);
   }
   if (log->damaged_end) losses.push_back(damaged_end_text(*log->damaged_end));
-  if (log->last < datadir::index_behind_damage(disk, salvage.store_dir())) losses.push_back(early_end_text());
+  if (log->last < reached_index(salvage, disk)) losses.push_back(early_end_text());
   return losses;
 }
 

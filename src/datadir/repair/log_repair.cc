@@ -102,7 +102,7 @@ class LogRepair {
     if (!tail.ok()) return tail.status();
     tail_ = std::move(*tail);
     if (Status evident = check_evidence(tail_, head); !evident.ok()) return evident;
-    const Index reached = index_behind_damage(disk_, found_.store.path);
+    const Index reached = std::max(index_behind_damage(disk_, found_.store.path), exported_index(disk_, config_.member_dir()));
     if (Status whole = check_log_reaches(reached, tail_.last(), wal_dir_); !whole.ok()) return whole;
     return read_store(found_.store);
   }

@@ -99,6 +99,12 @@ Index index_behind_damage(io::Disk& disk, const std::string& store_dir) {
   return reached;
 }
 
+Index exported_index(io::Disk& disk, const std::string& member_dir) {
+  const MemberDatabase database(disk, member_dir);
+  const Result<StoreHead> head = database.head();
+  return head.ok() && !database.is_snapshot_file() ? head->index : Index();
+}
+
 Index index_in_remains(io::Disk& disk, const std::string& member_dir) {
   const std::string store_dir = cluster::Paths{member_dir}.store();
   Index reached = index_behind_damage(disk, store_dir);
@@ -107,15 +113,13 @@ Index index_in_remains(io::Disk& disk, const std::string& member_dir) {
   if (remains.ok() && (*remains)->get(applied_index_key(), &row).ok() && row.size() == sizeof(uint64_t)) {
     reached = std::max(reached, Index(base::load_be64(row.data())));
   }
-  const MemberDatabase database(disk, member_dir);
-  const Result<StoreHead> exported = database.head();
-  return exported.ok() && !database.is_snapshot_file() ? std::max(reached, exported->index) : reached;
+  return std::max(reached, exported_index(disk, member_dir));
 }
 
 base::Status check_log_reaches(Index reached, Index last, const std::string& wal_dir) {
   if (reached <= last) return {};
   return {base::Code::kDataLoss, "the log in " + wal_dir + " ends at entry " + std::to_string(last.value()) +
-                                     ", but the damaged store had applied entry " + std::to_string(reached.value()) +
+                                     ", but the store had applied entry " + std::to_string(reached.value()) +
                                      ": acknowledged writes are lost; " + std::string(storage::kRecoveryAdvice)};
 }
 

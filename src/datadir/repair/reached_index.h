@@ -17,7 +17,11 @@ namespace datadir {
 // drops a damaged last write without an error.
 base::Index index_behind_damage(io::Disk& disk, const std::string& store_dir);
 
-// The same in all that can still be read of a store that does not open, and in its export.
+// The last entry of member/snap/db, which is never ahead of a whole store; 0: there is no export. An earlier copy of the store
+// and the log may have been put back beside it, so it is evidence only if one of them shows damage.
+base::Index exported_index(io::Disk& disk, const std::string& member_dir);
+
+// The highest of these, and of all else that can be read of a store that does not open.
 base::Index index_in_remains(io::Disk& disk, const std::string& member_dir);
 
 // kDataLoss if the log, which ends at `last`, lacks the entry `reached`.

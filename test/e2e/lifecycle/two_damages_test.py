@@ -2,12 +2,14 @@
 """With two damages at once, a member has all its data or refuses. A repair of one must not hide the other."""
 
 import json
+import os
 import unittest
 
 import harness
 from harness import Cluster, wait_until
 from harness.etcdutl import utl
 from harness.store_damage import (
+    BLOCK,
     SMALL_LOG,
     contents,
     damage_value,
@@ -39,12 +41,14 @@ def newest(member, pattern):
 
 
 def zero_end_of_log(member):
-    """From the block that has the last puts but five."""
-    path = segment_of(member)
-    with open(path, "rb") as file:
+    """From inside one of the last puts on, which is what a torn write leaves."""
+    with open(segment_of(member), "r+b") as file:
         written = file.read(1 << 20).rstrip(b"\0")
-    for offset in range(written.index(value_of(KEYS - 5)), len(written) + 4096, 4096):
-        zero_block(path, offset)
+        start = written.index(b"." * 8, written.index(value_of(KEYS - 20)))
+        while start % 512 != 0 or written[start - 1:start + 1] != b"..":
+            start += 1
+        file.seek(start)
+        file.write(bytes(len(written) - start))
 
 
 def flip_in(member, needle, behind=0):
@@ -70,7 +74,7 @@ STORE_DAMAGES = {
 
 
 class ShortLog(unittest.TestCase):
-    def stopped(self, *flags, size=1):
+    def stopped(self, *flags, size=1, keeps_export=False):
         self.cluster = self.enterContext(Cluster(*flags, size=size))
         member = self.cluster.members[0]
         wait_until("a put", lambda: put(member, b"first", b"write"))
@@ -81,7 +85,7 @@ class ShortLog(unittest.TestCase):
         self.data = {b"first": b"write", **{b"key%d" % number: value_of(number) for number in range(KEYS)}}
         for key, value in self.data.items():
             wait_until("a put", lambda: put(member, key, value))
-        stop(member)
+        member.stop() if keeps_export else stop(member)
         return member
 
     def check_refuses(self, member):
@@ -103,6 +107,16 @@ class ShortLog(unittest.TestCase):
                 salvaged = utl("salvage", "--data-dir", member.data_dir, member.root / "saved.db", "-w", "json")
                 if salvaged.returncode == 0:
                     self.assertEqual(json.loads(salvaged.stdout)["keys"], len(self.data))
+
+    def test_the_export_shows_it_if_the_store_has_lost_its_end_too(self):
+        for damage in (zero_block, os.truncate):
+            with self.subTest(damage.__name__):
+                member = self.stopped(keeps_export=True)
+                zero_end_of_log(member)
+                path = newest(member, "*.recent")
+                for offset in reversed(range(BLOCK, path.stat().st_size, BLOCK)):
+                    damage(path, offset)
+                self.check_refuses(member)
 
     def test_the_same_damage_beside_a_whole_log_loses_nothing(self):
         for name in list(STORE_DAMAGES)[:5]:
