@@ -50,7 +50,7 @@ struct Attempts {
   std::optional<std::variant<event::Damaged, event::FilesLost, event::Removed>> closed;
   std::optional<event::Answered> answers;  // of the last action
   base::Duration waited_for_reads{0};      // since the last survey without a read error, or since the member was open
-  bool was_stopped_by_damage = false;  // since the last repair of the store
+  bool was_stopped_by_damage = false;      // since the last repair of the store
 
   // --- since the member was last open ---
   int repairs_given_up = 0;

@@ -24,8 +24,7 @@ struct RepairRecord {
   int64_t unix_ms = 0;  // of its end
   int64_t took_ms = 0;
   std::string cause;
-  std::string source;        // "member NAME", kOwnLogSource or kOwnStoreSource
-  bool replays_log = false;  // the new store is older than the log's newest snapshot; see log_replay.h
+  std::string source;  // "member NAME", kOwnLogSource or kOwnStoreSource
 };
 
 // The tries of this process since its last repair that succeeded.

@@ -360,12 +360,12 @@ TEST_CASE("repair: the back-off doubles, is bounded, and ends after an hour") {
   datadir::PastRepairs history;
   CHECK((history.backoff(kNowMs) == 0s));
   for (const base::Duration expected : {10s, 20s, 40s, 80s, 160s, 320s, 320s}) {
-    history.add({kNowMs, 10'000, "cause", "source", false});
+    history.add({kNowMs, 10'000, "cause", "source"});
     CHECK((history.backoff(kNowMs) == expected));
   }
   CHECK((history.backoff(kNowMs + 300'000) == 20s));
   CHECK((history.backoff(kNowMs - 300'000) == 320s));
-  history.add({kNowMs, 100'000, "cause", "source", false});
+  history.add({kNowMs, 100'000, "cause", "source"});
   CHECK((history.backoff(kNowMs) == datadir::kRepairBackoffMax));
   CHECK((history.backoff(kNowMs + 3'600'000) == 0s));
 }

@@ -17,8 +17,8 @@ TEST_CASE("repair history: the pause doubles with each repair within an hour") {
         Row{3, 1000, 5000, 0}, Row{9, 1000, 0, 32'000}, Row{3, 400'000, 0, 600'000}, Row{1, 1000, -50'000, 1000}}) {
     constexpr int64_t kEndMs = 1'700'000'000'000;
     PastRepairs past;
-    past.add({kEndMs - 3'700'000, 1000, "over an hour earlier", "", false});
-    for (int i = 0; i < row.repairs; ++i) past.add({kEndMs, row.took_ms, "", "", false});
+    past.add({kEndMs - 3'700'000, 1000, "over an hour earlier", ""});
+    for (int i = 0; i < row.repairs; ++i) past.add({kEndMs, row.took_ms, "", ""});
     CHECK(past.backoff(kEndMs + row.ago_ms).count() == row.pause_ms * 1'000'000);
   }
 }
