@@ -36,11 +36,24 @@ class EditedStore(unittest.TestCase):
             self.assertIn("adjusted commit index is ahead of the last WAL entry", log)
 
     def test_a_store_from_before_the_snapshot_of_the_log(self):
-        with harness.Member("--snapshot-count=10", "--snapshot-catchup-entries=5") as member:
+        with harness.Member("--snapshot-count=10", "--snapshot-catchup-entries=5", "--db-file-interval=0") as member:
             log = self.start_with_stale_copy(member, "store", 40, "--self-repair=false", logged="saved snapshot to disk")
             self.assertIn("before the snapshot of the log at", log)
             member.flags.remove("--self-repair=false")
             self.assertEqual(member.start().ctl("get", "key").stdout, "key\n39\n")
+
+    def test_the_export_replaces_such_a_store(self):
+        with harness.Member("--snapshot-count=2") as member:
+            store = member.data_dir / "member/store"
+            member.stop()
+            shutil.copytree(store, member.root / "old")
+            member.start()
+            for i in range(5):
+                member.ctl("put", "key", str(i))
+            member.stop()
+            shutil.rmtree(store)
+            (member.root / "old").rename(store)
+            self.assertEqual(member.start().ctl("get", "key").stdout, "key\n4\n")
 
     def test_a_forced_cluster_has_one_member_in_its_files(self):
         with harness.Cluster() as cluster:
