@@ -12,7 +12,6 @@
 #include "cluster/v2_store_json.h"
 #include "datadir/snapshot_installer.h"
 #include "datadir/store_head.h"
-#include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/member_rows.h"
 #include "datadir/takeover/stale_members.h"
 #include "io/big_files.h"
@@ -124,7 +123,6 @@ void remove_received_databases(io::Disk& disk, const std::string& snap_dir) {
   const Result<std::vector<std::string>> names = disk.list(snap_dir);
   if (!names.ok()) return;
   for (const std::string& name : *names) {
-    if (name == kDowngradeGuardName) continue;
     if (!name.ends_with(kDatabaseSuffix) && !name.ends_with(kConsumedSuffix) && !name.starts_with(kUnfinishedDatabase)) {
       continue;
     }

@@ -114,11 +114,15 @@ struct UpgradeStep {
   bool (*is_old)(std::string_view text) = nullptr;  // null: the name shows that
 };
 
-constexpr std::array<UpgradeStep, 6> kUpgradeSteps = {{
+constexpr std::array<UpgradeStep, 7> kUpgradeSteps = {{
     {"store/DAMAGED", upgrade_damage_mark},
     {"EXCLUDED", upgrade_exclusion, is_old_exclusion},
     {"DB-COPY", upgrade_list_of_copies},
     {"snap/db.outdated", upgrade_outdated_database},
+    // This folder made etcd 3.5 and 3.6 exit, and Gardener's validation takes it for corruption.
+    {"snap/db.tmp--database-is-out-of-date--start-the-newer-etcd-again-and-stop-it-cleanly-once-the-cluster-is-downgraded--or-"
+     "run-etcdutl-migrate",
+     delete_old_file},
     {"store.outdated", delete_old_file},  // a takeover had replaced it, and was about to delete it
     {"index", delete_old_file},           // the saved index, when it was one file
 }};

@@ -14,7 +14,6 @@
 #include "cluster/v2_store.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/member_database.h"
-#include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/member_rows.h"
 #include "member/access/access.h"
 #include "member/admission/admission.h"
@@ -223,12 +222,7 @@ void Node::start(std::function<void()> on_ready) {
        {"cluster-version", membership_.cluster_version().empty() ? "to_be_decided" : membership_.cluster_version()}});
   environment_.metrics.set_server_id(base::hex(id().value()));
   set_alarm_gauges(alarms_, metrics(), true);
-  const datadir::MemberDatabase database(environment_.files, config_.member_dir());
-  database.settle(*engine_, datadir::export_mode(config_));
-  if (!environment_.files.stat(database.path()).ok() && driver_->log().first_index() > Index(1)) {
-    // Without a database, an older etcd can start only on a log that begins at the first entry.
-    datadir::guard_before_snapshot(environment_.files, config_, membership_);
-  }
+  datadir::MemberDatabase(environment_.files, config_.member_dir()).settle(*engine_, datadir::export_mode(config_));
   next_tick_ = environment_.loop.clock().now();
   background_.start();
   driver_->start_peers();
@@ -362,7 +356,6 @@ void Node::on_installed() {
     publishing_ = false;
     publish();
   }
-  datadir::guard_before_snapshot(environment_.files, config_, membership_);
   background_.maintainer->resume();
   background_.quota->on_space_freed();
   background_.divergence->on_store_replaced();

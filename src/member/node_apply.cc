@@ -1,7 +1,6 @@
 // Node as the owner of its Applier: routes requests to the leases and the auth store, and answers the waiting client.
 #include "auth/errors.h"
 #include "base/log.h"
-#include "datadir/takeover/downgrade_guard.h"
 #include "member/access/access.h"
 #include "member/errors.h"
 #include "member/integrity/lineage_keeper.h"
@@ -33,7 +32,6 @@ void Node::apply_cluster_version(base::Index index, const std::string& version) 
                     {{"prev-cluster-version", before}, {"new-cluster-version", version}});
     driver_->force_snapshot(index);
   }
-  if (!before.empty()) datadir::update_downgrade_guard(environment_.files, config_, membership_);
   report_if_ready();
 }
 
@@ -53,9 +51,6 @@ void Node::on_empty_entry(base::Term term) {
 }
 
 void Node::on_request_applied(AppliedEntry&& entry, std::unique_ptr<Waiter> waiter, base::Instant deadline) {
-  // Before the answer: the client may kill this member as soon as the downgrade is enabled.
-  if (entry.request.op == wire::Op::kDowngradeInfoSet)
-    datadir::update_downgrade_guard(environment_.files, config_, membership_);
   const wire::InternalRequest& request = entry.request;
   if (entry.outcome.status.ok()) {
     if (request.op == wire::Op::kClusterMemberAttrSet) background_.lineage->on_publication(entry.bytes);

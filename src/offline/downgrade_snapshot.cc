@@ -19,12 +19,17 @@ namespace {
 using base::Result;
 using base::Status;
 
-bool sets_version_above(const storage::WalEntry& entry, discovery::MinorVersion version) {
-  if (entry.type != storage::kEntryNormal || entry.data == nullptr) return false;
+// nullopt: the entry is no such request.
+std::optional<std::string_view> body_of(const storage::WalEntry& entry, wire::Op op) {
   wire::InternalRequest request;
-  if (!wire::parse(*entry.data, request) || request.op != wire::Op::kClusterVersionSet) return false;
+  const bool is_request = entry.type == storage::kEntryNormal && entry.data != nullptr && wire::parse(*entry.data, request);
+  return is_request && request.op == op ? std::optional(request.body) : std::nullopt;
+}
+
+bool sets_version_above(const storage::WalEntry& entry, discovery::MinorVersion version) {
+  const std::optional<std::string_view> body = body_of(entry, wire::Op::kClusterVersionSet);
   membershippb::ClusterVersionSetRequest set;
-  return set.ParseFromString(std::string(request.body)) && discovery::parse_minor_version(set.ver()) > version;
+  return body && set.ParseFromString(std::string(*body)) && discovery::parse_minor_version(set.ver()) > version;
 }
 
 Result<storage::SnapFile> snapshot_at(storage::Engine& store, const storage::WalEntry& applied) {
@@ -68,6 +73,15 @@ Status snapshot_after_downgrade(io::Disk& disk, storage::Engine& store, const st
   wal.encode({}, state, &batch, &record);
   base::log::info("recording the snapshot that the downgrade needs", {{"snapshot-index", file->index.value()}});
   return wal.write(batch);
+}
+
+bool is_downgrading(storage::Engine& store, const Result<std::vector<storage::WalEntry>>& not_applied) {
+  storage::Backend rows(store);
+  cluster::Membership membership(rows, base::kNoNode, 0, 0);
+  if (membership.recover().ok() && !membership.downgrade_target().empty()) return true;
+  return not_applied.ok() && std::ranges::any_of(*not_applied, [](const storage::WalEntry& entry) {
+           return body_of(entry, wire::Op::kDowngradeInfoSet).has_value();
+         });
 }
 
 }  // namespace offline

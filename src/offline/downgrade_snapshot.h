@@ -4,10 +4,12 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "base/status.h"
 #include "io/disk.h"
 #include "storage/engine.h"
+#include "storage/wal/wal.h"
 
 namespace offline {
 
@@ -15,5 +17,8 @@ namespace offline {
 // than the store's. Does nothing otherwise, or if `wal_dir` has no log. REQUIRES: the member is stopped.
 base::Status snapshot_after_downgrade(io::Disk& disk, storage::Engine& store, const std::string& wal_dir,
                                       const std::string& snap_dir);
+
+// Whether a downgrade is enabled. A member that was killed may have the request only in the entries that it has `not_applied`.
+bool is_downgrading(storage::Engine& store, const base::Result<std::vector<storage::WalEntry>>& not_applied);
 
 }  // namespace offline

@@ -15,7 +15,6 @@
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/old_data.h"
-#include "datadir/takeover/downgrade_guard.h"
 #include "datadir/upgrade.h"
 #include "io/overlay_disk.h"
 #include "io/real_disk.h"
@@ -329,7 +328,6 @@ Status StoppedMember::leave_database(const datadir::Progress& progress, const da
     if (Status taken = snapshot_after_downgrade(disk_, *engine_, wal_dir_, snap_dir); !taken.ok()) return taken;
     base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
   }
-  datadir::remove_downgrade_guard(disk_, snap_dir);
   return {};
 }
 

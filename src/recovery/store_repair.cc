@@ -16,7 +16,6 @@
 #include "datadir/repair/store_from_log.h"
 #include "datadir/store_head.h"
 #include "datadir/store_replacement.h"
-#include "datadir/takeover/downgrade_guard.h"
 #include "datadir/takeover/stale_members.h"
 #include "datadir/verdict.h"
 #include "io/tree.h"
@@ -176,7 +175,6 @@ class StoreReplacement {
     *is_removed = membership.is_removed(plan_.self);
     if (*is_removed) return unusable_snapshot("this member was removed from the cluster");
     if (membership.find(plan_.self) == nullptr) return unusable_snapshot("its snapshot does not list this member");
-    cluster_version_ = membership.cluster_version();
     return storage::SnapFile{head->index, head->term, membership.conf_state(), cluster::v2_store_json(membership)};
   }
 
@@ -207,7 +205,6 @@ class StoreReplacement {
     VERIFY(state.term > log.state.term || state.vote == log.state.vote);
     const bool has_entry = term_in_log(log, fetched.index) == fetched.term;
     if (!has_entry) {
-      datadir::guard_before_snapshot(disk_, config_, cluster_version_);
       if (Status saved = storage::SnapDir(disk_, config_.snap_dir()).save(fetched); !saved.ok()) return saved;
     }
     const storage::WalSnapshot record{fetched.index, fetched.term, fetched.conf_state};
@@ -258,7 +255,6 @@ class StoreReplacement {
   const std::string importing_ = config_.paths().next_store();
   const std::string fetched_ = config_.paths().fetched_database();
   Stage stage_ = Stage::kBegun;
-  std::string cluster_version_;           // in the fetched database
   std::unique_ptr<io::File> store_lock_;  // null: there is no old store
 };
 

@@ -20,7 +20,6 @@
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
 #include "datadir/repair/store_from_log.h"
-#include "datadir/takeover/downgrade_guard.h"
 #include "etcdserver.pb.h"
 #include "io/overlay_disk.h"
 #include "storage/backend.h"
@@ -108,7 +107,6 @@ class LogRepair {
   }
 
   Status restart_log() {
-    guard_before_snapshot(disk_, config_, cluster_version_);
     Status done = io::make_dirs(disk_, config_.snap_dir());
     if (done.ok()) done = storage::SnapDir(disk_, config_.snap_dir()).save(snapshot_);
     if (!done.ok()) return done;
@@ -145,7 +143,6 @@ class LogRepair {
     cluster::Membership membership(rows, self(), identity_.clusterid(), 0);
     if (Status read = membership.recover(); !read.ok()) return read;
     if (membership.find(self()) == nullptr) return not_repairable("the store does not list this member");
-    cluster_version_ = membership.cluster_version();
     snapshot_ = {store.head.index, store.head.term, membership.conf_state(), cluster::v2_store_json(membership)};
     return {};
   }
@@ -158,7 +155,6 @@ class LogRepair {
   Tail tail_;
   etcdserverpb::Metadata identity_;
   storage::SnapFile snapshot_;
-  std::string cluster_version_;
 };
 
 }  // namespace

@@ -7,7 +7,6 @@
 #include "base/log.h"
 #include "base/verify.h"
 #include "cluster/v2_store_json.h"
-#include "datadir/takeover/downgrade_guard.h"
 #include "member/replication/timed_snap_save.h"
 #include "peer/transport.h"
 
@@ -65,7 +64,6 @@ std::shared_ptr<storage::SnapFile> LogSnapshots::make_snap_file() const {
 }
 
 void LogSnapshots::save(std::shared_ptr<storage::SnapFile> snap) {
-  datadir::guard_before_snapshot(parts_.environment.files, parts_.config, parts_.membership);
   is_saving_ = true;
   auto saved = std::make_shared<Status>();
   auto timed = std::make_shared<TimedSnapSave>();

@@ -10,12 +10,12 @@
 #include "cluster/config.h"
 #include "cluster/paths.h"
 #include "datadir/store_head.h"
-#include "datadir/takeover/downgrade_guard.h"
 #include "discovery/bootstrap.h"
 #include "io/overlay_disk.h"
 #include "io/real_disk.h"
 #include "modes/utl/commands.h"
 #include "modes/utl/lock_wait.h"
+#include "offline/downgrade_snapshot.h"
 #include "offline/stopped_member.h"
 #include "raft_internal.pb.h"
 #include "storage/wal/wal.h"
@@ -145,14 +145,14 @@ Status migrate(offline::StoppedMember& member, io::Disk& disk, const MigrateFlag
   return {};
 }
 
-// An etcd that is older than the store's cluster version does not start. With the guard, a downgrade was enabled but the member
-// stopped before its store had the lower version. Otherwise the storage version is changed all the same, as Go's etcdutl does.
-Status check_cluster_version(offline::StoppedMember& member, io::Disk& disk, const MigrateFlags& flags, MinorVersion target) {
+// An etcd that is older than the store's cluster version does not start. During a downgrade, the member has stopped before its
+// store had the lower version. Otherwise the storage version is changed all the same, as Go's etcdutl does.
+Status check_cluster_version(offline::StoppedMember& member, const MigrateFlags& flags, MinorVersion target) {
   if (flags.force || member.is_database()) return {};
   const Result<datadir::StoreHead> head = datadir::read_store_head(member.engine());
   if (!head.ok()) return head.status();
   if (discovery::parse_minor_version(head->cluster_version) <= target) return {};
-  if (!datadir::has_downgrade_guard(disk, cluster::Paths::in(flags.data_dir).snap())) {
+  if (!offline::is_downgrading(member.engine(), member.entries_not_applied())) {
     base::log::warn("the cluster version is above the target version, so that version of etcd will refuse to start",
                     {{"cluster-version", head->cluster_version}, {"target-version", text_of(target)}});
     return {};
@@ -170,7 +170,7 @@ Exit run_migrate(const Invocation& invocation, const MigrateFlags& flags) {
   auto member = offline::StoppedMember::open(disk, flags.data_dir, wait_for_lock(global_flags(invocation.command).lock_timeout),
                                              flags.wal_dir);
   ProgressLine line(invocation.terminal.err, "migrating");
-  Status done = member.ok() ? check_cluster_version(**member, disk, flags, *target) : member.status();
+  Status done = member.ok() ? check_cluster_version(**member, flags, *target) : member.status();
   if (done.ok()) done = migrate(**member, disk, flags, *target, line.progress());
   if (done.ok()) done = (*member)->leave_database(line.progress());
   if (done.ok()) base::log::notice(flags.data_dir + " has storage version " + text_of(*target) + " and a database for Go etcd");

@@ -12,10 +12,6 @@ from harness.disguise import DisguisedCluster, cluster_versions
 HOLD = "--hold-cluster-version"
 
 
-def guards(member):
-    return list((member.data_dir / "member/snap").glob("db.tmp--*"))
-
-
 def migrate(member, *flags):
     return subprocess.run([harness.BIN / "etcdutl", "migrate", f"--data-dir={member.data_dir}", *flags], capture_output=True,
                           text=True, check=True)
@@ -68,24 +64,11 @@ class HeldVersion(unittest.TestCase):
             store_damage.wait_for_line(member, "applied snapshot")
             store_damage.wait_for_line(member, harness.READY)
             member.kill()
-            self.assertTrue(guards(member))
+            # Gardener's validation fails on a folder here.
+            self.assertEqual([path for path in (member.data_dir / "member/snap").iterdir() if path.is_dir()], [])
             migrate(member, "--target-version=3.5", wal_dir)
-            self.assertFalse(guards(member))
             shutil.rmtree(store_damage.store_of(member))
             self.assertEqual(member.start().ctl("get", "key", "--print-value-only").stdout, "value\n")
-
-    def test_a_repair_that_records_a_snapshot_places_the_guard(self):
-        with DisguisedCluster("3.5.37", HOLD) as cluster:
-            wait_until("version 3.5", lambda: cluster_versions(cluster) == {"3.5.0"})
-            member = cluster.ours
-            member.kill()
-            cluster.put("key", "value")
-            for other in cluster.others:
-                wait_until("the key", lambda: other.ctl("get", "key", check=False).stdout)
-            store_damage.DAMAGES["no CURRENT"](member)
-            self.assertFalse(guards(member))
-            store_damage.wait_until_repaired(member.launch())
-            self.assertTrue(guards(member))
 
     def test_a_diverged_store_is_not_left_for_go_etcd(self):
         with DisguisedCluster("3.5.37", HOLD) as cluster:

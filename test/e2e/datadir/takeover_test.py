@@ -130,20 +130,19 @@ class Takeover(unittest.TestCase):
                 self.assertIn("the store has format 4", utl(*command).stderr, command)
             self.assertEqual(files(), before)
 
-    def test_a_crash_during_a_downgrade_leaves_instructions(self):
-        with harness.Member() as member:
-            def guards():
-                return [path.name for path in (member.data_dir / "member/snap").glob("db.tmp*/README")]
-            wait_until("a downgrade", lambda: member.ctl("downgrade", "enable", "3.6", check=False).returncode == 0)
-            member.restart()
-            self.assertTrue(guards())
+    def test_migrate_waits_for_a_downgrade_that_a_crash_has_interrupted(self):
+        with harness.Member("--backend-batch-interval=1h", "--downgrade-check-time=1h") as member:
+            wait_until("a cluster version", lambda: b"not_decided" not in member.get("/version")[2])
+            member.restart().ctl("downgrade", "enable", "3.6")
+            member.kill()
+            migrate = "migrate", "--data-dir", member.data_dir, "--target-version=3.6"
+            self.assertIn("start the member again and stop it once", utl(*migrate).stderr)
+            member.start()
             wait_until("version 3.6", lambda: json.loads(member.get("/version")[2])["etcdcluster"] == "3.6.0")
             member.kill()
-            self.assertTrue(guards())
             self.assertEqual(utl("check", member.data_dir).returncode, 0)
             member.start().stop()
-            self.assertFalse(guards())
-            self.assertTrue((member.data_dir / "member/snap/db").exists())
+            self.assertIn("3.6.0", utl("bbolt", "get", member.data_dir / "member/snap/db", "cluster", "clusterVersion").stdout)
 
     def test_a_duration_as_a_number_of_revisions_gives_a_warning(self):
         with harness.Member("--auto-compaction-mode=revision", "--auto-compaction-retention=5m") as member:

@@ -172,6 +172,16 @@ TEST_CASE("upgrade: db.outdated is deleted only if it is an earlier state of a s
   }
 }
 
+TEST_CASE("upgrade: the folder that kept etcd 3.5 and 3.6 from starting is deleted") {
+  const std::string folder =
+      "/data/member/snap/db.tmp--database-is-out-of-date--start-the-newer-etcd-again-and-stop-it-cleanly-once-the-cluster-is-"
+      "downgraded--or-run-etcdutl-migrate";
+  io::MemDisk old;
+  data::make_ours(old);
+  data::write_file(old, folder + "/README", "text");
+  cut_power(old, 1, upgrade, [&](io::Disk& disk) { CHECK_FALSE(disk.stat(folder).ok()); });
+}
+
 TEST_CASE("upgrade: a directory that another process has open is not changed") {
   const QuietLog quiet;
   for (const char* path : {"/data/member/store/LOCK", "/data/member/snap/db"}) {
