@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/log.h"
 #include "cluster/paths.h"
 #include "datadir/data_dir.h"
 #include "datadir/found_store.h"
@@ -116,15 +117,17 @@ Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk,
   const Result<std::vector<storage::wal::SegmentName>> segments = storage::Wal::segments(disk, wal_dir);
   if (!segments.ok()) return segments.status();
 
+  Status write_error;
   const auto on_put = [&](const wire::PutRequest& put) {
     auto [at, end] = damaged.equal_range(put.key);
     if (at == end) return;
     std::string part;
     wire::append(wire::KeyValue{{}, 0, 0, 0, put.value, 0}, part);
     while (at != end) {
-      const bool is_written = store.rewrite_long_part(at->second.row, part).ok();
-      result.count += is_written ? 1 : 0;
-      at = is_written ? damaged.erase(at) : std::next(at);
+      const Status written = store.rewrite_long_part(at->second.row, part);
+      if (!written.ok() && written.code() != Code::kNotFound) write_error = written;
+      result.count += written.ok() ? 1 : 0;
+      at = written.ok() ? damaged.erase(at) : std::next(at);
     }
   };
   const auto on_entry = [&](const storage::WalEntry& entry) -> Result<bool> {
@@ -142,6 +145,7 @@ Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk,
                              {note_entry, [](const storage::WalSnapshot&) {}});
     while (next < segments->size() && (*segments)[next].first_index <= last.value()) ++next;
   }
+  if (!write_error.ok()) base::log::warn("cannot write a damaged value again", {{"error", write_error}});
   if (!damaged.empty()) result.rest = damaged.begin()->second.error;
   return result;
 }
