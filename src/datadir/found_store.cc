@@ -375,7 +375,9 @@ class StoreFinder {
                         config_.paths().store() + " away",
                     ours_.status().cause());
     }
-    if (is_ahead && candidates.database_fit.ok()) return lost_results("is damaged, or the log does not explain its data");
+    // An export is ahead of a store whose recent writes were taken back, and has no results of Go etcd.
+    if (is_ahead && !is_export_ && candidates.database_fit.ok())
+      return lost_results("is damaged, or the log does not explain its data");
     if (may_have_entries_of_go(log)) {
       const Result<bool> is_unchanged = is_earlier_state(disk_, database_->path, open_store_.rows());
       if (!is_unchanged.ok() && !storage::is_damage(is_unchanged.status()))

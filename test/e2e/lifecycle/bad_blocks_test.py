@@ -156,6 +156,17 @@ class OneMember(unittest.TestCase):
         self.assertEqual((repairs_of(member), set_aside(member)), (["its own log"], []))
         self.check_goes_on()
 
+    def test_the_log_rebuilds_recent_writes_beside_a_damaged_export(self):
+        member = self.start()
+        wait_until_idle(member)
+        self.data[b"last"] = b"write"
+        self.assertTrue(put(member, b"last", b"write"))
+        member.stop()
+        overwrite(store_of(member), self.data[b"key11"], "*.recent")
+        overwrite(member.data_dir / "member/snap", self.data[b"key11"], "db")
+        member.start()
+        self.check_goes_on()
+
     def test_the_log_restores_a_long_value_without_a_restart(self):
         member = self.start()
         drop_from_log(member, self.data[b"key0"])
