@@ -384,6 +384,11 @@ class StoreFinder {
         return cannot_choose(config_, is_unchanged.status());
       if (is_unchanged.ok() && !*is_unchanged) return lost_results("is not the database that it has used");
     }
+    // A store that opens may still have a damaged table.
+    if (is_export_ && is_store_open() && candidates.database_fit.ok() && database_->head.index == ours_->head.index &&
+        database_->head.index >= log.state.commit) {
+      search_.database = DatabaseRole::kWholeExport;
+    }
     if (is_ahead) {
       base::log::warn("ignoring data that does not fit the log; an earlier copy of the directory seems to have been put back",
                       {{"ignored", database_->path}, {"used", ours_->path}});

@@ -33,7 +33,7 @@ struct FoundStore {
 enum class DatabaseRole {
   kNone,
   kExport,       // Go etcd has not run here since this program has
-  kWholeExport,  // the same, and it has every committed entry, while the store cannot be opened
+  kWholeExport,  // the same, and it has every committed entry
   // Go etcd has applied entries that the store lacks, and its database cannot be used. Our replay of them need not give Go's
   // results, so only a peer can tell what was served.
   kLostResults,

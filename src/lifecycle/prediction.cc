@@ -54,10 +54,12 @@ class Prediction final : public Shell {
               replace.plan.cause,
           done);
     }
-    if (replace.plan.database == datadir::DatabaseRole::kWholeExport) {
-      return end("rebuilds the store from member/snap/db if no other member can repair it, and nothing is lost", done);
-    }
-    end("needs another member with a sound store, or else `etcdutl salvage`: " + replace.plan.cause, done);
+    const std::string otherwise = "needs another member with a sound store, or else `etcdutl salvage`: " + replace.plan.cause;
+    if (replace.plan.database != datadir::DatabaseRole::kWholeExport) return end(otherwise, done);
+    // The export is no longer whole once the member has run.
+    if (may_run_first_)
+      return end("rebuilds the store from member/snap/db if the start needs that part, and otherwise " + otherwise, done);
+    end("rebuilds the store from member/snap/db if no other member can repair it, and nothing is lost", done);
   }
 
   // A running member finds the damage that a start does not read.
@@ -74,6 +76,7 @@ class Prediction final : public Shell {
     if (read.ok()) return end("runs, and needs none of the damaged parts", done);
     const std::unique_ptr<storage::EngineIterator> row = (*store)->iterate_outlines();
     for (row->seek(std::string(1, '\0')); row->valid();) row->next();
+    may_run_first_ = true;
     lacks_only_values_ = row->status().ok();
     steps_.emplace_back(lacks_only_values_ ? "runs, and finds a damaged value"
                                            : "runs, unless it needs the damaged part of the store");
@@ -101,7 +104,7 @@ class Prediction final : public Shell {
   Life life_{config_, *this};
   std::vector<std::string> steps_;
   std::vector<cluster::Member> members_;
-  bool is_restarting_log_ = false, runs_ = false, lacks_only_values_ = false;
+  bool is_restarting_log_ = false, runs_ = false, lacks_only_values_ = false, may_run_first_ = false;
 };
 
 }  // namespace

@@ -18,6 +18,7 @@
 #include "datadir/store_replacement.h"
 #include "datadir/takeover/stale_members.h"
 #include "datadir/verdict.h"
+#include "io/overlay_disk.h"
 #include "io/tree.h"
 #include "recovery/store_catch_up.h"
 #include "storage/bolt/database_engine.h"
@@ -82,6 +83,7 @@ class StoreReplacement {
   Status from_export() {
     VERIFY(plan_.trusts_own_files());
     const datadir::MemberDatabase file(disk_, config_.member_dir());
+    if (contradicts_store(file.path())) return unusable_snapshot(file.path() + " is not an export of this store");
     const Result<datadir::StoreHead> head = file.head();
     Status done = head.ok() ? datadir::import_next_store(config_, disk_, file.path()).status() : head.status();
     // The old store may have been a copy, or in dispute.
@@ -121,6 +123,16 @@ class StoreReplacement {
     const Result<datadir::OlderEntries> entries = datadir::OlderEntries::find(disk_, wal_dir_, Index(0), snapshot);
     const Status ready = entries.ok() ? io::remove_tree(disk_, importing_) : entries.status();
     return ready.ok() ? catch_up(importing_, *entries) : ready;
+  }
+
+  // As far as the store can still be read.
+  bool contradicts_store(const std::string& database) const {
+    io::OverlayDisk unchanged(disk_);
+    const auto store = storage::LevelDbEngine::open(unchanged, store_);
+    const Result<datadir::StoreHead> head = store.ok() ? datadir::read_store_head(**store) : store.status();
+    if (!head.ok() || !head->holds_data()) return false;
+    const Result<bool> is_own = datadir::is_earlier_state(disk_, database, **store);
+    return is_own.ok() && !*is_own;
   }
 
   // Moves on to `next` if its step has succeeded.

@@ -468,6 +468,17 @@ class Export(unittest.TestCase):
             wait_until_repaired(member.launch())
             self.assertEqual(contents(member), data)
 
+    def test_it_repairs_a_table_that_the_start_needs(self):
+        with Member() as member:
+            for key, value in OLD_DATA.items():
+                self.assertTrue(put(member, key, value))
+            member.ctl("defrag")
+            member.stop()
+            for table in store_of(member).glob("*.ldb"):
+                table.write_bytes(table.read_bytes().replace(OLD_DATA[b"old-9"][200:220], bytes(20)))
+            wait_until_repaired(member.launch())
+            self.assertEqual(contents(member), OLD_DATA)
+
     def test_all_members_are_repaired_from_theirs_at_once(self):
         with Cluster() as cluster:
             cluster.put("key", "value")
