@@ -13,6 +13,7 @@
 #include "datadir/snapshot_installer.h"
 #include "datadir/store_head.h"
 #include "datadir/takeover/member_rows.h"
+#include "datadir/takeover/old_tools.h"
 #include "datadir/takeover/stale_members.h"
 #include "io/big_files.h"
 #include "raft/membership.h"
@@ -98,7 +99,10 @@ Status describe_received_database(io::Disk& disk, const std::string& path, raft:
   complete_member_rows(rows, membership, named.data);
   std::set<base::NodeId> known(named.conf_state.voters.begin(), named.conf_state.voters.end());
   known.insert(named.conf_state.learners.begin(), named.conf_state.learners.end());
-  if (Status dropped = drop_foreign_members(rows, known); !dropped.ok()) return dropped;
+  // Go etcd sets confState back while it replays its log, which is over once it has applied an entry of the term that it leads.
+  // In 3.7 each row votes.
+  const bool has_new_members = head->term == message.term && is_before_version(*head, 7);
+  if (Status dropped = drop_foreign_members(rows, known, has_new_members); !dropped.ok()) return dropped;
   if (Status read = membership.recover(); !read.ok()) return read;
   base::log::info(
       "the received database is ahead of its snapshot message; using the database's index",

@@ -85,7 +85,7 @@ Result<std::map<NodeId, std::string>> drop_stale_members(storage::Backend& rows,
   return listed;
 }
 
-Status drop_foreign_members(storage::Backend& rows, const std::set<NodeId>& known) {
+Status drop_foreign_members(storage::Backend& rows, const std::set<NodeId>& known, bool has_new_members) {
   cluster::Membership stored(rows, base::kNoNode, 0, 0);
   if (Status read = stored.recover(); !read.ok()) return read;
   const Result<std::set<NodeId>> saved = members_in_conf_state(rows);
@@ -100,7 +100,8 @@ Status drop_foreign_members(storage::Backend& rows, const std::set<NodeId>& know
     // No member is added at another one's URL. A row without a name proves nothing: etcd up to 3.5.19 updates no row, so the
     // other one may have moved.
     const bool has_taken_url = !member.name.empty() && std::ranges::any_of(member.peer_urls, is_taken);
-    if (known.contains(id) || !(has_taken_url || (is_saved_foreign && saved->contains(id)))) continue;
+    const bool is_foreign = saved->contains(id) ? is_saved_foreign : has_new_members && !saved->empty();
+    if (known.contains(id) || !(has_taken_url || is_foreign)) continue;
     storage::erase_row(rows, Bucket::kMembers, base::hex(id.value()));
   }
   return {};

@@ -25,8 +25,9 @@ base::Result<std::map<base::NodeId, std::string>> drop_stale_members(storage::Ba
                                                                      const storage::WalContents& log);
 
 // For a peer's database that is ahead of our log, which knows the members `known`. Any other row may be that of a new member,
-// so this deletes only those that provably are of another cluster.
-base::Status drop_foreign_members(storage::Backend& rows, const std::set<base::NodeId>& known);
+// so this deletes only those that provably are of another cluster. `has_new_members`: its confState row is sure to name
+// every member that was added after `known`.
+base::Status drop_foreign_members(storage::Backend& rows, const std::set<base::NodeId>& known, bool has_new_members = false);
 
 void log_stale_member(base::NodeId id, const std::string& row);
 

@@ -134,5 +134,26 @@ TEST_CASE("received database: one that is ahead does not bring the members of th
   }
 }
 
+TEST_CASE("received database: a row that confState lacks is stale once the sender has replayed its log") {
+  struct Row {
+    const char *rule, *conf_state, *version;
+    uint64_t term;
+    bool votes;
+  };
+  for (const Row& row :
+       {Row{"stale", R"({"voters":[1,2]})", "3.5.0", 4, false}, Row{"a new member", R"({"voters":[1,2,4]})", "3.5.0", 4, true},
+        Row{"it may still be replaying", R"({"voters":[1,2]})", "3.5.0", 3, true},
+        Row{"in 3.7 each row votes", R"({"voters":[1,2]})", "3.7.0", 4, true}}) {
+    CAPTURE(row.rule);
+    Content rows = with_members("vvlv");
+    rows[{"meta", "confState"}] = row.conf_state;
+    rows[{"meta", "term"}] = number(row.term);
+    rows[{"cluster", "clusterVersion"}] = row.version;
+    raft::Message message = snapshot_message();
+    REQUIRE(describe(rows, message).ok());
+    CHECK(message.snapshot->conf_state.voters.size() == (row.votes ? 3 : 2));
+  }
+}
+
 }  // namespace
 }  // namespace received_database_test
