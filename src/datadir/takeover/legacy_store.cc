@@ -62,9 +62,12 @@ struct Replay {
       }
       const raft::ConfChange change{message.id(), static_cast<raft::ConfChangeType>(message.type()), NodeId(message.node_id()),
                                     message.context()};
-      // The limit on learners may have changed since, so the database shows whether one was accepted.
-      const bool is_refused_learner = change.type == raft::ConfChangeType::kAddLearnerNode && entry.index <= head.index &&
-                                      !head.members.contains(change.node_id) && !head.removed.contains(change.node_id);
+      // The limit on learners may have changed since, so the database shows whether one was accepted. It may lack
+      // rows, but no limit refuses the first.
+      const bool has_learner = membership.voter_count() < membership.members().size();
+      const bool is_refused_learner = change.type == raft::ConfChangeType::kAddLearnerNode && has_learner &&
+                                      entry.index <= head.index && !head.members.contains(change.node_id) &&
+                                      !head.removed.contains(change.node_id);
       if (is_refused_learner || !membership.validate(change).ok()) continue;
       membership.apply(change);
       keys.count_conf_change(change.type);
@@ -109,6 +112,7 @@ Result<cluster::V2Snapshot> read_v2_snapshot(io::Disk& disk, const std::string& 
   if (!file.ok()) return unreadable(file.status());
   Result<cluster::V2Snapshot> snapshot = cluster::parse_v2_store_json(file->data);
   if (!snapshot.ok()) return unreadable(snapshot.status());
+  mark_learners(file->conf_state, &snapshot->members);
   return snapshot;
 }
 

@@ -1,5 +1,7 @@
 #include "datadir/takeover/member_rows.h"
 
+#include <algorithm>
+
 #include "base/bytes.h"
 #include "cluster/v2_store_json.h"
 #include "datadir/takeover/stale_members.h"
@@ -26,6 +28,12 @@ base::Status replace_member_rows(storage::Backend& store, const std::vector<clus
   return {};
 }
 
+void mark_learners(const raft::ConfState& state, std::vector<cluster::Member>* members) {
+  for (cluster::Member& member : *members) {
+    if (std::ranges::count(state.learners, member.id) > 0) member.is_learner = true;
+  }
+}
+
 base::Status complete_member_rows(storage::Backend& store, io::Disk& disk, const std::string& snap_dir) {
   cluster::Membership stored(store, base::kNoNode, 0, 0);
   if (base::Status read = stored.recover(); !read.ok()) return read;
@@ -41,8 +49,9 @@ base::Status complete_member_rows(storage::Backend& store, io::Disk& disk, const
   base::append_be64(index, file.index.value());
   if (*applied != index) return {};
 
-  const base::Result<cluster::V2Snapshot> v2 = cluster::parse_v2_store_json(file.data);
+  base::Result<cluster::V2Snapshot> v2 = cluster::parse_v2_store_json(file.data);
   if (is_3_5 && v2.ok() && !v2->members.empty()) {
+    mark_learners(file.conf_state, &v2->members);
     if (base::Status replaced = replace_member_rows(store, v2->members, v2->removed); !replaced.ok()) return replaced;
   }
   for (const auto& [id, member] : stored.members()) {

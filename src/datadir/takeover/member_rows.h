@@ -10,6 +10,7 @@
 #include "base/status.h"
 #include "cluster/membership.h"
 #include "io/disk.h"
+#include "raft/types.h"
 #include "storage/backend.h"
 
 namespace datadir {
@@ -17,6 +18,9 @@ namespace datadir {
 // Replaces the rows of all members, and of all removed ones.
 base::Status replace_member_rows(storage::Backend& store, const std::vector<cluster::Member>& members,
                                  const std::vector<base::NodeId>& removed);
+
+// The v2 store of etcd 3.5 forgets that a member is a learner when its peer URLs are updated. Raft's configuration does not.
+void mark_learners(const raft::ConfState& state, std::vector<cluster::Member>* members);
 
 // Corrects the rows of a snapshot that was just installed from its .snap file, which is read only at those cluster versions.
 // Blocking.

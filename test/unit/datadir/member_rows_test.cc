@@ -24,9 +24,13 @@ TEST_CASE("member rows: those of a received snapshot follow its configuration, a
   storage::Backend v2_rows(v2_engine);
   cluster::Membership v2(v2_rows, base::kNoNode, 0, 0);
   add(v2, current);
+  const cluster::Member moved_learner{base::NodeId(3), "m3", {"http://moved:2380"}, {}, false};
+  raft::ConfState state = v2.conf_state();
+  state.learners = {moved_learner.id};
+  add(v2, moved_learner);
   io::MemDisk disk;
   REQUIRE(io::make_dirs(disk, "/snap").ok());
-  const storage::SnapFile file{base::Index(5), base::Term(1), v2.conf_state(), cluster::v2_store_json(v2)};
+  const storage::SnapFile file{base::Index(5), base::Term(1), state, cluster::v2_store_json(v2)};
   REQUIRE(storage::SnapDir(disk, "/snap").save(file).ok());
 
   struct Row {
@@ -51,6 +55,7 @@ TEST_CASE("member rows: those of a received snapshot follow its configuration, a
     REQUIRE(datadir::complete_member_rows(rows, disk, "/snap").ok());
     REQUIRE(stored.recover().ok());
     CHECK(stored.members().at(added.id) == row.expected);
+    CHECK(stored.is_learner(moved_learner.id) == (stored.find(moved_learner.id) != nullptr));
     CHECK((stored.find(stale.id) != nullptr) == row.keeps_stale);
   }
 }
