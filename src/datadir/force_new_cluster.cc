@@ -162,8 +162,16 @@ Status force_new_cluster(DataDir* data) {
   }
 
   // 3. Remove all others, as of the end of the log.
-  const Result<raft::ConfState> last_state = conf_state_after(stored.conf_state(), head->index, log.entries);
+  Result<raft::ConfState> last_state = conf_state_after(stored.conf_state(), head->index, log.entries);
   if (!last_state.ok()) return last_state.status();
+  // A member without a row has to leave the log too, or the next start would miss that row.
+  const Result<raft::ConfState> logged = conf_state_after(data->snapshot.conf_state, data->snapshot.index, log.entries);
+  if (!logged.ok()) return logged.status();
+  for (const std::vector<NodeId>* ids : {&logged->voters, &logged->learners}) {
+    for (const NodeId id : *ids) {
+      if (id != data->self) include(&last_state->learners, id);
+    }
+  }
   std::string dropped;
   for (const raft::ConfChange& change : changes_to_be_alone(*last_state, data->self, free_peer_url(stored))) {
     if (change.type == raft::ConfChangeType::kRemoveNode) dropped += " " + base::hex(change.node_id.value());

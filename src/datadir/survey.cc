@@ -166,11 +166,8 @@ class Surveyor {
     Result<storage::Wal::Read> read = search_.log
                                           ? std::move(*search_.log)
                                           : storage::Wal::read_newest(disk_, config_.effective_wal_dir(), wal_options(config_));
+    if (read.ok() && files_.store.follows_go()) read = complete_old_log(disk_, config_, files_.store.head, std::move(*read));
     if (read.ok()) {
-      const FoundStore& store = files_.store;
-      if (store.kind == FoundStore::Kind::kDatabase && is_unstarted_backup(disk_, paths_.snap(), store.head, read->contents)) {
-        pad_backup_log(store.head.index, &read->contents);
-      }
       judge_log(read->contents);
       files_.log = std::move(*read);
     } else {

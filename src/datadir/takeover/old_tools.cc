@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <optional>
 
+#include "cluster/membership.h"
+#include "datadir/data_dir.h"
+#include "datadir/force_new_cluster.h"
 #include "discovery/bootstrap.h"
 #include "etcdserver.pb.h"
 #include "raft/membership.h"
@@ -12,6 +15,29 @@ namespace {
 
 // A backup cuts out only entries after the newest snapshot, and etcd 3.4 takes one after so many by default.
 constexpr uint64_t kCutEntriesMax = 100'000;
+
+// Whether Go etcd has made a backup its only member, which it adds at a placeholder, and has stored no version from 3.5 on.
+bool is_forced_backup(const StoreHead& database, const storage::WalContents& log) {
+  etcdserverpb::Metadata metadata;
+  if (!is_before_version(database, 5) || !metadata.ParseFromString(log.metadata)) return false;
+  const base::NodeId self(metadata.nodeid());
+  if (database.members.size() > database.members.count(self)) return false;
+  return std::ranges::any_of(log.entries, [self](const storage::WalEntry& entry) {
+    if (entry.type != storage::kEntryConfChange || entry.data == nullptr) return false;
+    const auto change = raft::decode_conf_change(*entry.data);
+    if (!change.ok() || change->type != raft::ConfChangeType::kAddNode || change->node_id != self) return false;
+    const base::Result<cluster::Member> added = cluster::parse_attributes(change->context);
+    return added.ok() && added->name.empty() && added->peer_urls == std::vector<std::string>{kUnknownPeerUrl};
+  });
+}
+
+void pad_backup_log(base::Index applied, storage::WalContents* log) {
+  const base::Index last = log->start.index + log->entries.size();
+  if (applied > last + kCutEntriesMax) return;
+  for (base::Index index = last + 1; index <= applied; index = index + 1) {
+    log->entries.push_back({log->state.term, index, storage::kEntryNormal, nullptr});
+  }
+}
 
 }  // namespace
 
@@ -49,12 +75,26 @@ bool is_unstarted_backup(io::Disk& disk, const std::string& snap_dir, const Stor
          !raft::is_member(members, base::NodeId(metadata.nodeid()));
 }
 
-void pad_backup_log(base::Index applied, storage::WalContents* log) {
-  const base::Index last = log->start.index + log->entries.size();
-  if (applied > last + kCutEntriesMax) return;
-  for (base::Index index = last + 1; index <= applied; index = index + 1) {
-    log->entries.push_back({log->state.term, index, storage::kEntryNormal, nullptr});
+base::Result<storage::Wal::Read> complete_old_log(io::Disk& disk, const cluster::Config& config, const StoreHead& database,
+                                                  storage::Wal::Read newest) {
+  const storage::WalSnapshot start = newest.contents.start;
+  const base::Index last = newest.last_index;
+  base::Result<storage::Wal::Read> log = std::move(newest);
+  // Only the record shows that a database is freshly restored, and has the term and members of another cluster.
+  if (lacks_members(start) && database.index > start.index &&
+      read_snap_file(disk, config.snap_dir(), start).status().code() == base::Code::kNotFound) {
+    const auto read_again = [&](const storage::WalSnapshot& after) {
+      log = storage::Wal::Read();  // releases its locks
+      log = storage::Wal::read_after(disk, config.effective_wal_dir(), after, wal_options(config));
+    };
+    read_again({});
+    if (!log.ok() || log->last_index != last) read_again(start);
+    if (!log.ok()) return log;
   }
+  if (is_unstarted_backup(disk, config.snap_dir(), database, log->contents) || is_forced_backup(database, log->contents)) {
+    pad_backup_log(database.index, &log->contents);
+  }
+  return log;
 }
 
 }  // namespace datadir

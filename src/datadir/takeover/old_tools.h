@@ -14,6 +14,7 @@
 #include <string>
 
 #include "base/status.h"
+#include "cluster/config.h"
 #include "datadir/store_head.h"
 #include "io/disk.h"
 #include "raft/types.h"
@@ -42,8 +43,11 @@ raft::ConfState members_at(io::Disk& disk, const std::string& snap_dir, const st
 bool is_unstarted_backup(io::Disk& disk, const std::string& snap_dir, const StoreHead& database,
                          const storage::WalContents& log);
 
-// Appends empty entries up to `applied`, in memory, for those that a backup has cut out. Otherwise the next entries would be
-// skipped as applied, which is what etcd 3.5 does.
-void pad_backup_log(base::Index applied, storage::WalContents* log);
+// Makes of `newest`, in memory, the log that belongs to a Go etcd's database:
+// - If only a missing .snap file would name its members, it is read from its first entry, as Go etcd does.
+// - It gets empty entries for those that a backup has cut out. Otherwise the next entries would be skipped as applied, which is
+//   what etcd 3.5 does.
+base::Result<storage::Wal::Read> complete_old_log(io::Disk& disk, const cluster::Config& config, const StoreHead& database,
+                                                  storage::Wal::Read newest);
 
 }  // namespace datadir

@@ -76,7 +76,7 @@ class GoDirectories(unittest.TestCase):
                 self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
                 self.assertEqual(json.loads(done.stdout)["voters"], [self.assert_serves_alone(member)])
 
-    def test_without_the_file_that_names_the_voters_neither_goes_on(self):
+    def test_without_the_snap_file_the_first_entries_name_the_voters(self):
         snapshots = ["served-by-3.5-first.db", "served-by-3.5-later.db"]
         member = self.unpack("served-by-3.5", *snapshots)
         (file,) = member.data_dir.glob("member/snap/*.snap")
@@ -84,6 +84,12 @@ class GoDirectories(unittest.TestCase):
         done = utl("rehearse", *snapshots, member.data_dir, "--release=3.5.16", "--", "etcd", "--name=m0", cwd=member.root)
         self.assertEqual(done.returncode, 1, done.stdout + done.stderr)
         self.assertIn(f"copy member/snap/{file.name}", done.stdout)
+        self.assert_serves_alone(member)
+
+    def test_a_fresh_restore_without_its_snap_file_is_refused(self):
+        member = self.unpack("restored-elsewhere")
+        (file,) = member.data_dir.glob("member/snap/*.snap")
+        file.unlink()
         self.assert_refused(member, file.name)
 
     def test_the_rehearsal_reports_what_the_start_refuses(self):

@@ -119,9 +119,8 @@ storage::WalEntry v2_entry(uint64_t index, const char* method, const char* path,
 // `member_rows`.
 void make_newer(io::Disk& disk, const std::string& storage_version, const std::vector<uint64_t>& member_rows,
                 const std::string& snap_json, const std::vector<storage::WalEntry>& entries = {}, uint64_t applied = kSnapshot,
-                const Content& other_rows = {}) {
-  raft::ConfState voters;
-  voters.voters = {NodeId(1), NodeId(2)};
+                const Content& other_rows = {}, raft::ConfState voters = {}) {
+  if (voters.voters.empty()) voters.voters = {NodeId(1), NodeId(2)};
   Content rows = content();
   rows[{"meta", "storageVersion"}] = storage_version;
   if (storage_version.empty()) rows.erase({"meta", "storageVersion"});
@@ -353,6 +352,85 @@ TEST_CASE("legacy store: the database shows which learners were accepted, whatev
   const Result<DataDir> data = start_old(disk);
   REQUIRE_MESSAGE(data.ok(), data.status().to_string());
   CHECK(stored_members(*data) == std::vector<uint64_t>{1, 2, 6, 7});
+}
+
+TEST_CASE("legacy store: the first learner was accepted, also if the database lacks its row") {
+  const SilentLog silent;
+  cluster::Member learner = member(6);
+  learner.is_learner = true;
+  const std::string change = raft::encode({0, ConfChangeType::kAddLearnerNode, learner.id, cluster::member_json(learner)});
+  io::MemDisk disk;
+  make_newer(disk, "", {1, 2}, snapshot_json(false),
+             {{Term(2), Index(6), storage::kEntryConfChange, std::make_shared<const std::string>(change)}}, 6);
+  const Result<DataDir> data = start_old(disk);
+  REQUIRE_MESSAGE(data.ok(), data.status().to_string());
+  CHECK(stored_members(*data) == std::vector<uint64_t>{1, 2, 6});
+}
+
+TEST_CASE("legacy store: a learner that the v2 store takes for a voter stays a learner") {
+  const SilentLog silent;
+  raft::ConfState state;
+  state.voters = {NodeId(1)};
+  state.learners = {NodeId(2)};
+  io::MemDisk disk;
+  make_newer(disk, "", {1, 2}, snapshot_json(false), {}, kSnapshot, {}, state);
+  const Result<DataDir> data = start_old(disk);
+  REQUIRE_MESSAGE(data.ok(), data.status().to_string());
+  storage::Backend rows(*data->engine);
+  cluster::Membership stored(rows, NodeId(1), 7, 1);
+  REQUIRE(stored.recover().ok());
+  CHECK(stored.conf_state() == state);
+}
+
+TEST_CASE("legacy store: a forced start also removes a voter without a row, so that the next start needs no force") {
+  const SilentLog silent;
+  io::MemDisk disk;
+  make_newer(disk, "3.7.0", {1}, "");
+  cluster::Config config = datadir::config_of_directory(kDataDir, "");
+  config.force_new_cluster = true;
+  {
+    const Result<DataDir> data = start_on(config, disk);
+    REQUIRE_MESSAGE(data.ok(), data.status().to_string());
+    storage::Backend rows(*data->engine);
+    storage::put_row(rows, storage::Bucket::kMeta, "consistent_index", number(data->log.state.commit.value()));
+    REQUIRE(rows.commit_now().ok());
+  }
+  const Result<DataDir> data = start_old(disk);
+  CHECK_MESSAGE(data.ok(), data.status().to_string());
+}
+
+TEST_CASE("legacy store: a log may end before the database only where Go etcd has forced a backup") {
+  const SilentLog silent;
+  struct Row {
+    const char *rule, *name, *url, *version;
+    uint64_t other_row;
+    bool starts;
+  };
+  for (const Row& row : {Row{"forced", "", "http://localhost:2380", "3.4.0", 0, true},
+                         Row{"a founder", "default", "http://localhost:2380", "3.4.0", 0, false},
+                         Row{"it has joined", "", "http://10.0.0.1:2380", "3.4.0", 0, false},
+                         Row{"it has gained a member", "", "http://localhost:2380", "3.4.0", 2, false},
+                         Row{"3.5 has applied entries since", "", "http://localhost:2380", "3.5.0", 0, false}}) {
+    CAPTURE(row.rule);
+    Content rows{{{"meta", "consistent_index"}, number(4)}, {{"cluster", "clusterVersion"}, row.version}};
+    if (row.other_row != 0) rows[{"members", base::hex(row.other_row)}] = cluster::member_json(member(row.other_row));
+    io::MemDisk disk;
+    make_database(disk, rows);
+    etcdserverpb::Metadata metadata;
+    metadata.set_nodeid(1);
+    {
+      const auto log = storage::Wal::create(disk, kLogDir, metadata.SerializeAsString());
+      const std::string added = cluster::member_json({NodeId(1), row.name, {row.url}, {}});
+      const auto change = std::make_shared<const std::string>(raft::encode({0, ConfChangeType::kAddNode, NodeId(1), added}));
+      const storage::WalEntry entry{Term(2), Index(1), storage::kEntryConfChange, change};
+      storage::WalBatch batch;
+      (*log)->encode({&entry, 1}, {Term(2), NodeId(1), Index(1)}, &batch);
+      REQUIRE((*log)->write(batch).ok());
+    }
+    const Result<DataDir> data = start_old(disk);
+    REQUIRE_MESSAGE(data.ok() == row.starts, data.status().to_string());
+    if (row.starts) CHECK(stored_members(*data) == std::vector<uint64_t>{1});
+  }
 }
 
 TEST_CASE("legacy store: a forced start of a removed member is refused before the import") {
