@@ -34,13 +34,13 @@ struct LevelDbOptions {
   size_t long_value_bytes = 1024;  // values of this size or more go to value files
   // A value file is full at this size. The garbage that is tolerated and the bytes of one GC step are fractions of it.
   uint64_t value_file_bytes = 64u << 20;
-  size_t value_buffer_bytes = 1u << 20;          // appended records are written when this much is buffered
-  size_t value_direct_write_bytes = 256u << 10;  // longer values bypass that buffer
-  uint64_t value_sync_bytes = 1u << 20;          // a value file is synced at least this often
-  size_t value_window_bytes = 256u << 10;        // GC reads this far ahead
-  size_t value_gc_step_records = 4000;           // records or rows that one GC step looks at
-  size_t rollback_batch_bytes = 1u << 20;        // of one write that erases rows left by write_ahead()
-  uint64_t manifest_growth_bytes = 1u << 20;     // a manifest is replaced once it has doubled and grown by this much
+  size_t value_buffer_bytes = 1u << 20;              // appended records are written when this much is buffered
+  size_t value_direct_write_bytes = 256u << 10;      // longer values bypass that buffer
+  uint64_t value_sync_bytes = 1u << 20;              // a value file is synced at least this often
+  size_t value_window_bytes = 256u << 10;            // GC reads this far ahead
+  size_t value_gc_step_records = 4000;               // records or rows that one GC step looks at
+  size_t rollback_batch_bytes = 1u << 20;            // of one write that erases rows left by write_ahead()
+  uint64_t manifest_growth_bytes = 1u << 20;         // a manifest is replaced once it has doubled and grown by this much
   base::Duration merge_patience = kIoErrorPatience;  // with a read that gives an I/O error
 };
 

@@ -139,8 +139,8 @@ class ValueFiles {
     bool is_name_durable = false;  // its directory entry is durable
     bool is_dirty = false;         // written since the last sync
     std::string buffer;
-    uint64_t written = 0;  // the offset at which the buffer begins
-    uint64_t synced = 0;   // approximate
+    uint64_t written = 0;    // the offset at which the buffer begins
+    uint64_t synced = 0;     // approximate
     uint64_t old_bytes = 0;  // the file's size when it was opened; a recycled file is longer than its records
   };
   struct HandleCache;
