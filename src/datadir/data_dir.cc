@@ -47,17 +47,12 @@ Status make_member_dirs(const cluster::Config& config, io::Disk& disk) {
     if (!status.ok()) return status.with_context("cannot access member directory");
   }
   const Result<bool> probe_exists = io::exists(disk, config.paths().probe());
-  status = probe_exists.ok() ? io::write_file_durably(disk, config.paths().probe(), "") : probe_exists.status();
+  // Until the store is in place, the next survey needs the probe as it is.
+  status =
+      probe_exists.ok() && !*probe_exists ? io::write_file_durably(disk, config.paths().probe(), "") : probe_exists.status();
   if (status.ok() && !*probe_exists) status = disk.unlink(config.paths().probe());
   if (!status.ok()) return status.with_context("cannot write to member directory");
   return {};
-}
-
-// Some copy tools skip empty directories, and a missing snap directory has a meaning: see set_purged_store_aside().
-Status keep_snap_dir_nonempty(const cluster::Config& config, io::Disk& disk) {
-  const Result<bool> filled = io::exists(disk, config.paths().probe());
-  if (!filled.ok()) return filled.status();
-  return *filled ? Status() : io::write_file_durably(disk, config.paths().probe(), "");
 }
 
 void warn_of_unknown_files(const cluster::Config& config, io::Disk& disk) {
@@ -178,6 +173,7 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   if (had_log && store.kind == FoundStore::Kind::kDatabase) {
     if (Status taken = take_over(config, disk, store.path, legacy); !taken.ok()) return taken;
     out->marks.store = {};
+    out->is_imported = true;
   }
   Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, store_dir, store_options(config));
   if (!engine.ok()) return engine.status();
@@ -198,7 +194,10 @@ Status open_store_for_log(const cluster::Config& config, io::Disk& disk, const F
   if (!completed.ok()) return completed;
   remove_received_databases(disk, config.snap_dir());
   remove_received_databases(disk, config.member_dir());  // of a repair
-  return keep_snap_dir_nonempty(config, disk);
+  // The export is no longer final. Also, some copy tools skip empty directories, and a missing snap directory has a meaning:
+  // see set_purged_store_aside().
+  const Status probed = io::write_file_durably(disk, config.paths().probe(), "");
+  return probed.ok() ? probed : probed.with_context("cannot write to member directory");
 }
 
 // There is no majority to differ from if the operator has chosen this store, or there is no other.

@@ -36,6 +36,7 @@ struct DataDir {
   storage::WalContents log;       // the entries after `snapshot`
   storage::WalSnapshot snapshot;  // index 0: none
   Marks marks;
+  bool is_imported = false;  // this start has made the store of member/snap/db
   base::Index forced_after;  // --force-new-cluster has just removed the other members after this entry; 0: not so
 };
 

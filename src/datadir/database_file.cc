@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "datadir/sha256.h"
+#include "storage/bolt/seal.h"
 
 namespace datadir {
 
@@ -33,7 +34,9 @@ Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const Datab
   }
   Result<std::unique_ptr<io::File>> out = disk.open(file.unfinished, io::OpenMode::kTruncate);
   if (!out.ok()) return out.status();
+  using Checksum = DatabaseFile::Checksum;
   Sha256 digest;
+  storage::bolt::Seal seal;
   Status status;
   std::string chunk;
   uint64_t offset = 0, synced = 0;
@@ -47,10 +50,12 @@ Status write_database(io::Disk& disk, storage::bolt::Writer& writer, const Datab
     Result<bool> read = writer.read(&chunk, kChunkBytes);
     status = read.status();
     more = read.ok() && *read;
-    if (file.has_digest) digest.add(chunk);
+    if (file.checksum == Checksum::kDigest) digest.add(chunk);
+    if (file.checksum == Checksum::kSeal) seal.add(chunk);
     if (status.ok()) status = (*out)->write_at(offset, chunk);
   }
-  if (status.ok() && file.has_digest) status = (*out)->write_at(offset, digest.finish());
+  if (status.ok() && file.checksum == Checksum::kDigest) status = (*out)->write_at(offset, digest.finish());
+  if (status.ok() && file.checksum == Checksum::kSeal) status = seal.write(**out);
   if (status.ok()) status = (*out)->sync();
   if (status.ok()) status = put_in_place(disk, file);
   if (status.ok()) return status;

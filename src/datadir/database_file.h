@@ -15,9 +15,14 @@ namespace datadir {
 using WriteCheck = std::function<base::Status(uint64_t done, uint64_t total)>;
 
 struct DatabaseFile {
+  enum class Checksum {
+    kDigest,  // SHA-256 behind the file, as in snapshot files
+    kSeal,    // storage/bolt/seal.h, which marks it as our export
+    kNone,
+  };
   std::string path;
-  std::string unfinished;      // the temporary name, in the same directory
-  bool has_digest = true;      // append a SHA-256 digest, as in snapshot files
+  std::string unfinished;  // the temporary name, in the same directory
+  Checksum checksum = Checksum::kDigest;
   WriteCheck check = nullptr;  // with one, the file is synced as it grows, so that no long sync follows the last check
 };
 

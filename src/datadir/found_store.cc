@@ -19,6 +19,7 @@
 #include "io/overlay_disk.h"
 #include "mvcc/revision.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/bolt/seal.h"
 #include "storage/damage.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
@@ -123,6 +124,9 @@ Result<FoundStore> find_database(io::Disk& disk, const cluster::Config& config, 
   if (!file.ok()) return file.status();
   Result<StoreHead> head = owner.head();
   if (!head.ok()) return head.status();
+  const Result<bool> is_sealed = storage::bolt::is_sealed(disk, database.path);
+  if (!is_sealed.ok()) return is_sealed.status();
+  database.is_sealed = *is_sealed;
   database.kind = FoundStore::Kind::kDatabase;
   database.head = std::move(*head);
   database.lock = std::move(*file);
@@ -189,6 +193,11 @@ struct Candidates {
     const Result<StoreFacts::Store> store = read_state_of_store();
     if (!store.ok()) return store.status();
     facts.store = *store;
+    if (is_export && database.is_sealed && *store == StoreFacts::Store::kAheadOfLog) {
+      const Result<bool> is_archive = MemberDatabase(disk, config.member_dir()).is_final();
+      if (!is_archive.ok()) return is_archive.status();
+      facts.database_is_complete = facts.database_is_complete && *is_archive;
+    }
     return facts;
   }
 
@@ -364,7 +373,7 @@ class StoreFinder {
 
     const Candidates candidates{disk_, config_, log, open_store_, ours_, *database_, is_ahead, is_export_};
     const Result<bool> uses_database = candidates.prefers_database();
-    if (is_export_ && !is_store_open()) {
+    if (is_export_ && database_->is_sealed && !is_store_open()) {
       if (uses_database.ok() && *uses_database) search_.database = DatabaseRole::kWholeExport;
     } else if (!uses_database.ok() || *uses_database) {
       return uses_database.ok() ? std::move(database_) : uses_database.status();
@@ -414,7 +423,8 @@ class StoreFinder {
   Status lost_results(const std::string& state) {
     search_.database = DatabaseRole::kLostResults;
     return {Code::kDataLoss,
-            "Go etcd seems to have run here after this program, and " + config_.paths().database() + " " + state +
+            "Go etcd seems to have run here after this program, because " + config_.paths().probe() + " is missing, and " +
+                config_.paths().database() + " " + state +
                 "; put its database back, or replace this member. If that file is moved away, the store applies "
                 "the entries after " +
                 text(ours_->head.index) + " itself, and their results may differ from Go's"};
@@ -455,7 +465,7 @@ Status check_log_of_store(io::Disk& disk, const cluster::Config& config, const F
                           const storage::WalSnapshot& snapshot, const storage::WalContents& log) {
   const bool tolerates_truncation = config.unsafe_no_fsync || config.force_new_cluster;
   // Also without a store: opening the log would cut it, and a repair would then take it for sound.
-  if (log.is_shortened && !store.follows_go() && !tolerates_truncation) {
+  if (log.is_shortened && !store.may_have_short_log() && !tolerates_truncation) {
     return mismatch("the last file of the log in " + config.effective_wal_dir() +
                     " ends in the middle of a record, and the rest is lost: if this is a copy, it is not complete");
   }

@@ -24,9 +24,12 @@ struct FoundStore {
   std::unique_ptr<io::File> lock;
   bool is_store_damaged = false;  // kDatabase: member/store has files, but cannot be opened
   bool is_snapshot_file = false;  // kDatabase: it ends with a digest
+  bool is_sealed = false;         // kDatabase: this program has written it, and Go etcd has not continued it
 
   // Go etcd may have written the end of the log, so the checks of a takeover apply.
   bool follows_go() const { return kind == Kind::kDatabase; }
+  // Go etcd shortens the last file of its log when it repairs a torn record.
+  bool may_have_short_log() const { return follows_go() && !is_sealed; }
 };
 
 // What member/snap/db means for a repair of the store.

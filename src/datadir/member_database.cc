@@ -10,6 +10,7 @@
 #include "mvcc/revision.h"
 #include "storage/backend.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/bolt/seal.h"
 #include "storage/damage.h"
 #include "storage/row_pairs.h"
 #include "storage/wal/wal.h"
@@ -26,7 +27,7 @@ constexpr uint64_t kSmallExportBytes = 1u << 20;     // its room makes no differ
 
 // Whether `store` has the revisions of `file`, except for those that it has compacted, and no others before them. Clusters that
 // were founded with the same flags have the same ids, so only this tells them apart.
-Result<bool> has_earlier_rows(const storage::Engine& file, const storage::Engine& store) {
+Result<bool> has_earlier_rows(const storage::Engine& file, const storage::Engine& store, bool is_sample) {
   int64_t newest_erased = 0;
   uint64_t bytes = 0;
   bool has_ended = false, agrees = true;
@@ -39,7 +40,7 @@ Result<bool> has_earlier_rows(const storage::Engine& file, const storage::Engine
       has_ended = has_ended || !key.tombstone;  // Releases differ in the tombstones that a compaction keeps.
     }
     bytes += row.key.size() + row.first.value_or(row.second.value_or("")).size();
-    return agrees && bytes < kComparedRowBytesMax;
+    return agrees && (!is_sample || bytes < kComparedRowBytesMax);
   };
   Status read = storage::for_each_row_pair(file, store, storage::Bucket::kKey, compare);
   mvcc::StoreImage image;
@@ -64,7 +65,9 @@ Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const sto
   const auto is_known = [&later](base::NodeId id) { return later->members.contains(id) || later->removed.contains(id); };
   const bool has_other_members = !earlier->members.empty() && std::ranges::none_of(earlier->members, is_known);
   if (earlier->index > later->index || has_other_members) return false;
-  return has_earlier_rows(**file, store);
+  // A database of Go etcd may share its first rows with the store, and hold the only copy of later ones.
+  const Result<bool> is_export = storage::bolt::is_sealed(disk, path);
+  return is_export.ok() ? has_earlier_rows(**file, store, *is_export) : is_export;
 }
 
 uint64_t releasable_export_bytes(const cluster::Config& config, io::Disk& disk) {
@@ -92,7 +95,8 @@ bool MemberDatabase::is_snapshot_file() const {
 }
 
 DatabaseFile MemberDatabase::replacement() const {
-  return {.path = path_, .unfinished = io::join(io::parent(path_), kUnfinishedDatabase), .has_digest = false};
+  return {
+      .path = path_, .unfinished = io::join(io::parent(path_), kUnfinishedDatabase), .checksum = DatabaseFile::Checksum::kSeal};
 }
 
 Status MemberDatabase::check_room(uint64_t size, uint64_t unwritten) const {
@@ -102,9 +106,9 @@ Status MemberDatabase::check_room(uint64_t size, uint64_t unwritten) const {
   return {Code::kResourceExhausted, "the copy would leave too little disk space for the member"};
 }
 
-void MemberDatabase::settle(const storage::Engine& store, ExportMode mode) const {
+void MemberDatabase::settle(const storage::Engine& store, ExportMode mode, bool is_imported) const {
   if (disk_.stat(path_).status().code() == Code::kNotFound) return;
-  const Result<bool> is_own = is_earlier_state(disk_, path_, store);
+  const Result<bool> is_own = is_imported ? true : is_earlier_state(disk_, path_, store);
   Status done;
   if (is_own.ok() && *is_own) {
     // The next start would import a snapshot file again.
@@ -113,6 +117,21 @@ void MemberDatabase::settle(const storage::Engine& store, ExportMode mode) const
     done = set_aside();
   }
   if (!done.ok()) base::log::warn("cannot remove the database file", {{"path", path_}, {"error", done}});
+}
+
+void MemberDatabase::mark_as_final() const {
+  const Status marked = io::write_file_durably(disk_, probe_, "db was complete when this member stopped\n");
+  if (!marked.ok()) base::log::warn("cannot record that the database file is complete", {{"error", marked}});
+}
+
+Result<bool> MemberDatabase::is_final() const {
+  const Result<io::FileInfo> probe = disk_.stat(probe_);
+  return probe.ok() ? Result<bool>(probe->size_bytes > 0) : probe.status();
+}
+
+void MemberDatabase::withdraw() const {
+  const Status removed = remove();
+  if (!removed.ok()) base::log::warn("cannot remove the database file of a diverged store", {{"error", removed}});
 }
 
 Status MemberDatabase::set_aside() const {

@@ -22,8 +22,8 @@ namespace datadir {
 enum class ExportMode { kOff, kAutomatic, kAtInterval };
 ExportMode export_mode(const cluster::Config& config);
 
-// Whether the database at `path` is of the same cluster as `store`, not ahead of it, and has its revisions. Reads a few
-// megabytes at most.
+// Whether the database at `path` is of the same cluster as `store`, not ahead of it, and has its revisions. Of an export
+// it reads a few megabytes at most.
 base::Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const storage::Engine& store);
 
 // The space that deleting an automatic export would free; 0 if it is not worth that.
@@ -33,7 +33,8 @@ bool release_export(const cluster::Config& config, io::Disk& disk);
 
 class MemberDatabase {
  public:
-  MemberDatabase(io::Disk& disk, const std::string& member_dir) : disk_(disk), path_(cluster::Paths{member_dir}.database()) {}
+  MemberDatabase(io::Disk& disk, const std::string& member_dir)
+      : disk_(disk), path_(cluster::Paths{member_dir}.database()), probe_(cluster::Paths{member_dir}.probe()) {}
 
   const std::string& path() const { return path_; }
   // These take no lock.
@@ -46,15 +47,21 @@ class MemberDatabase {
   base::Status check_room(uint64_t size, uint64_t unwritten) const;
 
   // For a member that starts on `store`: afterwards the file, if any, is an export that the next one may overwrite. Failures
-  // are logged.
-  void settle(const storage::Engine& store, ExportMode mode) const;
+  // are logged. `is_imported`: the store has just been made of the file.
+  void settle(const storage::Engine& store, ExportMode mode, bool is_imported = false) const;
+  // Records in the probe, which the next start empties, that the member has stopped with a complete export. An archive of the
+  // log and the snap directory differs from a log that has lost its end only in that. A failure is logged.
+  void mark_as_final() const;
+  base::Result<bool> is_final() const;
+  // For a store that has diverged: Go etcd does not know that mark, and would serve the export. A failure is logged.
+  void withdraw() const;
   // Both are durable, and succeed if there is no file.
   base::Status set_aside() const;
   base::Status remove() const;
 
  private:
   io::Disk& disk_;
-  std::string path_;
+  std::string path_, probe_;
 };
 
 }  // namespace datadir

@@ -187,9 +187,8 @@ class Surveyor {
   // After a repair of the store, or the next export, nothing would show how far it had got.
   Status check_remains(const storage::WalContents& log) const {
     const FoundStore& store = files_.store;
-    const bool is_usable = store.kind == FoundStore::Kind::kOurs
-                               ? store.head.index >= log.start.index
-                               : store.kind == FoundStore::Kind::kDatabase && !store.is_store_damaged;
+    const bool is_usable =
+        store.kind == FoundStore::Kind::kOurs ? store.head.index >= log.start.index : store.kind == FoundStore::Kind::kDatabase;
     base::Index reached;
     if (out_.store.error.ok() ? !is_usable : storage::is_unreadable(out_.store.error)) {
       reached = index_in_remains(disk_, paths_.member);
@@ -211,7 +210,7 @@ class Surveyor {
       damage = Status(Code::kDataLoss, "wal: the metadata record in " + dir + " does not name a member; " +
                                            std::string(storage::kRecoveryAdvice));
       if (misfit.ok()) misfit = damage;
-    } else if (log.is_shortened && !files_.store.follows_go() && !config_.unsafe_no_fsync) {
+    } else if (log.is_shortened && !files_.store.may_have_short_log() && !config_.unsafe_no_fsync) {
       damage = Status(Code::kDataLoss, "the last file of the log in " + dir + " ends inside a record");
     } else if (Status lost = check_remains(log); !lost.ok()) {
       damage = misfit = std::move(lost);

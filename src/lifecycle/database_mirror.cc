@@ -8,12 +8,15 @@
 #include "base/log.h"
 #include "lifecycle/export_limits.h"
 #include "member/maintenance/database_export.h"
+#include "storage/bolt/seal.h"
 
 namespace lifecycle {
 namespace {
 
 constexpr base::Duration kCopyRetryPause = std::chrono::milliseconds(100), kAwaitedCommitPause = std::chrono::milliseconds(2);
 constexpr base::Duration kCopyStepPauseMax = std::chrono::milliseconds(20);
+// The first copy of a large store must not keep clients waiting.
+constexpr base::Duration kFirstCopyPatience = std::chrono::seconds(2);
 // A sync of the log may have to wait for this much.
 constexpr uint64_t kCopySyncBytes = 4u << 20;
 
@@ -35,6 +38,7 @@ struct DatabaseMirror::Job {
   base::Instant began;
   datadir::DatabaseFile target = database.replacement();
   std::unique_ptr<io::File> file;
+  storage::bolt::Seal seal;
   uint64_t offset = 0, synced = 0;
   base::Status status;
 
@@ -52,8 +56,10 @@ struct DatabaseMirror::Job {
     base::Status done = offset == synced ? database.check_room(size, size - std::min(size, offset)) : base::Status();
     if (done.ok() && file == nullptr) done = open();
     if (done.ok()) done = file->write_at(offset, source->buffer());
+    seal.add(source->buffer());
     offset += source->buffer().size();
     source->buffer().clear();
+    if (done.ok() && !source->more()) done = seal.write(*file);
     if (!done.ok() || (source->more() && offset - synced < kCopySyncBytes)) return done;
     synced = offset;
     done = file->sync();
@@ -65,6 +71,7 @@ DatabaseMirror::DatabaseMirror(Parts parts)
     : parts_(std::move(parts)),
       database_(parts_.environment.files, parts_.config.member_dir()),
       is_automatic_(datadir::export_mode(parts_.config) == datadir::ExportMode::kAutomatic),
+      was_new_(parts_.is_new()),
       pacer_(base::Duration(0), kCopyStepPauseMax),
       current_at_(now() - age_of_file(database_.path())) {
   // A member without a quorum may never catch up.
@@ -72,11 +79,14 @@ DatabaseMirror::DatabaseMirror(Parts parts)
 }
 
 void DatabaseMirror::on_caught_up(std::function<void()> done) {
-  const bool is_present = database_.head().ok();
+  const bool is_present = !was_new_ && database_.head().ok();
   if (!is_present || !is_automatic_) is_due_ = true;
   if (timer_ != base::kNoTimer) schedule(base::Duration(0));
   if (is_present) return done();
   on_present_ = std::move(done);
+  parts_.environment.loop.after(kFirstCopyPatience, [this] {
+    if (on_present_ != nullptr) std::exchange(on_present_, nullptr)();
+  });
 }
 
 void DatabaseMirror::renew(std::function<void()> done) {
@@ -113,8 +123,8 @@ void DatabaseMirror::decide(const base::Result<datadir::StoreHead>& file, uint64
   bool is_stale = !file.ok() || file->index > index || !parts_.health.db_file_status().ok();
   if (!is_stale && file->index < index)
     is_stale = !is_automatic_ || is_export_due(now() - current_at_, index - file->index, bytes);
-  // A new member has no data until it is ready.
-  const bool has_nothing_to_write = !is_stale || index == base::Index(0) || parts_.is_new();
+  // A new member has no data until it is ready, but tools look for the file meanwhile.
+  const bool has_nothing_to_write = !is_stale || (file.ok() && parts_.is_new());
   if (!std::exchange(is_due_, false) && has_nothing_to_write) return finish(base::Status());
   if (!parts_.health.failure().ok()) return finish(parts_.health.failure());
   const base::Result<std::shared_ptr<member::DatabaseExport>> source = parts_.maintainer.open_export();
@@ -126,6 +136,11 @@ void DatabaseMirror::decide(const base::Result<datadir::StoreHead>& file, uint64
 
 void DatabaseMirror::step(const std::shared_ptr<Job>& job) {
   if (parts_.consensus.stopping()) return;
+  // A member that has diverged withdraws the file.
+  if (!parts_.health.failure().ok()) {
+    (void)job->disk.unlink(job->target.unfinished);
+    return finish(parts_.health.failure());
+  }
   const auto step_after = [this, job](base::Duration pause) {
     parts_.environment.loop.after(pause, [this, job] { step(job); });
   };

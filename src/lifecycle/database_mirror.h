@@ -30,7 +30,7 @@ class DatabaseMirror {
 
   // The core loop must not run after this is destroyed.
   explicit DatabaseMirror(Parts parts);
-  // Runs `done` once there is a readable file, or an attempt to write it has failed.
+  // Runs `done` once there is a readable file, or an attempt to write it has failed or takes long.
   void on_caught_up(std::function<void()> done);
   // Runs `done` once a copy that begins from now on is written, or has failed. One call at a time.
   void renew(std::function<void()> done);
@@ -47,7 +47,7 @@ class DatabaseMirror {
 
   const Parts parts_;
   const datadir::MemberDatabase database_;
-  const bool is_automatic_;
+  const bool is_automatic_, was_new_;
   member::Pacer pacer_;
   base::Instant current_at_;              // when the file had all data
   bool is_due_ = false;                   // the next copy does not wait for its turn

@@ -122,8 +122,8 @@ class Planner {
     text += "set --wal-dir if the log is in a separate directory, mount its disk, or restore it; keep " + store_.path +
             " in any case, it may be the only copy";
     if (store_.kind == StoreKind::kDatabase) {
-      text +=
-          "; if the log is lost, use 'etcdutl snapshot restore --skip-hash-check " + store_.path + "' with a new --data-dir";
+      text += "; if the log is lost, use 'etcdutl snapshot restore --skip-hash-check " + store_.path +
+              "' with a new --data-dir; that file may lack the latest writes";
     }
     return {Code::kDataLoss, std::move(text)};
   }

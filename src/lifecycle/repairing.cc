@@ -137,7 +137,7 @@ void Repair::finish_attempt(const RepairResult& result, base::Duration took) {
   if (plan_.peers.empty() && plan_.may_use_own_log) base::log::warn(kRepairFailed, {{"error", result.error}});
   if (result.outcome == RepairResult::Outcome::kNoSnapshot && leader_ == nullptr) {
     leader_ = std::make_unique<LeaderSnapshotSource>(context_, runtime_, plan_);
-    leader_->snapshot.set_make_room([this] { return datadir::release_export(context_.config, runtime_.disk()); });
+    leader_->snapshot.set_make_room([this] { return recovery::make_room_for_repair(context_.config, runtime_.disk(), plan_); });
   }
   const bool is_displaced = result.outcome == RepairResult::Outcome::kOtherCluster;
   context_.probes.set_outage(outage());
@@ -173,10 +173,7 @@ Event record_verdict(const StepContext& context, const std::string& verdict) {
   Standby standby(context);
   Runtime& runtime = standby.runtime();
   const cluster::Paths paths = context.config.paths();
-  // Go etcd does not know the mark, and would serve the export. It has nothing that the store lacks.
-  if (const base::Status removed = datadir::MemberDatabase(runtime.disk(), paths.member).remove(); !removed.ok()) {
-    base::log::warn("cannot remove the database file of a diverged store", {{"error", removed}});
-  }
+  datadir::MemberDatabase(runtime.disk(), paths.member).withdraw();
   // A mark that is there already is durable once its directory is. Writing it again would need space.
   if (runtime.disk().stat(paths.diverged()).ok() && runtime.disk().sync_dir(paths.store()).ok()) return event::Done();
   datadir::Verdict mark(runtime.disk(), runtime.loop(), paths.diverged());

@@ -220,8 +220,10 @@ bool Runner::close() {
 void Runner::renew_database(bool may_be_downgraded) {
   const datadir::ExportMode mode = datadir::export_mode(config_);
   const bool is_required = may_be_downgraded || config_.hold_cluster_version || mode == datadir::ExportMode::kAtInterval;
-  const datadir::WriteCheck limit = limit_export_at_stop(clock_, datadir::MemberDatabase(disk_, config_.member_dir()));
-  if (!is_required && (mode == datadir::ExportMode::kOff || datadir::is_database_current(disk_, config_.member_dir()))) return;
+  const datadir::MemberDatabase database(disk_, config_.member_dir());
+  const datadir::WriteCheck limit = limit_export_at_stop(clock_, database);
+  if (!is_required && mode == datadir::ExportMode::kOff) return;
+  if (!is_required && datadir::is_database_current(disk_, config_.member_dir())) return database.mark_as_final();
   // Opening the store for writing would hide that this run has written to it (storage/leveldb/left_over.h).
   const auto member = offline::StoppedMember::open_read_only(disk_, config_.data_dir, [] { return false; }, config_.wal_dir);
   const base::Status written =

@@ -209,7 +209,11 @@ Status Node::recover(datadir::DataDir& data) {
   // 4. The log: entries after the applied index are applied again.
   create_replication();
   list_components();
-  return driver_->start(data, applied, commits_.term(), *members);
+  if (Status status = driver_->start(data, applied, commits_.term(), *members); !status.ok()) return status;
+
+  datadir::MemberDatabase(environment_.files, config_.member_dir())
+      .settle(*engine_, datadir::export_mode(config_), data.is_imported);
+  return {};
 }
 
 void Node::start(std::function<void()> on_ready) {
@@ -222,7 +226,6 @@ void Node::start(std::function<void()> on_ready) {
        {"cluster-version", membership_.cluster_version().empty() ? "to_be_decided" : membership_.cluster_version()}});
   environment_.metrics.set_server_id(base::hex(id().value()));
   set_alarm_gauges(alarms_, metrics(), true);
-  datadir::MemberDatabase(environment_.files, config_.member_dir()).settle(*engine_, datadir::export_mode(config_));
   next_tick_ = environment_.loop.clock().now();
   background_.start();
   driver_->start_peers();

@@ -24,6 +24,7 @@
 #include "storage/backend.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/database_engine.h"
+#include "storage/bolt/seal.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_log.h"
 #include "storage/salvage/overlay_engine.h"
@@ -306,7 +307,7 @@ Status StoppedMember::erase_copies() {
 }
 
 Status StoppedMember::save_snapshot(const std::string& path, const datadir::Progress& progress) {
-  const datadir::DatabaseFile file{path, path + ".part", true};
+  const datadir::DatabaseFile file{path, path + ".part"};
   return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
 }
 
@@ -326,6 +327,7 @@ Status StoppedMember::leave_database(const datadir::Progress& progress, const da
     file.check = check;
     if (Status saved = save(file, progress); !saved.ok()) return saved;
     if (Status taken = snapshot_after_downgrade(disk_, *engine_, wal_dir_, snap_dir); !taken.ok()) return taken;
+    member_database().mark_as_final();
     base::log::info("left the store as a database for Go etcd", {{"path", database_path()}});
   }
   return {};
@@ -369,7 +371,12 @@ Result<std::vector<storage::WalEntry>> StoppedMember::entries_not_applied() cons
 // A Go server that waits for the lock has the old file open. It would continue with an unlinked file and lose its writes.
 // Zeroing the old file's meta pages makes it fail, and its next start opens the new file.
 Status StoppedMember::rewrite_database(const Change& change, const datadir::Progress& progress) {
-  Status done = copy_database(change, member_database().replacement(), progress);
+  datadir::DatabaseFile file = member_database().replacement();
+  const Result<bool> is_export = storage::bolt::is_sealed(disk_, file.path);
+  if (!is_export.ok()) return is_export.status();
+  if (!*is_export) file.checksum = datadir::DatabaseFile::Checksum::kNone;
+  Status done = storage::bolt::check_seal(disk_, file.path);
+  if (done.ok()) done = copy_database(change, file, progress);
   if (!done.ok() || io::count_names(*database_lock_) > 0) return done;
   const Result<uint64_t> size = database_lock_->size();
   return size.ok() ? database_lock_->write_at(0, std::string(std::min(*size, kMetasBytesMax), '\0')) : size.status();

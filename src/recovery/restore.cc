@@ -23,6 +23,7 @@
 #include "recovery/staged_restore.h"
 #include "storage/bolt/buckets.h"
 #include "storage/bolt/reader.h"
+#include "storage/bolt/seal.h"
 #include "storage/keyspace.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/snap/snap.h"
@@ -232,6 +233,7 @@ Result<OldCluster> import_snapshot(const RestoreOptions& options, io::Disk& disk
   if (!file.ok()) return file.status();
   Result<uint64_t> size = (*file)->size();
   if (!size.ok()) return size.status();
+  if (Status sealed = storage::bolt::check_seal(disk, options.snapshot_path); !sealed.ok()) return sealed;
   Result<std::unique_ptr<storage::bolt::Reader>> reader = storage::bolt::Reader::open(std::move(*file));
   if (!reader.ok()) return reader.status();
   RestoredRows rows(**reader, *size, progress);

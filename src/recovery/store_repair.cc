@@ -61,7 +61,7 @@ class StoreReplacement {
       : config_(config), disk_(disk), clock_(clock), plan_(plan) {}
 
   RepairResult from_peer(const cluster::Member& peer, const std::string& name, Index applied_min, const FetchSnapshot& fetch) {
-    const auto make_room = [this] { return datadir::release_export(config_, disk_); };
+    const auto make_room = [this] { return make_room_for_repair(config_, disk_, plan_); };
     RepairResult done = fetch({plan_, peer, applied_min, fetched_, make_room});
     if (done.ok()) done = install(done.peer_term, "member " + name);
     // The disk may be full.
@@ -278,6 +278,10 @@ Index oldest_usable_index(const cluster::Config& config, io::Disk& disk, const R
 }
 
 }  // namespace
+
+bool make_room_for_repair(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan) {
+  return plan.database != datadir::DatabaseRole::kWholeExport && datadir::release_export(config, disk);
+}
 
 RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,
                           const FetchSnapshot& fetch, size_t attempt) {

@@ -74,6 +74,9 @@ struct SnapshotRequest {
 };
 using FetchSnapshot = std::function<RepairResult(const SnapshotRequest&)>;
 
+// Deletes the export, unless the repair may need it as a source. Returns whether that has freed space.
+bool make_room_for_repair(const cluster::Config& config, io::Disk& disk, const RepairPlan& plan);
+
 // Tries each peer once. `attempt` counts the calls from 0. The error gives the reason for each peer. The outcome is kNoSnapshot
 // if it was for any peer, and otherwise kOtherCluster if that was.
 RepairResult repair_store(const cluster::Config& config, io::Disk& disk, const base::Clock& clock, const RepairPlan& plan,

@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "storage/bolt/reader.h"
+#include "storage/bolt/seal.h"
 #include "storage/keyspace.h"
 
 namespace storage::bolt {
@@ -85,7 +86,8 @@ class DatabaseEngine::Iterator final : public EngineIterator {
 };
 
 Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open(io::Disk& disk, const std::string& path) {
-  return open(disk, path, true);
+  const Status sealed = check_seal(disk, path);
+  return sealed.ok() ? open(disk, path, true) : sealed;
 }
 
 Result<std::unique_ptr<DatabaseEngine>> DatabaseEngine::open_unchecked(io::Disk& disk, const std::string& path) {

@@ -15,7 +15,8 @@ namespace storage::bolt {
 
 class DatabaseEngine final : public Engine {
  public:
-  // Walks through the whole file once, so that damage of its structure is known. `disk` outlives this. Errors as Reader.
+  // Walks through the whole file once, so that damage of its structure is known, and checks its seal if it has one. `disk`
+  // outlives this. Errors as Reader.
   static base::Result<std::unique_ptr<DatabaseEngine>> open(io::Disk& disk, const std::string& path);
   // Looks at bucket `meta` only: damage elsewhere is found by who walks there.
   static base::Result<std::unique_ptr<DatabaseEngine>> open_unchecked(io::Disk& disk, const std::string& path);

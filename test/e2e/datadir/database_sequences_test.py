@@ -18,7 +18,7 @@ from harness import Cluster, Member, wait_until
 from harness.etcdutl import UTL, utl
 from harness.lineages import restore, wipe
 from harness.small_disk import small_disk
-from harness.store_damage import (DAMAGES, contents, copy_over, put, store_of, text, truncate, wait_for_line,
+from harness.store_damage import (DAMAGES, contents, copy_over, put, store_of, text, truncate, unseal, wait_for_line,
                                   wait_until_repaired)
 
 KEEP, OFF = "--db-file-interval=1h", "--db-file-interval=0"
@@ -48,6 +48,7 @@ def rename_lease(database):
         return bytes(number >> shift & 0x7f | 0x80 * (shift < 56) for shift in range(0, 63, 7))
     rows = database.read_bytes().replace(LEASE.to_bytes(8, "big"), RENAMED_LEASE.to_bytes(8, "big"))
     database.write_bytes(rows.replace(as_varint(LEASE), as_varint(RENAMED_LEASE)))
+    unseal(database)
 
 
 def replace_log_and_snap(member, source, names=("wal", "snap")):
@@ -182,6 +183,7 @@ class Sequences(unittest.TestCase):
         self.tool(member, "migrate", "--target-version=3.7")
         shutil.rmtree(store_of(member))
         database_of(member).with_name(".touch").unlink()
+        unseal(database_of(member))
 
     @contextlib.contextmanager
     def running_as_go(self, member):
@@ -451,84 +453,6 @@ class Repair(unittest.TestCase):
             member.stop()
             shutil.rmtree(store_of(member))
             self.assertEqual(contents(member.start()), {b"key": b"right"})
-
-
-class Export(unittest.TestCase):
-    def test_it_repairs_the_store_of_the_only_member_after_a_stop(self):
-        with Member("--snapshot-count=2") as member:
-            data = {b"key-%d" % number: b"value" for number in range(9)}
-            for key, value in data.items():
-                self.assertTrue(put(member, key, value))
-            member.stop()
-            DAMAGES["short manifest"](member)
-            self.assertIn("rebuilds the store from member/snap/db", utl("check", member.data_dir).stdout)
-            member.flags.append("--self-repair=false")
-            self.assertEqual(member.launch().wait(), 1)
-            member.flags.pop()
-            wait_until_repaired(member.launch())
-            self.assertEqual(contents(member), data)
-
-    def test_it_repairs_a_table_that_the_start_needs(self):
-        with Member() as member:
-            for key, value in OLD_DATA.items():
-                self.assertTrue(put(member, key, value))
-            member.ctl("defrag")
-            member.stop()
-            for table in store_of(member).glob("*.ldb"):
-                table.write_bytes(table.read_bytes().replace(OLD_DATA[b"old-9"][200:220], bytes(20)))
-            wait_until_repaired(member.launch())
-            self.assertEqual(contents(member), OLD_DATA)
-
-    def test_all_members_are_repaired_from_theirs_at_once(self):
-        with Cluster() as cluster:
-            cluster.put("key", "value")
-            cluster.wait_for_equal_hashes()
-            for member in cluster.members:
-                member.stop()
-                DAMAGES["short manifest"](member)
-            cluster.start()
-            for member in cluster.members:
-                self.assertEqual(contents(member), {b"key": b"value"})
-            cluster.wait_for_equal_hashes()
-
-    def test_a_damaged_one_stops_nothing(self):
-        with Member() as member:
-            self.assertTrue(put(member, b"key", b"value"))
-            member.kill()
-            database_of(member).write_bytes(bytes(8192))
-            self.assertEqual(contents(member.start()), {b"key": b"value"})
-            self.assertEqual(utl("snapshot", "status", database_of(member)).returncode, 0)
-
-    def test_it_is_renewed_by_its_age_also_across_restarts(self):
-        with Member() as member:
-            self.assertTrue(put(member, b"key", b"young"))
-            member.kill()
-            written = database_of(member).stat()
-            member.start().kill()
-            self.assertEqual(database_of(member).stat().st_mtime_ns, written.st_mtime_ns)
-            os.utime(database_of(member), (written.st_mtime - 3600,) * 2)
-            member.start()
-            wait_until("the value in the file", lambda: b"young" in database_of(member).read_bytes())
-
-    def test_it_gives_way_before_the_alarm(self):
-        member = Member()
-        self.addCleanup(member.remove)
-        member.flags.append(f"--wal-dir={member.root / 'wal'}")
-        small_disk(self, member.data_dir, "200m")
-        member.start()
-        for number in range(20):
-            self.assertTrue(put(member, b"%d" % number, os.urandom(1_000_000)))
-        member.ctl("defrag")
-        self.assertGreater(database_of(member).stat().st_size, 20_000_000)
-        (member.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 30_000_000))
-        wait_until("the file to go", lambda: not database_of(member).exists())
-        for number in range(8):
-            self.assertTrue(put(member, b"later-%d" % number, os.urandom(1_000_000)))
-        self.assertEqual(member.ctl("alarm", "list").stdout, "")
-        member.stop()
-        self.assertFalse(database_of(member).exists())
-        (member.data_dir / "filler").unlink()
-        self.assertIn(b"later-7", database_of(member.start()).read_bytes())
 
 
 class ReadOnlyVolume(unittest.TestCase):

@@ -17,6 +17,7 @@ REPAIRED = '"repaired the store"'
 WAITING = "waiting for a healthy member"
 SMALL_LOG = ("--snapshot-count=10", "--snapshot-catchup-entries=5")
 BLOCK = 4096
+SEAL_BYTES = 20
 SMALL_COMMIT_SECONDS = 5  # a few writes wait this long for the store's commit
 
 
@@ -33,6 +34,13 @@ def stop(member):
     """A member that stops before the cluster has agreed on its version leaves a second copy of its data, for an older etcd."""
     member.stop()
     (member.data_dir / "member" / "snap" / "db").unlink(missing_ok=True)
+
+
+def unseal(database):
+    """Erases the checksum of an export, as the first commit of Go etcd does."""
+    with open(database, "r+b") as file:
+        file.seek(2 * BLOCK - SEAL_BYTES)
+        file.write(bytes(SEAL_BYTES))
 
 
 def wait_until_idle(member):

@@ -59,6 +59,8 @@ class Divergence(unittest.TestCase):
         self.assertEqual([altered.get(path)[0] for path in ("/readyz", "/health", "/kv/key", "/livez")], [503, 503, 503, 200])
         self.assertIn(b"\netcd_server_data_diverged 1\n", altered.get("/metrics")[2])
         for member in cluster.members:
+            # Go etcd would serve the export.
+            self.assertEqual((member.data_dir / "member/snap/db").exists(), member is not altered)
             if member is not altered:
                 cluster.put("after", "v", at=member)
                 self.assertEqual((member.get("/readyz")[0], errors_of(member)), (200, ""))

@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""The automatic export at member/snap/db: when it is written, what it repairs, and when it must not be believed."""
+
+import os
+import random
+import shutil
+import unittest
+
+import harness
+from harness import Cluster, Member, wait_until
+from harness.etcdutl import utl
+from harness.small_disk import small_disk
+from harness.store_damage import (DAMAGES, contents, copy_over, overwrite, put, segment_of, store_of, unseal, wait_for_line,
+                                  wait_until_repaired)
+
+# Incompressible, and enough for several blocks of a table.
+OLD_DATA = {b"old-%d" % number: random.Random(number).randbytes(500) for number in range(30)}
+
+
+def database_of(member):
+    return member.data_dir / "member/snap/db"
+
+
+def used_bytes(segment):
+    with open(segment, "rb") as file:
+        return len(file.read(1 << 22).rstrip(b"\0"))
+
+
+class Export(unittest.TestCase):
+    def test_it_repairs_the_store_of_the_only_member_after_a_stop(self):
+        with Member("--snapshot-count=2") as member:
+            data = {b"key-%d" % number: b"value" for number in range(9)}
+            for key, value in data.items():
+                self.assertTrue(put(member, key, value))
+            member.stop()
+            DAMAGES["short manifest"](member)
+            self.assertIn("rebuilds the store from member/snap/db", utl("check", member.data_dir).stdout)
+            member.flags.append("--self-repair=false")
+            self.assertEqual(member.launch().wait(), 1)
+            member.flags.pop()
+            wait_until_repaired(member.launch())
+            self.assertEqual(contents(member), data)
+
+    def test_it_repairs_a_table_that_the_start_needs(self):
+        with Member() as member:
+            for key, value in OLD_DATA.items():
+                self.assertTrue(put(member, key, value))
+            member.ctl("defrag")
+            member.stop()
+            for table in store_of(member).glob("*.ldb"):
+                table.write_bytes(table.read_bytes().replace(OLD_DATA[b"old-9"][200:220], bytes(20)))
+            wait_until_repaired(member.launch())
+            self.assertEqual(contents(member), OLD_DATA)
+
+    def test_all_members_are_repaired_from_theirs_at_once(self):
+        with Cluster() as cluster:
+            cluster.put("key", "value")
+            cluster.wait_for_equal_hashes()
+            for member in cluster.members:
+                member.stop()
+                DAMAGES["short manifest"](member)
+            cluster.start()
+            for member in cluster.members:
+                self.assertEqual(contents(member), {b"key": b"value"})
+            cluster.wait_for_equal_hashes()
+
+    def test_a_damaged_one_stops_nothing(self):
+        with Member() as member:
+            self.assertTrue(put(member, b"key", b"value"))
+            member.kill()
+            database_of(member).write_bytes(bytes(8192))
+            self.assertEqual(contents(member.start()), {b"key": b"value"})
+            self.assertEqual(utl("snapshot", "status", database_of(member)).returncode, 0)
+
+    def test_it_is_renewed_by_its_age_also_across_restarts(self):
+        with Member() as member:
+            self.assertTrue(put(member, b"key", b"young"))
+            member.kill()
+            written = database_of(member).stat()
+            member.start().kill()
+            self.assertEqual(database_of(member).stat().st_mtime_ns, written.st_mtime_ns)
+            os.utime(database_of(member), (written.st_mtime - 3600,) * 2)
+            member.start()
+            wait_until("the value in the file", lambda: b"young" in database_of(member).read_bytes())
+
+    def test_it_gives_way_before_the_alarm(self):
+        member = Member()
+        self.addCleanup(member.remove)
+        member.flags.append(f"--wal-dir={member.root / 'wal'}")
+        small_disk(self, member.data_dir, "200m")
+        member.start()
+        for number in range(20):
+            self.assertTrue(put(member, b"%d" % number, os.urandom(1_000_000)))
+        member.ctl("defrag")
+        self.assertGreater(database_of(member).stat().st_size, 20_000_000)
+        (member.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(member.data_dir).free - 30_000_000))
+        wait_until("the file to go", lambda: not database_of(member).exists())
+        for number in range(8):
+            self.assertTrue(put(member, b"later-%d" % number, os.urandom(1_000_000)))
+        self.assertEqual(member.ctl("alarm", "list").stdout, "")
+        member.stop()
+        self.assertFalse(database_of(member).exists())
+        (member.data_dir / "filler").unlink()
+        self.assertIn(b"later-7", database_of(member.start()).read_bytes())
+
+    def test_a_new_member_has_one_before_it_has_a_quorum(self):
+        with Cluster(size=2) as cluster:
+            for member in cluster.members:
+                member.kill()
+                shutil.rmtree(member.data_dir)
+            member = cluster.members[0].launch()
+            wait_until("the file", database_of(member).exists)
+            cluster.members[1].start()
+            wait_for_line(member, harness.READY)
+
+
+class FalseEvidence(unittest.TestCase):
+    def assert_refuses(self, member):
+        self.assertEqual(member.launch().wait(), 1, member.log.text())
+        self.assertEqual(utl("check", member.data_dir).returncode, 1)
+
+    def export_and_write_on(self, member):
+        """Returns where the log ended when the export was written."""
+        self.assertTrue(put(member, b"exported", b"value"))
+        member.stop()
+        end = used_bytes(segment_of(member))
+        self.assertTrue(put(member.start(), b"later", b"acknowledged"))
+        kept = shutil.copy2(database_of(member), member.root)
+        member.ctl("defrag")  # commits the store
+        member.kill()
+        shutil.copy2(kept, database_of(member))
+        return (end + 7) // 8 * 8
+
+    def test_a_log_that_has_lost_all_entries_after_the_export_is_refused(self):
+        with Member() as member:
+            end = self.export_and_write_on(member)
+            size = segment_of(member).stat().st_size
+            os.truncate(segment_of(member), end)
+            os.truncate(segment_of(member), size)
+            self.assert_refuses(member)
+
+    def test_a_shortened_log_is_refused_without_a_store_too(self):
+        with Member() as member:
+            os.truncate(segment_of(member), self.export_and_write_on(member) + 20)
+            shutil.rmtree(store_of(member))
+            database_of(member).with_name(".touch").unlink()
+            self.assert_refuses(member)
+
+    def test_no_program_takes_data_from_an_export_that_has_rotted(self):
+        with Member("--snapshot-count=1") as member:
+            for key in b"first", b"second", b"third":
+                self.assertTrue(put(member, key, b"the value of " + key))
+            member.stop()
+            overwrite(database_of(member).parent, b"the value of first", "db")
+            restore = "restore", "--skip-hash-check", "--data-dir", member.root / "restored"
+            for command in ("status",), restore:
+                done = utl("snapshot", *command, database_of(member))
+                self.assertEqual((done.returncode, "does not match its checksum" in done.stderr), (1, True), done.stderr)
+            shutil.rmtree(store_of(member))
+            self.assert_refuses(member)
+
+    def test_a_database_of_go_etcd_that_differs_only_near_its_end_is_kept(self):
+        with Member() as member:
+            for number in range(8):
+                self.assertTrue(put(member, b"shared-%d" % number, os.urandom(1_000_000)))
+            member.stop()
+            copy_over(member.data_dir, member.root / "shared")
+            self.assertTrue(put(member.start(), b"key", b"the only copy"))
+            member.stop()
+            other = database_of(member).rename(member.root / "other.db")
+            unseal(other)
+            shutil.rmtree(member.data_dir)
+            (member.root / "shared").rename(member.data_dir)
+            member.start()
+            for _ in range(5):
+                self.assertTrue(put(member, b"key", b"another history"))
+            member.stop()
+            other.rename(database_of(member))
+            self.assertEqual(contents(member.start())[b"key"], b"another history")
+            self.assertIn(b"the only copy", database_of(member).with_name("db.set-aside-1").read_bytes())
+
+
+if __name__ == "__main__":
+    harness.main(at_a_time=3, only_ours="A copy at member/snap/db")
