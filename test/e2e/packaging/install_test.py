@@ -97,15 +97,18 @@ class Install(unittest.TestCase):
         for package in ("libc6", "libprotobuf32", "libsnappy1v5", "libssl3", "libnghttp2", "libleveldb", "libyaml",
                         "libdeflate"):
             self.assertIn(package, needs)
+        self.assertRegex(needs, r"libnghttp2-14 \(>= ")
         self.assertNotRegex(needs, r"libc6-|lib32|libx32|-cross", "a library of another architecture")
         with tempfile.TemporaryDirectory(prefix="etcd-install-") as root:
             subprocess.run(["dpkg-deb", "--extract", packages[0], root], check=True)
             for file in ("THIRD-PARTY-LICENSES", "copyright"):
                 texts = Path(root, "usr/share/doc/etcd-cpp", file).read_bytes()
-                for package in ("libasio-dev", "libfmt-dev", "libc6", "libstdc++6", "libssl-dev"):
+                self.assertIn(b"GCC RUNTIME LIBRARY EXCEPTION", texts)
+                for package in ("libasio-dev", "libfmt-dev", "libc6", "libssl-dev"):
                     self.assertTrue(Path("/usr/share/doc", package, "copyright").read_bytes().strip() in texts, package)
             program = Path(root, "usr/bin/etcd")
             self.assertEqual(stat.S_IMODE(program.stat().st_mode), 0o755)
+            self.assertIn(f"libstdc++.so.6 => {root}/", subprocess.check_output(["ldd", program], text=True))
             version = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
             self.assertIn("etcd Version: 3.7.5", version)
         self.assertEqual(subprocess.check_output(["dpkg-deb", "--field", packages[0], "Version"], text=True),

@@ -68,14 +68,20 @@ class Libraries(unittest.TestCase):
                              [{"name": f"aquasecurity:trivy:Src{key}", "value": value} for key, value in source.items()])
 
     def test_texts_that_a_copyright_file_only_refers_to_are_included_once(self):
-        self.link("libgcc-12-dev", "gcc-12", notice="See `/usr/share/common-licenses/GPL' or /usr/share/common-licenses/GPL-3.")
+        self.link("libc6-dev", "glibc", notice="See `/usr/share/common-licenses/GPL' or /usr/share/common-licenses/GPL-3.")
         self.link("libcrypt-dev", "libxcrypt", notice="See /usr/share/common-licenses/ .")
         texts = self.libraries("licences", "inputs")
-        for name in ("libgcc-12-dev", "libcrypt-dev", *HEADER_ONLY):
+        for name in ("libc6-dev", "libcrypt-dev", *HEADER_ONLY):
             self.assertEqual(texts.count(f"Copyright the authors of {name}\n"), 1, name)
         for file in ("/usr/share/common-licenses/GPL-3", "/usr/share/common-licenses/LGPL-2.1",
                      harness.TOP / "packaging/release/texts/BSD-2-Clause"):
             self.assertEqual(texts.count(Path(file).read_text().strip()), 1, file)
+
+    def test_the_runtime_of_a_compiler_from_no_package_has_its_licence(self):
+        self.append("inputs", "(vendor/libstdc++.a)member.o\n")
+        self.assertIn("GCC RUNTIME LIBRARY EXCEPTION", self.libraries("licences", "inputs"))
+        version = subprocess.check_output(["g++", "-dumpfullversion"], text=True).strip()
+        self.assertIn(f'"pkg:generic/gcc@{version}"', self.libraries("sbom", "inputs", "1-2"))
 
     def test_a_library_without_a_row_is_refused(self):
         self.link("libnew-dev", "zlib-new", fields="Built-Using: glibc (= 2.36-8)\n")

@@ -82,7 +82,8 @@ class Static(unittest.TestCase):
         with tarfile.open(tarball) as archive:
             texts, readme, context = (archive.extractfile(f"{name}/{file}").read()
                                       for file in ("THIRD-PARTY-LICENSES", "README.md", ".dockerignore"))
-        for package in versions_in_sbom():
+        self.assertIn(b"GCC RUNTIME LIBRARY EXCEPTION", texts)
+        for package in versions_in_sbom().keys() - {"gcc"}:
             self.assertTrue(Path("/usr/share/doc", package, "copyright").read_bytes().strip() in texts, package)
         self.assertIn(b"STATIC_LDFLAGS", readme)
         self.assertIn(b"!THIRD-PARTY-LICENSES\n", context)
