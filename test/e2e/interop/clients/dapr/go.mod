@@ -1,5 +1,5 @@
 module daprconformance
 
-go 1.26
+go 1.27
 
 require github.com/dapr/components-contrib v1.16.1
