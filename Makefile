@@ -7,7 +7,7 @@
 #   ALONE=files    compile these .cc files outside of their unity groups, which is faster while you edit them
 #   SAN=address,undefined | thread     with sanitizers (build/asan, build/tsan); a report fails the tests
 #   FAILPOINTS=1   with etcd's failpoints (build/failpoints)
-#   CLANG=1        clang++-19 instead of g++ (build/clang)
+#   CLANG=1        clang++-22 instead of g++ (build/clang)
 #   CROSS=triplet  for another machine, such as aarch64-linux-gnu, with its libraries below SYSROOT=dir; see make arm64
 #   WERROR=1       a warning is an error, as in .ci/run
 #   CXX=compiler   also CPPFLAGS, CXXFLAGS, LDFLAGS, PROTOC, PKG_CONFIG and PKG_CONFIG_PATH, from the environment too
@@ -29,7 +29,7 @@ PACKAGE_VERSION := $(VERSION)-$(shell sed -n 's/.* kRelease = \([0-9]*\);/\1/p' 
 KIND := $(if $(DEV),/dev)$(if $(COVERAGE),/coverage)$(if $(SAN),$(if $(findstring thread,$(SAN)),/tsan,/asan))
 OUT ?= build$(KIND)$(if $(FAILPOINTS),/failpoints)$(if $(CLANG),/clang)
 ifneq ($(CLANG)$(DEV),)
-CXX := clang++-19
+CXX := clang++-22
 else ifneq ($(CROSS),)
 CXX := $(CROSS)-g++
 CC := $(CROSS)-gcc
@@ -48,9 +48,9 @@ export CCACHE_DEPEND = true
 
 OPT ?= $(if $(DEV),-O0,$(if $(SAN),-O1,-O2))
 WARN := -Wall -Wextra -Wshadow -Wno-missing-field-initializers $(if $(WERROR),-Werror)
-# False alarms. g++ 12: two in coroutines, one for any file of a unity group. clang: std::stable_sort of libstdc++ 12.
-WARN += $(if $(USE_CLANG),-Wno-deprecated-declarations,-Wno-mismatched-new-delete -Wno-dangling-pointer -Wno-subobject-linkage)
-# At the sanitizers' -O1, g++ 12 also misjudges the bounds of copies in std::string, and the state of std::optional.
+# Debian 12's Abseil includes <ciso646>, which has a #warning. The other is a false alarm for any file of a unity group.
+WARN += -Wno-cpp $(if $(USE_CLANG),,-Wno-subobject-linkage)
+# At the sanitizers' -O1, g++ misjudges the bounds of copies in std::string, and the state of std::optional.
 WARN += $(if $(SAN),$(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread \
   -Wno-maybe-uninitialized))
 # ThreadSanitizer ignores the fences around Asio's handlers, which Asio's mutexes order too.
@@ -61,7 +61,7 @@ HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_A
 # Relocated counters live in the profile file, so that a member which is killed still leaves its coverage.
 INSTRUMENT := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all) \
   $(if $(COVERAGE),-fprofile-instr-generate -fcoverage-mapping -Xclang -mllvm -Xclang -runtime-counter-relocation)
-# packaging/build/asio_library.cc compiles Asio. Version 1.22 does not detect clang's C++20 coroutines by itself.
+# packaging/build/asio_library.cc compiles Asio. Version 1.22 does not detect clang's coroutines by itself.
 # fmt is used as headers, because Debian 12 has no archive of it for the static programs.
 DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -DFMT_HEADER_ONLY \
   -D_FILE_OFFSET_BITS=64 $(if $(USE_CLANG),-DASIO_HAS_CO_AWAIT) $(if $(SAN),-DETCD_DVERIFY) \
@@ -74,7 +74,7 @@ GC := $(if $(USE_CLANG),,--param=ggc-min-heapsize=900000 --param=ggc-min-expand=
 # Without -fvisibility-inlines-hidden, LevelDB and protobuf would call our cold copies of std::string's functions.
 ALL_CXXFLAGS = -fvisibility-inlines-hidden $(GC) $(CODE_FLAGS) $(FLAGS_$(LEVEL)) $(WARN) $(CXXFLAGS) $(SOURCE_FLAGS)
 # What any tool needs to read the sources. They come last, because some environments put an older -std into CXXFLAGS.
-SOURCE_FLAGS = -std=c++20 $(DEFINES) -Isrc -I$(GEN) $(CPPFLAGS) $(LIBRARY_CFLAGS)
+SOURCE_FLAGS = -std=c++23 $(DEFINES) -Isrc -I$(GEN) $(CPPFLAGS) $(LIBRARY_CFLAGS)
 # An object is hot or cold. Cold code gets -Og, which takes 40 % less time to compile than -O2. Whatever is installed, packed or
 # measured has no cold code: with SHIP, the same groups become other objects, which differ from hot ones only in pch.h.
 SHIPPING := install install-library deb deb-package dist dist-tarball release test-release test-guest \

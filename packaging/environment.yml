@@ -6,8 +6,8 @@ channels:
   - conda-forge
   - nodefaults
 dependencies:
-  - gcc
-  - gxx
+  - gcc >=16
+  - gxx >=16
   - binutils
   - make
   - pkgconf
@@ -34,4 +34,4 @@ dependencies:
   - doctest
   - git
   - gperftools
-  - python
+  - python >=3.15

@@ -2,6 +2,7 @@
 
 # --- dependencies ---
 # packaging/dependencies.txt has what the build and `make test` need. The other targets need Debian, and these packages.
+DEB_TOOLS := dpkg-dev patchelf python3
 .PHONY: deps deps-static deps-test deps-bench deps-lint deps-clang deps-fuzz deps-chart deps-browser deps-model deps-arm64
 .PHONY: deps-guest deps-interop deps-builds
 deps:  ## check what the build needs, and install what is missing with apt (sudo only if needed)
@@ -9,14 +10,14 @@ deps:  ## check what the build needs, and install what is missing with apt (sudo
 deps-test:  ## ... and what the tests need
 	@$(DEPS) install test
 deps-static: deps  ## ... and what the static programs need, with the source of Debian's mimalloc in build/mimalloc
-	@$(DEPS) apt ca-certificates dpkg-dev libzstd-dev python3
+	@$(DEPS) apt ca-certificates libzstd-dev $(DEB_TOOLS)
 	@packaging/build/source libmimalloc-dev $(MIMALLOC)
 deps-bench: deps-test  ## ... and what the benchmarks need
 	@$(DEPS) apt nghttp2-client valgrind strace nftables libfuse3-dev e2fsprogs procps
 deps-lint: deps-test  ## ... and what lint needs
 	@$(DEPS) apt clang-format-19 clang-tidy-22 shellcheck flake8 mypy eslint node-typescript
 deps-clang: deps-test  ## ... and what DEV=1, sanitize and fuzz need
-	@$(DEPS) apt clang-19 libclang-rt-19-dev llvm-19 mold
+	@$(DEPS) apt clang-22 libclang-rt-22-dev llvm-22 mold
 deps-fuzz: deps-clang
 deps-chart: deps-test  ## ... and what test-chart needs (Helm, Prometheus, Compose and Kubernetes are not installed)
 	@$(DEPS) apt python3-yaml iproute2 skopeo umoci procps
@@ -73,7 +74,7 @@ uninstall:  ## remove what install and install-library put there
 	rm -rf $(SHARE)/etcd $(DOCDIR) $(INCLUDEDIR)
 	rm -f $(LIBDIR)/libetcd.a $(LIBDIR)/pkgconfig/etcd.pc
 deb: deps  ## install dependencies, build, and make a Debian package of the programs: build/etcd_VERSION-RELEASE_ARCH.deb
-	@$(DEPS) apt python3
+	@$(DEPS) apt $(DEB_TOOLS)
 	@$(MAKE) --no-print-directory deb-package
 deb-package: all
 	@packaging/debian/deb $(OUT) $(PACKAGE_VERSION)

@@ -179,7 +179,7 @@ sim: $(SIM)  ## a whole cluster on one thread in virtual time; SEED=n replays on
 sim-night: $(SIM)  ## the same with new seeds until stopped; failing seeds go to test/sim/regressions.txt
 	$(Q)test/sim/night $<
 # Copies of some sources with planted bugs are linked in front of the libraries. The originals are compiled alone,
-# so that the linker can leave them out. Outside of their groups, g++ 12 has further false alarms.
+# so that the linker can leave them out. Outside of their groups, g++ has further false alarms.
 MUTANT_FILES := $(sort $(shell sed -n 's/^file: //p' test/sim/mutants/mutants.txt)) src/switch.cc
 $(OUT)/mutants/%.o: $(OUT)/mutants/%.cc $(PCH) | generated
 	$(compile)
@@ -288,10 +288,10 @@ bench-instructions: deps-bench  ## instructions per Range and per Put, counted b
 
 # --- on fresh systems, from debootstrap ---
 .PHONY: test-builds test-service fresh-machine
-fresh-machine:  ## test-builds for Debian 12, then test-service
-	@$(MAKE) --no-print-directory test-builds BUILDS=debian_12
+fresh-machine:  ## test-builds as a user, then test-service
+	@$(MAKE) --no-print-directory test-builds BUILDS=user
 	@$(MAKE) --no-print-directory test-service
-test-builds: deps-builds  ## the README's ways to build, or BUILDS="debian_12 debian_13 newest conda container"; needs root
+test-builds: deps-builds  ## the README's ways to build, or BUILDS="user root newest conda container"; needs root
 	@PYTHONPATH=$(abspath test/e2e) test/e2e/packaging/builds.py $(BUILDS)
 test-service: deps-interop  ## the Debian package in a booted Debian; needs root
 	@$(MAKE) --no-print-directory deb

@@ -14,9 +14,9 @@ std::string git_sha() {
 
 std::string compiler_text() {
 #ifdef __clang__
-  return "none (C++20, clang " + std::string(__clang_version__).substr(0, std::string(__clang_version__).find(' ')) + ")";
+  return "none (C++23, clang " + std::string(__clang_version__).substr(0, std::string(__clang_version__).find(' ')) + ")";
 #else
-  return "none (C++20, GCC " __VERSION__ ")";
+  return "none (C++23, GCC " __VERSION__ ")";
 #endif
 }
 

@@ -9,7 +9,7 @@ namespace cluster {
 inline constexpr int kRelease = 9;
 
 std::string git_sha();        // short hex, or "Not provided"
-std::string compiler_text();  // "none (C++20, GCC 12.2.0)": where etcd names its Go version
+std::string compiler_text();  // "none (C++23, GCC 16.2.0)": where etcd names its Go version
 std::string os_name();        // "linux"
 std::string architecture();   // Go's names: "amd64", "arm64", ...
 // The last line of each program's version output. It avoids the words and the dotted number that scripts grep for.

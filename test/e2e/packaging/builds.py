@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The README's ways to build, each on a bare Debian from debootstrap. Each ends with a member that answers a put and a get.
 
-usage: builds.py [debian_12 | debian_13 | newest | conda | container]...   needs root and the default ports; nothing named: all
+usage: builds.py [user | root | newest | conda | container]...   needs root and the default ports; nothing named: all
 
 Each gets the sources of HEAD, so what is not committed does not count. The output of the commands goes to build/fresh/NAME.log.
 MIRROR=url names another Debian mirror, and KEEP=1 leaves the systems below build/fresh.
@@ -22,6 +22,7 @@ from pathlib import Path
 import harness
 from harness import bare_debian, container_image
 
+RELEASE = "forky"  # the first Debian with GCC 16
 SECONDS_MAX = 3900  # what CI has for the test command
 # For the largest process. Of the README's 1.5 GiB, the rest is for make, the compiler's driver and the kernel's page tables.
 BUILD_MIB_MAX = 1490
@@ -82,9 +83,9 @@ class Builds(unittest.TestCase):
         with self.subTest("the build's memory"):
             self.assertLessEqual(mebibytes, BUILD_MIB_MAX, "divide the largest unity group; see GROUPS_module in the Makefile")
 
-    def test_debian_12(self):
+    def test_user(self):
         """As a user with sudo, from a tarball."""
-        self.install_system("bookworm")
+        self.install_system(RELEASE)
         self.shell("apt-get update && apt-get install -y sudo time && apt-get purge -y git && "
                    "rm -r .git /var/lib/apt/lists/* && "
                    "useradd -m builder && echo 'builder ALL=NOPASSWD: ALL' > /etc/sudoers.d/builder && chown -R builder .")
@@ -94,9 +95,9 @@ class Builds(unittest.TestCase):
         self.check_memory()
         self.check_tests(f"runuser -u builder -- {TEST}")
 
-    def test_debian_13(self):
+    def test_root(self):
         """As root, from a shallow clone, with the test command first."""
-        self.install_system("trixie")
+        self.install_system(RELEASE)
         self.check_tests(TEST)
         self.check_member(RUN)
         self.shell("make release && cd build/release && sha256sum --check SHA256SUMS")
@@ -135,7 +136,7 @@ class Builds(unittest.TestCase):
 
     def test_container(self):
         """With buildah in place of Docker, the bare system as the base image, and the files as Podman on Windows sends them."""
-        self.install_system("trixie")
+        self.install_system(RELEASE)
         self.shell("git ls-files -z | xargs -0 rm && git -c core.autocrlf=true -c core.symlinks=false checkout . && "
                    "find . -type f -exec chmod 666 {} +")
         storage = self.root / "var/lib/containers"
@@ -146,7 +147,7 @@ class Builds(unittest.TestCase):
             return (subprocess.run(command, text=True, check=True, stdout=stdout, **options).stdout or "").strip()
 
         base = buildah("from", "scratch")
-        buildah("add", base, bare_debian.BASE / "trixie", "/")
+        buildah("add", base, bare_debian.BASE / RELEASE, "/")
         buildah("commit", "--quiet", "--rm", base, "localhost/base")
         docker, build, *arguments = shlex.split(readme_commands("container")[0])
         self.assertEqual(docker, "docker")
