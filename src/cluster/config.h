@@ -19,8 +19,8 @@ namespace cluster {
 
 using base::Duration;
 
-inline constexpr std::string_view kVersion = "3.7.5";     // --version, /version, Status
-inline constexpr std::string_view kMinorVersion = "3.7";  // cluster version of a new cluster
+inline constexpr std::string_view kVersion = "3.7.5";      // --version, /version, Status
+inline constexpr std::string_view kMinorVersion = "3.7";   // cluster version of a new cluster
 inline constexpr int64_t kQuotaBytesDefault = int64_t{2} << 30;
 inline constexpr int64_t kQuotaBytesMax = int64_t{8} << 30;  // more is warned about
 inline constexpr uint32_t kElectionTimeoutMsMax = 50000;
@@ -54,7 +54,7 @@ struct DiscoveryConfig {
   std::string cert, key, cacert, server_name;
   std::string user, password;
   std::string fallback = "exit";  // or "proxy"
-  std::string v2_url, v2_proxy;   // --discovery, --discovery-proxy of 3.2
+  std::string v2_url, v2_proxy;  // --discovery, --discovery-proxy of 3.2
 };
 
 struct TracingConfig {
@@ -90,25 +90,25 @@ inline constexpr uint32_t kDefaultLeaderPriority = 1;
 struct Config {
   // --- this member ---
   std::string name = "default";
-  std::string data_dir;  // "" until finish(): "<name>.etcd"
-  std::string wal_dir;   // "": data_dir/member/wal
+  std::string data_dir;                             // "" until finish(): "<name>.etcd"
+  std::string wal_dir;                              // "": data_dir/member/wal
   bool is_auto() const { return initial_cluster_state == "auto"; }
   Paths paths() const { return Paths::in(data_dir); }
   std::string member_dir() const { return paths().member; }
   std::string snap_dir() const { return paths().snap(); }
   std::string effective_wal_dir() const { return paths().wal(wal_dir); }
   bool force_new_cluster = false;
-  bool was_forced = false;           // the flag as given; force_new_cluster is cleared after its effect
+  bool was_forced = false;                          // the flag as given; force_new_cluster is cleared after its effect
   uint64_t memory_limit_bytes = 0;   // ours: see memory_plan.h; 0: none. A starting member lowers it to what it may use
   uint64_t memory_budget_bytes = 0;  // ours: for requests, responses and watch queues; 0: automatic
   bool unsafe_no_fsync = false;
   bool memory_mlock = false;
-  uint32_t net_threads = 0;  // ours: network loops; 0: the core loop does the network too
+  uint32_t net_threads = 0;                         // ours: network loops; 0: the core loop does the network too
 
   // --- listeners and what is announced ---
   net::Urls listen_peer_urls;
   net::Urls listen_client_urls;
-  net::Urls listen_client_http_urls;  // not empty: HTTP moves here, off listen_client_urls
+  net::Urls listen_client_http_urls;                     // not empty: HTTP moves here, off listen_client_urls
   net::Urls listen_metrics_urls;
   net::Urls advertise_peer_urls;
   net::Urls advertise_client_urls;
@@ -116,7 +116,7 @@ struct Config {
   bool socket_reuse_address = false;
 
   // --- raft ---
-  uint64_t heartbeat_ms = 100;  // one tick
+  uint64_t heartbeat_ms = 100;                      // one tick
   uint64_t election_ms = 1000;
   uint32_t election_ticks() const { return static_cast<uint32_t>(election_ms / heartbeat_ms); }
   bool initial_election_tick_advance = true;
@@ -124,57 +124,57 @@ struct Config {
   bool strict_reconfig_check = true;
   uint32_t leader_priority = kDefaultLeaderPriority;  // ours: the fit voter with the highest one leads
   bool plain_raft = false;                            // ours: treat all peers as Go members
-  uint64_t snapshot_count = 10000;                    // applied entries between snapshots
-  uint64_t snapshot_catchup_entries = 5000;           // entries kept in the log behind a snapshot
-  uint64_t max_snapshots = 5;                         // files kept; 0: all
-  uint64_t max_wals = 5;                              // 0: all
+  uint64_t snapshot_count = 10000;                  // applied entries between snapshots
+  uint64_t snapshot_catchup_entries = 5000;         // entries kept in the log behind a snapshot
+  uint64_t max_snapshots = 5;                       // files kept; 0: all
+  uint64_t max_wals = 5;                            // 0: all
   int64_t max_learners = 1;
   Duration raft_read_timeout = std::chrono::seconds(5);
   Duration raft_write_timeout = std::chrono::seconds(5);
 
   // --- bootstrap ---
-  std::string initial_cluster;  // "name=url,...", as given
+  std::string initial_cluster;                      // "name=url,...", as given
   std::string initial_cluster_token = "etcd-cluster";
-  std::string initial_cluster_state = "new";  // or "existing"
-  bool existing_cluster = false;              // the same, set by validate()
-  bool rejoin_after_removal = true;           // ours; with "auto"
+  std::string initial_cluster_state = "new";        // or "existing"
+  bool existing_cluster = false;                    // the same, set by validate()
+  bool rejoin_after_removal = true;                 // ours; with "auto"
   std::string discovery_srv, discovery_srv_name;
   DiscoveryConfig discovery;
 
   // --- store ---
-  int64_t quota_backend_bytes = 0;            // 0: kQuotaBytesDefault; negative: none
-  Duration backend_batch_interval{0};         // 0: 100 ms, and more for small commits
-  int64_t backend_batch_limit = 0;            // 0: 10000
-  std::string backend_freelist_type = "map";  // accepted for compatibility; LevelDB has no free list
-  int64_t compaction_batch_limit = 0;         // 0: see mvcc::Options
-  Duration compaction_sleep_interval{0};      // 0: 1 ms
+  int64_t quota_backend_bytes = 0;                  // 0: kQuotaBytesDefault; negative: none
+  Duration backend_batch_interval{0};               // 0: 100 ms, and more for small commits
+  int64_t backend_batch_limit = 0;                  // 0: 10000
+  std::string backend_freelist_type = "map";        // accepted for compatibility; LevelDB has no free list
+  int64_t compaction_batch_limit = 0;               // 0: see mvcc::Options
+  Duration compaction_sleep_interval{0};            // 0: 1 ms
   std::string auto_compaction_retention_text = "0";
   std::string auto_compaction_mode_text = "periodic";
   CompactionMode auto_compaction_mode = CompactionMode::kPeriodic;
-  Duration auto_compaction_period{0};     // kPeriodic; 0: off
-  int64_t auto_compaction_revisions = 0;  // kRevision; 0: off
+  Duration auto_compaction_period{0};               // kPeriodic; 0: off
+  int64_t auto_compaction_revisions = 0;            // kRevision; 0: off
   uint64_t bootstrap_defrag_threshold_megabytes = 0;
 
   // --- backup (ours) ---
-  std::string backup_url;                             // "": none
+  std::string backup_url;                           // "": none
   Duration backup_keep = std::chrono::hours(7 * 24);  // 0: for ever
-  std::string backup_key_file;                        // "": in clear text
+  std::string backup_key_file;                      // "": in clear text
 
   // --- requests ---
   uint64_t max_txn_ops = 128;
   uint64_t max_request_bytes = 1572864;
-  uint32_t max_concurrent_streams = UINT32_MAX;  // per client connection
+  uint32_t max_concurrent_streams = UINT32_MAX;     // per client connection
   Duration grpc_keepalive_min_time = std::chrono::seconds(5);
-  Duration grpc_keepalive_interval = std::chrono::hours(2);  // 0: off
+  Duration grpc_keepalive_interval = std::chrono::hours(2);     // 0: off
   Duration grpc_keepalive_timeout = std::chrono::seconds(20);
-  Duration watch_progress_notify_interval{0};  // 0: 10 min
+  Duration watch_progress_notify_interval{0};       // 0: 10 min
   Duration warning_apply_duration = std::chrono::milliseconds(100);
   Duration warning_unary_request_duration = std::chrono::milliseconds(300);
   bool enable_grpc_gateway = true;
-  bool enable_rest = true;          // ours: keys below /kv/
-  bool enable_console = true;       // ours: the web console at /ui/
-  bool enable_v2 = false;           // of 3.2 to 3.5: /v2/keys on the client port
-  std::set<std::string> cors{"*"};  // "*": every origin
+  bool enable_rest = true;                          // ours: keys below /kv/
+  bool enable_console = true;                       // ours: the web console at /ui/
+  bool enable_v2 = false;                           // of 3.2 to 3.5: /v2/keys on the client port
+  std::set<std::string> cors{"*"};                  // "*": every origin
   std::set<std::string> host_whitelist{"*"};
 
   // --- checks ---
@@ -190,7 +190,7 @@ struct Config {
   // --- identity ---
   TlsConfig client_tls, peer_tls;
   uint64_t self_signed_cert_validity_years = 1;
-  std::vector<std::string> cipher_suites;  // Go's names
+  std::vector<std::string> cipher_suites;           // Go's names
   std::string tls_min_version = "TLS1.2";
   std::string tls_max_version;
   std::string auth_token = "simple";
@@ -199,15 +199,15 @@ struct Config {
 
   // --- looking in ---
   bool enable_pprof = false;
-  std::string metrics = "basic";  // "extensive": gRPC latency histograms too
+  std::string metrics = "basic";                    // "extensive": gRPC latency histograms too
   bool extensive_metrics() const { return metrics == "extensive"; }
   LogConfig log;
   AuditConfig audit;
   TracingConfig tracing;
 
   // --- how it came about ---
-  std::set<std::string> set_explicitly;       // flag names given by flag, environment or file; also the file's keys
-  std::vector<std::string> ignored_settings;  // "--name", "ETCD_NAME": beside a configuration file, or a root password
+  std::set<std::string> set_explicitly;             // flag names given by flag, environment or file; also the file's keys
+  std::vector<std::string> ignored_settings;        // "--name", "ETCD_NAME": beside a configuration file, or a root password
 
   // etcd's defaults, URLs included.
   static Config defaults();

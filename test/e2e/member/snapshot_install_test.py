@@ -85,8 +85,9 @@ class SnapshotInstallTest(unittest.TestCase):
             self.assertTrue(away.log.wait_for("applying snapshot", 60), away.log.text())
             away.restart()
             cluster.wait_for_equal_hashes()
-            left = [path.name for path in Path(away.data_dir, "member", "snap").iterdir() if path.suffix != ".snap"]
-            self.assertEqual(left, [".touch"])  # it is there always
+            snap = Path(away.data_dir, "member", "snap")
+            wait_until("no file of the transfer",
+                       lambda: {path.name for path in snap.iterdir() if path.suffix != ".snap"} == {".touch", "db"})
 
     def test_a_log_that_waits_for_nobody(self):
         """One member is away: the others keep a bounded part of the log for it, however few and large its entries, in memory

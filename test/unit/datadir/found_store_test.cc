@@ -12,6 +12,7 @@
 #include "datadir/upgrade.h"
 #include "io/disk_wrappers.h"
 #include "raft/types.h"
+#include "storage/bolt/seal.h"
 #include "storage/damage.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "unit/quiet_log.h"
@@ -243,6 +244,13 @@ TEST_CASE("found store: a database replaces an unreadable store only if it is so
   }
 }
 
+void make_export(io::Disk& disk, const data::Content& rows) {
+  data::make_database(disk, rows);
+  storage::bolt::Seal seal;
+  seal.add(data::database_of(rows));
+  REQUIRE(seal.write(*disk.open(cluster::Paths{"/data/member"}.database(), io::OpenMode::kReadWrite).value()).ok());
+}
+
 void leave_probe(io::Disk& disk) { data::write_file(disk, cluster::Paths{"/data/member"}.probe(), ""); }
 
 TEST_CASE("found store: an export replaces an unreadable store only through a repair, and never prevents one") {
@@ -253,7 +261,7 @@ TEST_CASE("found store: an export replaces an unreadable store only through a re
     write_log(disk, "abc");
     write_store(disk, rows_after("abc"), "abc");
     data::write_file(disk, std::string(data::kStoreDir) + "/CURRENT", "damaged");
-    data::make_database(disk, rows_after(file));
+    make_export(disk, rows_after(file));
     leave_probe(disk);
     CHECK(choose(disk) == expected);
   }
