@@ -409,6 +409,7 @@ Result<uint64_t> RealDisk::free_bytes(const std::string& path) {
   if (fd < 0) return trouble("statfs", path, errno);
   const int error = ::fstatvfs(fd, &info) == 0 ? 0 : errno;
   const bool has_reserve = may_use_reserved_blocks(fd);
+  const uint64_t uncounted = uncounted_bytes(fd);
   ::close(fd);
   if (error != 0) return trouble("statfs", path, error);
   if (info.f_blocks == 0) return trouble("statfs", path, ENOSYS);  // as some FUSE file systems report
@@ -416,7 +417,7 @@ Result<uint64_t> RealDisk::free_bytes(const std::string& path) {
   // ext4 keeps some of the reserved blocks for itself.
   constexpr uint64_t kKeptBytes = 16u << 20;
   const uint64_t unused = static_cast<uint64_t>(info.f_bfree) * info.f_frsize;
-  return has_reserve && unused > available + kKeptBytes ? unused - kKeptBytes : available;
+  return has_reserve && unused > available + kKeptBytes ? unused - kKeptBytes : available - std::min(available, uncounted);
 }
 
 std::optional<uint64_t> RealDisk::free_inodes(const std::string& path) {

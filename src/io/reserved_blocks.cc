@@ -1,6 +1,11 @@
 #include "io/reserved_blocks.h"
 
+#include <fcntl.h>
+#include <linux/btrfs.h>
+#include <linux/magic.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
@@ -10,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/text/split.h"
 
 namespace io {
@@ -50,6 +56,24 @@ bool may_use_reserved_blocks(int fd) {
   }
   answers[1] = std::exchange(answers[0], std::pair(info.st_dev, is_reserved_for_root(info.st_dev)));
   return answers[0]->second;
+}
+
+// The kernel describes both counters in fs/btrfs/space-info.h.
+uint64_t uncounted_bytes(int fd) {
+  struct statfs kind{};
+  if (::fstatfs(fd, &kind) != 0 || kind.f_type != BTRFS_SUPER_MAGIC) return 0;
+  const int directory = ::openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);  // `fd` may be O_PATH
+  if (directory < 0) return 0;
+  btrfs_ioctl_fs_info_args info{};
+  const bool is_known = ::ioctl(directory, BTRFS_IOC_FS_INFO, &info) == 0;
+  ::close(directory);
+  if (!is_known) return 0;
+  std::string uuid = base::hex_bytes({reinterpret_cast<const char*>(info.fsid), sizeof info.fsid});
+  for (const size_t dash : {8u, 13u, 18u, 23u}) uuid.insert(dash, 1, '-');
+  uint64_t promised = 0, allocated = 0;
+  std::ifstream("/sys/fs/btrfs/" + uuid + "/allocation/data/bytes_may_use") >> promised;
+  std::ifstream("/sys/fs/btrfs/" + uuid + "/allocation/data/bytes_reserved") >> allocated;
+  return promised + allocated;
 }
 
 }  // namespace io

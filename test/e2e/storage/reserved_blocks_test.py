@@ -38,7 +38,7 @@ class Reserve(unittest.TestCase):
 
     def test_root_on_btrfs(self):
         member = self.member_on(("mkfs.btrfs", "-q"), 10 << 30)  # Large enough for big metadata chunks, but never written.
-        take_space(member, leave_bytes=200 << 20)
+        take_space(member, leave_bytes=150 << 20)  # The next segment fits only if the recent writes are not counted.
         self.assertGreater(self.check_fills_up(member.start()), 10)
 
     def test_the_root_of_a_user_namespace_on_ext4(self):
