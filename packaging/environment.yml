@@ -12,7 +12,6 @@ dependencies:
   - make
   - pkgconf
   - asio
-  - c-ares
   - cli11
   - fmt
   - leveldb

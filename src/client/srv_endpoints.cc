@@ -16,15 +16,14 @@ std::string srv_service_name(bool tls, const std::string& service_name) {
   return std::string(tls ? "etcd-client-ssl" : "etcd-client") + (service_name.empty() ? "" : "-" + service_name);
 }
 
-asio::awaitable<Result<std::vector<SrvEndpoint>>> srv_endpoints(net::Dns& dns, std::string domain, std::string service_name,
-                                                                uint64_t seed) {
+asio::awaitable<Result<std::vector<SrvEndpoint>>> srv_endpoints(std::string domain, std::string service_name, uint64_t seed) {
   base::Rng rng(seed);
   std::vector<SrvEndpoint> found;
   std::string errors;
   bool any = false;
   for (const bool tls : {true, false}) {
     const std::string name = "_" + srv_service_name(tls, service_name) + "._tcp." + domain;
-    auto records = co_await dns.srv(name);
+    auto records = co_await net::resolve_srv(name);
     if (!records.ok()) {
       errors += (errors.empty() ? "" : " and ") + std::string(records.status().text());
       continue;
@@ -39,10 +38,8 @@ asio::awaitable<Result<std::vector<SrvEndpoint>>> srv_endpoints(net::Dns& dns, s
 
 Result<std::vector<SrvEndpoint>> look_up_srv_endpoints(const std::string& domain, const std::string& service_name) {
   asio::io_context loop{1};
-  Result<std::unique_ptr<net::Dns>> dns = net::Dns::open(loop);
-  if (!dns.ok()) return dns.status();
   const auto seed = static_cast<uint64_t>(base::RealClock().unix_ns());
-  return net::run_blocking(loop, "srv", srv_endpoints(**dns, domain, service_name, seed));
+  return net::run_blocking(loop, "srv", srv_endpoints(domain, service_name, seed));
 }
 
 }  // namespace client

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/status.h"
-#include "net/dns.h"
+#include "net/resolve.h"
 
 namespace client {
 
@@ -22,8 +22,8 @@ struct SrvEndpoint {
 std::string srv_service_name(bool tls, const std::string& service_name);
 
 // TLS endpoints come first; each kind is sorted by priority. If neither name has records: `dns lookup errors: X and Y`.
-asio::awaitable<base::Result<std::vector<SrvEndpoint>>> srv_endpoints(net::Dns& dns, std::string domain,
-                                                                      std::string service_name, uint64_t seed);
+asio::awaitable<base::Result<std::vector<SrvEndpoint>>> srv_endpoints(std::string domain, std::string service_name,
+                                                                      uint64_t seed);
 
 // The blocking form, for a program without a loop.
 base::Result<std::vector<SrvEndpoint>> look_up_srv_endpoints(const std::string& domain, const std::string& service_name);

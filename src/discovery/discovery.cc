@@ -18,7 +18,7 @@
 #include "client/client.h"
 #include "cluster/membership.h"
 #include "discovery/registry.h"
-#include "net/dns.h"
+#include "net/resolve.h"
 #include "net/run_until.h"
 #include "net/tls/tls.h"
 #include "net/tls/tls_policy.h"
@@ -47,23 +47,14 @@ void block_for(base::Duration duration) {
 
 // --- SRV records ---
 
-// Runs one DNS query on its own event loop.
-template <class Value, class Query>
-Result<Value> query_dns(Query query) {
-  asio::io_context loop{1};
-  Result<std::unique_ptr<net::Dns>> dns = net::Dns::open(loop);
-  if (!dns.ok()) return dns.status();
-  return net::run_blocking(loop, "dns", query(**dns));
-}
-
 // "10.0.0.1:2380" for "infra0.example.com.:2380".
-asio::awaitable<Result<std::string>> resolve_host_port(net::Dns& dns, std::string host_port) {
+Result<std::string> resolve_host_port(const std::string& host_port) {
   const Result<net::HostPort> parts = net::split_host_port(host_port);
-  if (!parts.ok()) co_return parts.status();
-  const Result<std::vector<std::string>> addresses = co_await dns.host(parts->host);
-  if (!addresses.ok()) co_return addresses.status();
-  const std::string& first = addresses->front();
-  co_return (first.find(':') != std::string::npos ? "[" + first + "]" : first) + ":" + parts->port;
+  if (!parts.ok()) return parts.status();
+  const Result<net::Addresses> addresses = net::resolve_blocking(parts->host);
+  if (!addresses.ok()) return addresses.status();
+  const std::string first = addresses->front().to_string();
+  return (addresses->front().is_v6() ? "[" + first + "]" : first) + ":" + parts->port;
 }
 
 struct Service {
@@ -83,33 +74,34 @@ struct SrvResult {
   bool is_complete = true;  // false: a lookup failed, so there may be more members than `peers`
 };
 
-asio::awaitable<Result<SrvResult>> look_up_members(net::Dns& dns, const cluster::Config* config, Service service) {
+Result<SrvResult> look_up_members(const cluster::Config& config, const Service& service) {
   SrvResult out;
   const auto fail = [&](std::string_view why) {
     out.error = Status(Code::kUnavailable, "error querying DNS SRV records for _" + service.name + " " + std::string(why));
   };
-  const auto records = co_await dns.srv("_" + service.name + "._tcp." + config->discovery_srv);
+  asio::io_context loop{1};
+  const auto records = net::run_blocking(loop, "srv", net::resolve_srv("_" + service.name + "._tcp." + config.discovery_srv));
   if (!records.ok()) {
     fail(records.status().text());
     out.is_complete = records.status().cause() == base::Cause::kNoSuchHost;
-    co_return out;
+    return out;
   }
   out.has_records = true;
   std::map<std::string, const net::Url*> own_addresses;
-  for (const net::Url& url : config->advertise_peer_urls) {
-    const Result<std::string> address = co_await resolve_host_port(dns, url.host);
+  for (const net::Url& url : config.advertise_peer_urls) {
+    const Result<std::string> address = resolve_host_port(url.host);
     if (address.ok()) {
       own_addresses.emplace(*address, &url);
       continue;
     }
     fail(address.status().text());
     out.is_complete = false;
-    co_return out;
+    return out;
   }
   for (const net::SrvRecord& record : *records) {
     if (record.target == ".") continue;  // RFC 2782: the service is not offered
     const std::string port = ":" + std::to_string(record.port);
-    const Result<std::string> address = co_await resolve_host_port(dns, record.target + port);
+    const Result<std::string> address = resolve_host_port(record.target + port);
     if (!address.ok()) {
       fail(address.status().text());
       out.is_complete = false;
@@ -128,7 +120,7 @@ asio::awaitable<Result<SrvResult>> look_up_members(net::Dns& dns, const cluster:
     }
   }
   if (out.peers.empty() && out.error.ok()) fail("no record has a target");
-  co_return out;
+  return out;
 }
 
 // "name=url" for each peer of `results[which]`. Other members get numbers as names. A host with as many records in both
@@ -164,8 +156,7 @@ Result<std::array<SrvResult, 2>> look_up_until_complete(const cluster::Config& c
   for (;;) {
     std::array<SrvResult, 2> results;
     for (size_t i = 0; i < services.size(); ++i) {
-      Result<SrvResult> answer =
-          query_dns<SrvResult>([&](net::Dns& dns) { return look_up_members(dns, &config, services[i]); });
+      Result<SrvResult> answer = look_up_members(config, services[i]);
       if (!answer.ok()) return answer.status();
       results[i] = std::move(*answer);
     }
@@ -230,7 +221,7 @@ Result<Discovered> discover_by_srv(const cluster::Config& config, DiscoveryRole 
   const auto resolve = [targets](std::string host_port) {
     const size_t colon = host_port.rfind(':');
     if (colon != std::string::npos && targets.contains(host_port.substr(0, colon))) host_port.insert(colon, ".");
-    return query_dns<std::string>([&](net::Dns& dns) { return resolve_host_port(dns, host_port); });
+    return resolve_host_port(host_port);
   };
   return Discovered{std::move(cluster), config.initial_cluster_token, resolve};
 }

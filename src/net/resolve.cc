@@ -14,7 +14,6 @@
 #include <mutex>
 #include <optional>
 
-#include "net/dns.h"
 #include "net/lifetime.h"
 #include "net/run_until.h"
 #include "net/sys.h"
@@ -34,8 +33,9 @@ constexpr size_t kLookupsPerCallerMax = 16;
 constexpr size_t kLookupStackBytes = size_t{512} << 10;
 
 struct LookupKey {
-  std::string text;  // a host name, or with `is_reverse` a numeric address
-  bool is_reverse = false;
+  enum class Kind { kHost, kReverse, kSrv };
+  std::string text;  // a name, or for kReverse a numeric address
+  Kind kind = Kind::kHost;
   auto operator<=>(const LookupKey&) const = default;
 };
 
@@ -43,6 +43,7 @@ struct LookupResult {
   Addresses addresses;
   std::string name;   // of a reverse lookup
   std::string error;  // empty on success
+  std::optional<Result<std::vector<SrvRecord>>> records = {};
 };
 
 LookupResult lookup_failure(std::string error) { return {{}, {}, std::move(error)}; }
@@ -68,13 +69,10 @@ Addresses system_addresses(const std::string& host) {
 }
 
 LookupResult look_up_host(const std::string& host) {
-  const bool is_loopback = is_localhost(host);
-  const std::string bare = host.size() > 1 && host.ends_with('.') ? host.substr(0, host.size() - 1) : host;
+  const std::string name = dialable_name(host);
+  const bool is_loopback = is_localhost(name);
   LookupResult result;
-  if (!is_loopback) result.addresses = system_addresses(host);
-  // The hosts file has names without the final dot.
-  const bool tries_bare = is_loopback ? is_in_hosts_file(bare) : result.addresses.empty() && bare != host;
-  if (tries_bare) result.addresses = system_addresses(bare);
+  if (!is_loopback || is_in_hosts_file(name)) result.addresses = system_addresses(name);
   if (is_loopback && result.addresses.empty()) {
     result.addresses = {asio::ip::address_v4::loopback(), asio::ip::address_v6::loopback()};
   }
@@ -93,6 +91,16 @@ LookupResult look_up_address(const std::string& address) {
   LookupResult result;
   result.name = name;
   if (result.name.ends_with('.')) result.name.pop_back();
+  return result;
+}
+
+LookupResult look_up(const LookupKey& key) {
+  if (const Status chosen = choose_name_servers(); !chosen.ok()) return lookup_failure(std::string(chosen.text()));
+  if (key.kind == LookupKey::Kind::kHost) return look_up_host(key.text);
+  if (key.kind == LookupKey::Kind::kReverse) return look_up_address(key.text);
+  LookupResult result;
+  result.records = query_srv(key.text);
+  result.error = result.records->status().text();
   return result;
 }
 
@@ -165,7 +173,7 @@ class LookupThreads {
     const std::unique_ptr<Job> job(static_cast<Job*>(argument));
     pthread_setname_np(pthread_self(), "etcd-lookup");
     const LookupKey& key = job->key;
-    instance().finish(key, job->started, key.is_reverse ? look_up_address(key.text) : look_up_host(key.text));
+    instance().finish(key, job->started, look_up(key));
     return nullptr;
   }
 
@@ -225,8 +233,8 @@ class Lookups {
   }
   ~Lookups() { LookupThreads::instance().withdraw(&inbox_); }
 
-  void start(const std::string& text, bool is_reverse) {
-    if (ended_by_.empty()) LookupThreads::instance().start({text, is_reverse}, &inbox_);
+  void start(const std::string& text, LookupKey::Kind kind) {
+    if (ended_by_.empty()) LookupThreads::instance().start({text, kind}, &inbox_);
   }
 
   // The results in order of arrival. After the deadline, each missing one is a failure.
@@ -255,7 +263,7 @@ asio::awaitable<Result<Addresses>> resolve(std::string host, base::Instant deadl
   if (!not_numeric) co_return Addresses(1, address);
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   Lookups lookups(executor, deadline);
-  lookups.start(host, /*is_reverse=*/false);
+  lookups.start(host, LookupKey::Kind::kHost);
   LookupResult result = co_await lookups.next();
   if (!result.error.empty()) co_return Status(Code::kUnavailable, "lookup " + host + ": " + result.error);
   co_return std::move(result.addresses);
@@ -266,15 +274,24 @@ Result<Addresses> resolve_blocking(const std::string& host, base::Instant deadli
   return run_blocking(loop, "resolve", resolve(host, deadline));
 }
 
+asio::awaitable<Result<std::vector<SrvRecord>>> resolve_srv(std::string name) {
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  Lookups lookups(executor, base::Instant::max());
+  lookups.start(name, LookupKey::Kind::kSrv);
+  LookupResult result = co_await lookups.next();
+  if (!result.records) co_return Status(Code::kUnavailable, "lookup " + name + ": " + result.error);
+  co_return std::move(*result.records);
+}
+
 asio::awaitable<bool> address_has_name(asio::ip::address address, std::vector<std::string> names, base::Instant deadline) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   Lookups lookups(executor, deadline);
-  lookups.start(address.to_string(), /*is_reverse=*/true);
+  lookups.start(address.to_string(), LookupKey::Kind::kReverse);
   size_t started = 0;
   for (size_t running = 1; running > 0; --running) {
     for (; started < names.size() && running < kLookupsPerCallerMax; ++started) {
       if (names[started].starts_with("*.")) continue;
-      lookups.start(names[started], /*is_reverse=*/false);
+      lookups.start(names[started], LookupKey::Kind::kHost);
       ++running;
     }
     const LookupResult result = co_await lookups.next();

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
+#include "net/dns.h"
 
 namespace net {
 
@@ -22,6 +23,9 @@ using Addresses = std::vector<asio::ip::address>;
 asio::awaitable<base::Result<Addresses>> resolve(std::string host, base::Instant deadline);
 // The same for callers that have no event loop yet.
 base::Result<Addresses> resolve_blocking(const std::string& host, base::Instant deadline = base::Instant::max());
+
+// As query_srv() of dns.h.
+asio::awaitable<base::Result<std::vector<SrvRecord>>> resolve_srv(std::string name);
 
 // Whether one of `names` resolves to `address`, or is its name in a reverse lookup. Wildcards ("*.example.com") count only for
 // the latter. The lookups run concurrently, and the first match ends the wait.

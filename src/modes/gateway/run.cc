@@ -55,7 +55,6 @@ class Gateway {
   base::RealClock clock_;
   asio::io_context loop_{1};
   asio::steady_timer refresh_timer_;
-  std::unique_ptr<net::Dns> dns_;
   std::unique_ptr<Verifier> verifier_;
   std::vector<Backend> backends_;
   std::unique_ptr<Proxy> proxy_;
@@ -79,12 +78,12 @@ asio::awaitable<std::string> Gateway::find_backends() {
     unreadable = policy.status();
     if (policy.ok()) used = std::move(*policy);
   }
-  verifier_ = std::make_unique<Verifier>(loop_, *dns_, used, options_.discovery_srv);
+  verifier_ = std::make_unique<Verifier>(loop_, used, options_.discovery_srv);
   DiscoveryOptions discovery;
   discovery.domain = options_.discovery_srv;
   discovery.service_name = options_.discovery_srv_name;
   discovery.insecure = options_.insecure_discovery;
-  Result<std::vector<Backend>> found = co_await discover(*dns_, discovery, *verifier_, unreadable, seed_);
+  Result<std::vector<Backend>> found = co_await discover(discovery, *verifier_, unreadable, seed_);
   if (!found.ok()) co_return std::string(found.status().text());
   backends_ = std::move(*found);
   co_return std::string();
@@ -117,16 +116,16 @@ asio::awaitable<std::string> Gateway::check_address(std::string listen_addr) {
   const Result<net::HostPort> listen_at = net::split_host_port(listen_addr);
   if (!listen_at.ok()) co_return "failed to validate listen address: " + listen_addr + "\n";
   const std::string listen_host = listen_at->host;
-  const auto ours = co_await dns_->host(listen_host);
+  const auto ours = co_await net::resolve(listen_host, base::Instant::max());
   if (!ours.ok()) co_return "failed to resolve listen host: " + listen_host + "\n";
   for (const Backend& backend : backends_) {
-    const auto theirs = co_await dns_->host(backend.host);
+    const auto theirs = co_await net::resolve(backend.host, base::Instant::max());
     if (!theirs.ok()) co_return "failed to resolve endpoint host: " + backend.host + "\n";
     const std::string port = std::to_string(backend.port);
     if (port != listen_at->port) continue;
-    for (const std::string& address : *theirs) {
+    for (const asio::ip::address& address : *theirs) {
       if (std::ranges::count(*ours, address) == 0) continue;
-      co_return "SRV or endpoint (" + backend.host + ":" + port + "->" + address + ":" + port +
+      co_return "SRV or endpoint (" + backend.host + ":" + port + "->" + address.to_string() + ":" + port +
           ") should not resolve to the gateway listen addr (" + listen_addr + ")\n";
     }
   }
@@ -180,15 +179,12 @@ Result<std::unique_ptr<net::Listener>> Gateway::listen(const std::string& addres
 
 // The exit code, if there is no going on.
 asio::awaitable<int> Gateway::open() {
-  Result<std::unique_ptr<net::Dns>> dns = net::Dns::open(loop_);
-  if (!dns.ok()) co_return fail(dns.status().text());
-  dns_ = std::move(*dns);
   std::string wrong = co_await find_backends();
   if (!wrong.empty()) co_return fail(wrong);
   // Clients that asked for a domain's cluster are never passed on to the default address: it may be another's.
   if (backends_.empty() && (options_.discovery_srv.empty() || options_.endpoints_given)) {
     // Those of the flags nobody vouches for.
-    verifier_ = std::make_unique<Verifier>(loop_, *dns_, nullptr, "");
+    verifier_ = std::make_unique<Verifier>(loop_, nullptr, "");
     if (options_.find_endpoints) {
       wrong = co_await ask_for_backends();
     } else {
@@ -209,7 +205,7 @@ asio::awaitable<int> Gateway::open() {
     base::log::notice("the gateway listens on " + (*listener)->address());
     listeners.push_back(std::move(*listener));
   }
-  proxy_ = std::make_unique<Proxy>(loop_, clock_, *dns_, *verifier_, backends_, options_.retry_delay, seed_);
+  proxy_ = std::make_unique<Proxy>(loop_, clock_, *verifier_, backends_, options_.retry_delay, seed_);
   base::log::info("notifying init daemon");
   (void)cli::notify_service_manager("READY=1");
   base::log::info("successfully notified init daemon");

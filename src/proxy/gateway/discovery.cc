@@ -30,10 +30,10 @@ asio::awaitable<Status> judge(const Verifier& verifier, client::SrvEndpoint foun
 
 }  // namespace
 
-asio::awaitable<Result<std::vector<Backend>>> discover(net::Dns& dns, DiscoveryOptions options, const Verifier& verifier,
+asio::awaitable<Result<std::vector<Backend>>> discover(DiscoveryOptions options, const Verifier& verifier,
                                                        Status unreadable, uint64_t seed) {
   Result<std::vector<client::SrvEndpoint>> looked_up =
-      co_await client::srv_endpoints(dns, options.domain, options.service_name, seed);
+      co_await client::srv_endpoints(options.domain, options.service_name, seed);
   if (!looked_up.ok()) co_return looked_up.status();
   const std::vector<client::SrvEndpoint>& found = *looked_up;
   base::log::info("discovered cluster from SRV", {{"srv-server", options.domain}, {"endpoints", urls_of(found)}});

@@ -19,7 +19,7 @@ struct DiscoveryOptions {
 
 // By priority; the log tells of those left out. Error: no record at all, `dns lookup errors: X and Y`.
 // `unreadable`: why the CA file could not be read; no backend passes then.
-asio::awaitable<base::Result<std::vector<Backend>>> discover(net::Dns& dns, DiscoveryOptions options, const Verifier& verifier,
+asio::awaitable<base::Result<std::vector<Backend>>> discover(DiscoveryOptions options, const Verifier& verifier,
                                                              base::Status unreadable, uint64_t seed);
 
 }  // namespace proxy::gateway

@@ -18,13 +18,13 @@ size_t dials_max(size_t descriptor_limit) { return std::clamp<size_t>(descriptor
 
 std::string Backend::address() const { return net::join_host_port(host, port); }
 
-asio::awaitable<Result<net::Socket>> dial(asio::io_context& loop, net::Dns& dns, std::string host, uint16_t port,
+asio::awaitable<Result<net::Socket>> dial(asio::io_context& loop, std::string host, uint16_t port,
                                           base::Instant deadline) {
-  Result<std::vector<std::string>> addresses = co_await dns.host(host, deadline);
+  const Result<net::Addresses> addresses = co_await net::resolve(host, deadline);
   if (!addresses.ok()) co_return Status(Code::kUnavailable, "dial tcp: " + std::string(addresses.status().text()));
   Status last;
-  for (const std::string& address : *addresses) {
-    Result<net::Socket> socket = co_await net::connect_socket(loop, address, port, deadline);
+  for (const asio::ip::address& address : *addresses) {
+    Result<net::Socket> socket = co_await net::connect_socket(loop, address.to_string(), port, deadline);
     if (socket.ok() || socket.status().code() == Code::kResourceExhausted) co_return std::move(socket);
     last = socket.status();
   }
@@ -33,12 +33,12 @@ asio::awaitable<Result<net::Socket>> dial(asio::io_context& loop, net::Dns& dns,
 
 // --- Verifier ---------------------------------------------------------------------------------------------------------------
 
-Verifier::Verifier(asio::io_context& loop, net::Dns& dns, std::shared_ptr<net::TlsPolicy> policy, std::string domain)
-    : loop_(loop), dns_(dns), policy_(std::move(policy)), domain_(std::move(domain)) {}
+Verifier::Verifier(asio::io_context& loop, std::shared_ptr<net::TlsPolicy> policy, std::string domain)
+    : loop_(loop), policy_(std::move(policy)), domain_(std::move(domain)) {}
 
 asio::awaitable<Status> Verifier::check(std::string host, uint16_t port) const {
   asio::steady_timer limit(loop_, kDialTimeout);
-  Result<net::Socket> socket = co_await dial(loop_, dns_, host, port, limit.expiry());
+  Result<net::Socket> socket = co_await dial(loop_, host, port, limit.expiry());
   if (!socket.ok() || !needed()) co_return socket.status();
   std::unique_ptr<net::Stream> below = net::make_socket_stream(loop_, socket->release(), host);
   const std::shared_ptr<net::Stream> stream = net::make_tls_client(std::move(below), policy_->current(), domain_, host);
@@ -68,11 +68,10 @@ std::vector<Rank> ranks_of(const std::vector<Backend>& backends) {
 Proxy::Pool::Pool(std::vector<Backend> members, uint64_t seed)
     : backends(std::move(members)), balancer(ranks_of(backends), seed), verified_at(backends.size()) {}
 
-Proxy::Proxy(asio::io_context& loop, const base::Clock& clock, net::Dns& dns, const Verifier& verifier,
+Proxy::Proxy(asio::io_context& loop, const base::Clock& clock, const Verifier& verifier,
              std::vector<Backend> backends, base::Duration retry_delay, uint64_t seed)
     : loop_(loop),
       clock_(clock),
-      dns_(dns),
       verifier_(verifier),
       seed_(seed),
       pool_(std::make_shared<Pool>(std::move(backends), seed)),
@@ -136,7 +135,7 @@ asio::awaitable<Result<net::Socket>> Proxy::reach(PoolPtr pool, size_t backend) 
     if (!verified.ok()) co_return verified;
     pool->verified_at[backend] = clock_.now();
   }
-  Result<net::Socket> socket = co_await dial(loop_, dns_, to.host, to.port, clock_.now() + kDialTimeout);
+  Result<net::Socket> socket = co_await dial(loop_, to.host, to.port, clock_.now() + kDialTimeout);
   co_return std::move(socket);
 }
 

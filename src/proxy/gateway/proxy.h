@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "net/dns.h"
 #include "net/listener.h"
 #include "net/relay.h"
+#include "net/resolve.h"
 #include "net/spawn.h"
 #include "net/tls/tls_policy.h"
 #include "proxy/gateway/balancer.h"
@@ -45,7 +45,7 @@ struct Backend {
 class Verifier {
  public:
   // Null policy: no certificate is looked at. One for `domain` does for every backend.
-  Verifier(asio::io_context& loop, net::Dns& dns, std::shared_ptr<net::TlsPolicy> policy, std::string domain);
+  Verifier(asio::io_context& loop, std::shared_ptr<net::TlsPolicy> policy, std::string domain);
   // Connects, and shakes hands if there is a policy. Errors, in Go's words: of dialing
   // ("dial tcp 1.2.3.4:5: connect: connection refused"), of TLS.
   asio::awaitable<base::Status> check(std::string host, uint16_t port) const;
@@ -53,19 +53,18 @@ class Verifier {
 
  private:
   asio::io_context& loop_;
-  net::Dns& dns_;
   const std::shared_ptr<net::TlsPolicy> policy_;
   const std::string domain_;
 };
 
 // Tries each address of the host.
-asio::awaitable<base::Result<net::Socket>> dial(asio::io_context& loop, net::Dns& dns, std::string host, uint16_t port,
+asio::awaitable<base::Result<net::Socket>> dial(asio::io_context& loop, std::string host, uint16_t port,
                                                 base::Instant deadline);
 
 class Proxy {
  public:
   // The references must outlive it, and it the loop's run.
-  Proxy(asio::io_context& loop, const base::Clock& clock, net::Dns& dns, const Verifier& verifier,
+  Proxy(asio::io_context& loop, const base::Clock& clock, const Verifier& verifier,
         std::vector<Backend> backends, base::Duration retry_delay, uint64_t seed);
 
   void start(std::vector<std::unique_ptr<net::Listener>> listeners);
@@ -98,7 +97,6 @@ class Proxy {
 
   asio::io_context& loop_;
   const base::Clock& clock_;
-  net::Dns& dns_;
   const Verifier& verifier_;
   const uint64_t seed_;
   PoolPtr pool_;

@@ -31,6 +31,14 @@ class PartlySilentDns(dns_server.DnsServer):
         return None if name == SILENT or name.endswith(".arpa") else answer
 
 
+class FailingDomain(dns_server.DnsServer):
+    """Answers for the names in failing.test with SERVFAIL."""
+
+    def answer(self, query):
+        answer = super().answer(query)
+        return answer[:3] + b"\x82" + answer[4:] if self.asked[-1][0].endswith(".failing.test") else answer
+
+
 def with_host(url, host):
     return url.replace("127.0.0.1", host)
 
@@ -121,6 +129,34 @@ class Names(Processes):
         gateway = self.proxy("ready to proxy", "gateway", "start", f"--endpoints={member.client_url}", "--listen-addr={}")
         self.assertEqual(gateway.ctl("get", "k").stdout, "k\nv\n")
         self.assertEqual([name for name, _ in self.dns.asked if name.startswith("localhost")], [])
+
+
+@unittest.skipUnless(IS_ISOLATED, "needs mount and network namespaces")
+class Gateway(Processes):
+    def gateway(self, member, resolv_conf):
+        """It has a file of its own at /etc/resolv.conf, which this returns too."""
+        file = member.root / "resolv.conf"
+        file.write_text(resolv_conf)
+        gateway = self.managed(harness.Member())
+        gateway.command = lambda: ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"', file,
+                                   harness.SERVER, "gateway", "start", f"--listen-addr={gateway.client_url[7:]}",
+                                   f"--endpoints={with_host(member.client_url, 'backend')}"]
+        self.expect_ready(gateway.launch(), "ready to proxy")
+        return gateway, file
+
+    def test_the_name_server_moves(self):
+        member, hosts = self.managed(harness.Member()).start(), {"backend": ["127.0.0.1"]}
+        with dns_server.DnsServer(hosts=hosts, listen=("127.0.0.2", 53)):
+            gateway, file = self.gateway(member, "nameserver 127.0.0.2\n")
+        with dns_server.DnsServer(hosts=hosts, listen=("127.0.0.33", 53)):
+            file.write_text("nameserver 127.0.0.33\n")
+            gateway.ctl("put", "k", "v")
+
+    def test_a_search_domain_fails(self):
+        member = self.managed(harness.Member()).start()
+        with FailingDomain(hosts={"backend.sound.test": ["127.0.0.1"]}, listen=("127.0.0.4", 53)):
+            gateway, _ = self.gateway(member, "nameserver 127.0.0.4\nsearch failing.test sound.test\n")
+            gateway.ctl("put", "k", "v")
 
 
 class Wildcards(Processes):

@@ -255,26 +255,6 @@ TEST_CASE("net: a name that ends in a dot is found where it stands without") {
   CHECK(found);
 }
 
-TEST_CASE("net: a c-ares lookup ends at its deadline, before the query is repeated") {
-  asio::io_context io;
-  asio::ip::udp::socket silent(io, {asio::ip::address_v4::loopback(), 0});
-  ::setenv("ETCD_DNS_SERVERS", ("127.0.0.1:" + std::to_string(silent.local_endpoint().port())).c_str(), 1);
-  auto dns = net::Dns::open(io);
-  ::unsetenv("ETCD_DNS_SERVERS");
-  REQUIRE(dns.ok());
-  std::string error;
-  const auto look = [](net::Dns& resolver, std::string* out) -> asio::awaitable<void> {
-    const auto addresses = co_await resolver.host("silent.test.", base::RealClock().now());
-    *out = addresses.status().text();
-  };
-  net::spawn(io.get_executor(), "look", look(**dns, &error));
-  net::run_until(io, [&] { return !error.empty(); });
-  CHECK(error.ends_with("i/o timeout"));
-  int queries = 0;
-  for (char bytes[512]; silent.available() > 0; ++queries) silent.receive(asio::buffer(bytes));
-  CHECK(queries < 2 * net::kDnsTries);  // A and AAAA
-}
-
 TEST_CASE("net: both wildcards are recognized in any spelling, on the same port only") {
   CHECK(net::lists_both_wildcards({"0.0.0.0:1", "[::]:1"}, "1"));
   CHECK(net::lists_both_wildcards({"[::0]:1", "socket", ":1"}, "1"));
