@@ -162,10 +162,13 @@ peer::Question request_to(const HttpUrl& endpoint) {
   return request;
 }
 
-// kUnavailable makes the S3 client retry.
-Status http_failure(int status, const std::string& detail) {
-  return Status(status >= 500 || status == 429 ? Code::kUnavailable : Code::kUnauthenticated,
-                "HTTP status " + std::to_string(status) + (detail.empty() ? "" : ", " + detail));
+// kUnavailable makes the S3 client retry. STS sends these error codes with status 400, and AWS's SDKs retry them.
+Status http_failure(int status, const std::string& error_code) {
+  constexpr std::array<std::string_view, 4> kPassing{"Throttling", "ThrottlingException", "RequestLimitExceeded",
+                                                     "IDPCommunicationError"};
+  const bool is_passing = status >= 500 || status == 429 || std::ranges::contains(kPassing, error_code);
+  return Status(is_passing ? Code::kUnavailable : Code::kUnauthenticated,
+                "HTTP status " + std::to_string(status) + (error_code.empty() ? "" : ", " + error_code));
 }
 
 // The body of a 200 response from an agent on this machine or its link, which no proxy can reach.

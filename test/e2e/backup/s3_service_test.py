@@ -339,6 +339,18 @@ class TemporaryCredentials(BucketCase):
             self.file("jwt", self.jwt)
             self.assertEqual(store.get("a"), b"data")
 
+    def test_passing_errors_of_sts_are_retried(self):
+        self.jwt, codes = "jwt", ["Throttling", "IDPCommunicationError"]
+
+        def sts(*request):
+            if not codes:
+                return self.sts(*request)
+            return 400, f"<ErrorResponse><Error><Code>{codes.pop()}</Code></Error></ErrorResponse>"
+        with self.store(**NO_KEYS, AWS_ENDPOINT_URL_STS=self.enter(Server(sts)).url, AWS_ROLE_ARN="arn:a/b",
+                        AWS_WEB_IDENTITY_TOKEN_FILE=self.file("jwt", self.jwt)) as store:
+            self.check_round_trip(store)
+            self.assertEqual(codes, [])
+
     def test_credentials_are_refreshed_although_the_service_still_accepts_them(self):
         self.lifetime = 3
         with self.container_store() as store:
