@@ -30,6 +30,7 @@ ClientCall::~ClientCall() { timers_->disarm(deadline_); }
 void ClientCall::finish(Status status) {
   if (std::exchange(finished_, true)) return;
   timers_->disarm(deadline_);
+  if (options_.status_details != nullptr) *options_.status_details = response_.status_details();
   on_finished(std::move(status));
 }
 

@@ -103,6 +103,8 @@ void ClientResponse::on_header(std::string_view name, std::string_view value) {
     block_.has_grpc_status = true;
   } else if (name == "grpc-message") {
     block_.grpc_message = base::percent_decoded(value);
+  } else if (name == "grpc-status-details-bin") {
+    status_details_ = std::string(value);
   } else if (name == "grpc-encoding") {
     encoding_ = std::string(value);
   }

@@ -28,6 +28,8 @@ class ClientResponse {
   // The call is over with status(): trailers have come, or an error was found.
   bool finished() const { return finished_; }
   const base::Status& status() const { return status_; }
+  // The trailer grpc-status-details-bin, in base64; empty if there was none.
+  const std::string& status_details() const { return status_details_; }
   // Something has arrived: the server has begun to work, the call must not be tried again.
   bool begun() const { return begun_; }
   bool mid_message() const { return reader_.mid_message(); }
@@ -53,6 +55,7 @@ class ClientResponse {
   size_t message_bytes_max_ = 0;
   Block block_;           // the header block under way
   std::string encoding_;  // grpc-encoding
+  std::string status_details_;
   bool got_headers_ = false;
   bool begun_ = false;
   bool finished_ = false;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "base/bytes.h"
 #include "base/log.h"
 #include "base/text/utf8.h"
 #include "rpc/client/channel.h"
@@ -20,8 +21,10 @@ constexpr std::string_view kExportPath = "/opentelemetry.proto.collector.trace.v
 constexpr size_t kSentBytesMax = 16u << 20;  // far above the largest batch
 
 // Whether the export may succeed on a retry.
-bool is_retryable(const Status& status) {
+bool is_retryable(const Status& status, bool has_retry_info) {
   switch (status.code()) {
+    case Code::kResourceExhausted:
+      return has_retry_info;
     case Code::kCancelled:
     case Code::kDeadlineExceeded:
     case Code::kAborted:
@@ -32,6 +35,19 @@ bool is_retryable(const Status& status) {
     default:
       return false;
   }
+}
+
+SpanExporter::RetryDelay retry_delay_in(const std::string& status_details) {
+  constexpr int64_t kSecondsMax = 3600;  // far beyond the retry window, and no overflow
+  otlp::StatusDetails status;
+  if (!status.ParseFromString(base::base64_decode(status_details).value_or(""))) return std::nullopt;
+  for (const otlp::StatusDetails::Any& detail : status.details()) {
+    otlp::RetryInfo info;
+    if (!detail.type_url().ends_with("/google.rpc.RetryInfo") || !info.ParseFromString(detail.value())) continue;
+    return std::chrono::seconds(std::clamp<int64_t>(info.retry_delay().seconds(), 0, kSecondsMax)) +
+           std::chrono::nanoseconds(info.retry_delay().nanos());
+  }
+  return std::nullopt;
 }
 
 int excess(int size, size_t size_max) { return static_cast<size_t>(size) > size_max ? size - static_cast<int>(size_max) : 0; }
@@ -75,7 +91,9 @@ SpanExporter::Send SpanExporter::to_collector(asio::io_context& home, const base
       CallOptions call;
       call.deadline = clock.now() + collector.timeout;
       call.metadata = collector.headers;
-      channel->unary(kExportPath, std::move(*bytes), std::move(call), done);
+      const auto details = call.status_details = std::make_shared<std::string>();
+      channel->unary(kExportPath, std::move(*bytes), std::move(call),
+                     [details, done](Result<std::string> result) { done(std::move(result), retry_delay_in(*details)); });
     });
   };
 }
@@ -132,10 +150,10 @@ void SpanExporter::send_next() {
 
 void SpanExporter::send_batch() {
   sending_ = true;
-  send_(batch_, lifetime_.guard([this](const Result<std::string>& result) { on_response(result); }));
+  send_(batch_, lifetime_.guard([this](const Result<std::string>& result, RetryDelay delay) { on_response(result, delay); }));
 }
 
-void SpanExporter::on_response(const Result<std::string>& result) {
+void SpanExporter::on_response(const Result<std::string>& result, RetryDelay delay) {
   sending_ = false;
   if (state_ == State::kStopped) return;
   if (result.ok()) {
@@ -148,11 +166,12 @@ void SpanExporter::on_response(const Result<std::string>& result) {
     if (rejected > 0) drop(rejected, Status(Code::kInvalidArgument, response.partial_success().error_message()));
   } else {
     const base::Duration since = loop_.clock().now() - batch_started_at_;
-    if (is_retryable(result.status()) && state_ == State::kRunning && since + retry_after_ <= kRetryWindow) {
+    const base::Duration pause = std::max(retry_after_, delay.value_or(retry_after_));
+    if (is_retryable(result.status(), delay.has_value()) && state_ == State::kRunning && since + pause <= kRetryWindow) {
       if (!std::exchange(outage_logged_, true)) {
         base::log::warn("trace collector is unreachable; retrying", {{"error", result.status()}, base::log::shown()});
       }
-      timer_ = loop_.after(retry_after_, [this] {
+      timer_ = loop_.after(pause, [this] {
         timer_ = base::kNoTimer;
         send_batch();
       });

@@ -7,6 +7,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -46,7 +47,8 @@ class SpanExporter {
   static constexpr base::Duration kDropLogInterval = std::chrono::minutes(1);
 
   using Batch = std::shared_ptr<const otlp::ExportRequest>;
-  using Done = std::function<void(base::Result<std::string> result)>;
+  using RetryDelay = std::optional<base::Duration>;  // for which the collector has asked
+  using Done = std::function<void(base::Result<std::string> result, RetryDelay delay)>;
   // Calls `done` once, asynchronously, with the collector's response.
   using Send = std::function<void(Batch batch, Done done)>;
   // Sends over gRPC. `encoder` is the worker that encodes the batches.
@@ -73,7 +75,7 @@ class SpanExporter {
   void arm_batch_timer();
   void send_next();
   void send_batch();
-  void on_response(const base::Result<std::string>& result);
+  void on_response(const base::Result<std::string>& result, RetryDelay delay);
   void drop(size_t spans, const base::Status& why);
   void finish_stop();
 

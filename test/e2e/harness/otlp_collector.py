@@ -3,6 +3,7 @@
     with Collector() as collector: ... collector.address, collector.wait_for("put"), collector.mode = "reject"
 """
 
+import base64
 import gzip
 import socket
 import struct
@@ -27,7 +28,9 @@ from harness.raw_grpc import (
 
 WINDOW = 1 << 24
 # mode: the grpc-status of every response; "silent": no response
-GRPC_STATUS = {"accept": b"0", "unavailable": b"14", "reject": b"3"}
+GRPC_STATUS = {"accept": b"0", "unavailable": b"14", "reject": b"3", "throttle": b"8"}
+# A google.rpc.Status with a RetryInfo of one second.
+RETRY_INFO = b"\x1a\x30\x0a\x28type.googleapis.com/google.rpc.RetryInfo\x12\x04\x0a\x02\x08\x01"
 KINDS = {1: "internal", 2: "server", 3: "client"}
 
 
@@ -130,14 +133,18 @@ class Collector:
     def answer(self, connection, number, request):
         with self.changed:
             self.requests += 1
-            if self.mode == "accept":
+            mode = self.mode
+            if mode == "accept":
                 self.spans += spans_of(request)
             self.changed.notify_all()
-        if self.mode == "silent":
+        if mode == "silent":
             return
         begin = b"\x88" + literal(b"content-type", b"application/grpc")
+        end = literal(b"grpc-status", GRPC_STATUS[mode])
+        if mode == "throttle":
+            end += literal(b"grpc-status-details-bin", base64.b64encode(RETRY_INFO).rstrip(b"="))
         connection.sendall(frame(HEADERS, END_HEADERS, number, begin) + frame(DATA, 0, number, grpc(b"")) +
-                           frame(HEADERS, END_HEADERS | END_STREAM, number, literal(b"grpc-status", GRPC_STATUS[self.mode])))
+                           frame(HEADERS, END_HEADERS | END_STREAM, number, end))
 
     def wait_for(self, *names, seconds=30):
         """Waits for a span of each name; returns all spans so far."""

@@ -30,11 +30,11 @@ struct TracerFixture {
                                             waiting.push_back(done);
                                           });
   }
-  void answer(const Result<std::string>& answer) {
+  void answer(const Result<std::string>& answer, SpanExporter::RetryDelay delay = std::nullopt) {
     REQUIRE(!waiting.empty());
     const SpanExporter::Done done = waiting.front();
     waiting.erase(waiting.begin());
-    done(answer);
+    done(answer, delay);
   }
   int spans(size_t batch) const { return batches.at(batch)->resource_spans(0).scope_spans(0).spans_size(); }
   bool counted(const std::string& what, int count) {
@@ -45,6 +45,20 @@ struct TracerFixture {
 
 void add(SpanExporter& exporter, size_t count) {
   for (size_t i = 0; i < count; ++i) exporter.add("test", otlp::Span());
+}
+
+TEST_CASE("span exporter: an exhausted collector gets the batch again only if it names a delay, and not earlier") {
+  TracerFixture fixture;
+  const auto exporter = fixture.exporter();
+  const base::Status exhausted(base::Code::kResourceExhausted, "busy");
+  add(*exporter, kDefaultLimits.batch_max);
+  fixture.answer(exhausted, 20s);
+  fixture.loop.run_for(19s);
+  CHECK(fixture.batches.size() == 1);
+  fixture.loop.run_for(2s);
+  CHECK(fixture.batches.size() == 2);
+  fixture.answer(exhausted);
+  CHECK(fixture.counted("dropped", kDefaultLimits.batch_max));
 }
 
 TEST_CASE("span exporter: a batch is sent when full or after five seconds; a full queue drops spans") {
