@@ -56,6 +56,9 @@ TEST_CASE("bytes: base64 of every length comes back, and damage is refused") {
   CHECK(base::base64_decode("__-_") == base::base64_decode("//+/"));
   CHECK_FALSE(base::base64_decode("Zm9v*").has_value());
   CHECK_FALSE(base::base64_decode("Z").has_value());
+  for (const char* text : {"Zm9v ", "Zm 9v", "Zm9vMQ\n", "Zm9vMQ..", "Zm9vMQ===", "Zm9vMQ====", "Zg==Zg==", "  "}) {
+    CHECK_MESSAGE(!base::base64_decode(text).has_value(), text);
+  }
 }
 
 TEST_CASE("crc32c: known answers, both implementations, split anywhere") {
