@@ -80,9 +80,6 @@ class YamlReader {
   YamlReader(std::string_view text, bool is_strict) : text_(text), is_strict_(is_strict) {
     VERIFY(yaml_parser_initialize(&parser_) != 0);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()), text.size());
-    // An editor may omit the UTF-16 byte order mark. Valid YAML has no zero in its first two bytes.
-    if (text.size() >= 2 && text[0] != '\0' && text[1] == '\0') yaml_parser_set_encoding(&parser_, YAML_UTF16LE_ENCODING);
-    if (text.size() >= 2 && text[0] == '\0' && text[1] != '\0') yaml_parser_set_encoding(&parser_, YAML_UTF16BE_ENCODING);
   }
   YamlReader(const YamlReader&) = delete;
   YamlReader& operator=(const YamlReader&) = delete;
@@ -231,7 +228,7 @@ class YamlReader {
       const auto ends = [&](char c) { return static_cast<size_t>(std::count(before.begin(), before.end(), c)); };
       const size_t line = 1 + std::max(ends('\n'), ends('\r'));
       const bool is_encoding_error = problem.find("UTF-8") != std::string::npos;
-      return invalid_line(line, problem + (is_encoding_error ? " (the file must be in UTF-8 or UTF-16)" : ""));
+      return invalid_line(line, problem + (is_encoding_error ? " (the file must be in UTF-8)" : ""));
     }
     std::string hint;
     const std::string_view context = parser_.context == nullptr ? "" : parser_.context;

@@ -29,7 +29,8 @@ struct YamlValue {
   std::string_view kind_name() const;
 };
 
-// The first document of `text`, in UTF-8 or UTF-16. kInvalidArgument: `yaml: line 3: could not find expected ':'`.
+// The first document of `text`, in UTF-8, or in UTF-16 with a byte order mark.
+// kInvalidArgument: `yaml: line 3: could not find expected ':'`.
 // `is_strict`: a duplicate key is an error, and so is a second document.
 base::Result<YamlValue::Shared> read_yaml(std::string_view text, bool is_strict = false);
 

@@ -13,6 +13,7 @@
 #include "base/text/quote.h"
 #include "base/text/take.h"
 #include "base/text/trimmed.h"
+#include "base/text/utf8.h"
 #include "base/verify.h"
 #include "net/tls/certificate.h"
 #include "net/tls/openssl_types.h"
@@ -202,14 +203,6 @@ std::string bytes_of(const ASN1_INTEGER* serial) {
   return out;
 }
 
-// Removes a certificate in DER from the front, if there is one.
-bool skip_certificate(std::string_view& der) {
-  const auto *const begin = reinterpret_cast<const unsigned char*>(der.data()), *at = begin;
-  if (Certificate(d2i_X509(nullptr, &at, static_cast<long>(der.size()))) == nullptr) return false;
-  der.remove_prefix(static_cast<size_t>(at - begin));
-  return true;
-}
-
 // Also true for a line that is cut off inside the boundary.
 bool begins_block(std::string_view line, std::string_view boundary) {
   return line.find(boundary) != line.npos || (line.starts_with("-----B") && boundary.starts_with(line));
@@ -221,25 +214,15 @@ bool is_base64_line(std::string_view line) {
          std::ranges::all_of(line, [](unsigned char c) { return absl::ascii_isalnum(c) || c == '+' || c == '/' || c == '='; });
 }
 
-// Whether a line is the start of a list in DER: the tag of a long sequence. In Shift JIS those bytes are a zero and a letter,
-// but a line of text has an end and no control characters.
-bool begins_der(std::string_view line, bool has_end) {
-  const auto is_binary = [](unsigned char c) { return c < ' ' && c != '\t'; };
-  const bool has_tag = line.starts_with("\x30\x81") || line.starts_with("\x30\x82") || line.starts_with("\x30\x83");
-  return has_tag && (!has_end || std::ranges::any_of(line, is_binary));
-}
-
 // Whether the text begins or ends more lists than the `whole` ones, or ends inside a certificate, behind which lists may have
 // been. An END line without data before it ends nothing.
 bool has_lost_lists(std::string_view text, size_t whole) {
-  if (text.find(char{V_ASN1_OBJECT}) != text.npos) return true;  // Every list in DER has this tag in its first 20 bytes.
   size_t begun = 0, ended = 0;
   bool is_in_certificate = false, has_data = false;
   for (; !text.empty(); base::take_prefix(text, "\n")) {
     std::string_view line = base::take_until(text, "\n");
     line = line.substr(0, line.find_last_not_of(" \t\r") + 1);
     if (line.starts_with('#')) continue;
-    if (begins_der(line, /*has_end=*/!text.empty())) return true;
     if (begins_block(line, "-----BEGIN X509 CRL")) ++begun;
     if (has_data && line.find("-----END X509 CRL") != line.npos) ++ended;
     has_data = (has_data || is_base64_line(line)) && line.find("-----END ") == line.npos;
@@ -261,28 +244,27 @@ Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl
   const auto take_list = [&lists](std::string_view& der) {
     const auto *const begin = reinterpret_cast<const unsigned char*>(der.data()), *at = begin;
     RevocationList list(d2i_X509_CRL(nullptr, &at, static_cast<long>(der.size())));
+    ERR_clear_error();
     if (list == nullptr) return false;
     lists.push_back(std::move(list));
     der.remove_prefix(static_cast<size_t>(at - begin));
     return true;
   };
-  std::string text;  // all that is not DER, which may begin at any line
-  for (std::string_view rest = *bytes; !rest.empty(); ERR_clear_error()) {
-    if (take_list(rest) || skip_certificate(rest)) continue;
-    text += base::take_until(rest, "\n");
-    if (base::take_prefix(rest, "\n")) text += '\n';
+  const Status unknown_format = unusable("x509: malformed crl (" + crl_file + "): it must be one list in DER, or PEM in UTF-8");
+  if (std::string_view rest = *bytes; take_list(rest)) {
+    // A further list that is ignored would undo its revocations.
+    if (rest.find_first_not_of(std::string_view(" \t\r\n\0", 5)) != rest.npos) return unknown_format;
+    return lists;
   }
-  text = base::decode_key_text(text);
+  std::string text = base::decode_key_text(*bytes);
+  if (!base::valid_utf8(text)) return unknown_format;
   std::erase(text, '\0');  // the terminator of a C string
-  const size_t in_der = lists.size();
   for (const PemBlock& block : pem_blocks(text)) {
     std::string_view der = block.bytes;
     if (block.label == "X509 CRL") take_list(der);
   }
   // A list that is skipped would undo its revocations.
-  const bool is_whole = !has_lost_lists(text, lists.size() - in_der);
-  ERR_clear_error();
-  if (lists.empty() || !is_whole) return unusable("x509: malformed crl (" + crl_file + ")");
+  if (lists.empty() || has_lost_lists(text, lists.size())) return unusable("x509: malformed crl (" + crl_file + ")");
   return lists;
 }
 

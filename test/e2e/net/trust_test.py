@@ -103,12 +103,12 @@ class Trust(unittest.TestCase):
         self.assertEqual(admits(self.member(self.both, lists), self.server, first, second), [False, False, True])
 
     @harness.only_ours("A revocation file")
-    def test_a_list_counts_for_its_own_ca_in_any_order_and_encoding(self):
+    def test_a_list_counts_for_its_own_ca_in_any_order(self):
         innocent, revoked = (self.middle.sign(name, name) for name in ("innocent", "revoked"))
         of_root, of_middle = self.root.revoke(self.root.intermediate("twin", serial=7001).file), self.middle.revoke(revoked[0])
         self.middle.serial = 7000
         namesake = self.middle.sign("namesake", "namesake")
-        for files in (f"{of_root}.pem", f"{of_middle}.pem"), (of_root, of_middle), (of_middle, f"{of_root}.pem"):
+        for files in (f"{of_root}.pem", f"{of_middle}.pem"), (f"{of_middle}.pem", f"{of_root}.pem"):
             member = self.member(self.both, self.join("lists", *files))
             self.assertEqual(admits(member, innocent, namesake, revoked), [True, True, False], files)
 
@@ -133,8 +133,7 @@ class Trust(unittest.TestCase):
         der = self.middle.revoke(leaf[0])
         pem = Path(f"{der}.pem")
         (self.folder / "heading").write_text("------Backend CA------\r\n")
-        openssl("x509", "-in", self.middle.file, "-outform", "DER", "-out", self.folder / "middle.der")
-        for files in ("heading", pem), (pem, "middle.crt"), (der, "middle.der"), (der, "middle.crt"), ("middle.der", der):
+        for files in ("heading", pem), (pem, "middle.crt"):
             member = self.member(self.both, self.join("lists", *(self.folder / file for file in files)))
             self.assertEqual(admits(member, leaf, self.server), [False, True], files)
 
@@ -145,8 +144,7 @@ class Trust(unittest.TestCase):
         rows = {"an old list, commented out": b"#" + pem.replace(b"\n", b"\n#") + b"\n" + pem,
                 "an indented certificate": pem + b"  " + certificate.replace(b"\n", b"\n  "),
                 "no line end between certificates": pem + certificate.rstrip() + certificate,
-                "a certificate in DER": pem + ssl.PEM_cert_to_DER_cert(certificate.decode()),
-                "comments in Shift JIS": "# 10か月\n30まで\n0、0から10\n".encode("shift_jis") + pem,
+                "comments in Japanese": "# 10か月\n30まで\n".encode() + pem,
                 "a doubled END line": pem + b"-----END X509 CRL-----\n",
                 "a doubled END line behind a note": pem + b"the old end:\n-----END X509 CRL-----\n" + certificate,
                 "a C string": pem.rstrip() + b"\0"}
@@ -154,6 +152,15 @@ class Trust(unittest.TestCase):
             with self.subTest(name):
                 (self.folder / "lists").write_bytes(content)
                 self.assertEqual(admits(self.member(self.both, self.folder / "lists"), leaf, self.server), [False, True])
+
+    @harness.only_ours("A revocation file")
+    def test_other_formats_are_refused_with_the_remedy(self):
+        der = Path(self.middle.revoke())
+        one, pem = der.read_bytes(), Path(f"{der}.pem").read_bytes()
+        for content in one + one, one + pem, pem + one, "# 10か月\n".encode("shift_jis") + pem:
+            (self.folder / "lists").write_bytes(content)
+            with self.assertRaisesRegex(AssertionError, "one list in DER, or PEM in UTF-8"):
+                self.member(self.both, self.folder / "lists")
 
     def test_the_qualifiers_of_a_policy_are_not_read(self):
         rows = {"a notice that openssl writes for BMP:Legal":

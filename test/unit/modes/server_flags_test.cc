@@ -397,7 +397,7 @@ TEST_CASE("configuration file: lines that are no lines of their own are never pa
         Row{"name: a\ndata-dir: d\nquota-backend-bytes:8589934592", start + "3: could not find expected ':'"},
         Row{"name: a\n quota-backend-bytes:8589934592\ndata-dir: d\n",
             "yaml: line 1: the text that begins here goes on to line 2 and takes in the key \"quota-backend-bytes\""},
-        Row{"a: 1\nname: M\xfcnchen\n", start + "2: invalid leading UTF-8 octet (the file must be in UTF-8 or UTF-16)"},
+        Row{"a: 1\nname: M\xfcnchen\n", start + "2: invalid leading UTF-8 octet (the file must be in UTF-8)"},
         Row{"a: 1\rb: 2\rname: M\xfcnchen\r", start + "3: "}, Row{"name: a\n\tdata-dir: d\n", start + "2: "},
         Row{"a: *b", start + "1: unknown anchor 'b' referenced"},
         Row{"a: &b [*b]", start + "1: anchor 'b' value contains itself"},
@@ -430,7 +430,7 @@ TEST_CASE("configuration file: as editors and people save it") {
   };
   for (const std::string& saved : std::vector<std::string>{
            text, "\xef\xbb\xbf" + text, ends("\r\n"), ends("\r"), utf16(false, true), utf16(true, true),
-                                   utf16(false, false), utf16(true, false), "%YAML 1.1\n---\n" + text + "...\n",
+                                   "%YAML 1.1\n---\n" + text + "...\n",
                                    "{\"name\":\"m\xc3\xbc\",\t\"snapshot-count\":7}", "---\n" + text + "---\nname: other\n"}) {
     CAPTURE(saved);
     const CommandLine line = read_text(saved);
@@ -438,6 +438,7 @@ TEST_CASE("configuration file: as editors and people save it") {
     CHECK(line.config.name == "m\xc3\xbc");
     CHECK(line.config.snapshot_count == 7);
   }
+  CHECK(read_text(utf16(false, false)).outcome != Outcome::kRun);
 }
 
 TEST_CASE("configuration file: merge keys, anchors and doubles count as for Go's reader") {
