@@ -95,6 +95,7 @@ struct Store::User {
   bool root = false;
   KeyRanges reads, writes;
   uint64_t built_at = 0, checked_at = 0;
+  uint64_t permissions_version = 0;
 };
 
 struct Store::Role {
@@ -258,6 +259,7 @@ void Store::refresh(User& user) const {
   user.reads = KeyRanges(user.granted(*this, Right::kRead));
   user.writes = KeyRanges(user.granted(*this, Right::kWrite));
   user.built_at = state_->changes_ + 1;
+  user.permissions_version = ++last_permissions_version_;
 }
 
 std::vector<KeyRange> Store::User::granted(const Store& store, Right right) const {
@@ -285,6 +287,13 @@ Status Store::check_keys(const Identity& caller, Right right, const KeyRange& ra
   const bool permitted = is_backward(range) ? contains_backward(user->granted(*this, right), range)
                                             : (right == Right::kRead ? user->reads : user->writes).contains(range);
   return permitted ? Status() : errors::denied();
+}
+
+uint64_t Store::permissions_version(std::string_view name) const {
+  User* user = find_user(name);
+  if (user == nullptr) return ++last_permissions_version_;
+  refresh(*user);
+  return std::max(user->permissions_version, enabled_version_);
 }
 
 base::Result<std::optional<KeyRanges::Part>> Store::readable_from(const Identity& caller, std::string_view key) const {
@@ -401,6 +410,7 @@ Result<std::string> Store::enable() {
   if (root == nullptr) return errors::root_user_missing();
   if (!has_role(root->row, kRoot)) return errors::root_role_missing();
   storage::put_row(backend_, Bucket::kAuth, kEnabledKey, kOn);
+  enabled_version_ = ++last_permissions_version_;
   state_->enabled_ = true;
   base::log::info("enabled authentication");
   return std::string();

@@ -80,6 +80,8 @@ class Store {
   base::Status check_login(const Identity& caller) const;
   // Checks a key permission exactly as apply does. About 0.3 us; O(permissions) once after the user's roles change.
   base::Status check_keys(const Identity& caller, Right right, const KeyRange& range) const;
+  // Differs from an earlier result if the user's key permissions may have changed since, or auth was off in between. Never 0.
+  uint64_t permissions_version(std::string_view user) const;
   // The first contiguous range at or after `key` that `caller` may read; nullopt: none. Views are valid until the next change.
   base::Result<std::optional<KeyRanges::Part>> readable_from(const Identity& caller, std::string_view key) const;
 
@@ -143,6 +145,8 @@ class Store {
   storage::Backend& backend_;
   const HashPassword hash_password_;
   std::unique_ptr<Image> state_;
+  mutable uint64_t last_permissions_version_ = 1;
+  uint64_t enabled_version_ = 1;  // the permissions version that `auth enable` has given to all users
   uint64_t users_version_ = 1, credentials_version_ = 1;
   // Caches the latest lookup, because consecutive checks are usually for the same user.
   mutable std::string last_user_name_;

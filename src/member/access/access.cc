@@ -236,6 +236,14 @@ void Access::token_for_members(const Caller& caller, std::function<void(const ba
 
 // --- open streams ---
 
+bool Access::keeps_read_rights(Caller& caller, uint64_t* version) {
+  const uint64_t before = std::exchange(*version, 0);
+  if (!enabled()) return true;
+  if (!check_login(caller).ok()) return false;
+  *version = store_.permissions_version(caller.who.user);
+  return *version == before || has_right_on_all_keys(caller.who, Right::kRead);
+}
+
 Access::Subscription Access::on_change(Recheck recheck) {
   rechecks_.emplace(++last_recheck_id_, std::move(recheck));
   return Subscription(*this, last_recheck_id_);
@@ -286,7 +294,10 @@ Outcome Access::apply(base::Index index, const wire::InternalRequest& request) {
   }
   if (enabled() && !was_enabled) tokens_.on_enable(index);
   if (!enabled() && was_enabled) tokens_.on_disable();
-  if (enabled() != was_enabled || store_.revision() != revision) schedule_rechecks();
+  // A grant of a permission is not among these, because it may replace a wider one.
+  const bool only_adds =
+      request.op == Op::kAuthUserAdd || request.op == Op::kAuthRoleAdd || request.op == Op::kAuthUserGrantRole;
+  if (enabled() != was_enabled || (store_.revision() != revision && !only_adds)) schedule_rechecks();
   return {Status(), parts_.current_revision(), std::move(*answer)};
 }
 

@@ -107,6 +107,9 @@ class Access {
 
   // Changes whenever a permission may have been revoked.
   uint64_t changes() const { return changes_; }
+  // Whether the caller may still read whatever it was allowed to since `*version` was set by this function; initially 0. Much
+  // cheaper than checking many ranges again.
+  bool keeps_read_rights(Caller& caller, uint64_t* version);
   // on_change() runs its callback soon after each such change, while the returned handle lives. The callback returns how many
   // checks it made.
   using Recheck = std::function<size_t()>;

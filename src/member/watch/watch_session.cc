@@ -107,6 +107,7 @@ WatchSession::WatchSession(Parts parts, std::shared_ptr<rpc::ServerStream> strea
       permissions_checked_at_(parts_.access.changes()),
       watch_stream_(parts_.watchers.hub().open(*this)) {
   number_ = parts_.watchers.add(this);
+  (void)parts_.access.keeps_read_rights(caller_, &rights_version_);
   on_change_ = parts_.access.on_change([this] { return check_permissions(); });
 }
 
@@ -243,6 +244,7 @@ bool WatchSession::full() const {
 size_t WatchSession::check_permissions() {
   if (watch_stream_ == nullptr) return 0;
   permissions_checked_at_ = parts_.access.changes();
+  if (parts_.access.keeps_read_rights(caller_, &rights_version_) && denied_.empty()) return 0;
   struct Ended {
     int64_t id;
     Status why;

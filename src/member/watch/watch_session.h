@@ -90,6 +90,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   const std::shared_ptr<rpc::ServerStream> stream_;
   Caller caller_;
   uint64_t permissions_checked_at_ = 0;  // Access::changes() at the last check
+  uint64_t rights_version_ = 0;          // for Access::keeps_read_rights()
   Access::Subscription on_change_;
   std::vector<int64_t> denied_;      // watchers that missed an event; cancelled even if permission returns
   mvcc::WatchStream* watch_stream_;  // null: closed
