@@ -122,6 +122,11 @@ asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> st
     Result<std::optional<std::string>> message = co_await stream->read();
     status = message.status();
     if (!status.ok() || !message->has_value()) break;
+    bytes_ += (**message).size();
+    if (is_over_limit()) {
+      status = Status(Code::kResourceExhausted, "the watches have received too much");
+      break;
+    }
     response.set_fragment(false);
     if (!response.MergeFromString(**message)) {
       status = Status(Code::kInternal, "grpc: failed to unmarshal the received message");

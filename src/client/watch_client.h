@@ -55,6 +55,9 @@ class WatchClient {
   // With kNotify the handler also gets the `created` response, at first and after every reconnect.
   enum class OnCreate { kSilent, kNotify };
   void watch(etcdserverpb::WatchCreateRequest request, Handler handler, OnCreate on_create = OnCreate::kSilent);
+  // Once the responses exceed `bytes` in total, all watches end. Only watches with `fragment` keep within that.
+  void limit_bytes(size_t bytes) { bytes_max_ = bytes; }
+  bool is_over_limit() const { return bytes_ > bytes_max_; }
   // Asks the server to tell all watches how far they are. Returns when the request is on its way; opens the stream if needed.
   asio::awaitable<void> request_progress();
 
@@ -77,6 +80,7 @@ class WatchClient {
   Client& client_;
   asio::io_context& loop_;
   const OnNoLeader on_no_leader_;
+  size_t bytes_ = 0, bytes_max_ = SIZE_MAX;
   bool running_ = false;
   base::Duration pause_{0};                           // before the latest stream; 0 once that has worked
   std::deque<std::shared_ptr<Watch>> waiting_;        // to be created; the first one's request is under way

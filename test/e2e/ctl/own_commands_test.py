@@ -250,6 +250,20 @@ class OwnCommands(unittest.TestCase):
         self.assertEqual((compacted.returncode, compacted.stderr.splitlines()[-1]),
                          (1, "Error: etcdserver: mvcc: required revision has been compacted"))
 
+    def test_diff_of_more_changes_than_it_collects(self):
+        with harness.Member(*FAST) as member:
+            def write(values):
+                member.ctl("import", stdin="".join(json.dumps({"key": k, "value": v}) + "\n" for k, v in values.items()))
+                return member.status()["header"]["revision"]
+            old = {f"k/{number:03}": f"{number}" * 20_000 for number in range(0, 300, 2)}
+            new = {f"k/{number:03}": f"{number + number % 4}" * 20_000 for number in range(0, 310, 3)}
+            first = write(old | {"l": "outside"})
+            member.ctl("del", "", "--prefix")
+            write(new)
+            shown = [json.loads(line) for line in member.ctl("diff", first, "k/", "-w", "json").stdout.splitlines()]
+            self.assertTrue([(line["key"], line.get("before"), line.get("after")) for line in shown] ==
+                            [(key, old.get(key), new.get(key)) for key in sorted(old | new) if old.get(key) != new.get(key)])
+
     def test_diff_of_what_a_user_may_read(self):
         with harness.Member("--bcrypt-cost=4", *FAST) as member:
             member.ctl("put", "/app/x", "1")

@@ -1,4 +1,4 @@
-// history and diff: both read the events that have not been compacted.
+// history and diff: both show the changes that have not been compacted, in constant memory.
 #include <map>
 #include <ostream>
 
@@ -6,6 +6,7 @@
 #include "client/key_requests.h"
 #include "modes/ctl/browse/folder_walk.h"
 #include "modes/ctl/browse/key_events.h"
+#include "modes/ctl/key_pages.h"
 #include "modes/ctl/own_commands.h"
 #include "modes/ctl/print/changes.h"
 #include "modes/ctl/print/readable.h"
@@ -29,12 +30,8 @@ constexpr const char* kDiffDetails =
     R"(Shows how the keys of a revision differ from those of a later one (0 or none: now): + is new, ~ changed, - gone.
 With two arguments the second is a revision if it is a number.)";
 
-constexpr int kWatchTimeoutFactor = 6;        // command timeouts allowed for the server to find the first change
-constexpr size_t kChangesBytesMax = 1 << 30;  // changes are collected before they are shown
-
-Status too_many_changes() {
-  return Status(Code::kResourceExhausted, "too many changes to show at once: name a prefix or fewer revisions");
-}
+constexpr int kWatchTimeoutFactor = 6;      // command timeouts allowed for the server to find the first change
+constexpr size_t kEventBytesMax = 8 << 20;  // that diff collects
 
 Exit open_history(const Invocation& invocation, Setup& setup, Connection& connection) {
   return open_session(invocation, setup, connection, {Format::kSimple, Format::kJson});
@@ -51,41 +48,40 @@ Status get_at_revision(const RangeReader& read_range, const std::string& key, in
 
 // --- history ---
 
-struct History {
-  std::optional<KeyValue> oldest;  // the version that survived the last compaction
-  std::vector<Event> events;
-};
-
+// Calls `visit` for the version that survived the last compaction, and for each later event.
 Status read_history(Connection& connection, base::Duration timeout, const RangeReader& read_range, const std::string& key,
-                    History& history) {
+                    const std::function<void(const Event&)>& visit) {
   etcdserverpb::RangeResponse current;
   Status status = get_at_revision(read_range, key, 0, current);
   if (!status.ok()) return status;
   int64_t from = 1;
   for (;;) {
     const auto events = new KeyEvents(connection, timeout);  // never freed; see key_events.h
-    size_t bytes = 0;
-    history = History();
+    Event oldest;
     if (from > 1) {
       etcdserverpb::RangeResponse at_compaction;
       status = get_at_revision(read_range, key, from, at_compaction);
       if (status.ok() && !at_compaction.kvs().empty() && at_compaction.kvs(0).mod_revision() < from)
-        history.oldest = at_compaction.kvs(0);
+        *oldest.mutable_kv() = at_compaction.kvs(0);
     }
     if (!status.ok() && status.code() != Code::kOutOfRange) return status;
+    bool has_begun = false;
+    const auto begin = [&] {
+      if (!std::exchange(has_begun, true) && oldest.has_kv()) visit(oldest);
+    };
     // If that revision has been compacted too, the watch fails and reports the new limit.
     const Status read = events->read(key, "", from, current.header().revision(), [&](const Event& event) {
-      bytes += event.ByteSizeLong();
-      if (bytes > kChangesBytesMax) return too_many_changes();
-      history.events.push_back(event);
+      begin();
+      visit(event);
       return Status();
     });
-    if (read.code() != Code::kOutOfRange || events->compacted() <= from) return read.ok() ? status : read;
+    if (read.ok() && status.ok()) begin();
+    if (read.code() != Code::kOutOfRange || events->compacted() <= from || has_begun) return read.ok() ? status : read;
     from = events->compacted();
   }
 }
 
-void print_event(const Event& event, const std::string*& before, bool is_json, bool colours, std::ostream& out) {
+void print_event(const Event& event, std::optional<std::string>& before, bool is_json, bool colours, std::ostream& out) {
   const KeyValue& pair = event.kv();
   const bool deleted = event.type() == Event::DELETE;
   if (is_json) {
@@ -96,9 +92,9 @@ void print_event(const Event& event, const std::string*& before, bool is_json, b
   } else {
     const std::string title = "revision " + std::to_string(pair.mod_revision()) +
                               (deleted ? ", deleted" : ", version " + std::to_string(pair.version()));
-    out << change_text(title, before, deleted ? nullptr : &pair.value(), colours);
+    out << change_text(title, before ? &*before : nullptr, deleted ? nullptr : &pair.value(), colours);
   }
-  before = deleted ? nullptr : &pair.value();
+  before = deleted ? std::nullopt : std::optional(pair.value());
 }
 
 Exit run_history(const Invocation& invocation) {
@@ -107,19 +103,17 @@ Exit run_history(const Invocation& invocation) {
   Connection connection;
   if (Exit exit = open_history(invocation, setup, connection); exit.code != kExitOk) return exit;
   Terminal& terminal = invocation.terminal;
-  History history;
-  const Status status = read_history(connection, kWatchTimeoutFactor * setup.command_timeout, range_reader(connection, setup),
-                                     invocation.arguments[0], history);
-  if (!status.ok()) leave(invocation, failed(status));
   const bool is_json = setup.printer->format() == Format::kJson, colours = wants_colours(terminal);
-  const std::string* before = nullptr;
-  Event oldest;
-  if (history.oldest) {
-    *oldest.mutable_kv() = *history.oldest;
-    print_event(oldest, before, is_json, colours, terminal.out);
-  }
-  for (const Event& event : history.events) print_event(event, before, is_json, colours, terminal.out);
-  if (!history.oldest && history.events.empty()) terminal.err << "no change of this key is known\n";
+  std::optional<std::string> before;
+  bool has_events = false;
+  const auto print = [&](const Event& event) {
+    has_events = true;
+    print_event(event, before, is_json, colours, terminal.out);
+  };
+  const Status status = read_history(connection, kWatchTimeoutFactor * setup.command_timeout, range_reader(connection, setup),
+                                     invocation.arguments[0], print);
+  if (!status.ok()) leave(invocation, failed(status));
+  if (!has_events) terminal.err << "no change of this key is known\n";
   leave(invocation, Exit());
 }
 
@@ -152,8 +146,60 @@ Exit read_arguments(const std::vector<std::string>& arguments, DiffRange& range)
   return Exit();
 }
 
-Status read_changes(Connection& connection, base::Duration timeout, const RangeReader& read_range, DiffRange range,
-                    std::map<std::string, Change>& changes) {
+// A null value means that the key is absent.
+using VisitKey = std::function<void(const std::string& key, const std::string* before, const std::string* after)>;
+
+// Its cost depends only on the changes. kResourceExhausted: there are too many, and none was visited.
+Status compare_by_events(Connection& connection, base::Duration timeout, const DiffRange& range, const VisitKey& visit) {
+  etcdserverpb::RangeRequest keys;
+  set_prefix(range.prefix, keys);
+  std::map<std::string, Change> changes;
+  const auto events = new KeyEvents(connection, timeout);  // never freed; see key_events.h
+  events->limit_bytes(kEventBytesMax);
+  Status read = events->read(keys.key(), keys.range_end(), range.from + 1, range.to, [&](const Event& event) {
+    const auto [at, is_first] = changes.try_emplace(event.kv().key());
+    if (is_first && event.has_prev_kv()) at->second.before = event.prev_kv().value();
+    at->second.after.reset();
+    if (event.type() != Event::DELETE) at->second.after = event.kv().value();
+    return Status();
+  });
+  if (!read.ok()) return read;
+  for (const auto& [key, change] : changes) {
+    visit(key, change.before ? &*change.before : nullptr, change.after ? &*change.after : nullptr);
+  }
+  return {};
+}
+
+// Reads all keys of both revisions side by side.
+Status compare_by_pages(Connection& connection, base::Duration timeout, const DiffRange& range, const VisitKey& visit) {
+  struct Side {
+    KeyPages pages;
+    etcdserverpb::RangeResponse page = {};
+    int next = 0;
+
+    Status fill() {
+      if (next < page.kvs_size()) return {};
+      next = 0;
+      return pages.next(page);
+    }
+    const KeyValue* pair() const { return next < page.kvs_size() ? &page.kvs(next) : nullptr; }
+  };
+  Side before{KeyPages(connection, timeout, range.prefix, range.from)},
+      after{KeyPages(connection, timeout, range.prefix, range.to)};
+  for (;;) {
+    if (Status read = before.fill(); !read.ok()) return read;
+    if (Status read = after.fill(); !read.ok()) return read;
+    const KeyValue *old = before.pair(), *now = after.pair();
+    if (old == nullptr && now == nullptr) return {};
+    const int order = old == nullptr ? 1 : now == nullptr ? -1 : old->key().compare(now->key());
+    visit((order <= 0 ? old : now)->key(), order <= 0 ? &old->value() : nullptr, order >= 0 ? &now->value() : nullptr);
+    if (order <= 0) ++before.next;
+    if (order >= 0) ++after.next;
+  }
+}
+
+Status compare(Connection& connection, base::Duration timeout, const RangeReader& read_range, DiffRange range,
+               const VisitKey& visit) {
   // Any readable key serves to check that both revisions exist.
   const std::string key = range.prefix.empty() ? "a" : range.prefix;
   etcdserverpb::RangeResponse response;
@@ -162,19 +208,8 @@ Status read_changes(Connection& connection, base::Duration timeout, const RangeR
   if (!status.ok()) return status;
   if (range.to == 0) range.to = response.header().revision();
   if (range.to < range.from) return Status(Code::kInvalidArgument, "the second revision is older than the first");
-  etcdserverpb::RangeRequest keys;
-  set_prefix(range.prefix, keys);
-  size_t bytes = 0;
-  const auto events = new KeyEvents(connection, timeout);  // never freed; see key_events.h
-  return events->read(keys.key(), keys.range_end(), range.from + 1, range.to, [&](const Event& event) {
-    bytes += event.ByteSizeLong();
-    if (bytes > kChangesBytesMax) return too_many_changes();
-    const auto [at, is_first] = changes.try_emplace(event.kv().key());
-    if (is_first && event.has_prev_kv()) at->second.before = event.prev_kv().value();
-    at->second.after.reset();
-    if (event.type() != Event::DELETE) at->second.after = event.kv().value();
-    return Status();
-  });
+  const Status compared = compare_by_events(connection, timeout, range, visit);
+  return compared.code() == Code::kResourceExhausted ? compare_by_pages(connection, timeout, range, visit) : compared;
 }
 
 Exit run_diff(const Invocation& invocation) {
@@ -184,19 +219,15 @@ Exit run_diff(const Invocation& invocation) {
   Connection connection;
   if (Exit exit = open_history(invocation, setup, connection); exit.code != kExitOk) return exit;
   Terminal& terminal = invocation.terminal;
-  std::map<std::string, Change> changes;
-  const Status status =
-      read_changes(connection, kWatchTimeoutFactor * setup.command_timeout, range_reader(connection, setup), range, changes);
-  if (!status.ok()) leave(invocation, failed(status));
   const bool colours = wants_colours(terminal);
-  for (const auto& [key, change] : changes) {
-    if (change.before == change.after) continue;
-    const std::string* const before = change.before ? &*change.before : nullptr;
-    const std::string* const after = change.after ? &*change.after : nullptr;
+  const auto print = [&](const std::string& key, const std::string* before, const std::string* after) {
+    if (before == after || (before != nullptr && after != nullptr && *before == *after)) return;
     terminal.out << (setup.printer->format() == Format::kJson ? change_json(key, before, after)
                                                               : change_text(escape_name(key), before, after, colours));
-  }
-  leave(invocation, Exit());
+  };
+  const Status status =
+      compare(connection, kWatchTimeoutFactor * setup.command_timeout, range_reader(connection, setup), range, print);
+  leave(invocation, status.ok() ? Exit() : failed(status));
 }
 
 }  // namespace

@@ -25,6 +25,7 @@ Status KeyEvents::read(const std::string& key, const std::string& range_end, int
   request.set_range_end(range_end);
   request.set_start_revision(from);
   request.set_prev_kv(true);
+  request.set_fragment(true);
   watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return handle_update(std::move(update)); });
   net::spawn(connection_.loop.get_executor(), "progress", poll_progress());
   while (!ended_) {
@@ -46,7 +47,8 @@ asio::awaitable<void> KeyEvents::handle_update(std::optional<client::WatchUpdate
   const etcdserverpb::WatchResponse& response = update->response;
   if (response.canceled()) {
     compacted_ = response.compact_revision();
-    end(Status(compacted_ > 0 ? Code::kOutOfRange : Code::kCancelled, update->error));
+    const Code code = compacted_ > 0 ? Code::kOutOfRange : Code::kCancelled;
+    end(Status(watcher_.is_over_limit() ? Code::kResourceExhausted : code, update->error));
     co_return;
   }
   for (const mvccpb::Event& event : response.events()) {

@@ -22,6 +22,8 @@ class KeyEvents {
   // are gone. kDeadlineExceeded: the server went silent or never sends progress, like etcd's grpc-proxy.
   base::Status read(const std::string& key, const std::string& range_end, int64_t from, int64_t to,
                     std::function<base::Status(const mvccpb::Event&)> visit);
+  // Ends a read with kResourceExhausted, and stops its stream, once the events exceed `bytes`.
+  void limit_bytes(size_t bytes) { watcher_.limit_bytes(bytes); }
   // The oldest readable revision, or 0 if unknown.
   int64_t compacted() const { return compacted_; }
 
