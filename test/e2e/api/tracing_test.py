@@ -51,6 +51,14 @@ class Tracing(unittest.TestCase):
         self.assertEqual(spans[0].resource, {"service.name": "etcd", "service.instance.id": "one", "zone": "a b"})
         self.assertNotIn("the value", str([vars(span) for span in spans]))
 
+    def test_spans_are_sent_again_after_the_collector_has_asked_for_a_pause(self):
+        with Collector() as collector:
+            collector.mode = "throttle"
+            self.start(collector.address, OTEL_BSP_SCHEDULE_DELAY="10").ctl("put", "key", "value")
+            collector.wait_for_requests(1)
+            collector.mode = "accept"
+            collector.wait_for("put", "etcdserverpb.KV/Put")
+
     def test_standard_variables_set_tls_compression_and_limits(self):
         authority = certificates.Authority(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-otel-")))
         certificate, key = map(str, authority.sign("both", "both", "IP:127.0.0.1"))

@@ -159,8 +159,11 @@ class Trust(unittest.TestCase):
         one, pem = der.read_bytes(), Path(f"{der}.pem").read_bytes()
         for content in one + one, one + pem, pem + one, "# 10か月\n".encode("shift_jis") + pem:
             (self.folder / "lists").write_bytes(content)
-            with self.assertRaisesRegex(AssertionError, "one list in DER, or PEM in UTF-8"):
-                self.member(self.both, self.folder / "lists")
+            member = TlsMember(f"--cert-file={self.server[0]}", f"--key-file={self.server[1]}",
+                               f"--client-crl-file={self.folder / 'lists'}")
+            self.addCleanup(member.remove)
+            self.assertEqual(member.launch().wait(), 1)
+            self.assertIn("one list in DER, or PEM in UTF-8", member.log.text())
 
     def test_the_qualifiers_of_a_policy_are_not_read(self):
         rows = {"a notice that openssl writes for BMP:Legal":
