@@ -77,7 +77,7 @@ deb: deps  ## install dependencies, build, and make a Debian package of the prog
 	@$(DEPS) apt $(DEB_TOOLS)
 	@$(MAKE) --no-print-directory deb-package
 deb-package: all
-	@packaging/debian/deb $(OUT) $(PACKAGE_VERSION)
+	@packaging/debian/deb $(OUT) $(PACKAGE_VERSION) $(SOURCE_DATE_EPOCH)
 
 # The modules' archives are thin, and some of their objects have the same name. The allocator is the host's choice, so our
 # operators new and delete are made weak, and mimalloc is left out.
