@@ -138,6 +138,10 @@ dist-tarball: $(STATIC)
 	$(call begin,DIST,$(OUT)/etcd-v$(VERSION)-linux.tar.gz)
 	$(Q)packaging/release/dist $(OUT) $(PACKAGE_VERSION) $< $(SOURCE_DATE_EPOCH)
 
+# Each starts a make of its own in the same folder, so they run one after the other.
+dist: | $(filter deb,$(MAKECMDGOALS))
+release: | $(filter deb dist,$(MAKECMDGOALS))
+
 .PHONY: release test-release
 release: deps-static  ## the Debian package, the tarball, the chart package, two OCI image archives and an SBOM: build/release
 	@packaging/release/libraries outdated
