@@ -10,7 +10,7 @@
 #include "cluster/memory_plan.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
-#include "datadir/markers.h"
+#include "datadir/member_database.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"
 #include "datadir/small_files.h"
@@ -273,6 +273,7 @@ Result<DataDir> open_data_dir(const cluster::Config& config, io::Disk& disk, con
   if (!status.ok()) return status;
   warn_of_unknown_files(config, disk);
   const bool had_log = files.log.has_value();
+  if (had_log && files.store.kind == FoundStore::Kind::kOurs) make_room_for_start(config, disk);
   Result<DataDir> out = had_log ? reopen(config, disk, ask, files) : create_first_log(config, disk, ask);
   if (!out.ok()) return out;
   out->marks = std::move(files.marks);

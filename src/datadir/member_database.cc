@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "datadir/data_dir.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/snapshot_file.h"
@@ -82,6 +83,14 @@ bool release_export(const cluster::Config& config, io::Disk& disk) {
   if (releasable_export_bytes(config, disk) == 0 || !database.remove().ok()) return false;
   base::log::warn("deleted the database file, because the member needs its disk space", {{"path", database.path()}});
   return true;
+}
+
+void make_room_for_start(const cluster::Config& config, io::Disk& disk) {
+  const Result<uint64_t> room = disk.free_bytes(config.member_dir());
+  if (!room.ok() || *room >= store_reserve_bytes(0) + kExportMarginBytes) return;
+  // Any other file may be the only copy of its data, which settle() finds out later.
+  const Result<bool> is_export = storage::bolt::is_sealed(disk, config.paths().database());
+  if (is_export.ok() && *is_export) (void)release_export(config, disk);
 }
 
 Result<StoreHead> MemberDatabase::head() const {

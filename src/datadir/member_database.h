@@ -26,10 +26,14 @@ ExportMode export_mode(const cluster::Config& config);
 // it reads a few megabytes at most.
 base::Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const storage::Engine& store);
 
+// An automatic export goes when clients can write less than this.
+inline constexpr uint64_t kExportMarginBytes = 32u << 20;
 // The space that deleting an automatic export would free; 0 if it is not worth that.
 uint64_t releasable_export_bytes(const cluster::Config& config, io::Disk& disk);
 // Deletes such an export, because the member needs its room. Returns whether it has.
 bool release_export(const cluster::Config& config, io::Disk& disk);
+// Does so for a start on member/store, if a running member would at once.
+void make_room_for_start(const cluster::Config& config, io::Disk& disk);
 
 class MemberDatabase {
  public:

@@ -103,6 +103,19 @@ class Export(unittest.TestCase):
         (member.data_dir / "filler").unlink()
         self.assertIn(b"later-7", database_of(member.start()).read_bytes())
 
+    def test_it_gives_way_to_a_start_on_a_full_disk(self):
+        member = Member()
+        self.addCleanup(member.remove)
+        small_disk(self, member.data_dir, "400m")
+        member.start()
+        for number in range(50):
+            self.assertTrue(put(member, b"%d" % number, os.urandom(1_000_000)))
+        member.stop()
+        self.assertGreater(database_of(member).stat().st_size, 50_000_000)
+        (member.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(member.data_dir).free))
+        self.assertEqual(len(member.start().ctl("get", "", "--prefix", "--keys-only").stdout.split()), 50)
+        self.assertFalse(database_of(member).exists())
+
     def test_a_new_member_has_one_before_it_has_a_quorum(self):
         with Cluster(size=2) as cluster:
             for member in cluster.members:
