@@ -123,7 +123,8 @@ void MemberDatabase::settle(const storage::Engine& store, ExportMode mode, bool 
     // The next start would import a snapshot file again.
     if (mode == ExportMode::kOff || is_snapshot_file()) done = remove();
   } else if (is_own.ok() || is_snapshot_file() || storage::is_damage(head().status())) {
-    done = set_aside();
+    // A rotted export is of no use, and would keep values that a defragmentation has erased.
+    done = storage::bolt::check_seal(disk_, path_).code() == Code::kDataLoss ? remove() : set_aside();
   }
   if (!done.ok()) base::log::warn("cannot remove the database file", {{"path", path_}, {"error", done}});
 }

@@ -64,7 +64,9 @@ base::Status check_seal(io::Disk& disk, const std::string& path) {
     at += *read;
   }
   if (size > kSealOffset && crc == base::load_le32(&(**seal)[kSealCrcAt])) return {};
-  return {base::Code::kDataLoss, path + " does not match its checksum: it was damaged after a member had exported it"};
+  return {base::Code::kDataLoss, path +
+                                     " does not match its checksum: it was damaged after a member had exported it, "
+                                     "or Go etcd was killed in its first write to it and must start once more"};
 }
 
 }  // namespace storage::bolt

@@ -72,6 +72,14 @@ class Export(unittest.TestCase):
             self.assertEqual(contents(member.start()), {b"key": b"value"})
             self.assertEqual(utl("snapshot", "status", database_of(member)).returncode, 0)
 
+    def test_a_rotted_one_is_replaced_and_not_kept(self):
+        with Member() as member:
+            self.assertTrue(put(member, b"key", b"a secret value"))
+            member.stop()
+            overwrite(database_of(member).parent, b"a secret value", "db")
+            self.assertIn(b"a secret value", database_of(member.start()).read_bytes())
+            self.assertEqual(list(database_of(member).parent.glob("db.*")), [])
+
     def test_it_is_renewed_by_its_age_also_across_restarts(self):
         with Member() as member:
             self.assertTrue(put(member, b"key", b"young"))
