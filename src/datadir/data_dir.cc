@@ -10,6 +10,7 @@
 #include "cluster/memory_plan.h"
 #include "datadir/force_new_cluster.h"
 #include "datadir/found_store.h"
+#include "datadir/markers.h"
 #include "datadir/member_database.h"
 #include "datadir/member_log.h"
 #include "datadir/received_database.h"

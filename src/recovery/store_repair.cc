@@ -34,8 +34,6 @@ using base::Status;
 using base::Term;
 using Outcome = RepairResult::Outcome;
 
-constexpr const char* kExportSource = "member/snap/db";
-
 Status unusable_snapshot(std::string why) { return Status(Code::kFailedPrecondition, std::move(why)); }
 
 // nullopt: the log does not hold that entry.
@@ -89,9 +87,9 @@ class StoreReplacement {
     // The old store may have been a copy, or in dispute.
     if (done.ok()) done = reach(Stage::kHasReplacement, datadir::mark_store_as_copy(disk_, importing_));
     if (done.ok()) done = lock_old_store();
-    if (done.ok()) done = record(kExportSource);
+    if (done.ok()) done = record(datadir::kExportSource);
     if (done.ok()) done = put_in_place(datadir::NewStore::kImported);
-    if (done.ok()) finish(kExportSource, head->index);
+    if (done.ok()) finish(datadir::kExportSource, head->index);
     return done;
   }
 

@@ -19,6 +19,7 @@ inline constexpr base::Duration kRepairBackoffMax = std::chrono::minutes(10);
 // The source of a repair that replaced only files which the store makes up for: the saved index, a .snap file or the log.
 inline constexpr const char* kOwnStoreSource = "its own store";
 inline constexpr const char* kOwnLogSource = "its own log";
+inline constexpr const char* kExportSource = "member/snap/db";
 
 struct RepairRecord {
   int64_t unix_ms = 0;  // of its end

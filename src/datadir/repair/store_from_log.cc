@@ -12,11 +12,13 @@
 #include "datadir/found_store.h"
 #include "datadir/member_log.h"
 #include "datadir/proof/logged_puts.h"
+#include "datadir/repair/past_repairs.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/repair/store_finding.h"
 #include "io/bad_blocks.h"
 #include "io/disk_wrappers.h"
 #include "io/overlay_disk.h"
+#include "storage/bolt/database_engine.h"
 #include "storage/leveldb/leveldb_records.h"
 #include "storage/leveldb/value_files.h"
 #include "wire/codec.h"
@@ -86,12 +88,12 @@ class UnwrittenValues final : public io::ForwardingDisk {
 };
 
 struct Rewritten {
-  size_t count = 0;
+  size_t count = 0, count_from_log = 0;
   Status rest;  // why the rows that were looked at are not all sound now
 };
 
 Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
-                                  std::string_view first_row, uint64_t bytes_max) {
+                                  std::string_view first_row, uint64_t bytes_max, const std::string& exported = {}) {
   struct Damaged {
     std::string row;
     Status error;
@@ -99,7 +101,7 @@ Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk,
   std::multimap<std::string, Damaged, std::less<>> damaged;  // by key
   Rewritten result;
   const std::unique_ptr<storage::EngineIterator> row = store.iterate_outlines();
-  std::string value;
+  std::string value, first_damaged, last_damaged;
   uint64_t bytes = 0;
   for (row->seek(first_row.empty() ? std::string_view("\0", 1) : first_row); row->valid() && bytes < bytes_max; row->next()) {
     bytes += row->value_bytes();
@@ -107,6 +109,8 @@ Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk,
     if (read.ok()) continue;
     wire::KeyValue pair;
     if (damaged.size() < kRewrittenValuesMax && wire::parse(row->value(), pair)) {
+      last_damaged = row->key();
+      if (damaged.empty()) first_damaged = last_damaged;
       damaged.emplace(pair.key, Damaged{std::string(row->key()), {read.code(), cause_of(read), read.cause()}});
     } else {
       result.rest = read;
@@ -144,6 +148,17 @@ Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk,
     (void)storage::Wal::scan(disk, wal_dir, Index((*segments)[next].first_index),
                              {note_entry, [](const storage::WalSnapshot&) {}});
     while (next < segments->size() && (*segments)[next].first_index <= last.value()) ++next;
+  }
+  result.count_from_log = result.count;
+  if (!damaged.empty() && !exported.empty()) {
+    // The store's own checksum tells whether a value is the right one, so any file may offer it.
+    const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk, exported);
+    const std::unique_ptr<storage::EngineIterator> copy = file.ok() ? (*file)->iterate() : nullptr;
+    if (copy != nullptr) copy->seek(first_damaged);
+    for (; copy != nullptr && copy->valid() && copy->key() <= last_damaged && !damaged.empty(); copy->next()) {
+      wire::KeyValue pair;
+      if (wire::parse(copy->value(), pair)) on_put({.key = pair.key, .value = pair.value});
+    }
   }
   if (!write_error.ok()) base::log::warn("cannot write a damaged value again", {{"error", write_error}});
   if (!damaged.empty()) result.rest = damaged.begin()->second.error;
@@ -195,10 +210,12 @@ Status check_all_rows(const storage::Engine& store) {
   return row->status();
 }
 
-Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
-                              std::string_view first_row, uint64_t bytes_max) {
-  const Result<Rewritten> rewritten = rewrite_damaged(store, disk, wal_dir, first_row, bytes_max);
-  return rewritten.ok() ? Result<size_t>(rewritten->count) : rewritten.status();
+const char* rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, const cluster::Config& config,
+                           std::string_view first_row, uint64_t bytes_max) {
+  const Result<Rewritten> rewritten =
+      rewrite_damaged(store, disk, config.effective_wal_dir(), first_row, bytes_max, config.paths().database());
+  if (!rewritten.ok() || rewritten->count == 0) return nullptr;
+  return rewritten->count_from_log > 0 ? kOwnLogSource : kExportSource;
 }
 
 Result<RepairedStore> repair_store_in_place(const cluster::Config& config, io::Disk& disk) {

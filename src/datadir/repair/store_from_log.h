@@ -18,11 +18,11 @@ namespace datadir {
 // Reads every row with its value.
 base::Status check_all_rows(const storage::Engine& store);
 
-// Writes damaged long values again, for which a put in the log has the same key, size and checksum. Looks at the rows from
-// `first_row` on, for about `bytes_max` of values. Returns how many it has written. In a running member, from the thread
-// that writes.
-base::Result<size_t> rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
-                                    std::string_view first_row, uint64_t bytes_max);
+// Writes damaged long values again, for which a put in the log or a row of member/snap/db has the same key, size and checksum.
+// Looks at the rows from `first_row` on, for about `bytes_max` of values. Returns the source for a RepairRecord, or null if it
+// has written none. In a running member, from the thread that writes.
+const char* rewrite_values(storage::LevelDbEngine& store, io::Disk& disk, const cluster::Config& config,
+                           std::string_view first_row, uint64_t bytes_max);
 
 struct RepairedStore {
   base::Index applied;                  // its last entry

@@ -212,18 +212,17 @@ bool SelfRepair::wants_own_log(base::Instant now) const {
 }
 
 void SelfRepair::rewrite_values() {
-  const auto rewritten = std::make_shared<size_t>(0);
+  const auto source = std::make_shared<const char*>(nullptr);
   tried_damage_ = store_damage();
   is_rewriting_ = true;
-  const auto rewrite = [rewritten, &disk = environment_.files, &store = *parts_.store, row = damaged_value_.row,
-                        wal_dir = config_.effective_wal_dir()] {
-    const base::Result<size_t> count = datadir::rewrite_values(store, disk, wal_dir, row, kRewrittenRangeBytes);
-    if (count.ok()) *rewritten = *count;
+  const auto rewrite = [source, &disk = environment_.files, &store = *parts_.store, row = damaged_value_.row,
+                        &config = config_] {
+    *source = datadir::rewrite_values(store, disk, config, row, kRewrittenRangeBytes);
   };
-  environment_.engine_writer().submit(rewrite, [this, rewritten] {
+  environment_.engine_writer().submit(rewrite, [this, source] {
     is_rewriting_ = false;
-    if (is_ending_ || *rewritten == 0) return;
-    on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, datadir::kOwnLogSource);
+    if (is_ending_ || *source == nullptr) return;
+    on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, *source);
   });
 }
 

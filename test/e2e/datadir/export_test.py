@@ -10,8 +10,8 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import utl
 from harness.small_disk import small_disk
-from harness.store_damage import (DAMAGES, contents, copy_over, overwrite, put, segment_of, store_of, unseal, wait_for_line,
-                                  wait_until_repaired)
+from harness.store_damage import (DAMAGES, contents, copy_over, damage_value, drop_from_log, overwrite, put, segment_of,
+                                  store_of, unseal, wait_for_line, wait_until_repaired)
 
 # Incompressible, and enough for several blocks of a table.
 OLD_DATA = {b"old-%d" % number: random.Random(number).randbytes(500) for number in range(30)}
@@ -51,6 +51,17 @@ class Export(unittest.TestCase):
                 table.write_bytes(table.read_bytes().replace(OLD_DATA[b"old-9"][200:220], bytes(20)))
             wait_until_repaired(member.launch())
             self.assertEqual(contents(member), OLD_DATA)
+
+    def test_it_repairs_a_value_whose_put_has_left_the_log(self):
+        with Member() as member:
+            data = {b"key-%d" % number: random.Random(number).randbytes(3000) for number in range(10)}
+            for key, value in (data | OLD_DATA).items():
+                self.assertTrue(put(member, key, value))
+            drop_from_log(member, data[b"key-9"])
+            member.stop()
+            damage_value(member, data[b"key-5"])
+            member.start()
+            wait_until("all values", lambda: contents(member) == data | OLD_DATA)
 
     def test_all_members_are_repaired_from_theirs_at_once(self):
         with Cluster() as cluster:
