@@ -227,7 +227,7 @@ void Runner::renew_database(bool may_be_downgraded) {
   // Opening the store for writing would hide that this run has written to it (storage/leveldb/left_over.h).
   const auto member = offline::StoppedMember::open_read_only(disk_, config_.data_dir, [] { return false; }, config_.wal_dir);
   const base::Status written =
-      member.ok() ? (*member)->leave_database(nullptr, is_required ? nullptr : limit) : member.status();
+      member.ok() ? (*member)->leave_database(nullptr, is_required ? nullptr : limit, /*is_settled=*/true) : member.status();
   if (!written.ok()) base::log::warn("cannot leave a database for an older etcd", {{"error", written}});
 }
 

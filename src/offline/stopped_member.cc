@@ -311,7 +311,7 @@ Status StoppedMember::save_snapshot(const std::string& path, const datadir::Prog
   return engine_ != nullptr || overlay_ != nullptr ? save(file, progress) : copy_database(unchanged, file, progress);
 }
 
-Status StoppedMember::leave_database(const datadir::Progress& progress, const datadir::WriteCheck& check) {
+Status StoppedMember::leave_database(const datadir::Progress& progress, const datadir::WriteCheck& check, bool is_settled) {
   const std::string snap_dir = io::parent(database_path());
   if (engine_ != nullptr) {
     // Go etcd does not know the mark, and would serve the data.
@@ -322,7 +322,7 @@ Status StoppedMember::leave_database(const datadir::Progress& progress, const da
       return Status(Code::kFailedPrecondition, "the store must not be served (" + *mark +
                                                    "): start this member and let it repair itself, or replace the member");
     }
-    member_database().settle(*engine_, datadir::ExportMode::kAutomatic);
+    if (!is_settled) member_database().settle(*engine_, datadir::ExportMode::kAutomatic);
     datadir::DatabaseFile file = member_database().replacement();
     file.check = check;
     if (Status saved = save(file, progress); !saved.ok()) return saved;

@@ -56,7 +56,8 @@ class StoppedMember {
   // Writes our store as member/snap/db, so that Go etcd can start in the same directory, and we again after it (found_store.h).
   // Writes nothing if the store already is such a database. A file of another history is set aside. Errors as above, and those
   // of `check`.
-  base::Status leave_database(const datadir::Progress& progress = nullptr, const datadir::WriteCheck& check = nullptr);
+  base::Status leave_database(const datadir::Progress& progress = nullptr, const datadir::WriteCheck& check = nullptr,
+                              bool is_settled = false);  // MemberDatabase::settle() has run on this store
   // The entries that the store has not applied, committed or not. kNotFound: there is no log.
   // kDataLoss: it is damaged, or does not continue the store. kFailedPrecondition: as for save_snapshot().
   base::Result<std::vector<storage::WalEntry>> entries_not_applied() const;
