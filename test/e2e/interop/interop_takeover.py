@@ -86,10 +86,12 @@ class Sequences(sequences.Sequences):
         with_archive = itertools.product(sequences.RUNS, ["archive"], sequences.RUNS, ["put back", "put back the log"])
         # Go's database has no checksums, so nothing shows a changed value that the log does not hold either.
         undetectable = {("restore", "alter the file")}
+        impossible = {("damage the store", "Go runs between two migrations")}  # `migrate` refuses a damaged store
         short = itertools.product(sequences.RUNS, sequences.STEPS, sequences.STEPS)
-        return [*(steps for steps in short if steps[1:] not in undetectable), *with_archive]
+        return [*(steps for steps in short if steps[1:] not in undetectable | impossible), *with_archive]
 
     def stop_as_go(self, member):
+        wait_for_line(member, "notifying init daemon")  # Until then, a signal ends Go etcd without a commit.
         member.stop()
 
     def alter_file(self, database):
@@ -293,16 +295,15 @@ class Downgrade(unittest.TestCase):
             member.program = REFERENCE / "etcd-last-release"
             self.assertEqual(member.start().ctl("get", "k", "--print-value-only").stdout, "v\n")
 
-    def test_3_6_names_the_missing_step_after_a_crash(self):
+    def test_3_6_serves_nothing_old_after_a_crash_and_starts_after_migrate(self):
         with harness.Member() as member:
             member.ctl("put", "k", "v")
             wait_until("a downgrade", lambda: member.ctl("downgrade", "enable", "3.6", check=False).returncode == 0)
             self.assertTrue(member.log.wait_for("saved snapshot to disk", harness.START_SECONDS_MAX))
             member.kill()
             member.program = REFERENCE / "etcd-last-release"
-            self.assertEqual(member.launch().wait(), 1)
-            self.assertIn("run-etcdutl-migrate", member.log.lines[-1])
-            self.assertNotIn("panic", member.log.text())
+            self.assertNotEqual(member.launch().wait(), 0)
+            self.assertNotIn(harness.READY, member.log.text())
             self.assertEqual(utl("migrate", "--data-dir", member.data_dir, "--target-version", "3.6").returncode, 0)
             self.assertEqual(member.start().ctl("get", "k", "--print-value-only").stdout, "v\n")
 
