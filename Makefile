@@ -48,8 +48,9 @@ export CCACHE_DEPEND = true
 
 OPT ?= $(if $(DEV),-O0,$(if $(SAN),-O1,-O2))
 WARN := -Wall -Wextra -Wshadow -Wno-missing-field-initializers $(if $(WERROR),-Werror)
-# Debian 12's Abseil includes <ciso646>, which has a #warning. The other is a false alarm for any file of a unity group.
-WARN += -Wno-cpp $(if $(USE_CLANG),,-Wno-subobject-linkage)
+# Debian 12's Abseil includes <ciso646>, which has a #warning. g++ has false alarms for the frames of Asio's coroutines, and
+# for any file of a unity group.
+WARN += -Wno-cpp $(if $(USE_CLANG),,-Wno-mismatched-new-delete -Wno-subobject-linkage)
 # At the sanitizers' -O1, g++ misjudges the bounds of copies in std::string, and the state of std::optional.
 WARN += $(if $(SAN),$(if $(USE_CLANG),,-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread \
   -Wno-maybe-uninitialized))
