@@ -26,8 +26,9 @@ namespace {
 
 Status srv_failure(const std::string& name, const char* why, base::Cause cause = base::Cause::kOther) {
   const sockaddr_in& first = _res.nsaddr_list[0];  // glibc keeps IPv6 servers elsewhere
-  const std::string server = join_host_port(asio::ip::address_v4(ntohl(first.sin_addr.s_addr)).to_string(), ntohs(first.sin_port));
-  return Status(Code::kUnavailable, "lookup " + name + (first.sin_family == AF_INET ? " on " + server : "") + ": " + why, cause);
+  const std::string address = asio::ip::address_v4(ntohl(first.sin_addr.s_addr)).to_string();
+  const std::string where = first.sin_family == AF_INET ? " on " + join_host_port(address, ntohs(first.sin_port)) : "";
+  return Status(Code::kUnavailable, "lookup " + name + where + ": " + why, cause);
 }
 
 }  // namespace

@@ -10,8 +10,8 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import utl
 from harness.small_disk import small_disk
-from harness.store_damage import (DAMAGES, contents, copy_over, damage_value, drop_from_log, overwrite, put, segment_of,
-                                  store_of, unseal, wait_for_line, wait_until_repaired)
+from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, drop_from_log, overwrite, put,
+                                  segment_of, store_of, unseal, wait_for_line, wait_until_repaired)
 
 # Incompressible, and enough for several blocks of a table.
 OLD_DATA = {b"old-%d" % number: random.Random(number).randbytes(500) for number in range(30)}
@@ -58,7 +58,8 @@ class Export(unittest.TestCase):
             for key, value in (data | OLD_DATA).items():
                 self.assertTrue(put(member, key, value))
             drop_from_log(member, data[b"key-9"])
-            member.stop()
+            member.flags.remove(NO_EXPORT)
+            member.restart().stop()
             damage_value(member, data[b"key-5"])
             member.start()
             wait_until("all values", lambda: contents(member) == data | OLD_DATA)

@@ -16,6 +16,7 @@ from harness.etcdutl import utl
 REPAIRED = '"repaired the store"'
 WAITING = "waiting for a healthy member"
 SMALL_LOG = ("--snapshot-count=10", "--snapshot-catchup-entries=5")
+NO_EXPORT = "--db-file-interval=0"
 BLOCK = 4096
 SEAL_BYTES = 20
 SMALL_COMMIT_SECONDS = 5  # a few writes wait this long for the store's commit
@@ -139,8 +140,10 @@ def damage_end_of_log(member):
 
 
 def drop_from_log(member, value):
-    """Restarts the member with a log that begins after the put of `value`, as if the rest had been purged."""
+    """Restarts the member with a log that begins after the put of `value`, as if the rest had been purged. It then keeps no
+    export either, which would have the value too."""
     stop(member)
+    member.flags = [*member.flags, NO_EXPORT]
     overwrite(wal_of(member), value, "*.wal")
     member.launch()
     wait_for_line(member, "repaired the log")

@@ -160,7 +160,7 @@ class Trust(unittest.TestCase):
         for content in one + one, one + pem, pem + one, "# 10か月\n".encode("shift_jis") + pem:
             (self.folder / "lists").write_bytes(content)
             member = TlsMember(f"--cert-file={self.server[0]}", f"--key-file={self.server[1]}",
-                               f"--client-crl-file={self.folder / 'lists'}")
+                               f"--trusted-ca-file={self.both}", f"--client-crl-file={self.folder / 'lists'}")
             self.addCleanup(member.remove)
             self.assertEqual(member.launch().wait(), 1)
             self.assertIn("one list in DER, or PEM in UTF-8", member.log.text())

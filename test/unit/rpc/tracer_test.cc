@@ -225,7 +225,7 @@ TEST_CASE("span exporter: a batch reaches a collector over gRPC") {
   const auto batch = std::make_shared<otlp::ExportRequest>();
   batch->add_resource_spans()->add_scope_spans()->add_spans()->set_name("a");
   std::optional<Status> answered;
-  send(batch, [&answered](const Result<std::string>& answer) { answered = answer.status(); });
+  send(batch, [&answered](const Result<std::string>& answer, SpanExporter::RetryDelay) { answered = answer.status(); });
   const auto deadline = std::chrono::steady_clock::now() + 10s;
   while (!answered && std::chrono::steady_clock::now() < deadline) context.run_one_for(100ms);
   REQUIRE(answered);
