@@ -63,7 +63,8 @@ def data_files(member):
     for path in member.data_dir.glob("member/*/*"):
         if path.name not in ("LOCK", "DIVERGED", ".touch"):
             with open(path, "rb") as file:
-                files[path] = file.read(1 << 20)
+                # The upgrade from release 8 renames that file, also before a refusal.
+                files[str(path).replace("db.outdated", "db.set-aside-1")] = file.read(1 << 20)
     return files
 
 
