@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/log.h"
-#include "datadir/data_dir.h"
 #include "datadir/received_database.h"
 #include "datadir/repair/set_aside.h"
 #include "datadir/snapshot_file.h"
@@ -13,6 +12,7 @@
 #include "storage/bolt/database_engine.h"
 #include "storage/bolt/seal.h"
 #include "storage/damage.h"
+#include "storage/leveldb/leveldb_records.h"
 #include "storage/row_pairs.h"
 #include "storage/wal/wal.h"
 
@@ -24,6 +24,7 @@ using base::Result;
 using base::Status;
 
 constexpr uint64_t kComparedRowBytesMax = 2u << 20;  // every start reads them
+constexpr uint64_t kStartBytes = 4u << 20;           // for the small files that a start writes
 constexpr uint64_t kSmallExportBytes = 1u << 20;     // its room makes no difference to the member
 
 // Whether `store` has the revisions of `file`, except for those that it has compacted, and no others before them. Clusters that
@@ -87,7 +88,14 @@ bool release_export(const cluster::Config& config, io::Disk& disk) {
 
 void make_room_for_start(const cluster::Config& config, io::Disk& disk) {
   const Result<uint64_t> room = disk.free_bytes(config.member_dir());
-  if (!room.ok() || *room >= store_reserve_bytes(0) + kExportMarginBytes) return;
+  // Opening the store turns its recent writes into a table.
+  uint64_t needed = kStartBytes;
+  const Result<std::vector<std::string>> names = disk.list(config.paths().store());
+  for (const std::string& name : names.ok() ? *names : std::vector<std::string>()) {
+    const Result<io::FileInfo> file = disk.stat(io::join(config.paths().store(), name));
+    if (file.ok() && storage::is_log_name(name)) needed += file->size_bytes;
+  }
+  if (!room.ok() || *room >= needed) return;
   // Any other file may be the only copy of its data, which settle() finds out later.
   const Result<bool> is_export = storage::bolt::is_sealed(disk, config.paths().database());
   if (is_export.ok() && *is_export) (void)release_export(config, disk);
@@ -123,8 +131,15 @@ void MemberDatabase::settle(const storage::Engine& store, ExportMode mode, bool 
     // The next start would import a snapshot file again.
     if (mode == ExportMode::kOff || is_snapshot_file()) done = remove();
   } else if (is_own.ok() || is_snapshot_file() || storage::is_damage(head().status())) {
-    // A rotted export is of no use, and would keep values that a defragmentation has erased.
-    done = storage::bolt::check_seal(disk_, path_).code() == Code::kDataLoss ? remove() : set_aside();
+    // A rotted export stays until the next one, because its sound values can repair the store. Set aside, it would keep
+    // values that a defragmentation has erased.
+    const Status sealed = storage::bolt::check_seal(disk_, path_);
+    if (sealed.code() != Code::kDataLoss) {
+      done = set_aside();
+    } else {
+      base::log::warn("the database file is damaged; the next export replaces it", {{"error", sealed}});
+      if (mode == ExportMode::kOff) done = remove();
+    }
   }
   if (!done.ok()) base::log::warn("cannot remove the database file", {{"path", path_}, {"error", done}});
 }

@@ -3,7 +3,7 @@
 //
 // Invariants:
 // - The export is never ahead of the store. Go etcd applies the log to it, or refuses if the log no longer reaches back to it.
-// - Only an earlier state of the store is overwritten or deleted. Any other file is set aside.
+// - Only an earlier state of the store, or a damaged export, is overwritten or deleted. Any other file is set aside.
 #pragma once
 
 #include <cstdint>
@@ -26,13 +26,11 @@ ExportMode export_mode(const cluster::Config& config);
 // it reads a few megabytes at most.
 base::Result<bool> is_earlier_state(io::Disk& disk, const std::string& path, const storage::Engine& store);
 
-// An automatic export goes when clients can write less than this.
-inline constexpr uint64_t kExportMarginBytes = 32u << 20;
 // The space that deleting an automatic export would free; 0 if it is not worth that.
 uint64_t releasable_export_bytes(const cluster::Config& config, io::Disk& disk);
 // Deletes such an export, because the member needs its room. Returns whether it has.
 bool release_export(const cluster::Config& config, io::Disk& disk);
-// Does so for a start on member/store, if a running member would at once.
+// Does so for a start on member/store, if it would fail otherwise.
 void make_room_for_start(const cluster::Config& config, io::Disk& disk);
 
 class MemberDatabase {

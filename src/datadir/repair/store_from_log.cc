@@ -93,7 +93,7 @@ struct Rewritten {
 };
 
 Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk, const std::string& wal_dir,
-                                  std::string_view first_row, uint64_t bytes_max, const std::string& exported = {}) {
+                                  std::string_view first_row, uint64_t bytes_max, const std::string& exported) {
   struct Damaged {
     std::string row;
     Status error;
@@ -150,7 +150,7 @@ Result<Rewritten> rewrite_damaged(storage::LevelDbEngine& store, io::Disk& disk,
     while (next < segments->size() && (*segments)[next].first_index <= last.value()) ++next;
   }
   result.count_from_log = result.count;
-  if (!damaged.empty() && !exported.empty()) {
+  if (!damaged.empty()) {
     // The store's own checksum tells whether a value is the right one, so any file may offer it.
     const auto file = storage::bolt::DatabaseEngine::open_unchecked(disk, exported);
     const std::unique_ptr<storage::EngineIterator> copy = file.ok() ? (*file)->iterate() : nullptr;
@@ -173,7 +173,7 @@ Result<RepairedStore> repair_with(const cluster::Config& config, io::Disk& disk,
   FoundStore store{.kind = FoundStore::Kind::kOurs, .path = config.paths().store()};
   const auto engine = storage::LevelDbEngine::open(store_disk, store.path, store_options(config));
   if (!engine.ok()) return engine.status();
-  const Result<Rewritten> rewritten = rewrite_damaged(**engine, disk, wal_dir, {}, UINT64_MAX);
+  const Result<Rewritten> rewritten = rewrite_damaged(**engine, disk, wal_dir, {}, UINT64_MAX, config.paths().database());
   if (!rewritten.ok() || !rewritten->rest.ok()) return rewritten.ok() ? rewritten->rest : rewritten.status();
   Result<StoreHead> head = read_store_head(**engine);
   if (!head.ok()) return head.status();

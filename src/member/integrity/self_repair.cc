@@ -222,6 +222,7 @@ void SelfRepair::rewrite_values() {
   environment_.engine_writer().submit(rewrite, [this, source] {
     is_rewriting_ = false;
     if (is_ending_ || *source == nullptr) return;
+    is_confirmed_ = false;  // until the check fails again
     on_file_replaced("repaired the store", {base::Code::kDataLoss, tried_damage_}, *source);
   });
 }

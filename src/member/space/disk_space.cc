@@ -14,6 +14,7 @@ namespace {
 constexpr base::Duration kDiskCheckInterval = std::chrono::seconds(1);
 constexpr uint64_t kMeasureEachTickBelowBytes = 1u << 30;
 constexpr uint64_t kSameDiskToleranceBytes = 4u << 20;  // the free space changes between two calls
+constexpr uint64_t kExportMarginBytes = 32u << 20;
 constexpr uint64_t kReserveInodes = 16;  // for the tables, logs and snapshot files that deletes and compactions create
 
 uint64_t minus(uint64_t from, uint64_t bytes) { return from - std::min(from, bytes); }
@@ -60,7 +61,7 @@ void DiskSpace::tick(base::Instant now) {
   facts->segment_bytes = datadir::wal_options(config_).segment_bytes;
   facts->segment_left_bytes = parts_.segment_left_bytes();
   // The export goes before the writes until the next measurement can raise the alarm.
-  const uint64_t wanted = datadir::kExportMarginBytes + 2 * (written_since_ + parts_.uncommitted_bytes());
+  const uint64_t wanted = kExportMarginBytes + 2 * (written_since_ + parts_.uncommitted_bytes());
   const auto measure = [this, facts, wanted] {
     measure_disk(environment_.files, config_, *facts);
     if (needs_room_of_export(*facts, wanted) && datadir::release_export(config_, environment_.files))

@@ -10,8 +10,8 @@ import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import utl
 from harness.small_disk import small_disk
-from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, drop_from_log, overwrite, put,
-                                  segment_of, store_of, unseal, wait_for_line, wait_until_repaired)
+from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, drop_from_log, next_start,
+                                  overwrite, put, segment_of, store_of, unseal, wait_for_line, wait_until_repaired)
 
 # Incompressible, and enough for several blocks of a table.
 OLD_DATA = {b"old-%d" % number: random.Random(number).randbytes(500) for number in range(30)}
@@ -61,6 +61,8 @@ class Export(unittest.TestCase):
             member.flags.remove(NO_EXPORT)
             member.restart().stop()
             damage_value(member, data[b"key-5"])
+            overwrite(database_of(member).parent, data[b"key-1"], "db")  # Another of its rows does not matter.
+            self.assertIn("nothing is lost", next_start(member))
             member.start()
             wait_until("all values", lambda: contents(member) == data | OLD_DATA)
 
@@ -89,7 +91,8 @@ class Export(unittest.TestCase):
             self.assertTrue(put(member, b"key", b"a secret value"))
             member.stop()
             overwrite(database_of(member).parent, b"a secret value", "db")
-            self.assertIn(b"a secret value", database_of(member.start()).read_bytes())
+            member.start().ctl("defrag")
+            self.assertIn(b"a secret value", database_of(member).read_bytes())
             self.assertEqual(list(database_of(member).parent.glob("db.*")), [])
 
     def test_it_is_renewed_by_its_age_also_across_restarts(self):
