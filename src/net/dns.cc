@@ -82,6 +82,7 @@ Status choose_name_servers() {
   (void)res_init();
   _res.nscount = 0;
   for (const std::string& server : base::split(servers, ',')) {
+    if (server.empty()) continue;
     const size_t colon = server.find(':');
     uint32_t port = NAMESERVER_PORT;
     sockaddr_in address{.sin_family = AF_INET};

@@ -18,10 +18,11 @@ size_t dials_max(size_t descriptor_limit) { return std::clamp<size_t>(descriptor
 
 std::string Backend::address() const { return net::join_host_port(host, port); }
 
-asio::awaitable<Result<net::Socket>> dial(asio::io_context& loop, std::string host, uint16_t port,
-                                          base::Instant deadline) {
-  const Result<net::Addresses> addresses = co_await net::resolve(host, deadline);
+asio::awaitable<Result<net::Socket>> dial(asio::io_context& loop, std::string host, uint16_t port) {
+  // The resolver may wait longer than kDialTimeout for one name server before it asks the next.
+  const Result<net::Addresses> addresses = co_await net::resolve(host, base::Instant::max());
   if (!addresses.ok()) co_return Status(Code::kUnavailable, "dial tcp: " + std::string(addresses.status().text()));
+  const base::Instant deadline = base::RealClock().now() + kDialTimeout;
   Status last;
   for (const asio::ip::address& address : *addresses) {
     Result<net::Socket> socket = co_await net::connect_socket(loop, address.to_string(), port, deadline);
@@ -37,9 +38,9 @@ Verifier::Verifier(asio::io_context& loop, std::shared_ptr<net::TlsPolicy> polic
     : loop_(loop), policy_(std::move(policy)), domain_(std::move(domain)) {}
 
 asio::awaitable<Status> Verifier::check(std::string host, uint16_t port) const {
-  asio::steady_timer limit(loop_, kDialTimeout);
-  Result<net::Socket> socket = co_await dial(loop_, host, port, limit.expiry());
+  Result<net::Socket> socket = co_await dial(loop_, host, port);
   if (!socket.ok() || !needed()) co_return socket.status();
+  asio::steady_timer limit(loop_, kDialTimeout);
   std::unique_ptr<net::Stream> below = net::make_socket_stream(loop_, socket->release(), host);
   const std::shared_ptr<net::Stream> stream = net::make_tls_client(std::move(below), policy_->current(), domain_, host);
   limit.async_wait([stream](const asio::error_code& error) {
@@ -135,7 +136,7 @@ asio::awaitable<Result<net::Socket>> Proxy::reach(PoolPtr pool, size_t backend) 
     if (!verified.ok()) co_return verified;
     pool->verified_at[backend] = clock_.now();
   }
-  Result<net::Socket> socket = co_await dial(loop_, to.host, to.port, clock_.now() + kDialTimeout);
+  Result<net::Socket> socket = co_await dial(loop_, to.host, to.port);
   co_return std::move(socket);
 }
 

@@ -20,7 +20,7 @@
 
 namespace proxy::gateway {
 
-inline constexpr auto kDialTimeout = std::chrono::seconds(5);  // of a backend, name and TLS check included
+inline constexpr auto kDialTimeout = std::chrono::seconds(5);  // of a backend, after its lookup; again for its TLS check
 inline constexpr size_t kDialsMax = 1024;                      // at once, see dials_max()
 inline constexpr size_t kDescriptorsOfOwn = 24;                // the loop's, the log's, those of name lookups
 inline constexpr auto kRetryDelayDefault = std::chrono::minutes(5);
@@ -58,8 +58,7 @@ class Verifier {
 };
 
 // Tries each address of the host.
-asio::awaitable<base::Result<net::Socket>> dial(asio::io_context& loop, std::string host, uint16_t port,
-                                                base::Instant deadline);
+asio::awaitable<base::Result<net::Socket>> dial(asio::io_context& loop, std::string host, uint16_t port);
 
 class Proxy {
  public:

@@ -152,6 +152,14 @@ class Gateway(Processes):
             file.write_text("nameserver 127.0.0.33\n")
             gateway.ctl("put", "k", "v")
 
+    def test_the_first_name_server_falls_silent(self):
+        member, hosts = self.managed(harness.Member()).start(), {"backend": ["127.0.0.1"]}
+        with dns_server.DnsServer(hosts=hosts, listen=("127.0.0.6", 53)), socket.socket(type=socket.SOCK_DGRAM) as silent:
+            gateway, file = self.gateway(member, "nameserver 127.0.0.6\n")
+            silent.bind(("127.0.0.5", 53))
+            file.write_text("nameserver 127.0.0.5\nnameserver 127.0.0.6\n")
+            gateway.ctl("put", "k", "v", "--dial-timeout=20s", "--command-timeout=20s")
+
     def test_a_search_domain_fails(self):
         member = self.managed(harness.Member()).start()
         with FailingDomain(hosts={"backend.sound.test": ["127.0.0.1"]}, listen=("127.0.0.4", 53)):
