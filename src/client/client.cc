@@ -168,10 +168,12 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     channel_.close();
   }
 
-  void start(std::string_view method, std::string request, Retry retry, Deadline deadline, Done done) {
+  void start(std::string_view method, std::string request, Retry retry, Deadline deadline, Done done,
+             size_t response_bytes_max = SIZE_MAX) {
     Operation operation = retry == Retry::kRead ? Operation::kRead : Operation::kWrite;
     if (method == kAuthenticate) operation = Operation::kLogin;
-    attempt(std::make_shared<Call>(Call{std::string(method), std::move(request), operation, deadline, std::move(done)}));
+    attempt(std::make_shared<Call>(
+        Call{std::string(method), std::move(request), operation, deadline, std::move(done), response_bytes_max}));
   }
 
   void login(Done done, Deadline deadline = std::nullopt) {
@@ -236,6 +238,7 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     Operation operation;
     Deadline deadline;
     Done done;
+    size_t response_bytes_max = SIZE_MAX;
     size_t failures = 0;
     uint64_t login = 0;  // logins_ when the latest attempt began
   };
@@ -244,12 +247,14 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     if (abandoned_) return;
     if (call->deadline && *call->deadline <= clock_.now()) return fail(call, Status(Code::kDeadlineExceeded, kDeadlineText));
     rpc::CallOptions options = call_options(call->deadline);
+    options.message_bytes_max = call->response_bytes_max;
     if (config_.only_for_snapshot) options.metadata.append(rpc::kSnapshotLoginField, "true");
     if (!config_.quiet) options.peer = std::make_shared<rpc::CallPeer>();
     call->login = logins_;
     auto then = [self = shared_from_this(), call, peer = options.peer](Result<std::string> answer) {
       if (self->abandoned_) return;
-      if (answer.ok()) return call->done(std::move(answer));
+      const bool is_too_long = call->response_bytes_max != SIZE_MAX && answer.status().code() == Code::kResourceExhausted;
+      if (answer.ok() || is_too_long) return call->done(std::move(answer));
       if (peer != nullptr) self->log_failure(*call, *peer, answer.status());
       self->recover(call, answer.status());
     };
@@ -358,8 +363,9 @@ Result<std::unique_ptr<Client>> Client::open(asio::io_context& loop, const base:
   return std::unique_ptr<Client>(new Client(std::move(impl)));
 }
 
-void Client::unary(std::string_view method, std::string request, Retry retry, Deadline deadline, Done done) {
-  impl_->start(method, std::move(request), retry, deadline, std::move(done));
+void Client::unary(std::string_view method, std::string request, Retry retry, Deadline deadline, Done done,
+                   size_t response_bytes_max) {
+  impl_->start(method, std::move(request), retry, deadline, std::move(done), response_bytes_max);
 }
 
 Result<std::string> Client::call(std::string_view method, std::string request, Retry retry, Deadline deadline) {

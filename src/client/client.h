@@ -56,7 +56,9 @@ class Client {
   using Deadline = std::optional<base::Instant>;
   using Done = std::function<void(base::Result<std::string>)>;
   // `method`: "/etcdserverpb.KV/Range". Calls `done` once, from the loop. A status' text is what a user reads: see words().
-  void unary(std::string_view method, std::string request, Retry retry, Deadline deadline, Done done);
+  // A response above `response_bytes_max` gives kResourceExhausted, which is not logged.
+  void unary(std::string_view method, std::string request, Retry retry, Deadline deadline, Done done,
+             size_t response_bytes_max = SIZE_MAX);
   // The same, running the loop until there is an answer.
   base::Result<std::string> call(std::string_view method, std::string request, Retry retry, Deadline deadline);
   // With messages. An answer that does not parse is kInternal.

@@ -83,6 +83,7 @@ asio::awaitable<void> WatchClient::run() {
   Status status;
   for (;;) {
     rpc::CallOptions options = client_.stream_options(true);
+    options.message_bytes_max = bytes_max_;
     Result<std::unique_ptr<rpc::ClientStream>> stream = co_await client_.channel().stream(kWatchMethod, std::move(options));
     status = stream.status();
     if (stream.ok()) status = co_await serve(std::move(*stream));
@@ -121,6 +122,7 @@ asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> st
   for (;;) {
     Result<std::optional<std::string>> message = co_await stream->read();
     status = message.status();
+    if (status.code() == Code::kResourceExhausted) bytes_ = SIZE_MAX;  // above any limit but the default
     if (!status.ok() || !message->has_value()) break;
     bytes_ += (**message).size();
     if (is_over_limit()) {

@@ -55,7 +55,7 @@ class WatchClient {
   // With kNotify the handler also gets the `created` response, at first and after every reconnect.
   enum class OnCreate { kSilent, kNotify };
   void watch(etcdserverpb::WatchCreateRequest request, Handler handler, OnCreate on_create = OnCreate::kSilent);
-  // Once the responses exceed `bytes` in total, all watches end. Only watches with `fragment` keep within that.
+  // Once the responses exceed `bytes` in total, all watches end. No larger response is received.
   void limit_bytes(size_t bytes) { bytes_max_ = bytes; }
   bool is_over_limit() const { return bytes_ > bytes_max_; }
   // Asks the server to tell all watches how far they are. Returns when the request is on its way; opens the stream if needed.

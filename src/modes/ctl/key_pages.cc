@@ -16,6 +16,8 @@ namespace {
 // Start with a small page, since values may be large. A Go server counts all remaining keys for every page, so a few large
 // pages are cheaper than many small ones.
 constexpr int64_t kPageKeysMax = 20'000, kPageKeysFirst = 64;
+// Small values may be followed by large ones. Such a page is asked for again with fewer keys.
+constexpr size_t kPageBytesMax = 16u << 20;
 
 }  // namespace
 
@@ -29,7 +31,8 @@ KeyPages::KeyPages(Connection& connection, base::Duration page_timeout, const st
 void KeyPages::request_page() {
   response_ = std::make_shared<PendingResponse>();
   connection_.client->unary("/etcdserverpb.KV/Range", request_.SerializeAsString(), client::Retry::kRead, std::nullopt,
-                            [response = response_](Result<std::string> result) { *response = std::move(result); });
+                            [response = response_](Result<std::string> result) { *response = std::move(result); },
+                            request_.limit() > 1 ? kPageBytesMax : SIZE_MAX);
   if (connection_.loop.stopped()) connection_.loop.restart();
   connection_.loop.poll();  // sends the request
 }
@@ -43,6 +46,10 @@ Status KeyPages::next(etcdserverpb::RangeResponse& page) {
   }
   const Result<std::string> response = std::move(**response_);
   response_.reset();
+  if (response.status().code() == Code::kResourceExhausted && request_.limit() > 1) {
+    request_.set_limit(std::max<int64_t>(request_.limit() / 8, 1));
+    return next(page);
+  }
   if (!response.ok()) return response.status();
   if (!page.ParseFromString(*response)) return Status(Code::kInternal, "malformed Range response");
   if (request_.revision() <= 0) request_.set_revision(page.header().revision());

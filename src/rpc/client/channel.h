@@ -81,6 +81,7 @@ struct CallOptions {
   // as fast as the source is read. An error of the call comes from the source, and destroying the source cancels the call.
   std::function<void(std::unique_ptr<Source>)> on_long_response = nullptr;
   std::shared_ptr<Rotation> rotation = nullptr;  // null: the channel's
+  size_t message_bytes_max = SIZE_MAX;  // lowers the channel's receive limit
   std::shared_ptr<std::string> status_details = nullptr;  // gets ClientResponse::status_details(), unless null
 };
 

@@ -21,8 +21,8 @@ ClientCall::ClientCall(std::shared_ptr<net::TimerQueue> timers, std::string_view
     : timers_(std::move(timers)),
       path_(path),
       options_(std::move(options)),
-      message_bytes_max_(message_bytes_max),
-      response_(message_bytes_max),
+      message_bytes_max_(std::min(message_bytes_max, options_.message_bytes_max)),
+      response_(message_bytes_max_),
       deadline_(&ClientCall::on_timer, this) {}
 
 ClientCall::~ClientCall() { timers_->disarm(deadline_); }

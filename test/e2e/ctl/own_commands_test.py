@@ -264,6 +264,14 @@ class OwnCommands(unittest.TestCase):
             self.assertTrue([(line["key"], line.get("before"), line.get("after")) for line in shown] ==
                             [(key, old.get(key), new.get(key)) for key in sorted(old | new) if old.get(key) != new.get(key)])
 
+    def test_export_of_small_values_that_are_followed_by_large_ones(self):
+        with harness.Member(*FAST) as member:
+            values = {f"{number:03}": "x" * (1 if number < 100 else 1_000_000) for number in range(120)}
+            member.ctl("import", stdin="".join(json.dumps({"key": k, "value": v}) + "\n" for k, v in values.items()))
+            done = member.ctl("export")
+            self.assertTrue({record["key"]: record["value"] for record in map(json.loads, done.stdout.splitlines())} == values)
+            self.assertNotIn("warn", done.stderr)
+
     def test_diff_of_what_a_user_may_read(self):
         with harness.Member("--bcrypt-cost=4", *FAST) as member:
             member.ctl("put", "/app/x", "1")

@@ -25,7 +25,6 @@ Status KeyEvents::read(const std::string& key, const std::string& range_end, int
   request.set_range_end(range_end);
   request.set_start_revision(from);
   request.set_prev_kv(true);
-  request.set_fragment(true);
   watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return handle_update(std::move(update)); });
   net::spawn(connection_.loop.get_executor(), "progress", poll_progress());
   while (!ended_) {
