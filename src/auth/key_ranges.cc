@@ -79,4 +79,10 @@ std::optional<KeyRanges::Part> KeyRanges::next(std::string_view key) const {
   return Part{begin(*after), end(*after)};
 }
 
+bool KeyRanges::contains_all(const KeyRanges& other) const {
+  return std::ranges::all_of(other.spans_, [&](const Span& span) {
+    return contains({other.begin(span), span.end_bytes == 0 ? std::string_view("\0", 1) : other.end(span)});
+  });
+}
+
 }  // namespace auth

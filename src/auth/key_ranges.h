@@ -26,6 +26,7 @@ class KeyRanges {
 
   // Whether every key of `requested` is in the union. A range that ends at or below its key stands for the key alone.
   bool contains(const KeyRange& requested) const;
+  bool contains_all(const KeyRanges& other) const;
   // A contiguous, half-open range. An empty end is the end of all keys.
   struct Part {
     std::string_view begin, end;

@@ -255,11 +255,12 @@ void Store::refresh(User& user) const {
     is_stale = is_stale || (role != nullptr && role->changed >= user.built_at);
   }
   if (!is_stale) return;
-  user.root = has_role(user.row, kRoot);
-  user.reads = KeyRanges(user.granted(*this, Right::kRead));
+  const bool was_root = std::exchange(user.root, has_role(user.row, kRoot));
+  const KeyRanges old_reads = std::exchange(user.reads, KeyRanges(user.granted(*this, Right::kRead)));
   user.writes = KeyRanges(user.granted(*this, Right::kWrite));
   user.built_at = state_->changes_ + 1;
-  user.permissions_version = ++last_permissions_version_;
+  const bool has_lost_reads = (was_root && !user.root) || !user.reads.contains_all(old_reads);
+  if (has_lost_reads || user.permissions_version == 0) user.permissions_version = ++last_permissions_version_;
 }
 
 std::vector<KeyRange> Store::User::granted(const Store& store, Right right) const {

@@ -80,7 +80,7 @@ class Store {
   base::Status check_login(const Identity& caller) const;
   // Checks a key permission exactly as apply does. About 0.3 us; O(permissions) once after the user's roles change.
   base::Status check_keys(const Identity& caller, Right right, const KeyRange& range) const;
-  // Differs from an earlier result if the user's key permissions may have changed since, or auth was off in between. Never 0.
+  // Differs from an earlier result if the user may have lost a right to read since, or auth was off in between. Never 0.
   uint64_t permissions_version(std::string_view user) const;
   // The first contiguous range at or after `key` that `caller` may read; nullopt: none. Views are valid until the next change.
   base::Result<std::optional<KeyRanges::Part>> readable_from(const Identity& caller, std::string_view key) const;

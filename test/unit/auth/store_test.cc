@@ -222,6 +222,34 @@ TEST_CASE("auth: any request with an older auth revision is refused") {
   CHECK_FALSE(f.may("alice", Right::kRead, "b"));
 }
 
+TEST_CASE("auth: the version of a user's permissions changes whenever it loses a right to read, and not for others") {
+  Fixture f;
+  f.set_up();
+  uint64_t version = f.store.permissions_version("alice");
+  const auto has_changed = [&] {
+    const uint64_t now = f.store.permissions_version("alice");
+    return std::exchange(version, now) != now;
+  };
+  CHECK(f.grant("r", Permission::READ, "a", "c").ok());
+  CHECK(f.grant("r", Permission::READ, "x", "\0"sv).ok());
+  f.add_role("other");
+  CHECK(f.grant("other", Permission::READ, "d").ok());
+  CHECK(f.revoke("other", "d").ok());
+  CHECK_FALSE(has_changed());
+  CHECK(f.grant("r", Permission::WRITE, "a", "c").ok());
+  CHECK(has_changed());
+  CHECK(f.revoke("r", "x", "\0"sv).ok());
+  CHECK(has_changed());
+  // A right that was used in between counts.
+  CHECK(f.grant_role("alice", "root").ok());
+  CHECK(f.may("alice", Right::kRead, "z"));
+  CHECK(f.revoke_role("alice", "root").ok());
+  CHECK(has_changed());
+  CHECK(f.run(Op::kAuthDisable, etcdserverpb::AuthDisableRequest()).ok());
+  CHECK(f.enable().ok());
+  CHECK(has_changed());
+}
+
 TEST_CASE("auth: names that would crash Go members are refused") {
   Fixture f;
   const std::string longest(auth::kNameBytesMax, 'n');
