@@ -30,9 +30,10 @@ KeyPages::KeyPages(Connection& connection, base::Duration page_timeout, const st
 
 void KeyPages::request_page() {
   response_ = std::make_shared<PendingResponse>();
-  connection_.client->unary("/etcdserverpb.KV/Range", request_.SerializeAsString(), client::Retry::kRead, std::nullopt,
-                            [response = response_](Result<std::string> result) { *response = std::move(result); },
-                            request_.limit() > 1 ? kPageBytesMax : SIZE_MAX);
+  connection_.client->unary(
+      "/etcdserverpb.KV/Range", request_.SerializeAsString(), client::Retry::kRead, std::nullopt,
+      [response = response_](Result<std::string> result) { *response = std::move(result); },
+      request_.limit() > 1 ? kPageBytesMax : SIZE_MAX);
   if (connection_.loop.stopped()) connection_.loop.restart();
   connection_.loop.poll();  // sends the request
 }
