@@ -79,6 +79,7 @@ void order_by_priority(std::vector<SrvRecord>& records, base::Rng& rng) {
 Status choose_name_servers() {
   const char* const servers = std::getenv("ETCD_DNS_SERVERS");
   if (servers == nullptr || *servers == '\0') return {};
+  Status malformed(Code::kInvalidArgument, std::string("ETCD_DNS_SERVERS: not a list of IPv4 address:port: ") + servers);
   (void)res_init();
   _res.nscount = 0;
   for (const std::string& server : base::split(servers, ',')) {
@@ -88,12 +89,12 @@ Status choose_name_servers() {
     sockaddr_in address{.sin_family = AF_INET};
     if (inet_pton(AF_INET, server.substr(0, colon).c_str(), &address.sin_addr) != 1 ||
         (colon != std::string::npos && !absl::SimpleAtoi(server.substr(colon + 1), &port)) || port > UINT16_MAX) {
-      return Status(Code::kInvalidArgument, std::string("ETCD_DNS_SERVERS: not a list of IPv4 address:port: ") + servers);
+      return malformed;
     }
     address.sin_port = htons(static_cast<uint16_t>(port));
     if (_res.nscount < MAXNS) _res.nsaddr_list[_res.nscount++] = address;
   }
-  return {};
+  return _res.nscount > 0 ? Status() : malformed;
 }
 
 Result<std::vector<SrvRecord>> query_srv(const std::string& name) {

@@ -60,7 +60,7 @@ class Deps(unittest.TestCase):
         self.write({"first.pc": PC.format("1.10")})
         self.assertEqual((self.deps("install", "build"), self.apt_calls()), ("", []))
         self.assertEqual(self.deps("cflags").split(), ["-DFIRST"])
-        self.assertCountEqual(self.deps("libs").split(), ["-lfirst1", "-lsecond"])
+        self.assertCountEqual(self.deps("libs").split(), ["-lfirst1", "-lsecond", "-lresolv"])
 
     def test_only_the_missing_package_is_installed(self):
         self.offer("1.10", updated=False)
