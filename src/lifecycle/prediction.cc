@@ -46,7 +46,8 @@ class Prediction final : public Shell {
     if (replace.plan.has_diverged) return end("needs another member, because its store has diverged", done);
     if (!replace.plan.trusts_own_files()) return end("needs another member: " + replace.plan.cause, done);
     const base::Status repaired = datadir::repair_store_in_place(config_, trial_).status();
-    if (repaired.ok()) return end("repairs the store from its own log if no other member can, and nothing is lost", done);
+    if (repaired.ok())
+      return end("repairs the store from its own log or export if no other member can, and nothing is lost", done);
     if (lacks_only_values_ && replace.plan.peers.empty()) {
       return end(
           "fails the requests that need that value until its key is overwritten or deleted, and compacted; if it exits "
