@@ -105,8 +105,8 @@ $(MIMALLOC)/unpacked:
 	$(Q)packaging/build/source libmimalloc-dev $(@D)
 $(OUT)/obj/mimalloc.o: $(MIMALLOC)/unpacked
 	$(call begin,CC,mimalloc)
-	$(Q)$(CC) $(CODE_FLAGS) $(CFLAGS) -O2 -w -DNDEBUG -DMI_MALLOC_OVERRIDE -fno-builtin-malloc -ftls-model=initial-exec -I$(MIMALLOC)/include \
-	  -c -o $@.tmp $(MIMALLOC)/src/static.c
+	$(Q)$(CC) $(CODE_FLAGS) $(CFLAGS) -std=gnu11 -O2 -w -DNDEBUG -DMI_MALLOC_OVERRIDE -fno-builtin-malloc \
+	  -ftls-model=initial-exec -I$(MIMALLOC)/include -c -o $@.tmp $(MIMALLOC)/src/static.c
 	$(Q)$(CROSS:%=%-)objcopy $(WEAKEN_NEW) $@.tmp $@ && rm $@.tmp
 
 # An upgraded archive keeps the time at which Debian built it, so the versions decide whether to link again.
