@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The manual pages and the programs agree: each flag of --help stands in the page, and the page names no other."""
+"""The manual pages and the programs agree: each flag of --help stands in the page, and the page names no other.
+The defaults agree too."""
 
 import re
 import subprocess
@@ -42,6 +43,68 @@ def run(*command):
 
 def described_flags():
     return tags(plain("etcd.1")) - (set() if harness.differs("Help texts") else OURS)
+
+
+def entries(text):
+    """The description of each flag that has an entry of its own."""
+    found = re.findall(r"^\.TP\n(.*)\n((?:(?!\.(?:TP|SS|SH)\b).*\n)*)", text, re.MULTILINE)
+    return {flags[0]: " ".join(body.split()) for tag, body in found if len(flags := re.findall(r"--[a-z][a-z0-9-]*", tag)) == 1}
+
+
+def stated_default(description):
+    found = re.search(r"Default: (\{.*\}|\S+?)(?=[.,;]?(?: |$))", description)
+    return found and found[1]
+
+
+def canonical(value):
+    """One spelling for a value: a duration becomes milliseconds, and all ways to write "not set" become "0"."""
+    if re.fullmatch(r"(\d+(ms|s|m|h))+", value):
+        units = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000}
+        return str(sum(int(count) * units[unit] for count, unit in re.findall(r"(\d+)(ms|s|m|h)", value)))
+    return {"": "0", "none": "0", "no": "0", "all": "0", "false": "0", "math.MaxUint32": "4294967295"}.get(value, value)
+
+
+def numbers(text):
+    return set(re.findall(r"\d+", text))
+
+
+class Defaults(unittest.TestCase):
+    @harness.only_ours("Help texts")
+    def test_etcd(self):
+        """The help is printed from the flag table. Where 0 or no value selects a default, it gives that in parentheses."""
+        page = entries(plain("etcd.1"))
+        table = re.findall(r"^  (--[a-z0-9-]+)(?: (.*))?\n((?:    .*\n)+)", run(harness.SERVER, "--help"), re.MULTILINE)
+        self.assertGreater(len(table), 100)
+        explained_in_words = {"--data-dir", "--enable-console", "--log-format"}
+        for flag, shown, help_text in table:
+            with self.subTest(flag):
+                if shown and flag not in explained_in_words:
+                    self.assertEqual(canonical(stated_default(page[flag]) or ""), canonical(shown.strip("'")))
+                for remark in re.findall(r"\((?:default|0:)([^)]*)\)", help_text):
+                    self.assertLessEqual(numbers(remark), numbers(page[flag]), f"the help says: {remark}")
+
+    def check_stated(self, page, *command):
+        """Each default that the page states is that of the help, which omits zero values."""
+        help_text = run(*command)
+        for flag, description in entries(page).items():
+            shown = re.search(rf"^ +(?:-\w, )?{flag}(?:=(\S*):| .*\(default \"?\[?(.*?)\]?\"?\)$)", help_text, re.MULTILINE)
+            if shown and (stated := stated_default(description)):
+                self.compared += 1
+                with self.subTest(command=command[1:], flag=flag):
+                    self.assertEqual(canonical(stated), canonical((shown[1] or shown[2] or "").strip("'[]")))
+
+    @harness.only_ours("Help texts")
+    def test_other_programs(self):
+        self.compared = 0
+        for mode in ("gateway", "grpc-proxy"):
+            self.check_stated(plain(f"etcd-{mode}.1"), harness.SERVER, mode, "start", "--help")
+        for name in ("etcdctl", "etcdutl", "benchmark"):
+            for title, text in re.findall(r"^\.S[SH] (.*)\n((?:(?!\.S[SH] ).*\n)*)", plain(f"{name}.1"), re.MULTILINE):
+                if title == "GLOBAL FLAGS":
+                    self.check_stated(text, harness.BIN / name, "options" if name == "etcdctl" else "--help")
+                elif title[0].islower() and "Default:" in text:
+                    self.check_stated(text, harness.BIN / name, *re.match(r"[a-z -]+", title)[0].split(), "--help")
+        self.assertGreater(self.compared, 40)
 
 
 class Man(unittest.TestCase):
