@@ -1,16 +1,11 @@
 #!/usr/bin/env python3
-"""Runs the command blocks of man/*.md as written, with loopback ports and temporary directories for the example addresses and
-paths. The line before a block is `<!-- test: NAME -->` or `<!-- not run: REASON -->`. A `text` block right after it
-shows its output."""
+"""Follows the procedures of man/*.md, and runs their command blocks as written. interop_go.py runs the Go programs."""
 
-import datetime
 import json
 import re
 import shlex
 import shutil
 import subprocess
-import tempfile
-import unittest
 from pathlib import Path
 
 import harness
@@ -18,167 +13,21 @@ from harness import wait_until
 from harness.health_reports import findings
 from harness.raw_grpc import Connection, field
 from harness.store_damage import overwrite
+from manual_case import BLOCKS, OUTPUTS, PROGRAMS, ManualCase, block
 
-EXAMPLE_TIME = "2026-12-18T03:00:00Z"
-PROGRAMS = {"etcd": harness.SERVER, "etcdctl": harness.CTL, "etcdutl": str(harness.BIN / "etcdutl")}
-# (page, the line before the block, its text)
-BLOCKS = [(page.name, marker, text) for page in sorted((harness.TOP / "man").glob("*.md"))
-          for marker, text in re.findall(r"^(.*)\n *```(?:sh|ini)\n((?s:.*?))```", page.read_text(), re.MULTILINE)]
-OUTPUTS = {name: text for page in (harness.TOP / "man").glob("*.md")
-           for name, text in re.findall(r"<!-- test: (\S+) -->\n```sh\n[^`]*```\n\n```text\n([^`]*)```", page.read_text())}
+TESTS = Path(__file__).read_text() + Path(__file__).with_name("manual_case.py").read_text()
 
 
-def block(name):
-    """The commands or settings of the block with this name, one per item."""
-    (text,) = [text for _, marker, text in BLOCKS if marker == f"<!-- test: {name} -->"]
-    return text.replace("\\\n", " ").strip().splitlines()
-
-
-class Host:
-    """The machine 10.0.0.N of the manual."""
-
-    def __init__(self, scratch):
-        self.folder = Path(tempfile.mkdtemp(dir=scratch))
-        self.peer, self.client, self.local = (f"127.0.0.1:{harness.free_port()}" for _ in range(3))
-        self.process = self.log = None
-
-    def stop(self):
-        self.process.terminate()
-        self.process.wait(harness.STOP_SECONDS_MAX)
-
-    def kill(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-
-class Manual(unittest.TestCase):
-    def setUp(self):
-        self.scratch = Path(tempfile.mkdtemp(prefix="etcd-e2e-"))
-        self.addCleanup(shutil.rmtree, self.scratch, ignore_errors=True)
-        self.values = {}  # real values for examples, such as EXAMPLE_TIME
-        self.hosts = {}
-        self.add_hosts(1, 2, 3, 4)
-
-    def add_hosts(self, *numbers):
-        for number in numbers:
-            self.hosts[number] = Host(self.scratch)
-            self.addCleanup(self.hosts[number].kill)
-
-    # --- running the manual's text ---
-
-    def localize(self, text, number=1):
-        """Adapts a command or setting to host `number`. The manual shows m1; the list of all members stays as it is."""
-        host = self.hosts[number]
-        parts = re.split(r"((?:--initial-cluster |ETCD_INITIAL_CLUSTER=)\S+)", text)
-        parts[::2] = [re.sub(r"\bm1\b", f"m{number}", part).replace("10.0.0.1:", f"10.0.0.{number}:") for part in parts[::2]]
-        text = re.sub(r"(127\.0\.0\.1|localhost):2379", host.local, "".join(parts))
-        text = re.sub(r"10\.0\.0\.(\d+):2380", lambda found: self.hosts[int(found[1])].peer, text)
-        text = re.sub(r"10\.0\.0\.(\d+):2379", lambda found: self.hosts[int(found[1])].client, text)
-        paths = {"/var/lib/etcd": host.folder / "data", "/var/log/etcd": host.folder, "/etc/etcd": self.scratch,
-                 "/backups/etcd": self.scratch / "backup", "DATA-DIR": host.folder / "data"}
-        for example, value in {**paths, **self.values}.items():
-            text = text.replace(example, str(value))
-        self.assertNotRegex(text, r"10\.0\.0\.|:23(79|80)\b", "an example address is left")
-        return text
-
-    def attempt(self, command, number=1, stdin=""):
-        """Runs a command in a shell without a terminal. The default endpoint of etcdctl is that of the host."""
-        functions = "".join(f'{name}() {{ {shlex.quote(path)} "$@"; }}; ' for name, path in PROGRAMS.items())
-        environment = {"no_proxy": "*"}
-        if "--endpoints" not in command:
-            environment["ETCDCTL_ENDPOINTS"] = self.hosts[number].local
-        return subprocess.run(["bash", "-e", "-o", "pipefail", "-c", functions + self.localize(command, number)], input=stdin,
-                              capture_output=True, text=True, cwd=self.scratch, timeout=harness.COMMAND_SECONDS_MAX,
-                              env=harness.clean_environment(environment), start_new_session=True)
-
-    def shell(self, command, number=1, stdin=""):
-        done = self.attempt(command, number, stdin)
-        self.assertEqual(done.returncode, 0, f"{command}\n{done.stdout}{done.stderr}")
-        return done.stdout
-
-    def run_all(self, commands, number=1):
-        return [self.shell(command, number) for command in commands]
-
-    def check_output(self, name, *printed):
-        """Compares with the output that the manual shows. Numbers, IDs and spacing may differ, and `...` is any text."""
-        def normalized(text):
-            return " ".join(re.sub(r"[0-9a-f]*\d[0-9a-f]*", "0", text).split())
-        parts = [re.escape(normalized(part)) for part in self.localize(OUTPUTS[name]).split("...")]
-        self.assertRegex(normalized("".join(printed)), f"^{'.*'.join(parts)}$", "".join(printed))
-
-    def run_shown(self, name):
-        printed = self.run_all(block(name))
-        self.check_output(name, *printed)
-        return printed
-
-    def run_logged(self, name, number=1):
-        """For a command of which the manual shows a log line."""
-        (command,) = block(name)
-        self.check_output(name, self.shell(f"{command} 2>&1", number))
-
-    def once_accepted(self, command):
-        """For a command that the cluster refuses until its members are connected or have caught up."""
-        return wait_until(command, lambda: (done := self.attempt(command)).returncode == 0 and done.stdout)
-
-    def launch(self, number, command, settings=()):
-        host = self.hosts[number]
-        program, *flags = shlex.split(self.localize(command, number))
-        variables = dict(shlex.split(self.localize(line, number))[0].split("=", 1) for line in settings)
-        host.process = subprocess.Popen([PROGRAMS[program], *flags], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, cwd=host.folder, env=harness.clean_environment(variables))
-        host.log = harness.Output(host.process.stdout)
-
-    def start(self, numbers, command, settings=()):
-        for number in numbers:
-            self.launch(number, command, settings)
-        for number in numbers:
-            log = self.hosts[number].log
-            self.assertTrue(log.wait_for(harness.READY, harness.START_SECONDS_MAX), log.text())
-
-    def start_cluster(self, numbers=(1, 2, 3), settings=()):
-        self.start(numbers, *block("start"), settings)
-
-    def start_alone(self, settings=()):
-        self.start([1], re.sub(r",m2=\S+", "", *block("start")), settings)
-
-    def put(self, key, value="value"):
-        self.once_accepted(f"etcdctl put {key} {value}")
-
-    def get(self, key, number=1):
-        return self.shell(f"etcdctl --endpoints http://10.0.0.1:2379 get {key} --print-value-only", number).strip()
-
-    def set_example_time(self):
-        self.values[EXAMPLE_TIME] = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-
-    def wait_for_backup(self):
-        revision = json.loads(self.shell("etcdctl get any -w json"))["header"]["revision"]
-        self.once_accepted(f"etcdctl restore --from file:///backups/etcd --revision {revision} --prefix / --dry-run")
-
-    def check_status(self, commands, members=3):
-        (table,) = self.run_all(commands)
-        self.assertEqual(table.count(" http://127.0.0.1:"), members, table)
-
-    def restore_cluster(self):
-        """Replaces all machines by new ones that are restored from saved.db."""
-        for host in self.hosts.values():
-            host.kill()
-        self.add_hosts(1, 2, 3)
-        for number in (1, 2, 3):
-            self.run_logged("restore", number)
-        self.start_cluster()
-
-    # --- tests ---
-
+class Manual(ManualCase):
     def test_every_block_is_run_or_has_a_reason(self):
-        used = set(re.findall(r'(?:block|run_shown|run_logged)\("([a-z-]+)"', Path(__file__).read_text()))
+        used = set(re.findall(r'(?:block|run_shown|run_logged)\("([a-z-]+)"', TESTS))
         for page, marker, text in BLOCKS:
             with self.subTest(page=page, text=text):
                 self.assertRegex(marker, r"^<!-- (test|not run): .+ -->$")
         self.assertEqual({marker.split()[2] for _, marker, _ in BLOCKS if marker.startswith("<!-- test:")}, used)
 
     def test_every_output_is_compared(self):
-        compared = re.findall(r'(?:check_output|run_shown|run_logged)\("([a-z-]+)"', Path(__file__).read_text())
+        compared = re.findall(r'(?:check_output|run_shown|run_logged)\("([a-z-]+)"', TESTS)
         self.assertEqual(set(OUTPUTS), set(compared))
 
     def test_replace_a_member_then_restore_and_salvage(self):
@@ -197,7 +46,7 @@ class Manual(unittest.TestCase):
         self.assertEqual(self.get("first", 4), "value")
         self.check_status(block("status"))
 
-        self.assertIn("3.7.0", self.run_all(block("save"))[1])
+        self.assertIn("3.7.0", self.run_shown("save")[1])
         self.restore_cluster()
         self.assertEqual([self.get("first", number) for number in (1, 2, 3)], ["value"] * 3)
         self.put("third")
@@ -271,6 +120,7 @@ class Manual(unittest.TestCase):
         self.check_recovered((1, 2, 3))
         self.assertEqual(len(self.get("big", 2)), 300_000)
         self.check_output("doctor", self.attempt(*block("doctor")).stdout)
+        self.check_output("monitoring-doctor", self.attempt(*block("monitoring-doctor")).stdout)
         self.run_shown("defragment-and-disarm")
 
     def test_a_lost_root_password_is_replaced(self):
@@ -305,7 +155,7 @@ class Manual(unittest.TestCase):
         self.put("first")
         self.run_all(block("prepare"))
         self.put("rehearsed")
-        self.assertIn("The switch is safe", self.run_all(block("rehearse"))[-1])
+        self.assertIn("The switch is safe", self.run_shown("rehearse")[-1])
         member = self.hosts[1].folder / "data/member"
         self.hosts[1].stop()
         (member / "snap/db").unlink()
@@ -337,8 +187,11 @@ class Manual(unittest.TestCase):
         self.set_example_time()
         revision = json.loads(self.shell("etcdctl put /app/a bad -w json"))["header"]["revision"]
         wait_until("the backup has the put", backed_up)
-        self.run_all(block("backup-check"))
-        self.assertEqual(self.shell(f"PATH={harness.BIN.absolute()}:$PATH; " + block("backup-drill")[0]), "/app/a\nbad\n")
+        self.run_shown("backup-check")
+        (drill,) = block("backup-drill")
+        printed = self.shell(f"PATH={harness.BIN.absolute()}:$PATH; {drill} 2>&1")
+        self.check_output("backup-drill", printed)
+        self.assertTrue(printed.endswith("/app/a\nbad\n"), printed)
 
         self.run_logged("restore-moment")
         preview, restore = block("restore-keys")
@@ -474,7 +327,8 @@ class Manual(unittest.TestCase):
         def is_refused(client):
             return self.attempt(f". {client}/etcdctl.env; etcdctl member list --command-timeout=1s").returncode != 0
 
-        self.run_all(tools + command for command in block("secure-cluster"))
+        printed = self.run_all(tools + command for command in block("secure-cluster"))
+        self.check_output("secure-cluster", *printed[-1].splitlines(keepends=True)[:3])
         self.run_all(block("secure-setting"))
         copy()
         self.shell(tools + restart)
@@ -486,6 +340,16 @@ class Manual(unittest.TestCase):
         self.assertIn("Authentication Status: true", *as_root("etcdctl auth status"))
         self.assertIn("permission denied", self.attempt(f"{environment.replace('root', 'app')}; etcdctl get a").stderr)
         self.once_accepted("etcdutl backup list file:///backups/etcd")
+        as_root(*block("secure-role"))
+        self.shell("\n".join(block("client-curl")))
+        self.assertEqual(as_root("etcdctl get /app/color"), ["/app/color\nblue\n"])
+        self.start_proxy(*block("gateway-start"))
+        self.once_accepted("\n".join(block("gateway-tls")))
+
+        package = self.scratch / "host3/tmp/etcd.deb"
+        package.unlink()
+        self.assertEqual(as_root(*block("secure-upgrade"))[0].count("yes"), 3)
+        self.assertTrue(package.exists())
 
         self.run_all(block("secure-member"))
         copy("1 2 3 4")
@@ -499,7 +363,7 @@ class Manual(unittest.TestCase):
 
         installed = self.scratch / "host3/settings/member/server.crt"
         old = installed.read_text()
-        self.run_all(block("secure-renew"))
+        self.run_shown("secure-renew")
         copy()
         self.assertNotEqual(installed.read_text(), old)
         self.shell("cp -r etcd-cluster/clients/root stolen")
@@ -541,6 +405,32 @@ class Manual(unittest.TestCase):
             finally:
                 watch.kill()
 
+    def test_concepts(self):
+        self.start_alone()
+        self.assertEqual(self.run_shown("concepts-history")[-1], "color\nblue\n")
+        compact, get = block("concepts-compaction")
+        self.check_output("concepts-compaction", self.shell(compact), self.attempt(get).stderr)
+
+    def test_the_checklist_has_the_notes_of_doctor(self):
+        """The notes need a member that listens beyond the loopback."""
+        self.values[f"--listen-client-urls http://{self.hosts[1].client}"] = \
+            "--listen-client-urls http://" + self.hosts[1].client.replace("127.0.0.1", "0.0.0.0")
+        self.start_alone()
+        self.run_shown("production-doctor")
+        notes = {note["check"] for note in json.loads(self.shell("etcdctl doctor -w json"))["notes"]}
+        page = (harness.TOP / "man/production.md").read_text()
+        self.assertEqual(set(re.findall(r"^\| `(\w+)` \|", page, re.MULTILINE)), notes)
+
+    def test_gateway_and_grpc_proxy(self):
+        self.start_cluster()
+        self.start_proxy(*block("gateway-start"))
+        self.once_accepted("etcdctl --endpoints 127.0.0.1:23790 get any -w json")
+        self.run_shown("gateway-use")
+        self.proxy.kill()
+        self.start_proxy(*block("proxy-start"))
+        self.once_accepted("etcdctl --endpoints 127.0.0.1:23790 get any -w json")
+        self.run_shown("proxy-use")
+
     def test_benchmarking(self):
         self.values = {"127.0.0.1:24379": self.hosts[1].client, "127.0.0.1:24380": self.hosts[1].peer,
                        "--total 100000": "--total 200", "--total 300": "--total 2"}
@@ -559,7 +449,7 @@ class Manual(unittest.TestCase):
 
     def test_rest_commands_and_monitoring(self):
         self.start_alone()
-        self.assertIn("etcd_server_has_leader 1", self.run_all(block("health"))[1])
+        self.assertIn("etcd_server_has_leader 1", self.run_shown("health")[1])
         self.run_all(block("gateway"))
         self.assertIn("/v3/kv/range", json.loads((self.scratch / "rpc.swagger.json").read_text())["paths"])
         _, value, listing, *_ = self.run_all(block("rest"))
@@ -574,7 +464,7 @@ class Manual(unittest.TestCase):
             finally:
                 watch.kill()
 
-        _, folder, tree, history, difference, *_ = self.run_all(block("commands"))
+        _, folder, tree, history, difference, *_ = self.run_shown("commands")
         for output in (folder, tree, difference, (self.scratch / "app.jsonl").read_text()):
             self.assertIn("greeting", output)
         self.assertRegex(history, "(?s)hello.*goodbye")
