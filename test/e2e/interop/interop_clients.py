@@ -123,7 +123,8 @@ def java_story():
         fetch(["mvn", "-q", "-B", "dependency:resolve"], folder)
         build(["mvn", "-q", "-B", "package"], folder)
         done()
-    return ["java", "-cp", f"{folder}/target/classes:{folder}/target/dependency/*", "Story"]
+    quiet = "-Djava.util.logging.config.file=/dev/null"  # gRPC's log lines have the time of day.
+    return ["java", quiet, "-cp", f"{folder}/target/classes:{folder}/target/dependency/*", "Story"]
 
 
 def python_story():
