@@ -123,8 +123,8 @@ Status MemberDatabase::check_room(uint64_t size, uint64_t unwritten) const {
   return {Code::kResourceExhausted, "the copy would leave too little disk space for the member"};
 }
 
-void MemberDatabase::settle(const storage::Engine& store, ExportMode mode, bool is_imported) const {
-  if (disk_.stat(path_).status().code() == Code::kNotFound) return;
+Status MemberDatabase::settle(const storage::Engine& store, ExportMode mode, bool is_imported) const {
+  if (disk_.stat(path_).status().code() == Code::kNotFound) return {};
   const Result<bool> is_own = is_imported ? true : is_earlier_state(disk_, path_, store);
   Status done;
   if (is_own.ok() && *is_own) {
@@ -133,15 +133,17 @@ void MemberDatabase::settle(const storage::Engine& store, ExportMode mode, bool 
   } else if (is_own.ok() || is_snapshot_file() || storage::is_damage(head().status())) {
     // A rotted export stays until the next one, because its sound values can repair the store. Set aside, it would keep
     // values that a defragmentation has erased.
-    const Status sealed = storage::bolt::check_seal(disk_, path_);
+    Status sealed = storage::bolt::check_seal(disk_, path_);
     if (sealed.code() != Code::kDataLoss) {
       done = set_aside();
     } else {
       base::log::warn("the database file is damaged; the next export replaces it", {{"error", sealed}});
-      if (mode == ExportMode::kOff) done = remove();
+      if (mode != ExportMode::kOff) return sealed;
+      done = remove();
     }
   }
   if (!done.ok()) base::log::warn("cannot remove the database file", {{"path", path_}, {"error", done}});
+  return {};
 }
 
 void MemberDatabase::mark_as_final() const {

@@ -49,8 +49,8 @@ class MemberDatabase {
   base::Status check_room(uint64_t size, uint64_t unwritten) const;
 
   // For a member that starts on `store`: afterwards the file, if any, is an export that the next one may overwrite. Failures
-  // are logged. `is_imported`: the store has just been made of the file.
-  void settle(const storage::Engine& store, ExportMode mode, bool is_imported = false) const;
+  // are logged. `is_imported`: the store has just been made of the file. Returns the damage of an export that must be renewed.
+  base::Status settle(const storage::Engine& store, ExportMode mode, bool is_imported = false) const;
   // Records in the probe, which the next start empties, that the member has stopped with a complete export. An archive of the
   // log and the snap directory differs from a log that has lost its end only in that. A failure is logged.
   void mark_as_final() const;

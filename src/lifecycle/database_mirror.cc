@@ -79,7 +79,7 @@ DatabaseMirror::DatabaseMirror(Parts parts)
 }
 
 void DatabaseMirror::on_caught_up(std::function<void()> done) {
-  const bool is_present = !was_new_ && database_.head().ok();
+  const bool is_present = !was_new_ && database_.head().ok() && parts_.health.db_file_status().ok();
   if (!is_present || !is_automatic_) is_due_ = true;
   if (timer_ != base::kNoTimer) schedule(base::Duration(0));
   if (is_present) return done();

@@ -211,8 +211,8 @@ Status Node::recover(datadir::DataDir& data) {
   list_components();
   if (Status status = driver_->start(data, applied, commits_.term(), *members); !status.ok()) return status;
 
-  datadir::MemberDatabase(environment_.files, config_.member_dir())
-      .settle(*engine_, datadir::export_mode(config_), data.is_imported);
+  const datadir::MemberDatabase database(environment_.files, config_.member_dir());
+  background_.health.set_db_file_status(database.settle(*engine_, datadir::export_mode(config_), data.is_imported));
   return {};
 }
 

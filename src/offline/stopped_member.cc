@@ -294,7 +294,7 @@ Status StoppedMember::erase_copies() {
   if (done.ok() && is_trusted) {
     const datadir::MemberDatabase database = member_database();
     const bool had_database = disk_.stat(database.path()).ok();
-    database.settle(*engine_, datadir::ExportMode::kAutomatic);
+    (void)database.settle(*engine_, datadir::ExportMode::kAutomatic);
     if (had_database) done = save(database.replacement(), nullptr);
   }
   if (done.ok() && is_trusted) done = datadir::remove_copies(disk_, datadir::find_own_copies(config, disk_));
@@ -318,11 +318,11 @@ Status StoppedMember::leave_database(const datadir::Progress& progress, const da
     const datadir::Marks marks = datadir::Markers(disk_, cluster::Paths::in(data_dir_).member).read();
     if (!marks.error.ok()) return marks.error;
     if (const std::optional<std::string>& mark = marks.store.divergence) {
-      member_database().settle(*engine_, datadir::ExportMode::kOff);
+      (void)member_database().settle(*engine_, datadir::ExportMode::kOff);
       return Status(Code::kFailedPrecondition, "the store must not be served (" + *mark +
                                                    "): start this member and let it repair itself, or replace the member");
     }
-    if (!is_settled) member_database().settle(*engine_, datadir::ExportMode::kAutomatic);
+    if (!is_settled) (void)member_database().settle(*engine_, datadir::ExportMode::kAutomatic);
     datadir::DatabaseFile file = member_database().replacement();
     file.check = check;
     if (Status saved = save(file, progress); !saved.ok()) return saved;

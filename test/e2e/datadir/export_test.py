@@ -91,8 +91,8 @@ class Export(unittest.TestCase):
             self.assertTrue(put(member, b"key", b"a secret value"))
             member.stop()
             overwrite(database_of(member).parent, b"a secret value", "db")
-            member.start().ctl("defrag")
-            self.assertIn(b"a secret value", database_of(member).read_bytes())
+            member.start()
+            wait_until("a sound export", lambda: b"a secret value" in database_of(member).read_bytes())
             self.assertEqual(list(database_of(member).parent.glob("db.*")), [])
 
     def test_it_is_renewed_by_its_age_also_across_restarts(self):

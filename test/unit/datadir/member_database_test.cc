@@ -55,7 +55,7 @@ TEST_CASE("member database: a start keeps or deletes an earlier state of the sto
       CAPTURE(row.rule);
       io::MemDisk disk;
       data::write_file(disk, kPath, row.file);
-      MemberDatabase(disk, kMemberDir).settle(store, mode);
+      CHECK(MemberDatabase(disk, kMemberDir).settle(store, mode).ok());
       disk.power_cut([] { return false; });
       Files expected;
       if (row.fate == Fate::kSetAside) expected[kAside] = row.file;
