@@ -81,7 +81,7 @@ std::optional<KeyRanges::Part> KeyRanges::next(std::string_view key) const {
 
 bool KeyRanges::contains_all(const KeyRanges& other) const {
   return std::ranges::all_of(other.spans_, [&](const Span& span) {
-    return contains({other.begin(span), span.end_bytes == 0 ? std::string_view("\0", 1) : other.end(span)});
+    return contains({other.begin(span), span.end_bytes == 0 ? kOpenEnd : other.end(span)});
   });
 }
 
