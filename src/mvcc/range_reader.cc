@@ -38,7 +38,7 @@ constexpr uint64_t kSmallSortOutputPairsMax = 10'000;
 constexpr size_t kOutlinePairBytesMin = 2048;  // a shorter pair is as fast to read whole
 constexpr size_t kViewUnits = 20;
 constexpr size_t kViewedPairsMin = 16;  // for fewer, a view costs more than it saves
-constexpr size_t kIteratorBytes = 64u << 10;  // about what a PairReader holds
+constexpr size_t kIteratorBytes = 96u << 10;  // about what a PairReader holds
 constexpr size_t kScatteredRows = 32;         // after so many lone rows, a list reads ahead
 constexpr size_t kAheadPairsMin = 1024, kAheadBytesMin = 256u << 10;  // fewer rarely share a block
 

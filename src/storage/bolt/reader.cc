@@ -284,7 +284,8 @@ Result<Reader::Page> Reader::read_page(uint64_t id) {
   const auto read = [&](uint64_t bytes) -> Status {
     const size_t have = page.bytes.size();
     page.bytes.resize(bytes);
-    const Result<size_t> got = file_->read_at(id * page_bytes_ + have, page.bytes.data() + have, bytes - have);
+    if (bytes == have) return {};
+    const Result<size_t> got = window_.read_at(*file_, id * page_bytes_ + have, page.bytes.data() + have, bytes - have);
     if (!got.ok()) return got.status();
     if (*got != bytes - have) return damaged(id, "the file ends inside the page");
     return {};

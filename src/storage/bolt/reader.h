@@ -1,6 +1,6 @@
 // Reads a bbolt database that may come from anywhere: a snapshot of etcd's, a copied member/snap/db, half an upload. Every
 // page, length and order is checked before it is used; damage is kDataLoss and names page and offset. Pages that the tree does
-// not reach are never read. Memory: one path of pages. Blocking; one thread at a time. Source: bbolt; wire-and-disk 7.9.
+// not reach are never used. Memory: one path of pages. Blocking; one thread at a time. Source: bbolt; wire-and-disk 7.9.
 #pragma once
 
 #include <cstdint>
@@ -14,6 +14,7 @@
 
 #include "base/status.h"
 #include "io/disk.h"
+#include "io/read_window.h"
 #include "storage/bolt/rows.h"
 
 namespace storage::bolt {
@@ -75,6 +76,7 @@ class Reader final : public Rows {
   base::Status damaged(uint64_t page, const std::string& what) const;
 
   const std::unique_ptr<io::File> file_;
+  io::ReadWindow window_;
   uint64_t page_bytes_ = 0;
   uint64_t root_ = 0;
   uint64_t end_ = 0;  // first page that is not in use

@@ -137,13 +137,15 @@ bool is_readable_with(const ValueFiles::Set& files, std::string_view row) {
 }
 
 // REQUIRES: room for reference.value_bytes().
-Status read_full_value(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, char* value) {
+Status read_full_value(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, char* value,
+                       ValueFiles::Window* window) {
   char* const part = reference.copy_inline_bytes(value);
-  return reference.location.bytes == 0 ? Status() : values.read(files, reference.location, part);
+  return reference.location.bytes == 0 ? Status() : values.read(files, reference.location, part, window);
 }
-Status read_full_value(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, std::string* value) {
+Status read_full_value(const ValueFiles& values, const ValueFiles::Set& files, const Reference& reference, std::string* value,
+                       ValueFiles::Window* window = nullptr) {
   value->resize(reference.value_bytes());
-  return read_full_value(values, files, reference, value->data());
+  return read_full_value(values, files, reference, value->data(), window);
 }
 
 struct Change {
@@ -261,7 +263,8 @@ class Iterator final : public EngineIterator {
     return reference_ ? reference_->extend_crc(crc) : EngineIterator::extend_crc(crc);
   }
   Status copy_value(char* to) const override {
-    if (reference_ && !has_full_value_) return reporter_.check_read(read_full_value(values_, *files_, *reference_, to));
+    if (reference_ && !has_full_value_)
+      return reporter_.check_read(read_full_value(values_, *files_, *reference_, to, &window_));
     return EngineIterator::copy_value(to);
   }
   bool find(std::string_view key) override {
@@ -302,7 +305,7 @@ class Iterator final : public EngineIterator {
     if (!damage_.ok()) damage_ = {};
     reference_ = looks_like_reference(row) ? parse_reference(row) : std::nullopt;
     has_full_value_ = reference_ && (mode_ == ReadMode::kValues || reference_->rest.empty());
-    if (has_full_value_) damage_ = reporter_.check_read(read_full_value(values_, *files_, *reference_, &full_value_));
+    if (has_full_value_) damage_ = reporter_.check_read(read_full_value(values_, *files_, *reference_, &full_value_, &window_));
     return damage_.ok();
   }
 
@@ -317,6 +320,7 @@ class Iterator final : public EngineIterator {
   std::optional<Reference> reference_;  // of the row
   bool has_full_value_ = false;         // full_value_ is its value
   std::string full_value_;
+  mutable ValueFiles::Window window_;
   Status damage_;
 
   // State of find().

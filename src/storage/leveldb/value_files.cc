@@ -246,7 +246,7 @@ std::vector<std::string> ValueFiles::check_records() {
 
 // --- reading ---
 
-Status ValueFiles::read(const Set& set, const ValueLocation& location, char* into) const {
+Status ValueFiles::read(const Set& set, const ValueLocation& location, char* into, Window* window) const {
   if (!set.contains(location.file)) return corrupt_value_file("file " + path_of(location.file) + " is missing");
   std::shared_ptr<const io::File> file = handles_->find(location.file);
   if (file == nullptr) {
@@ -258,9 +258,13 @@ Status ValueFiles::read(const Set& set, const ValueLocation& location, char* int
         static_cast<size_t>(std::max(options_.open_files_max / 4, 1));  // tables have the other three quarters
     handles_->add(location.file, file, open_max);
   }
-  const Result<size_t> got = file->read_at(location.offset, into, location.bytes);
+  if (window != nullptr && window->file != location.file) *window = {location.file, {}};
+  const Result<size_t> got = window != nullptr ? window->bytes.read_at(*file, location.offset, into, location.bytes)
+                                               : file->read_at(location.offset, into, location.bytes);
   if (!got.ok()) return got.status();
   if (*got == location.bytes && base::crc32c({into, location.bytes}) == location.crc) return {};
+  // The record may have been appended or repaired since the window was read.
+  if (window != nullptr) return read(set, location, into);
   return corrupt_value_file("damaged value in " + path_of(location.file) + " at offset " + std::to_string(location.offset));
 }
 

@@ -33,6 +33,7 @@
 #include <vector>
 
 #include "io/disk.h"
+#include "io/read_window.h"
 #include "storage/leveldb/leveldb_engine.h"
 #include "storage/leveldb/long_value.h"
 
@@ -69,8 +70,13 @@ class ValueFiles {
     pin_rows();
     return set_;
   }
+  // For a reader of many values, which lie in the order of their revisions.
+  struct Window {
+    uint32_t file = 0;
+    io::ReadWindow bytes;
+  };
   // Reads `location.bytes` bytes. kDataLoss names the file and offset.
-  base::Status read(const Set& set, const ValueLocation& location, char* into) const;
+  base::Status read(const Set& set, const ValueLocation& location, char* into, Window* window = nullptr) const;
   // Writes the record of `key` over its damaged bytes. kNotFound unless `part` is what `location` refers to.
   base::Status rewrite(const Set& set, const ValueLocation& location, std::string_view key, std::string_view part) const;
   // Bytes on disk, including files that only views still need.

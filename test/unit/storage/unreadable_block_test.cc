@@ -143,6 +143,22 @@ TEST_CASE_FIXTURE(BlockStore, "unreadable block: a scan that ends before it does
   CHECK(row->status().cause() == base::Cause::kIoError);
 }
 
+TEST_CASE_FIXTURE(BlockStore, "damaged value: a scan that has read ahead sees its repair, and reports no damage") {
+  open();
+  REQUIRE(put(0, 20, 2000).ok());
+  disk.damage_for_test("/store/00000001.values", 21'500, 1);
+  REQUIRE(unreadable_rows() == std::vector{10});
+  reported.clear();
+  const std::unique_ptr<storage::EngineIterator> row = engine->iterate();
+  row->seek(key_of(0));
+  for (int number = 0; number < 20; ++number, row->next()) {
+    REQUIRE(row->valid());
+    CHECK(row->value() == rows[number]);
+    if (number == 9) REQUIRE(rewrite(10).ok());
+  }
+  CHECK(reported.empty());
+}
+
 TEST_CASE_FIXTURE(BlockStore, "unreadable block: a value is written elsewhere, and the others in its block are not destroyed") {
   open();
   REQUIRE(put(0, 20, 1500).ok());
