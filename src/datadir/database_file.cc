@@ -12,7 +12,7 @@ namespace datadir {
 using base::Result;
 using base::Status;
 
-constexpr size_t kChunkBytes = 1u << 20;  // size of one write
+constexpr size_t kChunkBytes = 256u << 10;  // size of one write; it stays in the CPU's cache until then
 constexpr uint64_t kCheckedSyncBytes = 8u << 20;
 
 Status put_in_place(io::Disk& disk, const DatabaseFile& file) {

@@ -28,6 +28,11 @@ class WriteBatch final : public Changes {
  public:
   void put(std::string_view key, std::string_view value) { add(key, value, false); }
   void erase(std::string_view key) { add(key, {}, true); }
+  // Keeps the memory.
+  void clear() {
+    flat_.clear();
+    bytes_ = 0;
+  }
   void for_each(const Visit& visit) const override;
   size_t bytes() const override { return bytes_; }
   bool empty() const override { return flat_.empty(); }

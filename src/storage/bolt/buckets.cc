@@ -113,7 +113,7 @@ Result<Imported> import_rows(Rows& rows, Engine& engine) {
   WriteBatch batch;
   const auto write = [&] {
     Status done = engine.write(batch, true);
-    batch = WriteBatch();
+    batch.clear();
     return done;
   };
   while (rows.next()) {

@@ -21,6 +21,7 @@ namespace {
 constexpr size_t kInlineBytesMax = kWritePageBytes / 4;  // of the leaf page of a bucket that goes into the root's leaf
 constexpr size_t kLeafRowsMin = 2;                       // as bbolt: two rows of 5 KB take three pages, not two of two
 constexpr size_t kPageChildrenMin = 2;                   // bbolt cannot rebalance a branch of one child
+constexpr size_t kLastLeafBytes = 32u << 10;            // by which a piece of the file usually exceeds its size at most
 constexpr uint64_t kTxid = 2;                            // even: the newer meta is page 0
 // A leaf may leave this many bytes of its pages unused, or this fraction of them if that is more.
 constexpr size_t kLeafSlackBytes = 512, kLeafSlackDivisor = 16;
@@ -351,6 +352,7 @@ Result<bool> Writer::read(std::string* out, size_t bytes_max) {
     append_meta(layout_->bytes(), 0, root_, end, kTxid);
     append_meta(layout_->bytes(), 1, root_, end, kTxid - 1);
   }
+  layout_->bytes().reserve(std::min<uint64_t>(bytes_max, size_) + kLastLeafBytes);
   bool more = true;
   while (more && layout_->bytes().size() < bytes_max) {
     if (rows_ != nullptr && rows_->next()) {
@@ -367,7 +369,11 @@ Result<bool> Writer::read(std::string* out, size_t bytes_max) {
     }
     if (more && layout_->end() > buckets_end_) return mismatch();
   }
-  out->append(layout_->bytes());
+  if (out->empty()) {
+    out->swap(layout_->bytes());
+  } else {
+    out->append(layout_->bytes());
+  }
   layout_->bytes().clear();
   return more;
 }
