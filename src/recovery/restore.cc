@@ -291,7 +291,9 @@ Status write_source(io::Disk& disk, const std::string& member_dir, NodeId self, 
 // Writes the store: all rows except the old membership, the new membership, and the applied index.
 Status write_store(io::Disk& disk, const std::string& dir, const RestoreOptions& options, const datadir::Progress& progress,
                    const NewCluster& cluster, OldCluster* old, std::string* v2_json) {
-  Result<std::unique_ptr<storage::LevelDbEngine>> engine = storage::LevelDbEngine::open(disk, dir);
+  // No Raft log waits for this disk, so values need not be synced in slices.
+  Result<std::unique_ptr<storage::LevelDbEngine>> engine =
+      storage::LevelDbEngine::open(disk, dir, {.value_sync_bytes = UINT64_MAX});
   if (!engine.ok()) return engine.status();
   if (options.store_dir.empty()) {
     const Result<OldCluster> imported = import_snapshot(options, disk, **engine, progress);
