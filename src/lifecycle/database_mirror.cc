@@ -71,11 +71,17 @@ DatabaseMirror::DatabaseMirror(Parts parts)
     : parts_(std::move(parts)),
       database_(parts_.environment.files, parts_.config.member_dir()),
       is_automatic_(datadir::export_mode(parts_.config) == datadir::ExportMode::kAutomatic),
-      was_new_(parts_.is_new()),
+      was_new_(parts_.is_new() && !file_has_keys_of_store()),
       pacer_(base::Duration(0), kCopyStepPauseMax),
       current_at_(now() - age_of_file(database_.path())) {
   // A member without a quorum may never catch up.
   schedule(!database_.head().ok() ? base::Duration(0) : is_automatic_ ? kExportCheckInterval : parts_.config.db_file_interval);
+}
+
+// A restored member has never been ready either, but the restore has written its data to the file.
+bool DatabaseMirror::file_has_keys_of_store() const {
+  const base::Result<datadir::StoreHead> file = database_.head();
+  return parts_.store.current_revision() > 1 && file.ok() && file->index == parts_.consensus.applied_index();
 }
 
 void DatabaseMirror::on_caught_up(std::function<void()> done) {

@@ -13,6 +13,7 @@
 #include "member/maintenance/maintainer.h"
 #include "member/maintenance/pacer.h"
 #include "member/observe/health.h"
+#include "mvcc/store.h"
 
 namespace lifecycle {
 
@@ -22,6 +23,7 @@ class DatabaseMirror {
     const cluster::Config& config;
     const member::Environment& environment;
     const member::Consensus& consensus;
+    const mvcc::Store& store;
     member::Health& health;
     member::Maintainer& maintainer;
     member::EngineCommits& commits;
@@ -37,6 +39,7 @@ class DatabaseMirror {
 
  private:
   struct Job;
+  bool file_has_keys_of_store() const;
   void schedule(base::Duration pause);
   void inspect();
   void decide(const base::Result<datadir::StoreHead>& file, uint64_t bytes);

@@ -83,6 +83,7 @@ DatabaseMirror::Parts database_mirror_parts(const member::Node& node) {
   return {.config = all.config,
           .environment = all.environment,
           .consensus = all.consensus,
+          .store = all.store,
           .health = all.health,
           .maintainer = all.maintainer,
           .commits = all.commits,

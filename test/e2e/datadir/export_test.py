@@ -139,6 +139,22 @@ class Export(unittest.TestCase):
         self.assertEqual(len(member.start().ctl("get", "", "--prefix", "--keys-only").stdout.split()), 50)
         self.assertFalse(database_of(member).exists())
 
+    def test_a_restored_member_keeps_the_one_that_the_restore_wrote(self):
+        with Member() as member:
+            self.assertTrue(put(member, b"key", b"restored"))
+            member.ctl("snapshot", "save", str(member.root / "saved.db"))
+            member.stop()
+            shutil.rmtree(member.data_dir)
+            restored = utl("snapshot", "restore", member.root / "saved.db", f"--data-dir={member.data_dir}",
+                           f"--name={member.name}", f"--initial-cluster={member.name}={member.peer_url}",
+                           f"--initial-advertise-peer-urls={member.peer_url}")
+            self.assertEqual(restored.returncode, 0, restored.stderr)
+            written = database_of(member).stat().st_mtime_ns
+            self.assertTrue(put(member.start(), b"key", b"written later"))
+            self.assertEqual(database_of(member).stat().st_mtime_ns, written)
+            member.stop()
+            self.assertIn(b"written later", database_of(member).read_bytes())
+
     def test_a_new_member_has_one_before_it_has_a_quorum(self):
         with Cluster(size=2) as cluster:
             for member in cluster.members:
