@@ -628,7 +628,8 @@ Status Wal::write(const WalBatch& batch, const std::function<void()>& written) {
   }
   if (Status done = tail.file->write_at(batch.offset_, batch.bytes_); !done.ok()) return done;
   write_offset_ += batch.bytes_.size();
-  batches_are_big_ = batch.bytes_.size() >= kWalBigBatchBytes;
+  // A commit index follows each batch of entries by itself, and says nothing about the size of the next one.
+  if (batch.must_sync_) batches_are_big_ = batch.bytes_.size() >= kWalBigBatchBytes;
   if (written) written();
   if (batch.cut_) {
     if (Status done = tail.file->truncate(write_offset_); !done.ok()) return done;

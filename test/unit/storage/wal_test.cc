@@ -896,6 +896,20 @@ TEST_CASE("wal: prepare works in bounded steps ahead of the writer and then rest
   CHECK_FALSE(*log->prepare());
 }
 
+TEST_CASE("wal: no zeros are written ahead of big batches, although a commit index follows each") {
+  io::MemDisk disk;
+  auto log = create(disk);
+  for (uint64_t index = 1; index <= 3; ++index) {
+    REQUIRE(save(*log, {entry(index, 1, std::string(1u << 20, 'v'))}, {Term(1), NodeId(1), Index(index - 1)}).ok());
+    const uint64_t before = disk.changes();
+    REQUIRE(save(*log, {}, {Term(1), NodeId(1), Index(index)}).ok());
+    CHECK(disk.changes() == before + 1);
+    CHECK_FALSE(log->wants_preparing());
+  }
+  REQUIRE(save(*log, {entry(4, 1, "small")}, HardState()).ok());
+  CHECK(log->wants_preparing());
+}
+
 TEST_CASE("raft state: encodings and damaged bytes") {
   storage::ConfState conf_state;
   conf_state.voters = {NodeId(1)};
