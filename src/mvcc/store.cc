@@ -255,9 +255,8 @@ void Store::WriteTxn::put(std::string_view key, std::string_view value, LeaseId 
   const Revision revision = next_revision();
   const wire::KeyValue pair{key,          existed ? record.created : main_, main_, existed ? record.key_version + 1 : 1, value,
                             lease.value()};
-  auto bytes = std::make_shared<std::string>();
-  wire::append(pair, *bytes);
-  store_.backend_.put(RowKey(revision, false).view(), *bytes);
+  PairBytes bytes = std::make_shared<const std::string>(wire::encode(pair));
+  store_.backend_.put_shared(RowKey(revision, false).view(), bytes);
   index.put(record, make_version(revision, bytes->size(), false, lease != base::kNoLease));
   store_.hot_.set(record, bytes);
   ++store_.statistics_.puts;

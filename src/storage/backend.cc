@@ -201,9 +201,13 @@ Backend::Backend(Engine& engine, const BackendOptions& options)
 
 Backend::~Backend() = default;
 
-void Backend::put(std::string_view key, std::string_view value) {
+void Backend::put(std::string_view key, std::string_view value) { put_row(key, value, nullptr); }
+
+void Backend::put_shared(std::string_view key, const pending::SharedValue& value) { put_row(key, *value, value); }
+
+void Backend::put_row(std::string_view key, std::string_view value, const pending::SharedValue& owner) {
   FAILPOINT(beforeBucketPut);
-  batch_->put(key, value, false);
+  batch_->put(key, value, false, owner);
   may_wait_ = may_wait_ && is_revision_or_lease(key);
   ++changes_;
   row_bytes_ += kRowOverheadBytes + key.size() + value.size();

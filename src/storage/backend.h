@@ -94,6 +94,8 @@ class Backend {
 
   // REQUIRES: key not empty. About 0.1 us for a key above all others of its first byte; else O(log pending).
   void put(std::string_view key, std::string_view value);
+  // The same, but a long value is shared instead of copied.
+  void put_shared(std::string_view key, const std::shared_ptr<const std::string>& value);
   void erase(std::string_view key);
   // The row as of now. true: found, *value filled. kDataLoss from the engine.
   base::Result<bool> get(std::string_view key, std::string* value) const;
@@ -149,6 +151,7 @@ class Backend {
   const Engine& engine() const { return engine_; }
 
  private:
+  void put_row(std::string_view key, std::string_view value, const std::shared_ptr<const std::string>& owner);
   // Moves the rows of batch_ to sealed_. Changes nothing a caller can see: hence const, and the two members mutable.
   void seal() const;
   // nullopt: only the engine knows.

@@ -45,8 +45,17 @@ Probe::Probe(std::string_view k) : key(k) {
   low = base::load_be64(head + 8);
 }
 
-Row* Arena::add(std::string_view key, std::string_view value, bool is_erase) {
+Row* Arena::add(std::string_view key, std::string_view value, bool is_erase, const SharedValue& owner) {
   VERIFY(key.size() < Row::kErased && value.size() < Row::kErased);
+  if (owner != nullptr && value.size() > kBlockBytes / 4) {
+    const char* const address = value.data();
+    Row* const row = add(key, {reinterpret_cast<const char*>(&address), sizeof address}, false);
+    row->value_bytes = static_cast<uint32_t>(value.size());
+    row->value_room = 0;
+    shared_.push_back(owner);
+    used_bytes_ += value.size();
+    return row;
+  }
   char* at = take(sizeof(Row) + key.size() + value.size());
   const auto value_bytes = static_cast<uint32_t>(value.size());
   key.copy(at + sizeof(Row), key.size());
@@ -127,12 +136,12 @@ void Batch::replace(Entry& entry, std::string_view value, bool is_erase) {
   }
 }
 
-void Batch::put(std::string_view key, std::string_view value, bool is_erase) {
+void Batch::put(std::string_view key, std::string_view value, bool is_erase, const SharedValue& owner) {
   VERIFY(!key.empty());
   const Probe probe(key);
   Run& run = run_of(static_cast<unsigned char>(key[0]));
   run.has_erased = run.has_erased || is_erase;
-  const auto add = [&] { return Entry{probe.high, probe.low, arena_->add(key, value, is_erase)}; };
+  const auto add = [&] { return Entry{probe.high, probe.low, arena_->add(key, value, is_erase, owner)}; };
   if (run.ascending.empty()) {
     run.ascending.push_back(add());
     return;

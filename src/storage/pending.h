@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <cstring>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -21,7 +22,7 @@
 
 namespace storage::pending {
 
-// Header of a row in the arena; key and value follow.
+// Header of a row in the arena; key and value follow. For a value that the arena shares, its address follows instead.
 struct Row {
   static constexpr uint32_t kErased = UINT32_MAX;
   uint32_t key_bytes;
@@ -31,8 +32,15 @@ struct Row {
   const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
   std::string_view key() const { return {bytes(), key_bytes}; }
   bool erased() const { return value_bytes == kErased; }
-  std::string_view value() const { return erased() ? std::string_view() : std::string_view(bytes() + key_bytes, value_bytes); }
+  std::string_view value() const {
+    if (erased()) return {};
+    const char* value = bytes() + key_bytes;
+    if (value_bytes > value_room) std::memcpy(static_cast<void*>(&value), bytes() + key_bytes, sizeof value);
+    return {value, value_bytes};
+  }
 };
+
+using SharedValue = std::shared_ptr<const std::string>;
 
 // A key as seen by a search. Order: bytes of the key.
 struct Probe {
@@ -64,13 +72,15 @@ class Arena {
  public:
   static constexpr size_t kBlockBytes = 64 << 10;
 
-  Row* add(std::string_view key, std::string_view value, bool is_erase);
+  // `owner`: null, or the owner of `value`, which is then shared if it is long.
+  Row* add(std::string_view key, std::string_view value, bool is_erase, const SharedValue& owner = nullptr);
   size_t used_bytes() const { return used_bytes_; }
 
  private:
   char* take(size_t bytes);
 
   std::vector<std::unique_ptr<char[]>> blocks_;
+  std::vector<SharedValue> shared_;
   char* at_ = nullptr;
   size_t left_ = 0;
   size_t used_bytes_ = 0;
@@ -107,7 +117,7 @@ class Rows final : public Changes {
 class Batch {
  public:
   Batch();
-  void put(std::string_view key, std::string_view value, bool is_erase);
+  void put(std::string_view key, std::string_view value, bool is_erase, const SharedValue& owner = nullptr);
   const Row* find(const Probe& key) const;
   // Of all rows since the last start_commit(), sealed or not.
   size_t bytes() const { return arena_->used_bytes(); }

@@ -103,6 +103,26 @@ TEST_CASE("backend: keys that differ only behind a zero byte are different keys"
   CHECK(all_rows(*view) == Model{{a, "1"}, {a0, "2"}, {a00, "3"}, {long0, "16"}, {long1, "17"}});
 }
 
+TEST_CASE("backend: a shared value counts as pending, and is kept until its commit but never written to") {
+  MemoryEngine engine;
+  Backend backend(engine);
+  const std::string long_text(100'000, 'l');
+  auto value = std::make_shared<const std::string>(long_text);
+  for (const char* key : {"kept", "overwritten", "emptied", "erased"}) backend.put_shared(key, value);
+  backend.put_shared("short", std::make_shared<const std::string>("s"));
+  CHECK(backend.pending_bytes() >= 4 * long_text.size());
+  backend.put("overwritten", "new");
+  backend.put("emptied", "");
+  backend.erase("erased");
+  const std::weak_ptr<const std::string> owner = std::exchange(value, nullptr);
+  CHECK_FALSE(owner.expired());
+  const Model expected{{"kept", long_text}, {"overwritten", "new"}, {"emptied", ""}, {"short", "s"}};
+  CHECK(all_rows(*backend.view()) == expected);
+  REQUIRE(backend.commit_now(1).ok());
+  CHECK(engine_rows(engine) == expected);
+  CHECK(owner.expired());
+}
+
 TEST_CASE("backend: when a commit is due") {
   MemoryEngine engine;
   storage::BackendOptions options;
