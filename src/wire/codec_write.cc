@@ -257,10 +257,12 @@ void append_message(const Message& m, std::string& out) {
   Sizer sizer(&sizes);
   put_fields(sizer, m);
   const size_t old_size = out.size();
-  out.resize(old_size + sizer.size());
-  Writer writer(out.data() + old_size, sizes);
-  put_fields(writer, m);
-  VERIFY(writer.at() == out.data() + out.size());
+  out.resize_and_overwrite(old_size + sizer.size(), [&](char* bytes, size_t size) {
+    Writer writer(bytes + old_size, sizes);
+    put_fields(writer, m);
+    VERIFY(writer.at() == bytes + size);
+    return size;
+  });
 }
 
 // An entry's payload: the request, framed by the header.
