@@ -185,6 +185,7 @@ Result<std::string> WatchSession::create(const etcdserverpb::WatchCreateRequest&
   }
   const Result<int64_t> id = parts_.watchers.hub().watch(watch_stream_, watch);
   if (!id.ok()) return refuse(id.status().text());
+  extend_watched(watch.range);
   std::erase(denied_, *id);  // A cancelled watcher may have had the same id.
   if (watch.progress_notify) arm_progress();
   return head({.header = current_header(), .watch_id = *id, .created = true});
@@ -244,7 +245,9 @@ bool WatchSession::full() const {
 size_t WatchSession::check_permissions() {
   if (watch_stream_ == nullptr) return 0;
   permissions_checked_at_ = parts_.access.changes();
-  if (parts_.access.keeps_read_rights(caller_, &rights_version_) && denied_.empty()) return 0;
+  const bool may_read_all = parts_.access.keeps_read_rights(caller_, &rights_version_) ||
+                            parts_.access.check_keys(caller_, auth::Right::kRead, {watched_key_, watched_end_}).ok();
+  if (may_read_all && denied_.empty()) return 0;
   struct Ended {
     int64_t id;
     Status why;
@@ -267,6 +270,14 @@ size_t WatchSession::check_permissions() {
   // A lost login affects all watchers. The end also reaches clients that ignore a cancellation which they did not request.
   if (count > 0 && ended.size() == count) stream_->end(Status(Code::kUnavailable, std::string(ended.front().why.text())));
   return count;
+}
+
+void WatchSession::extend_watched(const mvcc::RangeKey& range) {
+  constexpr std::string_view kEndOfKeys("\0", 1);
+  if (watched_key_.empty() || range.begin < watched_key_) watched_key_ = range.begin;
+  if (watched_end_ == kEndOfKeys) return;
+  if (range.open_end() || range.range_end > watched_end_) watched_end_ = range.range_end;
+  if (watched_end_ != kEndOfKeys && range.begin >= watched_end_) watched_end_.assign(range.begin).push_back('\0');
 }
 
 // Between a permission change and check_permissions(), forbidden events are withheld, and so is everything after them.

@@ -72,6 +72,7 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   // Cancels the watchers that have lost their read permission, and ends the stream if none is left. Returns how many were
   // checked.
   size_t check_permissions();
+  void extend_watched(const mvcc::RangeKey& range);
   bool may_deliver(int64_t watch_id);
   // An event was withheld from the watcher, so it must not get any later one.
   bool has_missed(int64_t watch_id) const;
@@ -91,6 +92,8 @@ class WatchSession final : public mvcc::WatchSink, public std::enable_shared_fro
   Caller caller_;
   uint64_t permissions_checked_at_ = 0;  // Access::changes() at the last check
   uint64_t rights_version_ = 0;          // for Access::keeps_read_rights()
+  // One range around all that the stream has watched, as in requests. It is empty before the first watcher.
+  std::string watched_key_, watched_end_;
   Access::Subscription on_change_;
   std::vector<int64_t> denied_;      // watchers that missed an event; cancelled even if permission returns
   mvcc::WatchStream* watch_stream_;  // null: closed

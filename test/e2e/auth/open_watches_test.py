@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What each kind of client sees of its open watch when authentication, passwords or permissions change."""
 
+import itertools
 import json
 import socket
 import unittest
@@ -135,6 +136,20 @@ class SimpleTokens(unittest.TestCase):
         self.root.put("other")
         for pair in pairs:
             self.assertEqual(len(pair.next().events), 1)
+
+    def test_a_revocation_finds_its_watch_among_the_others_of_a_stream(self):
+        ranges = [(b"a", b""), (b"a\0", b"c"), (b"c", b""), (b"c\0", b"\0")]
+        self.root.revoke("reader", "k")
+        for order in itertools.permutations(ranges, 3):
+            for key, end in ranges:
+                self.root.grant("reader", "READ", key.decode(), end.decode())
+            requests = [watch_client.create(key, end) for key, end in order]
+            with watch_client.Watch(self.member.client_url, *requests, extra=[(b"token", self.ann.token.encode())]) as watch:
+                ids = [watch.next().id for _ in order]
+                self.root.revoke("reader", *(bound.decode() for bound in order[1]))
+                cancelled = watch.next()
+                self.assertEqual(cancelled.id, ids[1], order)
+                self.assertIn("permission denied", cancelled.reason)
 
 
 class Jwt(SimpleTokens):
