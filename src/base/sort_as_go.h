@@ -11,7 +11,6 @@
 #include <functional>
 #include <span>
 #include <utility>
-#include <vector>
 
 namespace base {
 namespace sort_steps {
@@ -131,9 +130,9 @@ struct Span {
 };
 
 template <class T, class Less>
-void run(std::vector<T>& items, Less& less, size_t wanted, Task task) {
+void run(std::span<T> items, Less& less, size_t wanted, Task task) {
   while (task.start < wanted) {
-    Span<T, Less> span{std::span(items).subspan(task.start, task.size), less};
+    Span<T, Less> span{items.subspan(task.start, task.size), less};
     if (task.size <= kShortSpanMax) return span.sort_stably();
     if (task.budget == 0) return span.sort_by_heap();
     if (task.skewed) {
@@ -163,9 +162,10 @@ void run(std::vector<T>& items, Less& less, size_t wanted, Task task) {
 }  // namespace sort_steps
 
 // Only the first `wanted` places are sorted. They get the same items as in a complete sort.
-template <class T, class Less>
-void sort_as_go(std::vector<T>& items, Less less, size_t wanted = SIZE_MAX) {
-  sort_steps::run(items, less, wanted, {.size = items.size(), .budget = static_cast<int>(std::bit_width(items.size()))});
+template <class Items, class Less>
+void sort_as_go(Items& items, Less less, size_t wanted = SIZE_MAX) {
+  const sort_steps::Task all{.size = items.size(), .budget = static_cast<int>(std::bit_width(items.size()))};
+  sort_steps::run(std::span(items), less, wanted, all);
 }
 
 }  // namespace base

@@ -1,6 +1,7 @@
 #include "mvcc/range_sorter.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "base/bytes.h"
@@ -12,13 +13,20 @@
 namespace mvcc {
 namespace {
 
-constexpr size_t kSortPrefixBytes = 16;
+constexpr uint32_t kCodeValueBytes = 12;
 constexpr size_t kComparedBytesPerUnit = 8 * kBytesPerUnit;
 
 std::string_view value_in(const std::string& pair) {
   wire::KeyValue parsed;
   VERIFY(wire::parse(pair, parsed));
   return parsed.value;
+}
+
+size_t common_prefix_bytes(std::string_view a, std::string_view b) {
+  constexpr size_t kStride = 64;  // for memcmp, which is much faster than a loop over bytes
+  size_t same = 0;
+  while (same + kStride <= a.size() && a.substr(same, kStride) == b.substr(same, kStride)) same += kStride;
+  return static_cast<size_t>(std::ranges::mismatch(a.substr(same), b.substr(same)).in1 - a.begin());
 }
 
 }  // namespace
@@ -36,12 +44,12 @@ void RangeSorter::add(const KeyRecord* record, const Located& at, size_t respons
   Item item{{at.version, record}, static_cast<uint32_t>(response_bytes), 0, 0, 0, nullptr};
   if (target_ == wire::SortTarget::kValue) {
     const std::string_view value = value_in(*encoded);
-    char prefix[kSortPrefixBytes] = {};
-    value.copy(prefix, kSortPrefixBytes);
-    item.first = base::load_be64(prefix);
-    item.second = base::load_be64(prefix + 8);
-    item.value_bytes = static_cast<uint32_t>(value.size());
-    if (value.size() > kSortPrefixBytes) item.encoded = std::move(encoded);
+    if (reference_ == nullptr) {
+      reference_ = encoded;
+      reference_value_ = value;
+    }
+    item.set_code(value, reference_value_);
+    if (!keeps_all_ && item.value_bytes > item.coded_bytes()) item.encoded = std::move(encoded);
   } else if (target_ == wire::SortTarget::kVersion) {
     item.first = static_cast<uint64_t>(at.key_version);
   } else {
@@ -51,6 +59,21 @@ void RangeSorter::add(const KeyRecord* record, const Located& at, size_t respons
 }
 
 // --- comparing ---
+
+void RangeSorter::Item::set_code(std::string_view value, std::string_view reference) {
+  const auto shared = static_cast<uint32_t>(common_prefix_bytes(value, reference));
+  const bool is_above = value.substr(shared, 1) > reference.substr(shared, 1);
+  std::array<char, sizeof(uint32_t) + kCodeValueBytes> bytes{};
+  value.copy(&bytes[sizeof(uint32_t)], kCodeValueBytes, shared);
+  first = uint64_t{is_above ? UINT32_MAX - shared : shared} << 32 | base::load_be64(bytes.data());
+  second = base::load_be64(&bytes[sizeof first]);
+  value_bytes = static_cast<uint32_t>(value.size());
+}
+
+uint32_t RangeSorter::Item::coded_bytes() const {
+  const auto place = static_cast<uint32_t>(first >> 32);
+  return std::min(place, UINT32_MAX - place) + kCodeValueBytes;
+}
 
 std::string_view RangeSorter::value_of(const Item& item, Bytes* holder) {
   if (item.encoded != nullptr) return value_in(*item.encoded);
@@ -64,19 +87,63 @@ std::string_view RangeSorter::value_of(const Item& item, Bytes* holder) {
   return value_in(**holder);
 }
 
+// Counts work. False after a failure or a cancellation.
+bool RangeSorter::may_go_on(size_t units) {
+  base::Fiber::worked(units);
+  if (status_.ok() && base::Fiber::cancelled()) status_ = base::Status(base::Code::kCancelled, "context canceled");
+  return status_.ok();
+}
+
 // After a failure all pairs are equal, which ends any sort quickly.
 bool RangeSorter::is_lower(const Item& a, const Item& b) {
-  base::Fiber::worked(1);
-  if (status_.ok() && base::Fiber::cancelled()) status_ = base::Status(base::Code::kCancelled, "context canceled");
-  if (!status_.ok()) return false;
+  if (!may_go_on(1)) return false;
   if (a.first != b.first) return a.first < b.first;
   if (a.second != b.second) return a.second < b.second;
   const size_t shorter = std::min(a.value_bytes, b.value_bytes);
-  if (shorter <= kSortPrefixBytes) return a.value_bytes < b.value_bytes;  // One value is a prefix of the other.
+  if (shorter <= a.coded_bytes()) return a.value_bytes < b.value_bytes;  // One value is a prefix of the other.
   base::Fiber::worked(shorter / kComparedBytesPerUnit);
   Bytes a_holder, b_holder;
   const std::string_view a_value = value_of(a, &a_holder);
   return a_value < value_of(b, &b_holder);
+}
+
+// Gives codes that compare only among `ties`. They tell the reference, at least, from all other values.
+void RangeSorter::recode(std::span<Item*> ties) {
+  // Rows are cheapest to read in the order of their revisions.
+  base::sort_as_go(ties, [this](const Item* a, const Item* b) {
+    return may_go_on(1) && a->pair.version.revision() < b->pair.version.revision();
+  });
+  Bytes reference_holder, holder;
+  const std::string_view reference = value_of(*ties[ties.size() / 2], &reference_holder);
+  for (Item* item : ties) {
+    if (may_go_on(1)) item->set_code(value_of(*item, &holder), reference);
+  }
+}
+
+// Replaces each code by the rank of the value, so that the final sort reads no values. That sort would read two for each
+// comparison of equal codes.
+void RangeSorter::rank_values() {
+  std::vector<Item*> ranked;
+  ranked.reserve(items_.size());
+  for (Item& item : items_) ranked.push_back(&item);
+  for (std::vector<std::span<Item*>> unsorted{ranked}; !unsorted.empty();) {
+    std::span<Item*> rest = unsorted.back();
+    unsorted.pop_back();
+    base::sort_as_go(rest, [this](const Item* a, const Item* b) { return may_go_on(1) && a->code() < b->code(); });
+    while (!rest.empty() && status_.ok()) {
+      const Item& head = *rest.front();
+      const auto differs = [&](const Item* item) { return may_go_on(1) && item->code() != head.code(); };
+      const std::span<Item*> ties(rest.begin(), std::ranges::find_if(rest, differs));
+      rest = rest.subspan(ties.size());
+      if (ties.size() > 1 && head.value_bytes > head.coded_bytes()) {
+        recode(ties);
+        unsorted.push_back(ties);
+        continue;
+      }
+      const auto rank = static_cast<uint64_t>(ties.data() - ranked.data());
+      for (Item* item : ties) *item = {item->pair, item->response_bytes, 0, rank, 0, nullptr};
+    }
+  }
 }
 
 // --- selecting ---
@@ -123,6 +190,7 @@ base::Result<bool> RangeSorter::finish() {
   if (is_heap_) {
     is_final = sort_heap_without_ties();
   } else if (keeps_all_ || !in_order_) {  // Go's sort leaves input that is in order as it is.
+    if (keeps_all_ && target_ == wire::SortTarget::kValue) rank_values();
     base::sort_as_go(items_, order(), std::min<uint64_t>(limit_, items_.size()));
   }
   if (!status_.ok()) return status_;

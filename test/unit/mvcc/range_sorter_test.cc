@@ -14,7 +14,7 @@ namespace {
 
 struct Run {
   std::vector<int64_t> order;  // positions in the input
-  size_t passes = 0, pairs_held = 0;
+  size_t passes = 0, pairs_held = 0, loads = 0;
   bool more = false;
 };
 
@@ -27,8 +27,12 @@ Run sort_values(const std::vector<std::string>& values, int64_t limit, bool desc
     return std::make_shared<const std::string>(
         wire::encode(wire::KeyValue{"k", 0, 0, 0, values[static_cast<size_t>(pair.version.main)], 0}));
   };
-  mvcc::RangeSorter sorter(request, values.size(), mvcc::Options().sorted_value_bytes_max, load);
   Run run;
+  const auto load_again = [&](const mvcc::SortedPair& pair) {
+    ++run.loads;
+    return load(pair);
+  };
+  mvcc::RangeSorter sorter(request, values.size(), mvcc::Options().sorted_value_bytes_max, load_again);
   for (bool is_final = false; !is_final; is_final = *sorter.finish()) {
     ++run.passes;
     for (size_t i = 0; i < values.size(); ++i) {
@@ -69,6 +73,38 @@ TEST_CASE("range sorter: any limit gives the start of the complete order, equal 
     const Run run = sort_values(values, limit, descending);
     REQUIRE(run.order == reference_sort(values, limit, descending));
     CHECK(run.more == (run.order.size() < values.size()));
+  }
+}
+
+TEST_CASE("range sorter: values that share prefixes of any length sort as in Go") {
+  base::Rng rng(12);
+  for (int round = 0; round < 200; ++round) {
+    CAPTURE(round);
+    // Each value is a prefix of an earlier one, with a new end.
+    std::vector<std::string> values{""};
+    while (values.size() < 150) {
+      std::string value = values[rng.below(values.size())];
+      if (rng.one_in(2)) value.resize(rng.below(value.size() + 1));
+      value.append(rng.below(rng.one_in(3) ? 90 : 14), std::string_view("\0a\xff", 3)[rng.below(3)]);
+      values.push_back(std::move(value));
+    }
+    std::swap(values.front(), values[rng.below(values.size())]);
+    const auto limit = static_cast<int64_t>(rng.one_in(2) ? 0 : rng.below(160));
+    const bool descending = rng.one_in(2);
+    REQUIRE(sort_values(values, limit, descending).order == reference_sort(values, limit, descending));
+  }
+}
+
+TEST_CASE("range sorter: long values that begin alike are read again at most about once") {
+  const std::string rest(20'000, 'x');
+  for (const size_t kinds : {1, 5}) {
+    std::vector<std::string> values;
+    for (size_t i = 0; i < 2000; ++i) {
+      values.push_back(std::to_string(i % kinds) + std::string(100, 'p') + std::to_string(i * 7919 % 2000) + rest);
+    }
+    const Run run = sort_values(values, 0, false);
+    CHECK(run.order == reference_sort(values, 0, false));
+    CHECK(run.loads <= (kinds == 1 ? 0 : values.size()));
   }
 }
 
