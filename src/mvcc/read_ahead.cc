@@ -15,8 +15,8 @@ ReadAhead::ReadAhead(const storage::View& view, size_t bytes_max, size_t* reserv
 }
 
 bool ReadAhead::add(const Version& version) {
-  if (bytes() + sizeof(PairReader::Slot) + version.size > bytes_max_) return false;
-  pairs_.push_back({nullptr, version, 0});
+  if (bytes() + kSlotBytes + version.size > bytes_max_) return false;
+  pairs_.push_back({nullptr, version, pairs_.size()});  // finish_plan() replaces the number by an offset.
   pair_bytes_ += version.size;
   return true;
 }
@@ -24,6 +24,10 @@ bool ReadAhead::add(const Version& version) {
 void ReadAhead::finish_plan() {
   std::sort(pairs_.begin(), pairs_.end(),
             [](const auto& a, const auto& b) { return a.version.revision() < b.version.revision(); });
+  std::vector<uint32_t> positions(pairs_.size() + 1);  // in the order of add()
+  for (uint32_t i = 0; i < pairs_.size(); ++i) positions[pairs_[i].at] = i;
+  added_next_.reserve(pairs_.size());
+  for (const PairReader::Slot& pair : pairs_) added_next_.push_back(positions[pair.at + 1]);
   buffer_ = std::make_unique_for_overwrite<char[]>(pair_bytes_);
   size_t next = 0;
   for (PairReader::Slot& pair : pairs_) pair.at = std::exchange(next, next + pair.version.size);
@@ -57,9 +61,13 @@ void ReadAhead::read_step(const ColdRows* fetched) {
 std::string_view ReadAhead::find(const Version& version) const {
   const Revision revision = version.revision();
   const std::span read = std::span(pairs_).first(pairs_read_);
-  const auto found = std::ranges::partition_point(read, [&](const auto& pair) { return pair.version.revision() < revision; });
-  if (found == read.end() || found->version.revision() != revision) return {};
-  return {buffer_.get() + found->at, found->version.size};
+  const auto is_at = [&](size_t position) { return position < read.size() && read[position].version.revision() == revision; };
+  const auto is_earlier = [&](const PairReader::Slot& pair) { return pair.version.revision() < revision; };
+  const size_t position =
+      is_at(expected_) ? expected_ : static_cast<size_t>(std::ranges::partition_point(read, is_earlier) - read.begin());
+  if (!is_at(position)) return {};
+  expected_ = added_next_[position];
+  return {buffer_.get() + read[position].at, read[position].version.size};
 }
 
 }  // namespace mvcc

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <span>
 #include <string_view>
@@ -40,11 +41,13 @@ class ReadAhead {
   void read_step(const ColdRows* fetched);
   bool is_ready() const { return reader_ == nullptr; }
 
-  // Empty: the pair was not read.
+  // Empty: the pair was not read. It is fastest in the order of add().
   std::string_view find(const Version& version) const;
-  size_t bytes() const { return pair_bytes_ + pairs_.size() * sizeof(PairReader::Slot); }
+  size_t bytes() const { return pair_bytes_ + pairs_.size() * kSlotBytes; }
 
  private:
+  static constexpr size_t kSlotBytes = sizeof(PairReader::Slot) + sizeof(uint32_t);
+
   const storage::View& view_;
   const size_t bytes_max_;
   size_t* const reserved_bytes_;
@@ -53,6 +56,8 @@ class ReadAhead {
   size_t pairs_read_ = 0;
   size_t pair_bytes_ = 0;
   std::unique_ptr<char[]> buffer_;
+  std::vector<uint32_t> added_next_;  // for each of pairs_, the position of the one that was added after it
+  mutable size_t expected_ = 0;       // by find()
 };
 
 }  // namespace mvcc
