@@ -35,9 +35,9 @@ probing = threading.local()
 
 def rows_of(page):
     """The first cells of the tables of differences and additions, without links and code marks."""
-    tables = page.split("\n## Resuming a watch")[0]
+    tables = "".join(re.findall(r"^\| Area \|.*\n((?:\|.*\n)+)", page, re.MULTILINE))
     cells = re.findall(r"^\| (.+?) \|", tables, re.MULTILINE)
-    return {re.sub(r"\[(.*?)\]\(.*?\)", r"\1", cell).replace("`", "") for cell in cells} - {"Area"}
+    return {re.sub(r"\[(.*?)\]\(.*?\)", r"\1", cell).replace("`", "") for cell in cells}
 
 
 def violations(source, rows):

@@ -411,6 +411,9 @@ class Manual(ManualCase):
         compact, get = block("concepts-compaction")
         self.check_output("concepts-compaction", self.shell(compact), self.attempt(get).stderr)
 
+    def test_the_version_names_this_program(self):
+        self.run_shown("differences-version")
+
     def test_the_checklist_has_the_notes_of_doctor(self):
         """The notes need a member that listens beyond the loopback."""
         self.values[f"--listen-client-urls http://{self.hosts[1].client}"] = \
