@@ -12,7 +12,7 @@ from control_plane import START_SECONDS_MAX, kubernetes
 from harness import wait_until
 
 PAGE = (harness.TOP / "man/splitting.md").read_text()
-SAVE, DELETE_OTHERS, DELETE_COPY, EXPORT, IMPORT = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+SAVE, DELETE_OTHERS, DELETE_COPY, EXPORT, IMPORT = re.findall(r"needs Kubernetes -->\n```sh\n(.*?)```", PAGE, re.DOTALL)
 PREFIXES = dict(re.findall(r"^\| \w+ \| `(\S+)` \| `(\S+)` \|$", PAGE, re.MULTILINE))
 # The path of each resource, and the fields that an object needs.
 OBJECTS = {

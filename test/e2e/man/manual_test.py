@@ -414,6 +414,13 @@ class Manual(ManualCase):
     def test_the_version_names_this_program(self):
         self.run_shown("differences-version")
 
+    def test_choose_a_resource_to_split_off(self):
+        """chart/split_test.py runs the rest of that page."""
+        self.start_alone()
+        for resource, size in (("pods", 9000), ("events", 3000), ("configmaps", 1000)):
+            self.put(f"/registry/{resource}/shop/web", "x" * size)
+        self.run_shown("split-choose")
+
     def test_the_checklist_has_the_notes_of_doctor(self):
         """The notes need a member that listens beyond the loopback."""
         self.values[f"--listen-client-urls http://{self.hosts[1].client}"] = \
