@@ -79,7 +79,7 @@ class StoppedMember(unittest.TestCase):
         self.assertIn("revision 22", done.stdout)
         self.assertEqual(contents(self.data), before)
 
-    @harness.only_ours("etcdutl check")
+    @harness.only_ours("Additional commands")
     def test_sound_files_of_a_member_that_must_not_run(self):
         self.assertIn("next start: it runs\n", self.utl("check", "data").stdout)
         (self.data / "member/EXCLUDED").write_text("copy\nanother member runs on this data\n")
