@@ -114,6 +114,13 @@ class Files(unittest.TestCase):
         self.assertIn("log-level: 'warn'\n", settings)
         self.assertIn("https://four:2379", (self.folder / "clients/root/etcdctl.env").read_text())
 
+    def test_only_a_new_member_is_told_to_start(self):
+        self.init(*THREE)
+        for_the_new, for_the_others = self.init("member", "m4=four").stdout.split("Copy these folders again")
+        self.assertRegex(for_the_new, "(?s)each new member's folder.*systemctl restart etcd")
+        self.assertNotIn("members/m4", for_the_others)
+        self.assertTrue(for_the_others.endswith("\nThe other members need no restart.\n"), for_the_others)
+
     def test_a_lifetime_that_apple_refuses_is_warned_of(self):
         self.assertEqual(self.init("m1=a", "--days=825").stderr, "")
         self.assertIn("825 days", self.init("renew", "--days=826").stderr)

@@ -351,7 +351,7 @@ class Manual(ManualCase):
         self.assertEqual(as_root(*block("secure-upgrade"))[0].count("yes"), 3)
         self.assertTrue(package.exists())
 
-        self.run_all(block("secure-member"))
+        self.run_shown("secure-member")
         copy("1 2 3 4")
         start(4)
         wait_until("m4 joins", lambda: ", m4, " in self.attempt(f"{environment}; etcdctl member list").stdout)

@@ -61,9 +61,11 @@ Exit read_init_flags(const InitFlags& flags, IssueOptions& options) {
 }
 
 // Runs `operation` on the folder and prints its warnings. `print` then describes the result, before the folders to copy.
+// `unchanged` names the members that need no restart, unless their settings have changed.
 Exit update_folder(const Invocation& invocation, const InitFlags& flags,
                    const std::function<FolderResult(io::Disk&, const IssueOptions&)>& operation,
-                   const std::function<void(std::ostream&, const FolderChanges&)>& print) {
+                   const std::function<void(std::ostream&, const FolderChanges&)>& print,
+                   std::string_view unchanged = "Members") {
   IssueOptions options;
   if (Exit exit = read_init_flags(flags, options); exit.code != kExitOk) return exit;
   if (invocation.command.flags().changed("days")) options.days = static_cast<int>(flags.days);
@@ -83,7 +85,7 @@ Exit update_folder(const Invocation& invocation, const InitFlags& flags,
   out << "\nCopy these folders again to where they are used:\n";
   for (const std::string& folder : changes->changed) out << "  " << flags.shown(folder) << "\n";
   if (changes->reconfigured.empty()) {
-    out << "Members need no restart.\n";
+    out << unchanged << " need no restart.\n";
   } else {
     out << "Then restart these members one at a time, for their new settings: " << absl::StrJoin(changes->reconfigured, ", ")
         << "\n";
@@ -98,15 +100,16 @@ Exit write_members(const Invocation& invocation, const InitFlags& flags, decltyp
   if (!valid.ok()) return init_failed(kExitBadArguments, valid);
   if (members->empty()) return fail(kExitBadArguments, "give each member as NAME=HOST, such as m1=10.0.0.1");
   const auto operation = [&](io::Disk& disk, const IssueOptions& options) { return write(disk, options, *members); };
-  return update_folder(invocation, flags, operation, [&](std::ostream& out, const FolderChanges&) {
+  const auto print = [&](std::ostream& out, const FolderChanges&) {
     for (const InitMember& member : *members) {
       out << flags.shown("members/" + member.name) << ": clients " << member.client_url() << ", peers " << member.peer_url()
           << ", metrics " << member.listen_metrics_url() << "\n";
     }
-    out << "\nCopy each member's folder to " << kInstalledFolder << " on its machine and run `systemctl restart etcd` there,\n"
-        << "or run `etcd --config-file FOLDER/etcd.yml`.\n"
+    out << "\nCopy each new member's folder to " << kInstalledFolder << " on its machine. Start the member there with\n"
+        << "`systemctl restart etcd`, or with `etcd --config-file FOLDER/etcd.yml`.\n"
         << advice;
-  });
+  };
+  return update_folder(invocation, flags, operation, print, "The other members");
 }
 
 Exit run_init(const Invocation& invocation, const InitFlags& flags) {
