@@ -320,6 +320,12 @@ void Store::for_each_user(const std::function<void(std::string_view name, const 
   }
 }
 
+bool Store::has_users() const { return !state_->users_.empty(); }
+
+bool Store::any_role(const std::function<bool(std::string_view name)>& matches) const {
+  return std::ranges::any_of(state_->roles_, [&matches](const auto& role) { return matches(role.first); });
+}
+
 bool Store::grant_needs_revoke(std::string_view name, const KeyRange& range) const {
   const Role* role = find_role(name);
   if (role == nullptr) return false;

@@ -98,6 +98,9 @@ class Store {
   uint64_t users_version() const { return users_version_; }
   uint64_t credentials_version() const { return credentials_version_; }
   void for_each_user(const std::function<void(std::string_view name, const Credentials&)>& visit) const;
+  bool has_users() const;
+  // Whether the name of any role `matches`. O(roles).
+  bool any_role(const std::function<bool(std::string_view name)>& matches) const;
 
   // Whether this grant would leave an older permission on exactly these keys in place, because etcd compares only the first
   // permission with the same start key. The proposer then revokes before it grants.

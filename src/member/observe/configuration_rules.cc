@@ -144,12 +144,13 @@ void check_settings(const std::vector<MemberState>& members, std::vector<Observa
 
 // One note for all members, because they usually share their settings.
 void check_ports(const std::vector<MemberState>& members, bool for_peers, std::vector<Observation>& out) {
-  std::vector<std::string> anonymous, plain;
+  std::vector<std::string> anonymous, unrestricted, plain;
   for (const MemberState& state : members) {
     for (const browsepb::OpenPort& port : state.open_ports()) {
       if (port.for_peers() != for_peers) continue;
       const std::string place = display_name(state.member()) + " at " + port.url();
       if (!port.authenticates()) anonymous.push_back(place);
+      if (port.authenticates() && port.ignores_users()) unrestricted.push_back(place);
       if (!port.has_tls()) plain.push_back(place);
     }
   }
@@ -159,6 +160,13 @@ void check_ports(const std::vector<MemberState>& members, bool for_peers, std::v
                    "anyone who reaches a " + side + " port can read and change all data: " + absl::StrJoin(anonymous, ", "),
                    for_peers ? "require peer certificates: see security.md#tls in the manual"
                              : "enable authentication: see security.md#users-and-roles in the manual"});
+  }
+  if (!unrestricted.empty()) {
+    out.push_back({"no_authentication", "cluster",
+                   "users or roles exist, but authentication is off, so every client with a certificate can read and change " +
+                       ("all data: " + absl::StrJoin(unrestricted, ", ")),
+                   "run `etcdctl auth enable`, or delete the unused users and roles: see security.md#users-and-roles in the "
+                   "manual"});
   }
   if (!plain.empty()) {
     out.push_back({"no_tls", "cluster", side + " traffic is not encrypted: " + absl::StrJoin(plain, ", "),

@@ -36,6 +36,7 @@
 #include "member/observe/health.h"
 #include "member/observe/health_model.h"
 #include "member/operations/fitness_check.h"
+#include "member/quota/definition.h"
 #include "member/quota/quota_report.h"
 #include "member/quota/quota_table.h"
 #include "member/replication/raft_driver.h"
@@ -192,8 +193,14 @@ void fill_client_certificates(net::TlsPolicy* policy, MemberState& state) {
   }
 }
 
+// Users or roles show that someone has meant to enable authentication. The roles that store quotas do not.
+bool ignores_users(const auth::Store& store) {
+  const auto is_for_users = [](std::string_view role) { return !role.starts_with(kQuotaRolePrefix); };
+  return !store.enabled() && (store.has_users() || store.any_role(is_for_users));
+}
+
 void fill_open_ports(const Components& parts, MemberState& state) {
-  const auto add = [&state](const net::Urls& urls, const cluster::TlsConfig& tls, bool for_peers, bool has_logins) {
+  const auto add = [&](const net::Urls& urls, const cluster::TlsConfig& tls, bool for_peers, bool has_logins) {
     for (const net::Url& url : urls) {
       if (net::is_local_only({url})) continue;
       browsepb::OpenPort& port = *state.add_open_ports();
@@ -201,6 +208,7 @@ void fill_open_ports(const Components& parts, MemberState& state) {
       port.set_for_peers(for_peers);
       port.set_has_tls(url.is_tls());
       port.set_authenticates(has_logins || (url.is_tls() && (tls.client_cert_auth || !tls.trusted_ca_file.empty())));
+      port.set_ignores_users(!for_peers && ignores_users(parts.access.store()));
     }
   };
   const cluster::Config& config = parts.config;

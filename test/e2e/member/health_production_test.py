@@ -22,7 +22,7 @@ def notes(report):
 
 
 class Notes(unittest.TestCase):
-    def exposed(self, *flags):
+    def exposed(self, *flags, scheme="http"):
         """A member that listens at all addresses of a network of its own, and for the test at a Unix socket."""
         other = subprocess.check_output(["readlink", "/proc/self/ns/net"], text=True, preexec_fn=harness.leave_network)
         if other.strip() == os.readlink("/proc/self/ns/net"):
@@ -30,7 +30,7 @@ class Notes(unittest.TestCase):
         self.folder = self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-"))
         url = f"unix://{self.folder}/client"
         flags = [flag.format(folder=self.folder) for flag in flags]
-        return self.enterContext(Member(f"--listen-client-urls={url},http://0.0.0.0:2379", "--bcrypt-cost=4", *flags,
+        return self.enterContext(Member(f"--listen-client-urls={url},{scheme}://0.0.0.0:2379", "--bcrypt-cost=4", *flags,
                                         client_url=url, limits=harness.leave_network))
 
     def test_a_member_on_the_loopback_gets_none(self):
@@ -49,6 +49,23 @@ class Notes(unittest.TestCase):
         member.ctl("auth", "enable", "--create-root", "--user=root:pw")
         self.assertEqual(notes(doctor(member, "--user=root:pw")), ["no_backup", "no_tls", "single_voter"])
         self.assertEqual(notes(doctor(member, "--user=app:pw")), [])
+
+    def test_users_or_roles_behind_certificates_need_auth_enable(self):
+        authority = Authority(Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-"))))
+        certificate, key = authority.sign("server", names="IP:127.0.0.1", subject="/O=test")
+        member = self.exposed(f"--cert-file={certificate}", f"--key-file={key}", f"--trusted-ca-file={authority.file}",
+                              "--client-cert-auth", scheme="https")
+        member.ctl("quota", "set", "/app/", "--keys=10")  # It is stored as a role.
+        self.assertNotIn("no_authentication", notes(doctor(member)))
+        for kind, name in (("role", "app"), ("user", "app:pw")):
+            member.ctl(kind, "add", name)
+            report = doctor(member)
+            self.assertEqual((findings(report), notes(report).count("no_authentication")), (set(), 1))
+            self.assertRegex(str(report["notes"]), "every client with a certificate .* default at https://0.0.0.0:2379")
+            member.ctl(kind, "delete", "app")
+            self.assertNotIn("no_authentication", notes(doctor(member)))
+        member.ctl("auth", "enable", "--create-root", "--user=root:pw")
+        self.assertEqual(notes(doctor(member, "--user=root:pw")), ["no_backup", "no_compaction", "single_voter"])
 
     def test_settings_and_an_open_peer_port(self):
         member = self.exposed("--backup-url=file://{folder}/backup", "--auto-compaction-retention=1h",
