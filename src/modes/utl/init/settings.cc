@@ -16,8 +16,10 @@ constexpr std::string_view kEndpointsKey = "export ETCDCTL_ENDPOINTS=";
 
 constexpr const char* kMemberHeader =
     R"(# A member's settings, which `etcdutl init` generates from cluster.yml. Change them there: a copy replaces this file.
-# Start the member with `etcd --config-file FILE`. Flags and ETCD_ variables are then ignored, except --force-new-cluster.
-# Relative paths start at this file's folder. If that is below /etc, the data directory is in /var/lib/etcd instead.
+# Start the member with `etcd --config-file FILE`. Flags and ETCD_ variables are then ignored, except --force-new-cluster,
+# --hold-cluster-version and --ready-file.
+# Relative paths of the data, the client and peer TLS files and the backup key start at this file's folder. If that is below
+# /etc, the data is in /var/lib/etcd instead. Other paths, such as those of logs and JWT keys, start at the working directory.
 )";
 
 constexpr const char* kClientTemplate = R"sh(# Settings for etcdctl. Load them with `. FILE`.
