@@ -49,7 +49,7 @@ void RangeSorter::add(const KeyRecord* record, const Located& at, size_t respons
       reference_value_ = value;
     }
     item.set_code(value, reference_value_);
-    if (!keeps_all_ && item.value_bytes > item.coded_bytes()) item.encoded = std::move(encoded);
+    if (item.value_bytes > item.coded_bytes()) item.encoded = std::move(encoded);
   } else if (target_ == wire::SortTarget::kVersion) {
     item.first = static_cast<uint64_t>(at.key_version);
   } else {

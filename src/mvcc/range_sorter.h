@@ -11,7 +11,7 @@
 //   values     {"kind":"Lease"...   <   {"kind":"Pod","name":"a...   <   {"kind":"Pod","name":"x...   <   {"kind":"Secret"...
 //   codes      9, 'Lease"...'           22, 'a...'                       max - 22, 'x...'                 max - 9, 'Secret"...'
 //
-// Values with equal codes are read again, and get new codes from a reference among them.
+// Values with equal codes get new ones from a reference among them.
 //
 //   do { for each step { add() the pairs in key order; process_added(); } } while (!finish());
 #pragma once
@@ -46,7 +46,7 @@ class RangeSorter {
   using Load = std::function<base::Result<Bytes>(const SortedPair&)>;
 
   // `pairs_expected`: a hint for the size of the input. REQUIRES: the target is not the key.
-  // With a limit, values that may have to be compared in full stay in memory up to `kept_bytes_max`.
+  // Values that may have to be compared in full stay in memory up to `kept_bytes_max`; the others are read again.
   RangeSorter(const wire::RangeRequest& request, uint64_t pairs_expected, size_t kept_bytes_max, Load load);
 
   // Never pauses. `response_bytes`: the size of the pair in the response. `encoded`: the pair, for a sort by value.
