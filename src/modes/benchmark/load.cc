@@ -15,6 +15,7 @@
 #include "base/text/trimmed.h"
 #include "cli/invocation.h"
 #include "cli/password.h"
+#include "cli/progress_line.h"
 #include "cli/text.h"
 #include "net/run_until.h"
 #include "net/spawn.h"
@@ -69,9 +70,8 @@ Load::Load(const Invocation& invocation, LoadFlags flags)
       flags_(global_flags(invocation.command)),
       has_endpoints_flag_(find_flag(invocation.command.visible_flags(), "endpoints")->changed),
       total_(static_cast<uint64_t>(std::max<int64_t>(flags.total, 0))),
-      has_bar_(flags.has_bar),
-      call_options_(std::make_unique<rpc::CallOptions>()),
-      bar_(invocation.terminal.err, total_) {
+      shows_progress_(flags.shows_progress),
+      call_options_(std::make_unique<rpc::CallOptions>()) {
   if (flags.rate > 0) slot_ = std::chrono::nanoseconds(1'000'000'000) / flags.rate;
 }
 
@@ -92,7 +92,7 @@ Exit Load::connect() {
   config.tls = flags_.tls;
   config.tls.insecure_skip_verify &= !(flags_.tls.certificate.empty() && flags_.tls.trusted_ca.empty());
   config.quiet = true;
-  dial_advice_.observe(config, ::isatty(STDERR_FILENO) == 1 ? "\r\x1b[K" : "");  // The label erases the progress bar.
+  dial_advice_.observe(config, ::isatty(STDERR_FILENO) == 1 ? "\r\x1b[K" : "");  // The label erases the progress line.
   if (!flags_.user.empty()) {
     const size_t colon = flags_.user.find(':');
     config.user = flags_.user.substr(0, colon);
@@ -189,17 +189,19 @@ void Load::run(Workload& workload, std::vector<Report*> reports) {
   workload_ = &workload;
   reports_ = std::move(reports);
   began_.resize(flags_.clients);
-  run_began_ = clock_.now();
-  next_slot_ = run_began_ - slot_;
-  unix_offset_ns_ = clock_.unix_ns() - run_began_.time_since_epoch().count();
-  redraw();
+  const base::Instant run_began = clock_.now();
+  next_slot_ = run_began - slot_;
+  unix_offset_ns_ = clock_.unix_ns() - run_began.time_since_epoch().count();
+  ProgressLine line(terminal_.err, "sending");
+  if (shows_progress_) line.count_seconds(loop_);
   if (flags_.auto_sync_interval.count() > 0) sync_endpoints();
   for (uint64_t client = 0; client < flags_.clients && client < total_; ++client) launch(static_cast<uint32_t>(client));
-  net::run_until(loop_, [this] { return done_ >= total_; });
-  elapsed_ = clock_.now() - run_began_;
-  redraw_timer_.cancel();
+  net::run_until(loop_, [&] {
+    if (shows_progress_) line.show(done_, total_);
+    return done_ >= total_;
+  });
+  elapsed_ = clock_.now() - run_began;
   sync_timer_.cancel();
-  if (has_bar_) bar_.finish(done_, elapsed_);
 }
 
 void Load::launch(uint32_t client) {
@@ -271,15 +273,6 @@ void Load::arm_slot_timer() {
       send(client);
     }
     if (!waiting_.empty()) arm_slot_timer();
-  });
-}
-
-void Load::redraw() {
-  if (!has_bar_) return;
-  bar_.draw(done_, clock_.now() - run_began_);
-  redraw_timer_.expires_after(kRedrawInterval);
-  net::on_expiry(redraw_timer_, lifetime_, [this] {
-    if (!over()) redraw();
   });
 }
 

@@ -12,7 +12,6 @@
 #include "cli/command.h"
 #include "cli/dial_advice.h"
 #include "client/client.h"
-#include "modes/benchmark/progress_bar.h"
 #include "modes/benchmark/report.h"
 #include "net/lifetime.h"
 
@@ -51,8 +50,8 @@ const GlobalFlags& global_flags(const Command& command);
 // What every load command has besides.
 struct LoadFlags {
   int64_t total = 10000;
-  int64_t rate = 0;      // 0: no limit
-  bool has_bar = true;   // else something beside the load is what the user waits for
+  int64_t rate = 0;            // 0: no limit
+  bool shows_progress = true;  // else something beside the load is what the user waits for
 };
 
 class Load {
@@ -62,7 +61,7 @@ class Load {
 
   // Logs in and makes the connections.
   Exit connect();
-  // Runs to the end, the bar on standard error. Results go to reports[0] unless a workload names another.
+  // Runs to the end, with a progress line. Results go to reports[0] unless a workload names another.
   void run(Workload& workload, std::vector<Report*> reports);
   base::Duration elapsed() const { return elapsed_; }
 
@@ -86,7 +85,6 @@ class Load {
   void send(uint32_t client);
   void wait_for_slot(uint32_t client);
   void arm_slot_timer();
-  void redraw();
   void set_token();
   Exit read_environment();
   bool works_without_certificates(bool waits);
@@ -99,7 +97,7 @@ class Load {
   GlobalFlags flags_;
   const bool has_endpoints_flag_;
   uint64_t total_;
-  bool has_bar_;
+  bool shows_progress_;
   base::Duration slot_{0};  // between two requests; 0: no limit
   DialAdvice dial_advice_;
   asio::io_context loop_{1};
@@ -115,7 +113,7 @@ class Load {
   std::vector<Report*> reports_;
   std::vector<base::Instant> began_;  // by client
   uint64_t started_ = 0, done_ = 0;
-  base::Instant run_began_{}, next_slot_{};
+  base::Instant next_slot_{};
   int64_t unix_offset_ns_ = 0;  // from the monotonic clock to 1970
   base::Duration elapsed_{0};
   struct Slot {
@@ -123,9 +121,8 @@ class Load {
     uint32_t client;
   };
   std::deque<Slot> waiting_;  // earliest first; at most all clients
-  asio::steady_timer slot_timer_{loop_}, redraw_timer_{loop_}, sync_timer_{loop_};
+  asio::steady_timer slot_timer_{loop_}, sync_timer_{loop_};
   net::Lifetime lifetime_;
-  ProgressBar bar_;
   bool in_send_ = false;
 };
 

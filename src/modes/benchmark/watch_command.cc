@@ -80,7 +80,7 @@ Exit check_options(const WatchOptions& options) {
 
 Exit run_watch(const Invocation& invocation, const WatchOptions& options) {
   if (Exit exit = check_options(options); exit.code != kExitOk) return exit;
-  LoadFlags flags{.total = options.put_total, .rate = options.put_rate, .has_bar = false};
+  LoadFlags flags{.total = options.put_total, .rate = options.put_rate, .shows_progress = false};
   Load load(invocation, flags);
   const auto connections = static_cast<int64_t>(std::min(load.flags().clients, load.flags().conns));
   if (const int64_t wanted = 1 + options.streams / kStreamsPerConnection; connections < wanted) {
@@ -92,7 +92,7 @@ Exit run_watch(const Invocation& invocation, const WatchOptions& options) {
   const auto streams = static_cast<uint64_t>(options.streams), per_stream = static_cast<uint64_t>(options.per_stream);
 
   Report made(load.report_options(), streams * per_stream);
-  Phase making(load.loop(), load.clock(), invocation.terminal, streams * per_stream);
+  Phase making(load.loop(), load.clock(), invocation.terminal, "creating watchers", streams * per_stream);
   Phase* phase = &making;
   Report received(load.report_options(), 0);
   WatchFleet::Plan plan;
@@ -121,7 +121,7 @@ Exit run_watch(const Invocation& invocation, const WatchOptions& options) {
 
   const uint64_t events =
       count_events(keys, streams * per_stream, static_cast<uint64_t>(std::max<int64_t>(options.put_total, 0)));
-  Phase receiving(load.loop(), load.clock(), invocation.terminal, events);
+  Phase receiving(load.loop(), load.clock(), invocation.terminal, "receiving", events);
   phase = &receiving;
   WatchedPuts puts(keys);
   Report written(load.report_options(), static_cast<size_t>(std::max<int64_t>(options.put_total, 0)));

@@ -100,7 +100,7 @@ Exit run_watch_get(const Invocation& invocation, const WatchGetOptions& options)
   const auto watchers = static_cast<uint64_t>(options.watchers), events = static_cast<uint64_t>(options.events);
   Report report(load.report_options(), 0);
   Getter getter(load, **get_client, report);
-  Phase phase(load.loop(), load.clock(), invocation.terminal, watchers * events);
+  Phase phase(load.loop(), load.clock(), invocation.terminal, "receiving", watchers * events);
   WatchFleet::Plan plan;
   plan.streams = static_cast<uint64_t>(options.streams);
   plan.watchers = WatchFleet::spread(watchers, plan.streams);

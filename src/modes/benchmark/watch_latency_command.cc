@@ -124,7 +124,7 @@ Exit run_watch_latency(const Invocation& invocation, const LatencyOptions& optio
   net::run_until(load.loop(), [&] { return made >= streams * per_stream || !failure.ok(); });
   if (!failure.ok()) return fail(kExitError, std::string(failure.text()));
 
-  Phase receiving(load.loop(), load.clock(), invocation.terminal, puts * streams * per_stream);
+  Phase receiving(load.loop(), load.clock(), invocation.terminal, "receiving", puts * streams * per_stream);
   phase = &receiving;
   net::spawn(load.loop().get_executor(), "puts",
              put_all(load, **put_client, options, put.SerializeAsString(), times, receiving));

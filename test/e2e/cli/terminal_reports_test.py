@@ -54,6 +54,18 @@ class Benchmark(Case):
             for text in self.shown(*LINK, *put), self.shown(*MODE, *put, "--precise"), run(*MODE, *put).stdout:
                 self.assertRegex(text, r"Fastest:\t\S+ secs")
 
+    def test_progress_is_shown_only_on_a_terminal_and_is_erased_before_the_report(self):
+        with harness.Member() as member:
+            endpoint = f"--endpoints={member.client_url}"
+            for command, activity, report in (
+                    ((*LINK, endpoint, "put", "--total=5"), "sending", "Summary:"),
+                    ((*LINK, endpoint, "watch", "--streams=1", "--watch-per-stream=2", "--put-total=5"), "creating watchers",
+                     "Watch creation summary:"),
+                    ((harness.CTL, endpoint, "check", "datascale"), "writing", "PASS")):
+                with self.subTest(activity):
+                    self.assertRegex(self.shown(*command), rf"{activity} 100 %[^\n]*\x1b\[K\s*{report}")
+                    self.assertEqual(run(*command).stderr, "")
+
     def test_it_fails_if_all_requests_do(self):
         with harness.Member() as member:
             member.ctl("user", "add", "root", "--no-password")

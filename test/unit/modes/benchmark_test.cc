@@ -4,7 +4,6 @@
 
 #include "modes/benchmark/key_maker.h"
 #include "modes/benchmark/kubernetes/shape.h"
-#include "modes/benchmark/progress_bar.h"
 #include "modes/benchmark/report.h"
 #include "rpc.pb.h"
 #include "wire/message_text.h"
@@ -97,12 +96,6 @@ TEST_CASE("report: all digits, a line a second, perfdash") {
         "{\n  \"version\": \"v1\",\n  \"dataItems\": [\n    {\n      \"data\": {\n        \"Perc50\": 76.5,\n"
         "        \"Perc90\": 136.5,\n        \"Perc99\": 150\n      },\n      \"labels\": {\n"
         "        \"Operation\": \"TXN-PUT\"\n      },\n      \"unit\": \"ms\"\n    }\n  ]\n}");
-}
-
-TEST_CASE("progress: the line fills its width") {
-  CHECK(progress_line(521, 2000, milliseconds(200), 60) == "521 / 2000 [-------->______________________] 26.05% 2605 p/s");
-  CHECK(progress_line(10, 10, seconds(1), 40) == "10 / 10 [---------------] 100.00% 10 p/s");
-  CHECK(progress_line(0, 0, seconds(0), 10) == "0 / 0 [---] 100.00% ? p/s");
 }
 
 TEST_CASE("keys: a number has one key, and the patched request is the one protobuf would make") {

@@ -7,11 +7,12 @@
 #include <ostream>
 
 #include "base/text/quote.h"
+#include "base/text/split.h"
 #include "base/text/trimmed.h"
+#include "cli/progress_line.h"
 #include "cli/text.h"
 #include "client/key_requests.h"
 #include "modes/benchmark/key_maker.h"
-#include "modes/benchmark/progress_bar.h"
 #include "modes/benchmark/report.h"
 #include "modes/ctl/commands/commands.h"
 #include "modes/ctl/interrupts.h"
@@ -19,6 +20,7 @@
 #include "modes/ctl/session.h"
 #include "net/lifetime.h"
 #include "net/run_until.h"
+#include "net/timeout.h"
 #include "net/timer_wait.h"
 
 namespace ctl {
@@ -267,35 +269,6 @@ Exit judge_perf(Writers& writers, int64_t rate, std::ostream& out) {
   return passed ? Exit() : fail(kExitError, "");
 }
 
-// Draws a bar a second, ends the writers when the time is over.
-class Countdown {
- public:
-  Countdown(Writers& writers, std::ostream& err)
-      : writers_(writers), bar_(err, static_cast<uint64_t>(kPerfTime.count())), timer_(writers.loop()) {
-    tick();
-  }
-  void finish() {
-    timer_.cancel();
-    bar_.finish(seconds_, std::chrono::seconds(seconds_));
-  }
-
- private:
-  void tick() {
-    bar_.draw(seconds_, std::chrono::seconds(seconds_));
-    timer_.expires_after(std::chrono::seconds(1));
-    net::on_expiry(timer_, lifetime_, [this] {
-      if (++seconds_ >= static_cast<uint64_t>(kPerfTime.count())) return writers_.stop();
-      tick();
-    });
-  }
-
-  Writers& writers_;
-  cli::benchmark::ProgressBar bar_;
-  asio::steady_timer timer_;
-  net::Lifetime lifetime_;
-  uint64_t seconds_ = 0;
-};
-
 Exit run_perf(const Invocation& invocation, const CheckOptions& options) {
   const Model* model = find_model(options.load);
   if (model == nullptr) return fail(kExitBadFeature, "unknown load option " + options.load);
@@ -311,9 +284,12 @@ Exit run_perf(const Invocation& invocation, const CheckOptions& options) {
   }
   if (exit.code != kExitOk) return exit;
 
-  Countdown countdown(writers, invocation.terminal.err);
-  writers.run(std::nullopt, [] {});
-  countdown.finish();
+  {
+    cli::ProgressLine line(invocation.terminal.err, fmt::format("writing for {} s, so far", kPerfTime.count()));
+    line.count_seconds(writers.loop());
+    const net::Timeout end(writers.loop(), writers.clock().now() + kPerfTime, [&writers] { writers.stop(); });
+    writers.run(std::nullopt, [] {});
+  }
 
   int64_t revision = 0;
   const Status deleted = delete_prefix(writers.first(), options.prefix, writers.clock().now() + kCleanupTimeout, revision);
@@ -335,13 +311,10 @@ double resident_bytes(const Setup& setup, std::ostream& out) {
     out << "fetch error: " << page.status().text() << "\n";
     return 0;
   }
-  std::string_view text = *page;
-  while (!text.empty()) {
-    const std::string_view line = text.substr(0, text.find('\n'));
+  for (const std::string_view line : base::split(*page, '\n')) {
     if (line.starts_with(kMemoryMetric)) {
       return std::strtod(std::string(base::trimmed(line.substr(std::string_view(kMemoryMetric).size()))).c_str(), nullptr);
     }
-    text.remove_prefix(std::min(text.size(), line.size() + 1));
   }
   out << "could not find: " << kMemoryMetric << "\n";
   return 0;
@@ -372,18 +345,11 @@ Exit run_datascale(const Invocation& invocation, const CheckOptions& options) {
   out << "Start data scale check for work load [" << model->scale_keys << " key-value pairs, " << kPairBytes
       << " bytes per key-value, " << model->scale_clients << " concurrent clients].\n"
       << std::flush;
-  const base::Instant began = writers.clock().now();
-  cli::benchmark::ProgressBar bar(invocation.terminal.err, model->scale_keys);
-  uint64_t done = 0;
-  base::Instant drawn = began;
-  writers.run(model->scale_keys, [&] {
-    ++done;
-    const base::Instant now = writers.clock().now();
-    if (now - drawn < cli::benchmark::kRedrawInterval) return;
-    drawn = now;
-    bar.draw(done, now - began);
-  });
-  bar.finish(done, writers.elapsed());
+  {
+    cli::ProgressLine line(invocation.terminal.err, "writing");
+    uint64_t done = 0;
+    writers.run(model->scale_keys, [&] { line.show(++done, model->scale_keys); });
+  }
   const double after = resident_bytes(setup, out);
   int64_t revision = 0;
   const Status deleted = delete_prefix(writers.first(), options.prefix, std::nullopt, revision);
