@@ -7,10 +7,10 @@
 #include <sys/eventfd.h>
 
 #include <algorithm>
+#include <condition_variable>
 #include <cstring>
 #include <deque>
 #include <map>
-#include <memory>
 #include <mutex>
 #include <optional>
 
@@ -31,6 +31,8 @@ constexpr auto kLookupSharedFor = std::chrono::seconds(1);
 constexpr size_t kThreadsPerNameMax = 4;
 constexpr size_t kLookupsPerCallerMax = 16;
 constexpr size_t kLookupStackBytes = size_t{512} << 10;
+// A new thread costs more than a lookup, and the gateway needs one for each connection, so a thread waits for the next.
+constexpr auto kLookupThreadIdleMax = std::chrono::seconds(1);
 
 struct LookupKey {
   enum class Kind { kHost, kReverse, kSrv };
@@ -127,7 +129,7 @@ class LookupThreads {
     Running& running = running_[key];
     const bool is_shared =
         running.threads > 0 && (now - running.started < kLookupSharedFor || running.threads == kThreadsPerNameMax);
-    if (!is_shared && start_thread(key, now)) {
+    if (!is_shared && assign({key, now})) {
       ++running.threads;
       running.started = now;
     }
@@ -169,37 +171,51 @@ class LookupThreads {
     base::Instant started;
   };
 
-  static void* run(void* argument) {
-    const std::unique_ptr<Job> job(static_cast<Job*>(argument));
-    pthread_setname_np(pthread_self(), "etcd-lookup");
-    const LookupKey& key = job->key;
-    instance().finish(key, job->started, look_up(key));
-    return nullptr;
+  // Each queued job has an idle thread of its own, so it never waits for another lookup.
+  bool assign(Job job) {
+    if (jobs_.size() == threads_ - busy_threads_ && !start_thread()) return false;
+    jobs_.push_back(std::move(job));
+    job_queued_.notify_one();
+    return true;
   }
 
-  bool start_thread(const LookupKey& key, base::Instant now) {
+  // glibc checks /etc/resolv.conf and reads the hosts file in each lookup, so an old thread sees their changes too.
+  void run_jobs() {
+    pthread_setname_np(pthread_self(), "etcd-lookup");
+    std::unique_lock lock(mutex_);
+    while (job_queued_.wait_for(lock, kLookupThreadIdleMax, [this] { return !jobs_.empty(); })) {
+      const Job job = std::move(jobs_.front());
+      jobs_.pop_front();
+      ++busy_threads_;
+      lock.unlock();
+      const LookupResult result = look_up(job.key);
+      lock.lock();
+      --busy_threads_;
+      finish(job.key, job.started, result);
+    }
+    --threads_;
+  }
+
+  bool start_thread() {
     if (threads_ == kLookupThreadsMax) return false;
     pthread_attr_t attributes;
     pthread_attr_init(&attributes);
     pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
     pthread_attr_setstacksize(&attributes, kLookupStackBytes);
-    auto* const job = new Job{key, now};  // owned by the thread
+    const auto run = [](void*) -> void* {
+      instance().run_jobs();
+      return nullptr;
+    };
     pthread_t thread{};
-    const bool has_started = pthread_create(&thread, &attributes, run, job) == 0;
+    const bool has_started = pthread_create(&thread, &attributes, run, nullptr) == 0;
     pthread_attr_destroy(&attributes);
-    if (has_started) {
-      ++threads_;
-    } else {
-      delete job;
-    }
+    if (has_started) ++threads_;
     return has_started;
   }
 
   // A success serves every waiter. A failure leaves those waiting for which a newer lookup still runs.
   void finish(const LookupKey& key, base::Instant started, const LookupResult& result) {
-    const std::lock_guard lock(mutex_);
     Running& running = running_.at(key);
-    --threads_;
     const bool is_last = --running.threads == 0;
     std::erase_if(running.waiters, [&](const Waiter& waiter) {
       if (!is_last && !result.error.empty() && waiter.lookup_started > started) return false;
@@ -212,7 +228,9 @@ class LookupThreads {
 
   std::mutex mutex_;
   std::map<LookupKey, Running> running_;
-  size_t threads_ = 0;
+  std::deque<Job> jobs_;
+  std::condition_variable job_queued_;
+  size_t threads_ = 0, busy_threads_ = 0;
 };
 
 // The lookups of one coroutine. Owner: its loop's thread.

@@ -4,7 +4,9 @@
 The tests run in mount and network namespaces of their own, with an empty hosts file and a DNS server on the loopback. That
 server never answers for SILENT, and the system's resolver is set to wait longer for it than any test does."""
 
+import contextlib
 import os
+import signal
 import socket
 import subprocess
 import sys
@@ -41,6 +43,19 @@ class FailingDomain(dns_server.DnsServer):
 
 def with_host(url, host):
     return url.replace("127.0.0.1", host)
+
+
+def connect(server):
+    return socket.create_connection(("127.0.0.1", int(server.client_url.rsplit(":", 1)[1])))
+
+
+def lookup_threads(server):
+    found = set()
+    for task in Path(f"/proc/{server.process.pid}/task").iterdir():
+        with contextlib.suppress(OSError):  # It has ended.
+            if (task / "comm").read_text() == "etcd-lookup\n":
+                found.add(task.name)
+    return found
 
 
 class Processes(unittest.TestCase):
@@ -133,12 +148,12 @@ class Names(Processes):
 
 @unittest.skipUnless(IS_ISOLATED, "needs mount and network namespaces")
 class Gateway(Processes):
-    def gateway(self, member, resolv_conf):
-        """It has a file of its own at /etc/resolv.conf, which this returns too."""
-        file = member.root / "resolv.conf"
-        file.write_text(resolv_conf)
+    def gateway(self, member, text, path="/etc/resolv.conf"):
+        """It has a file of its own at `path`, which this returns too."""
+        file = member.root / Path(path).name
+        file.write_text(text)
         gateway = self.managed(harness.Member())
-        gateway.command = lambda: ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"', file,
+        gateway.command = lambda: ["unshare", "--mount", "sh", "-c", f'mount --bind "$0" {path} && exec "$@"', file,
                                    harness.SERVER, "gateway", "start", f"--listen-addr={gateway.client_url[7:]}",
                                    f"--endpoints={with_host(member.client_url, 'backend')}"]
         self.expect_ready(gateway.launch(), "ready to proxy")
@@ -151,6 +166,40 @@ class Gateway(Processes):
         with dns_server.DnsServer(hosts=hosts, listen=("127.0.0.33", 53)):
             file.write_text("nameserver 127.0.0.33\n")
             gateway.ctl("put", "k", "v")
+
+    def test_the_hosts_file_changes(self):
+        member = self.managed(harness.Member()).start()
+        gateway, file = self.gateway(member, "127.0.0.1 backend\n", "/etc/hosts")
+        gateway.ctl("put", "k", "v")
+        file.write_text("127.0.0.77 backend\n")
+        with socket.create_server(("127.0.0.77", int(member.client_url.rsplit(":", 1)[1]))) as moved, connect(gateway):
+            moved.settimeout(harness.COMMAND_SECONDS_MAX)
+            moved.accept()[0].close()
+
+    def test_lookups_share_a_thread_that_ends_when_it_is_idle(self):
+        member = self.managed(harness.Member()).start()
+        gateway, _ = self.gateway(member, "127.0.0.1 backend\n", "/etc/hosts")
+
+        def threads_after_a_request():
+            self.assertEqual(harness.http_request(gateway.client_url, "/version")[0], 200)
+            return lookup_threads(gateway)
+        # A pause of the machine may end the thread between two requests.
+        harness.wait_until("a thread that outlasts ten lookups",
+                           lambda: set.intersection(*(threads_after_a_request() for _ in range(10))), 20)
+        harness.wait_until("the end of the thread", lambda: not lookup_threads(gateway))
+
+    def test_a_hanging_lookup_does_not_delay_the_stop(self):
+        member = self.managed(harness.Member()).start()
+        with dns_server.DnsServer(hosts={"backend": ["127.0.0.1"]}, listen=("127.0.0.7", 53)):
+            gateway, file = self.gateway(member, "nameserver 127.0.0.7\n")
+        with socket.socket(type=socket.SOCK_DGRAM) as silent:
+            silent.bind(("127.0.0.8", 53))
+            silent.settimeout(harness.COMMAND_SECONDS_MAX)
+            file.write_text("nameserver 127.0.0.8\noptions timeout:30 attempts:5\n")
+            with connect(gateway):
+                silent.recv(512)
+                gateway.process.terminate()
+                self.assertEqual(gateway.process.wait(harness.COMMAND_SECONDS_MAX), -signal.SIGTERM)
 
     def test_the_first_name_server_falls_silent(self):
         member, hosts = self.managed(harness.Member()).start(), {"backend": ["127.0.0.1"]}
