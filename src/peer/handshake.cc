@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/text/scheme.h"
+#include "base/text/split.h"
 
 namespace peer {
 namespace {
@@ -108,12 +109,8 @@ std::optional<Refusal> check_stream(const Identity& us, const Request& request, 
 Sender sender_of(const Request& request) {
   Sender sender;
   sender.id = NodeId(base::parse_hex(request.header("x-server-from")).value_or(0));
-  std::string_view urls = request.header("x-peerurls");
-  while (!urls.empty()) {
-    const size_t comma = urls.find(',');
-    const std::string_view url = urls.substr(0, comma);
-    if (parse_peer_url(url)) sender.urls.emplace_back(url);
-    urls.remove_prefix(comma == std::string_view::npos ? urls.size() : comma + 1);
+  for (const std::string& url : base::split(request.header("x-peerurls"), ',')) {
+    if (parse_peer_url(url)) sender.urls.push_back(url);
   }
   return sender;
 }

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/text/quote.h"
+#include "base/text/split.h"
 
 namespace base::failpoint {
 
@@ -38,10 +39,7 @@ Registry::Answer error(int status, std::string_view what, std::string_view which
 
 // name=terms;...; false: *bad is the part that is not.
 bool split(std::string_view list, std::map<std::string, std::string>* out, std::string* bad) {
-  while (!list.empty()) {
-    const size_t end = std::min(list.find(';'), list.size());
-    const std::string_view one = list.substr(0, end);
-    list.remove_prefix(std::min(end + 1, list.size()));
+  for (const std::string_view one : base::split(list, ';')) {
     if (one.empty()) continue;
     const size_t equals = one.find('=');
     if (equals == std::string_view::npos || one.find('=', equals + 1) != std::string_view::npos) {

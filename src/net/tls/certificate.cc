@@ -13,6 +13,7 @@
 #include <optional>
 
 #include "base/key_file.h"
+#include "base/text/split.h"
 #include "net/tls/openssl_types.h"
 
 namespace net {
@@ -29,14 +30,7 @@ bool is_label(std::string_view text) {
   return !text.empty() && text.front() != '-' && std::ranges::all_of(text, is_allowed);
 }
 
-bool is_host_name(std::string_view text) {
-  for (;;) {
-    const size_t dot = text.find('.');
-    if (!is_label(text.substr(0, dot))) return false;
-    if (dot == std::string_view::npos) return true;
-    text.remove_prefix(dot + 1);
-  }
-}
+bool is_host_name(std::string_view text) { return std::ranges::all_of(base::split(text, '.'), is_label); }
 
 // The canonical text of an IP address, without its zone.
 std::optional<std::string> canonical_address(std::string_view host) {

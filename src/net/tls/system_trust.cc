@@ -10,13 +10,13 @@
 #include <functional>
 #include <mutex>
 #include <set>
-#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "base/key_file.h"
 #include "base/log.h"
+#include "base/text/split.h"
 #include "net/tls/openssl_types.h"
 #include "net/tls/pem.h"
 #include "net/tls/reloaded_file.h"
@@ -67,8 +67,7 @@ SystemFiles find_system_files() {
                          info.st_ctim.tv_sec, info.st_ctim.tv_nsec);
   };
   add(bundle_path(), /*may_be_pipe=*/true);
-  std::istringstream folders(location_from("SSL_CERT_DIR", kFolders));
-  for (std::string folder; std::getline(folders, folder, ':');) {
+  for (const std::string& folder : base::split(location_from("SSL_CERT_DIR", kFolders), ':')) {
     std::error_code failed;
     for (std::filesystem::directory_iterator entry(folder, failed), end; !failed && entry != end; entry.increment(failed)) {
       add(entry->path().string(), /*may_be_pipe=*/false);

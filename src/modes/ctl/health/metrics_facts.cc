@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/bytes.h"
+#include "base/text/split.h"
 #include "modes/ctl/print/readable.h"
 
 namespace ctl {
@@ -65,9 +66,7 @@ void add_sample(const MetricSample& sample, MetricsFacts& facts) {
 
 MetricsFacts parse_metrics_facts(std::string_view page) {
   MetricsFacts facts;
-  while (!page.empty()) {
-    const std::string_view line = page.substr(0, page.find('\n'));
-    page.remove_prefix(std::min(page.size(), line.size() + 1));
+  for (const std::string_view line : base::split(page, '\n')) {
     const size_t name_end = line.find_first_of("{ "), value_at = line.rfind(' ');
     if (line.starts_with('#') || value_at == std::string_view::npos) continue;
     const double value = std::strtod(std::string(line.substr(value_at)).c_str(), nullptr);
