@@ -1,3 +1,4 @@
+// Abseil's symbolizer opens the executable by its path, so it finds no name once a package upgrade has replaced that file.
 #include "base/debug/symbol_table.h"
 
 #include <fcntl.h>

@@ -4,14 +4,17 @@
 import fcntl
 import json
 import os
+import shutil
 import signal
 import socket
 import stat
 import subprocess
+import tempfile
 import unittest
+from pathlib import Path
 
 import harness
-from harness import raw_grpc
+from harness import raw_grpc, stack_names
 
 
 def wait_for_signal_handlers(member):
@@ -81,6 +84,14 @@ class Life(unittest.TestCase):
             if harness.differs("Metrics and logs"):
                 # A thread that does no I/O: one that is inside a slow fsync cannot tell its stack in time.
                 self.assertRegex(member.log.text(), r"(?m)^thread \d+ etcd-side\n.*\[0x")
+
+    @harness.only_ours("Metrics and logs")
+    def test_stacks_have_names_after_an_upgrade_has_replaced_the_program(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        with harness.Member(program=Path(shutil.copy(harness.SERVER, folder))) as member:
+            Path(shutil.copy(shutil.which("true"), folder)).replace(folder / "etcd")
+            member.stop(signal.SIGQUIT)
+            self.assertIn(stack_names.FUNCTION, member.log.text())
 
     def test_log_lines_are_json_in_the_order_tools_wait_for(self):
         with harness.Member() as member:
