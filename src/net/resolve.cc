@@ -11,11 +11,13 @@
 #include <cstring>
 #include <deque>
 #include <map>
+#include <memory>
 #include <mutex>
 #include <optional>
 
 #include "net/lifetime.h"
 #include "net/run_until.h"
+#include "net/socket.h"
 #include "net/sys.h"
 
 namespace net {
@@ -110,10 +112,12 @@ LookupResult look_up(const LookupKey& key) {
 
 // Where one caller receives its results. Guarded by the mutex of LookupThreads.
 struct LookupInbox {
-  int event_fd = -1;
+  // Shared with the thread that signals it, which may do so after the caller has gone.
+  const std::shared_ptr<Socket> event = std::make_shared<Socket>();
   std::deque<LookupResult> results;
 };
 
+// Each side wakes the other only after unlocking. Otherwise the woken thread would block on the mutex at once.
 class LookupThreads {
  public:
   // Never destroyed, because threads may still run when the process exits.
@@ -124,7 +128,7 @@ class LookupThreads {
 
   // `inbox` receives one result, unless it is withdrawn first.
   void start(const LookupKey& key, LookupInbox* inbox) {
-    const std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     const base::Instant now = base::RealClock().now();
     Running& running = running_[key];
     const bool is_shared =
@@ -133,15 +137,19 @@ class LookupThreads {
       ++running.threads;
       running.started = now;
     }
-    if (running.threads > 0) return running.waiters.push_back({inbox, running.started});
-    running_.erase(key);
-    inbox->results.push_back(lookup_failure("too many lookups in progress"));
+    if (running.threads == 0) {
+      running_.erase(key);
+      return inbox->results.push_back(lookup_failure("too many lookups in progress"));
+    }
+    running.waiters.push_back({inbox, running.started});
+    lock.unlock();
+    if (!is_shared) job_queued_.notify_one();
   }
 
   std::optional<LookupResult> take(LookupInbox* inbox) {
     const std::lock_guard lock(mutex_);
     eventfd_t ignored = 0;
-    (void)::eventfd_read(inbox->event_fd, &ignored);
+    (void)::eventfd_read(inbox->event->fd(), &ignored);
     if (inbox->results.empty()) return std::nullopt;
     LookupResult result = std::move(inbox->results.front());
     inbox->results.pop_front();
@@ -166,6 +174,7 @@ class LookupThreads {
     std::vector<Waiter> waiters;
   };
 
+  using Events = std::vector<std::shared_ptr<const Socket>>;
   struct Job {
     LookupKey key;
     base::Instant started;
@@ -175,7 +184,6 @@ class LookupThreads {
   bool assign(Job job) {
     if (jobs_.size() == threads_ - busy_threads_ && !start_thread()) return false;
     jobs_.push_back(std::move(job));
-    job_queued_.notify_one();
     return true;
   }
 
@@ -191,7 +199,10 @@ class LookupThreads {
       const LookupResult result = look_up(job.key);
       lock.lock();
       --busy_threads_;
-      finish(job.key, job.started, result);
+      const Events events = finish(job.key, job.started, result);
+      lock.unlock();
+      for (const auto& event : events) (void)::eventfd_write(event->fd(), 1);
+      lock.lock();
     }
     --threads_;
   }
@@ -214,16 +225,18 @@ class LookupThreads {
   }
 
   // A success serves every waiter. A failure leaves those waiting for which a newer lookup still runs.
-  void finish(const LookupKey& key, base::Instant started, const LookupResult& result) {
+  Events finish(const LookupKey& key, base::Instant started, const LookupResult& result) {
     Running& running = running_.at(key);
     const bool is_last = --running.threads == 0;
+    Events served;
     std::erase_if(running.waiters, [&](const Waiter& waiter) {
       if (!is_last && !result.error.empty() && waiter.lookup_started > started) return false;
       waiter.inbox->results.push_back(result);
-      (void)::eventfd_write(waiter.inbox->event_fd, 1);
+      served.push_back(waiter.inbox->event);
       return true;
     });
     if (is_last) running_.erase(key);
+    return served;
   }
 
   std::mutex mutex_;
@@ -237,19 +250,22 @@ class LookupThreads {
 class Lookups {
  public:
   Lookups(const asio::any_io_executor& executor, base::Instant deadline) : event_(executor), timer_(executor) {
-    inbox_.event_fd = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    if (inbox_.event_fd < 0) {
+    *inbox_.event = Socket(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC));
+    if (inbox_.event->fd() < 0) {
       ended_by_ = errno_text(errno);
       return;
     }
-    event_.assign(inbox_.event_fd);
+    event_.assign(inbox_.event->fd());
     timer_.expires_at(std::min<base::Instant>(deadline, base::RealClock().now() + kLookupTimeout));
     timer_.async_wait(lifetime_.guard([this](const asio::error_code&) {
       ended_by_ = "i/o timeout";
       event_.cancel();
     }));
   }
-  ~Lookups() { LookupThreads::instance().withdraw(&inbox_); }
+  ~Lookups() {
+    LookupThreads::instance().withdraw(&inbox_);
+    if (event_.is_open()) (void)event_.release();
+  }
 
   void start(const std::string& text, LookupKey::Kind kind) {
     if (ended_by_.empty()) LookupThreads::instance().start({text, kind}, &inbox_);
