@@ -7,14 +7,7 @@
 
 namespace base {
 
-inline std::vector<std::string> split(std::string_view text, char separator) {
-  std::vector<std::string> parts;
-  for (;;) {
-    const size_t at = text.find(separator);
-    parts.emplace_back(text.substr(0, at));
-    if (at == std::string_view::npos) return parts;
-    text.remove_prefix(at + 1);
-  }
-}
+// absl::StrSplit for a std::string_view, which it does not take in Debian 12.
+std::vector<std::string> split(std::string_view text, char separator);
 
 }  // namespace base

@@ -1,4 +1,5 @@
-// Strips white space from both ends of a string.
+// Strips white space, or other characters, from both ends of a string. Abseil strips only white space, and in Debian 12 it
+// neither takes nor returns a std::string_view.
 #pragma once
 
 #include <string_view>
