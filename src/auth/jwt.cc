@@ -136,7 +136,9 @@ Result<JwtOptions> parse_jwt_options(std::string_view flag) {
 
 // Accepts the PEM forms that Go's parsers accept: PKCS 1, PKCS 8, SEC 1, SubjectPublicKeyInfo, a certificate.
 Result<EVP_PKEY*> Jwt::load(const Method& method, const std::string& bytes, bool is_private) {
-  const std::string pem = base::decode_key_text(bytes);
+  const Result<std::string> text = base::decode_key_text(bytes, is_private ? "auth: the private key" : "auth: the public key");
+  if (!text.ok()) return text.status();
+  const std::string& pem = *text;
   EVP_PKEY* key = nullptr;
   if (!is_private) {
     const Bio in(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));

@@ -28,9 +28,11 @@ std::string decode_hex(std::string_view digits) {
 }  // namespace
 
 Result<Keys> Keys::parse(std::string_view text) {
+  const Result<std::string> decoded = base::decode_key_text(text, "it");
+  if (!decoded.ok()) return decoded.status();
   Keys keys;
   size_t line_number = 0;
-  for (const std::string& raw : base::split(base::decode_key_text(text), '\n')) {
+  for (const std::string& raw : base::split(*decoded, '\n')) {
     ++line_number;
     const std::string_view line = base::trimmed(raw);
     if (line.empty() || line[0] == '#') continue;

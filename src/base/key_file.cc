@@ -1,14 +1,18 @@
 #include "base/key_file.h"
 
+#include <absl/strings/str_replace.h>
 #include <fcntl.h>
+#include <iconv.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <map>
 #include <mutex>
+#include <optional>
 
 #include "base/text/errno_text.h"
+#include "base/text/utf16.h"
 
 namespace base {
 namespace {
@@ -34,15 +38,16 @@ Result<std::string> read_until_end(const std::string& path) {
   return bytes;
 }
 
-// Characters outside ASCII become '?'; they can only be part of a comment.
-std::string narrow_utf16(std::string_view units, bool little_endian) {
-  std::string text;
-  for (size_t i = 0; i + 1 < units.size(); i += 2) {
-    const char low = units[little_endian ? i : i + 1], high = units[little_endian ? i + 1 : i];
-    const bool is_bom = high == '\xfe' && low == '\xff';
-    if (!is_bom) text += high == 0 && static_cast<unsigned char>(low) < 0x80 ? low : '?';
-  }
-  return text;
+// glibc has UCS-2 built in. For UTF-16 it would load a module, which the image of the static programs lacks.
+std::optional<std::string> from_ucs2(std::string units) {
+  iconv_t converter = ::iconv_open("UTF-8", units.starts_with('\xff') ? "UCS-2LE" : "UCS-2BE");
+  if (reinterpret_cast<intptr_t>(converter) == -1) return std::nullopt;
+  std::string text(2 * units.size(), '\0');
+  char *in = units.data(), *out = text.data();
+  size_t unread = units.size(), room = text.size();
+  (void)::iconv(converter, &in, &unread, &out, &room);
+  (void)::iconv_close(converter);
+  return unread == 0 ? std::optional(text.substr(0, text.size() - room)) : std::nullopt;
 }
 
 }  // namespace
@@ -61,24 +66,18 @@ Result<std::string> read_key_bytes(const std::string& path) {
   return bytes;
 }
 
-std::string decode_key_text(std::string_view bytes) {
-  if (bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff")) return narrow_utf16(bytes, bytes[0] == '\xff');
-  constexpr std::string_view kUtf8Bom = "\xef\xbb\xbf";
-  std::string text;
-  while (!bytes.empty()) {
-    if (bytes.starts_with(kUtf8Bom)) bytes.remove_prefix(kUtf8Bom.size());
-    const size_t end = bytes.find('\n');
-    const std::string_view line = end == std::string_view::npos ? bytes : bytes.substr(0, end + 1);
-    text += line;
-    bytes.remove_prefix(line.size());
-  }
-  return text;
+Result<std::string> decode_key_text(std::string_view bytes, std::string_view name) {
+  std::optional<std::string> text(bytes);
+  if (bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff")) text = from_ucs2(std::move(*text));
+  if (text) absl::StrReplaceAll({{"\xef\xbb\xbf", ""}}, &*text);
+  if (!text || is_utf16(*text)) return Status(Code::kInvalidArgument, std::string(name) + " is not UTF-8");
+  return std::move(*text);
 }
 
 Result<std::string> read_key_file(const std::string& path) {
   const Result<std::string> bytes = read_key_bytes(path);
   if (!bytes.ok()) return bytes.status();
-  return decode_key_text(*bytes);
+  return decode_key_text(*bytes, path);
 }
 
 }  // namespace base

@@ -18,9 +18,9 @@ inline constexpr size_t kKeyFileBytesMax = 4 << 20;
 // `open PATH: no such file or directory`. An error never contains any of the content.
 Result<std::string> read_key_bytes(const std::string& path);
 
-// Undoes what editors and Windows shells do to ASCII text: converts UTF-16 that has a byte order mark, and removes the UTF-8
-// mark at the start of each line (concatenated files have one each).
-std::string decode_key_text(std::string_view bytes);
+// Converts UTF-16 that has a byte order mark, and removes all such marks (concatenated files have one each). Other UTF-16, and
+// UTF-32, is kInvalidArgument: "NAME is not UTF-8". Any other byte passes, because Go ignores the text around PEM blocks.
+Result<std::string> decode_key_text(std::string_view bytes, std::string_view name);
 
 // read_key_bytes(), then decode_key_text(): for PEM and hexadecimal keys.
 Result<std::string> read_key_file(const std::string& path);

@@ -77,7 +77,11 @@ Result<IniFile> read_ini(const Variable& variable, const char* name, const char*
   if (named.starts_with("~/")) *path = variable("HOME") + named.substr(1);
   io::RealDisk disk;
   const Result<std::string> text = io::read_file(disk, *path, kIniBytesMax);
-  if (text.ok()) return parse_ini(base::decode_key_text(*text));
+  if (text.ok()) {
+    const Result<std::string> decoded = base::decode_key_text(*text, *path);
+    if (!decoded.ok()) return decoded.status();
+    return parse_ini(*decoded);
+  }
   const Code code = text.status().code();
   if (named.empty() || (code != Code::kPermissionDenied && code != Code::kResourceExhausted)) return IniFile();
   return Status(Code::kInvalidArgument, std::string(name) + ": " + std::string(text.status().text()));

@@ -256,8 +256,9 @@ Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl
     if (rest.find_first_not_of(std::string_view(" \t\r\n\0", 5)) != rest.npos) return unknown_format;
     return lists;
   }
-  std::string text = base::decode_key_text(*bytes);
-  if (!base::valid_utf8(text)) return unknown_format;
+  Result<std::string> decoded = base::decode_key_text(*bytes, crl_file);
+  if (!decoded.ok() || !base::valid_utf8(*decoded)) return unknown_format;
+  std::string& text = *decoded;
   std::erase(text, '\0');  // the terminator of a C string
   for (const PemBlock& block : pem_blocks(text)) {
     std::string_view der = block.bytes;

@@ -79,6 +79,20 @@ class Logins(unittest.TestCase):
                 root.put("a")
                 self.assertEqual((root.token.count("."), root.get("a")), (2, "v"))
 
+    @harness.only_ours("Key files that are pipes")
+    def test_key_files_in_another_encoding_are_refused_as_such(self):
+        certificate, key = certificates.Authority(self.folder).sign("server", "", "IP:127.0.0.1")
+        wide = self.file("wide", key.read_text().encode("utf-16-le"))
+        url = f"https://127.0.0.1:{harness.free_port()}"
+        for flags in ([f"--cert-file={certificate}", f"--key-file={wide}", f"--listen-client-urls={url}",
+                       f"--advertise-client-urls={url}"],
+                      [f"--auth-token=jwt,sign-method=ES256,priv-key={wide}"],
+                      [f"--backup-url=file://{self.folder}/backup", f"--backup-key-file={wide}"]):
+            with self.subTest(flags[0]):
+                done = harness.run_server(*flags)
+                self.assertNotEqual(done.returncode, 0)
+                self.assertIn("is not UTF-8", done.stderr)
+
     def test_a_backup_key_is_read_from_a_pipe(self):
         url, key = f"--backup-url=file://{self.folder}/backup", b"5e" * 32 + b"\n"
         with Member(url, f"--backup-key-file={self.pipe('key', codecs.BOM_UTF8 + key)}") as member:

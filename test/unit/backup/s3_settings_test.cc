@@ -136,6 +136,8 @@ TEST_CASE("s3: a config file in UTF-16, as Windows PowerShell writes it, is read
   for (const char c : std::string("[default]\r\nendpoint_url = http://objects\r\n")) utf16 += {c, '\0'};
   const File config(utf16);
   CHECK(read_s3_settings("s3://b", from({{"AWS_CONFIG_FILE", config.path}}))->host == "objects");
+  const File unmarked(utf16.substr(2));
+  CHECK(read_s3_settings("s3://b", from({{"AWS_CONFIG_FILE", unmarked.path}})).status().text().ends_with(" is not UTF-8"));
 }
 
 TEST_CASE("s3: a config file with lone CRs or no-break spaces is read") {

@@ -25,11 +25,21 @@ TEST_CASE("key file: errors name the file and the cause") {
 
 TEST_CASE("key file: byte order marks and UTF-16 are decoded") {
   using namespace std::string_view_literals;
-  CHECK(base::decode_key_text("\xef\xbb\xbfx\r\n\xef\xbb\xbfy") == "x\r\ny");
-  CHECK(base::decode_key_text("\xff\xfex\0\n\0\xe4\0"sv) == "x\n?");
-  CHECK(base::decode_key_text("\xfe\xff\0x\0\n\0"sv) == "x\n");
-  CHECK(base::decode_key_text("x\n\ny\n") == "x\n\ny\n");
-  CHECK(base::decode_key_text("").empty());
+  const auto decoded = [](std::string_view bytes) { return base::decode_key_text(bytes, "a.pem").value(); };
+  CHECK(decoded("\xef\xbb\xbfx\r\n\xef\xbb\xbfy") == "x\r\ny");
+  CHECK(decoded("\xff\xfex\0\n\0\xe4\0\n\x4e\xff\xfey\0"sv) == "x\n\u00e4\u4e0ay");
+  CHECK(decoded("\xfe\xff\0x\0\n"sv) == "x\n");
+  CHECK(decoded("# Latin-1: \xe4\n\ny\n") == "# Latin-1: \xe4\n\ny\n");
+  CHECK(decoded("").empty());
+}
+
+TEST_CASE("key file: text that cannot be converted whole is refused") {
+  using namespace std::string_view_literals;
+  // UTF-16 without a mark, cut off, or with a surrogate; UTF-32.
+  for (const std::string_view bytes :
+       {"x\0y\0"sv, "\0x\0y"sv, "\xff\xfex\0y"sv, "\xff\xfex\0\0\xd8y\0"sv, "\xff\xfe\0\0x\0\0\0"sv, "\0\0\xfe\xff\0\0\0x"sv}) {
+    CHECK(base::decode_key_text(bytes, "a.pem").status().text() == "a.pem is not UTF-8");
+  }
 }
 
 }  // namespace

@@ -28,7 +28,7 @@ bool StagedFolder::exists(const std::string& path) {
 
 std::string StagedFolder::read(const std::string& path) {
   if (const File* staged = find_staged(path)) return staged->second;
-  return base::decode_key_text(take(io::read_file(disk_, full(path), base::kKeyFileBytesMax), path));
+  return take(base::decode_key_text(take(io::read_file(disk_, full(path), base::kKeyFileBytesMax), path), full(path)), path);
 }
 
 std::vector<std::string> StagedFolder::folders_in(const std::string& parent) {
