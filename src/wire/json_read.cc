@@ -1,5 +1,5 @@
-// JSON as messages. A document is parsed once more after the scanner let it through: syntax is right here, so commas and
-// colons are stepped over like white space, and what can still be wrong is text, types and repetition. Nothing recurses.
+// JSON as messages. A document is parsed once more after the scanner let it through: syntax is right here, and what can still
+// be wrong is text, types and repetition. Nothing recurses.
 #include <absl/strings/ascii.h>
 
 #include <bitset>
@@ -7,13 +7,13 @@
 #include <optional>
 
 #include "base/bytes.h"
-#include "base/text/quote.h"
 #include "base/text/take.h"
 #include "base/text/unicode_space.h"
 #include "base/text/utf8.h"
 #include "base/varint.h"
 #include "base/verify.h"
 #include "wire/json.h"
+#include "wire/json_tokens.h"
 #include "wire/reader.h"
 
 namespace wire {
@@ -92,26 +92,20 @@ std::optional<std::string> decode_bytes(std::string_view text) {
   return base::base64_decode(text);
 }
 
-struct Token {
-  enum class Kind { kNull, kBool, kNumber, kString, kObject, kObjectEnd, kArray, kArrayEnd };
-  Kind kind = Kind::kNull;
-  size_t at = 0;
-  std::string_view raw;
-  std::string_view text;  // of a string, unescaped; valid until the next token
-};
+using Token = JsonToken;
 
-class JsonParser {
+class JsonParser : JsonTokens {
  public:
-  explicit JsonParser(std::string_view document) : document_(document) {}
+  using JsonTokens::JsonTokens;
 
   Status parse(const JsonType& type, std::string* message) {
     Token token;
-    if (!read(&token)) return error_;
-    if (token.kind != Token::Kind::kObject) return unexpected(token), error_;
+    if (!read(&token)) return error();
+    if (token.kind != Token::Kind::kObject) return unexpected(token), error();
     frames_.push_back({&type});
     while (!frames_.empty()) {
       const bool ok = frames_.back().list != nullptr ? list_element() : field();
-      if (!ok) return error_;
+      if (!ok) return error();
     }
     assemble(message);
     return Status();
@@ -130,146 +124,6 @@ class JsonParser {
     size_t from, size, lengths;  // in flat_; `lengths`: bytes of the lengths inside it
   };
 
-  // --- tokens
-
-  void skip_to_value() {
-    while (at_ < document_.size() && std::string_view(" \t\r\n,:").find(document_[at_]) != std::string_view::npos) ++at_;
-  }
-
-  char peek() {
-    skip_to_value();
-    return at_ < document_.size() ? document_[at_] : '\0';
-  }
-
-  bool read(Token* token) {
-    const char c = peek();
-    token->at = at_;
-    size_t size = 1;
-    switch (c) {
-      case '{':
-        token->kind = Token::Kind::kObject;
-        break;
-      case '}':
-        token->kind = Token::Kind::kObjectEnd;
-        break;
-      case '[':
-        token->kind = Token::Kind::kArray;
-        break;
-      case ']':
-        token->kind = Token::Kind::kArrayEnd;
-        break;
-      case '"':
-        return read_string(token);
-      case 'n':
-        token->kind = Token::Kind::kNull;
-        size = 4;
-        break;
-      case 't':
-      case 'f':
-        token->kind = Token::Kind::kBool;
-        size = c == 't' ? 4 : 5;
-        break;
-      default:
-        token->kind = Token::Kind::kNumber;
-        size = std::min(document_.find_first_not_of("0123456789+-.eE", at_), document_.size()) - at_;
-    }
-    token->raw = document_.substr(at_, size);
-    at_ += size;
-    return true;
-  }
-
-  bool read_string(Token* token) {
-    token->kind = Token::Kind::kString;
-    const size_t begin = at_ + 1;
-    size_t end = begin;
-    uint8_t all = 0;
-    while (document_[end] != '"' && document_[end] != '\\') all |= static_cast<uint8_t>(document_[end++]);
-    if (document_[end] == '"' && all < 0x80) {
-      token->text = document_.substr(begin, end - begin);
-    } else if (!unescape(&end)) {
-      return false;
-    } else {
-      token->text = unescaped_;
-    }
-    token->raw = document_.substr(at_, end + 1 - at_);
-    at_ = end + 1;
-    return true;
-  }
-
-  // From the opening quote at at_ to the closing one, which `end` is left at.
-  bool unescape(size_t* end) {
-    unescaped_.clear();
-    size_t i = at_ + 1;
-    while (document_[i] != '"') {
-      if (document_[i] == '\\') {
-        if (!unescape_one(&i)) return false;
-        continue;
-      }
-      const base::Rune rune = base::decode_rune(document_.substr(i));
-      if (!rune.valid) return syntax_error(at_, "invalid UTF-8 in string");
-      unescaped_.append(document_.substr(i, rune.bytes));
-      i += rune.bytes;
-    }
-    *end = i;
-    return true;
-  }
-
-  bool unescape_one(size_t* i) {
-    constexpr std::string_view kNames = "bfnrt\"\\/";
-    constexpr std::string_view kNamed = "\b\f\n\r\t\"\\/";
-    const size_t named = kNames.find(document_[*i + 1]);
-    if (named != std::string_view::npos) {
-      unescaped_.push_back(kNamed[named]);
-      *i += 2;
-      return true;
-    }
-    uint32_t code = 0;
-    (void)hex_code(*i, &code);  // The scanner has seen its digits.
-    *i += 6;
-    if (code >= 0xd800 && code <= 0xdfff) {
-      if (document_.size() - *i < 6) return fail("unexpected EOF");
-      uint32_t low = 0;
-      const bool pair = document_[*i] == '\\' && document_[*i + 1] == 'u' && hex_code(*i, &low) && code < 0xdc00 &&
-                        low >= 0xdc00 && low <= 0xdfff;
-      if (!pair) {
-        return syntax_error(at_, "invalid escape code " + base::flags::quote(document_.substr(*i, 6)) + " in string");
-      }
-      code = 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00);
-      *i += 6;
-    }
-    base::append_utf8(unescaped_, code);
-    return true;
-  }
-
-  bool hex_code(size_t i, uint32_t* code) const {
-    const char* const from = document_.data() + i + 2;
-    const auto read = std::from_chars(from, from + 4, *code, 16);
-    return read.ec == std::errc() && read.ptr == from + 4;
-  }
-
-  // --- errors; all return false
-
-  bool fail(const std::string& text) {
-    error_ = Status(Code::kInvalidArgument, "proto: " + text);
-    return false;
-  }
-  std::string position(size_t at) const {
-    const std::string_view before = document_.substr(0, at);
-    size_t line = 1, column = 1;
-    for (size_t i = 0; i < before.size();) {
-      if (before[i] == '\n') {
-        ++line;
-        column = 1;
-        ++i;
-      } else {
-        i += base::decode_rune(before.substr(i)).bytes;
-        ++column;
-      }
-    }
-    return "(line " + std::to_string(line) + ":" + std::to_string(column) + "): ";
-  }
-  bool error_at(size_t at, const std::string& text) { return fail(position(at) + text); }
-  bool syntax_error(size_t at, const std::string& text) { return fail("syntax error " + position(at) + text); }
   bool unexpected(const Token& token) { return syntax_error(token.at, "unexpected token " + std::string(token.raw)); }
 
   // --- messages
@@ -329,15 +183,13 @@ class JsonParser {
     }
     Frame& frame = frames_.back();
     const JsonField* const field = frame.type->find(name.text);
-    if (field == nullptr) return skip_value();
+    Token skipped;
+    if (field == nullptr) return read_value(&skipped);
     const auto index = static_cast<size_t>(field - frame.type->fields.data());
     VERIFY(index < kFieldsMax);
     if (frame.seen[index]) return error_at(name.at, "duplicate field " + std::string(name.raw));
     frame.seen[index] = true;
-    if (peek() == 'n') {
-      at_ += 4;
-      return true;
-    }
+    if (peek() == 'n') return read(&skipped);
     if (field->repeated) return list(*field);
     if (field->oneof >= 0) {
       const uint32_t bit = uint32_t{1} << field->oneof;
@@ -365,19 +217,7 @@ class JsonParser {
     while (peek() != ']') {
       if (!scalar(field)) return false;
     }
-    ++at_;
-    return true;
-  }
-
-  bool skip_value() {
-    size_t open = 0;
-    do {
-      Token token;
-      if (!read(&token)) return false;
-      if (token.kind == Token::Kind::kObject || token.kind == Token::Kind::kArray) ++open;
-      if (token.kind == Token::Kind::kObjectEnd || token.kind == Token::Kind::kArrayEnd) --open;
-    } while (open > 0);
-    return true;
+    return read(&token);
   }
 
   // --- values
@@ -457,13 +297,9 @@ class JsonParser {
     flat_.append(bytes);
   }
 
-  const std::string_view document_;
-  size_t at_ = 0;
   std::vector<Frame> frames_;
   std::vector<Slot> slots_;  // in order of `from`
   std::string flat_;         // the message without the lengths of those inside
-  std::string unescaped_;
-  Status error_;
 };
 
 }  // namespace
