@@ -1,15 +1,16 @@
 #include "client/transfer/records.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "base/bytes.h"
-#include "base/json/document.h"
 #include "base/json/writer.h"
 #include "base/text/take.h"
 #include "base/text/trimmed.h"
 #include "base/text/utf16.h"
 #include "base/text/utf8.h"
 #include "wire/json_scanner.h"
+#include "wire/json_tokens.h"
 
 namespace client {
 
@@ -19,81 +20,114 @@ using base::Status;
 
 namespace {
 
-using Record = nlohmann::json;
+using Kind = wire::JsonToken::Kind;
 
 constexpr size_t kLineSourceReadBytes = 1 << 20;
 constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
 Status invalid_record(std::string text) { return Status(Code::kInvalidArgument, std::move(text)); }
 
-// Drops what no check reads, because the tree of a long line can take a hundred times its bytes.
-bool is_needed(int depth, Record::parse_event_t event, Record& parsed) {
-  constexpr std::string_view kFields[] = {"key",         "key_base64",      "value",        "value_base64",
-                                          "lease",       "create_revision", "mod_revision", "createRevision",
-                                          "modRevision", "version",         "kvs",          "flags"};
-  if (depth == 0) return event != Record::parse_event_t::array_start;
-  if (depth > 1) return false;
-  if (event != Record::parse_event_t::key) return true;
-  return std::ranges::find(kFields, parsed.get_ref<const std::string&>()) != std::end(kFields);
-}
+struct Field {
+  Kind kind = Kind::kNull;
+  std::string text;  // of a string or a number
+};
 
-// The scanner rejects a long line that is nested too deeply at once. The parser would need ten bytes for each bracket.
-Record parse_line(std::string_view line) {
-  std::string_view rest = line;
-  base::take_prefix(rest, kByteOrderMark);
-  if (rest.size() > wire::kJsonDepthMax && wire::JsonScanner().scan(&rest) == wire::JsonScanner::Got::kError) return nullptr;
-  return base::parse_json(line, is_needed);
-}
+// The fields of a line that an import reads or checks.
+struct Record {
+  std::optional<Field> key, key_base64, value, value_base64, lease;
+  std::optional<Field> create_revision, mod_revision, version, camel_case_revision;  // of etcd's JSON
+  std::optional<Field> kvs, flags;
 
-// Reads `name` as text or `name`_base64 as bytes. Exactly one of them must be present.
-Status read_bytes_field(const Record& record, const std::string& name, std::string& out) {
-  const auto text = record.find(name), encoded = record.find(name + "_base64");
-  if ((text == record.end()) == (encoded == record.end())) {
-    return invalid_record("it needs \"" + name + "\" or \"" + name + "_base64\"" + (text == record.end() ? "" : ", not both"));
+  // Null for another name.
+  std::optional<Field>* find(std::string_view name) {
+    static constexpr std::pair<std::string_view, std::optional<Field> Record::*> kFields[] = {
+        {"key", &Record::key},
+        {"value", &Record::value},
+        {"key_base64", &Record::key_base64},
+        {"value_base64", &Record::value_base64},
+        {"lease", &Record::lease},
+        {"create_revision", &Record::create_revision},
+        {"mod_revision", &Record::mod_revision},
+        {"version", &Record::version},
+        {"createRevision", &Record::camel_case_revision},
+        {"modRevision", &Record::camel_case_revision},
+        {"kvs", &Record::kvs},
+        {"flags", &Record::flags}};
+    const auto* const found = std::ranges::find(kFields, name, [](const auto& field) { return field.first; });
+    return found == std::end(kFields) ? nullptr : &(this->*found->second);
   }
-  const auto& value = text == record.end() ? *encoded : *text;
-  if (!value.is_string()) return invalid_record("\"" + name + "\" must be a string");
-  out = value.get<std::string>();
-  if (text != record.end()) return Status();
-  std::optional<std::string> bytes = base::base64_decode(out);
+};
+
+// False if the line is not one JSON object. Of two fields with one name, the last counts.
+bool parse_line(std::string_view line, Record& record) {
+  base::take_prefix(line, kByteOrderMark);
+  std::string_view rest = line;
+  if (wire::JsonScanner().scan(&rest) != wire::JsonScanner::Got::kDocument || !base::trimmed(rest, " \t\r\n").empty()) {
+    return false;
+  }
+  wire::JsonTokens tokens(line);
+  wire::JsonToken token;
+  if (!tokens.read(&token) || token.kind != Kind::kObject) return false;
+  while (tokens.peek() != '}') {
+    if (!tokens.read(&token)) return false;
+    std::optional<Field>* const field = record.find(token.text);
+    if (!tokens.read_value(&token)) return false;
+    if (field != nullptr) *field = Field{token.kind, std::string(token.kind == Kind::kString ? token.text : token.raw)};
+  }
+  return true;
+}
+
+// Takes the field `name` as text, or `name`_base64 as bytes. Exactly one of them must be present.
+Status take_bytes_field(std::optional<Field>& text, const std::optional<Field>& encoded, const std::string& name,
+                        std::string& out) {
+  if (text.has_value() == encoded.has_value()) {
+    return invalid_record("it needs \"" + name + "\" or \"" + name + "_base64\"" + (text ? ", not both" : ""));
+  }
+  if ((text ? text : encoded)->kind != Kind::kString) return invalid_record("\"" + name + "\" must be a string");
+  std::optional<std::string> bytes = text ? std::move(text->text) : base::base64_decode(encoded->text);
   if (!bytes) return invalid_record("\"" + name + "_base64\" is not base64");
   out = std::move(*bytes);
   return Status();
 }
 
 // The bytes of a field that holds canonical base64; a missing or null field holds none.
-std::optional<std::string> decode_field(const Record& record, const char* name) {
-  const auto field = record.find(name);
-  if (field == record.end() || field->is_null()) return std::string();
-  if (!field->is_string()) return std::nullopt;
-  const std::string text = field->get<std::string>();
-  std::optional<std::string> bytes = base::base64_decode(text);
-  return bytes && base::base64_encode(*bytes) == text ? bytes : std::nullopt;
+std::optional<std::string> decode_field(const std::optional<Field>& field) {
+  if (!field || field->kind == Kind::kNull) return std::string();
+  if (field->kind != Kind::kString) return std::nullopt;
+  std::optional<std::string> bytes = base::base64_decode(field->text);
+  if (bytes && base::base64_encode(*bytes) != field->text) bytes.reset();
+  return bytes;
 }
 
 // Whether key and value can be base64 and stand beside a field of etcd's JSON, in either spelling.
 bool looks_encoded(const Record& record, std::string_view line) {
-  constexpr const char* kFields[] = {"create_revision", "mod_revision", "version", "createRevision", "modRevision"};
-  if (std::ranges::none_of(kFields, [&record](const char* name) { return record.contains(name); })) return false;
+  if (!record.create_revision && !record.mod_revision && !record.version && !record.camel_case_revision) return false;
   // Lists of our REST API have the same fields with plain text, but the value comes before the revisions.
   const size_t revisions = line.find("\"create_revision\":");
-  const bool is_rest_entry = record.contains("create_revision") && record.contains("mod_revision") &&
-                             record.contains("version") && record["version"].is_number() && line.find("\"value\":") < revisions;
-  if (is_rest_entry || record.contains("value_base64")) return false;
-  return record.contains("key") && decode_field(record, "key") && decode_field(record, "value");
+  const bool is_rest_entry = record.create_revision && record.mod_revision && record.version &&
+                             record.version->kind == Kind::kNumber && line.find("\"value\":") < revisions;
+  if (is_rest_entry || record.value_base64) return false;
+  return record.key && decode_field(record.key) && decode_field(record.value);
+}
+
+// Whether a lease of etcd's JSON stands for none.
+bool is_no_lease(const Field& lease) {
+  if (lease.kind != Kind::kNumber) return lease.kind == Kind::kNull || lease.text == "0";
+  double id = 1;
+  (void)std::from_chars(lease.text.data(), lease.text.data() + lease.text.size(), id);
+  return id == 0;
 }
 
 Result<mvccpb::KeyValue> parse_encoded(const Record& record) {
-  std::optional<std::string> key = decode_field(record, "key"), value = decode_field(record, "value");
+  std::optional<std::string> key = decode_field(record.key), value = decode_field(record.value);
   if (!key || !value) return invalid_record(std::string(key ? "\"value\"" : "\"key\"") + " is not base64");
-  if (record.contains("value_base64")) return invalid_record("it has \"value_base64\", so its other fields are not base64");
+  if (record.value_base64) return invalid_record("it has \"value_base64\", so its other fields are not base64");
   if (key->empty()) return invalid_record("its key is empty");
   mvccpb::KeyValue pair;
   pair.set_key(std::move(*key));
   pair.set_value(std::move(*value));
   // jq rounds 64-bit ids, so only the presence of a lease is kept.
-  const auto lease = record.find("lease");
-  if (lease != record.end() && !lease->is_null() && *lease != 0 && *lease != "0") pair.set_lease(1);
+  if (record.lease && !is_no_lease(*record.lease)) pair.set_lease(1);
   return pair;
 }
 
@@ -114,18 +148,18 @@ std::optional<RecordEncoding> parse_record_encoding(std::string_view name) {
 }
 
 Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding encoding) {
-  const Record record = parse_line(line);
-  if (!record.is_object()) {
+  Record record;
+  if (!parse_line(line, record)) {
     if (base::is_utf16(line)) return invalid_record("it is UTF-16 and must be UTF-8");
     const std::string_view text = base::trimmed(line);
     if (text == "{" || text == "[") return invalid_record("each record must be one line of JSON, as `jq -c` prints it");
     return invalid_record(base::valid_utf8(line) ? "it is not a JSON object" : "it is not UTF-8");
   }
-  if (record.contains("kvs")) {
+  if (record.kvs) {
     return invalid_record(
         "it is a whole response of `etcdctl get -w json`: pipe it through `jq -c '.kvs[]'` and use --encoding=base64");
   }
-  if (encoding == RecordEncoding::kUnknown && record.contains("flags") && decode_field(record, "value")) {
+  if (encoding == RecordEncoding::kUnknown && record.flags && decode_field(record.value)) {
     return invalid_record(
         "the value looks like base64, as `consul kv export` prints it: rename it to \"value_base64\", or use "
         "--encoding=text to store it as it is");
@@ -137,11 +171,12 @@ Result<mvccpb::KeyValue> parse_record(std::string_view line, RecordEncoding enco
         "or --encoding=text to store them as they are");
   }
   mvccpb::KeyValue pair;
-  if (Status status = read_bytes_field(record, "key", *pair.mutable_key()); !status.ok()) return status;
-  if (Status status = read_bytes_field(record, "value", *pair.mutable_value()); !status.ok()) return status;
+  Status status = take_bytes_field(record.key, record.key_base64, "key", *pair.mutable_key());
+  if (status.ok()) status = take_bytes_field(record.value, record.value_base64, "value", *pair.mutable_value());
+  if (!status.ok()) return status;
   if (pair.key().empty()) return invalid_record("its key is empty");
-  if (const auto lease = record.find("lease"); lease != record.end()) {
-    const std::optional<uint64_t> id = lease->is_string() ? base::parse_hex(lease->get<std::string>()) : std::nullopt;
+  if (record.lease) {
+    const std::optional<uint64_t> id = record.lease->kind == Kind::kString ? base::parse_hex(record.lease->text) : std::nullopt;
     if (!id) return invalid_record("\"lease\" must be an id in hexadecimal");
     pair.set_lease(static_cast<int64_t>(*id));
   }

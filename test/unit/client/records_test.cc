@@ -105,3 +105,11 @@ TEST_CASE("records: a line may be long, but not nested without a bound") {
   CHECK(parse_record("\xef\xbb\xbf{\"key\":\"a\",\"value\":\"" + opening + "\"}\r").ok());
   CHECK(!parse_record(R"({"key":"a","value":"v","x":)" + opening + closing + "}").ok());
 }
+
+TEST_CASE("records: a line is one object of valid text, and the last of two equal names counts") {
+  CHECK(parse_record(R"( { "k\u0065y" : "a" , "value" : "1" , "value" : "\"é\ud83d\ude00\n." } )")->value() == "\"é😀\n.");
+  CHECK(parse_record(R"({"key":"a","value":"v"} {})").status().text() == "it is not a JSON object");
+  CHECK(parse_record(R"({"key":"a","value":"\ud83d"})").status().text() == "it is not a JSON object");
+  CHECK(parse_record("{\"key\":\"a\",\"value\":\"v\",\"x\":[\"\xff\"]}").status().text() == "it is not UTF-8");
+  CHECK(parse_record(R"({"key":"YQ==","lease":-0.0})", client::RecordEncoding::kBase64)->lease() == 0);
+}
