@@ -1,7 +1,9 @@
+#include <absl/container/flat_hash_set.h>
+#include <google/protobuf/arena.h>
+
 #include <algorithm>
 #include <fstream>
 #include <ostream>
-#include <set>
 #include <span>
 
 #include "base/json/writer.h"
@@ -74,6 +76,13 @@ struct ImportWrites {
   Status failure;  // the first other error
 
   bool has_writes_to_repeat() const { return !too_large.empty() || !conflicted.empty() || !unanswered.empty(); }
+};
+
+// A transaction has several small messages for each key, which would otherwise be allocated and freed one by one.
+struct ArenaTxn {
+  google::protobuf::Arena arena;
+  etcdserverpb::TxnRequest& request = *etcdserverpb::TxnRequest::default_instance().New(&arena);
+  etcdserverpb::TxnResponse& response = *etcdserverpb::TxnResponse::default_instance().New(&arena);
 };
 
 size_t pair_bytes(const mvccpb::KeyValue& pair) { return pair.key().size() + pair.value().size(); }
@@ -167,8 +176,9 @@ class Import {
   // Invariant: no key is in two transactions that are in flight, since they may overtake each other.
   Status flush() {
     if (batch_.empty()) return Status();
-    const bool may_overlap = !keys_are_distinct_ && *batch_keys_.begin() <= highest_in_flight_;
-    highest_in_flight_ = *batch_keys_.rbegin();  // after the wait below, if the batches overlap
+    const auto [lowest, highest] = std::ranges::minmax_element(batch_, {}, &mvccpb::KeyValue::key);
+    const bool may_overlap = !keys_are_distinct_ && lowest->key() <= highest_in_flight_;
+    highest_in_flight_ = highest->key();  // after the wait below, if the batches overlap
     ImportBatch batch = std::exchange(batch_, {});
     batch_keys_.clear();
     batch_bytes_ = 0;
@@ -184,7 +194,8 @@ class Import {
 
   void send(ImportWrite write) {
     const bool is_guarded = may_read_ && write.conflicts < kWriteConflictsMax;
-    etcdserverpb::TxnRequest request;
+    const auto txn = std::make_shared<ArenaTxn>();
+    etcdserverpb::TxnRequest& request = txn->request;
     for (const mvccpb::KeyValue& pair : write.pairs) {
       if (is_guarded) require_mod_revision(pair.key(), etcdserverpb::Compare::EQUAL, pair.mod_revision(), request);
       etcdserverpb::PutRequest& put = *request.add_success()->mutable_request_put();
@@ -194,11 +205,10 @@ class Import {
     write.fence = is_guarded ? choose_fence(writes_->fence, write.pairs) : WriteFence();
     write.fence.guard(request);
     std::string bytes = request.SerializeAsString();
-    auto done = [writes = writes_, write = std::move(write), request = std::move(request),
-                 is_guarded](const Result<std::string>& result) {
+    auto done = [writes = writes_, write = std::move(write), txn, is_guarded](const Result<std::string>& result) {
       --writes->in_flight;
-      etcdserverpb::TxnResponse response;
-      if (result.ok() && response.ParseFromString(*result)) writes->fence.observe(request, response);
+      etcdserverpb::TxnResponse& response = txn->response;
+      if (result.ok() && response.ParseFromString(*result)) writes->fence.observe(txn->request, response);
       if ((write.pairs.size() > 1 || is_guarded) && exceeds_request_limits(result.status())) {
         writes->too_large.push_back(write);
       } else if (result.ok() && !response.succeeded() && is_guarded) {
@@ -278,8 +288,8 @@ class Import {
 
   // Moves the pairs that differ from what the cluster holds to `changed`; all of them if the user may not read.
   Status select_changed(std::span<mvccpb::KeyValue> pairs, ImportBatch& changed) {
-    etcdserverpb::TxnResponse response;
-    const Status status = may_read_ ? read_current(pairs, response) : Status();
+    ArenaTxn read;
+    const Status status = may_read_ ? read_current(pairs, read) : Status();
     if (pairs.size() > 1 && exceeds_request_limits(status)) {
       ops_max_ = std::min(ops_max_, pairs.size() / 2);
       const Status first = select_changed(pairs.first(pairs.size() / 2), changed);
@@ -292,7 +302,7 @@ class Import {
     }
     if (!status.ok()) return status;
     for (size_t i = 0; i < pairs.size(); ++i) {
-      const auto& found = response.responses(static_cast<int>(i)).response_range().kvs();
+      const auto& found = read.response.responses(static_cast<int>(i)).response_range().kvs();
       if (!found.empty() && client::is_imported_already(pairs[i], found[0])) {
         if (!writes_->fence.is_set()) writes_->fence = WriteFence(found[0]);
         continue;
@@ -304,11 +314,10 @@ class Import {
     return Status();
   }
 
-  Status read_current(std::span<const mvccpb::KeyValue> pairs, etcdserverpb::TxnResponse& response) {
-    etcdserverpb::TxnRequest request;
-    for (const mvccpb::KeyValue& pair : pairs) request.add_success()->mutable_request_range()->set_key(pair.key());
-    const Status status = call_repeatable(request, response);
-    if (!status.ok() || response.responses_size() == request.success_size()) return status;
+  Status read_current(std::span<const mvccpb::KeyValue> pairs, ArenaTxn& read) {
+    for (const mvccpb::KeyValue& pair : pairs) read.request.add_success()->mutable_request_range()->set_key(pair.key());
+    const Status status = call_repeatable(read.request, read.response);
+    if (!status.ok() || read.response.responses_size() == read.request.success_size()) return status;
     return Status(base::Code::kInternal, "the response to a transaction has the wrong number of results");
   }
 
@@ -334,7 +343,7 @@ class Import {
   const bool colours_, is_json_;
   size_t ops_max_, bytes_max_ = kImportBatchBytesMax;  // of a batch; lowered when the cluster refuses one
   ImportBatch batch_;
-  std::set<std::string> batch_keys_;
+  absl::flat_hash_set<std::string> batch_keys_;
   size_t batch_bytes_ = 0;
   std::shared_ptr<ImportWrites> writes_ = std::make_shared<ImportWrites>();
   bool keys_are_distinct_ = false;  // the source has no key twice
