@@ -24,6 +24,20 @@ constexpr int64_t kNoId = -1;
 constexpr std::string_view kWatchMethod = "/etcdserverpb.Watch/Watch";
 constexpr base::Duration kResumePauseMin = std::chrono::milliseconds(1), kResumePauseMax = std::chrono::milliseconds(100);
 
+// Moves the events before the last revision of `fragments` to a response of their own.
+WatchResponse take_complete_revisions(WatchResponse& fragments) {
+  WatchResponse complete;
+  *complete.mutable_header() = fragments.header();
+  complete.set_watch_id(fragments.watch_id());
+  auto& events = *fragments.mutable_events();
+  const auto last = std::partition_point(events.begin(), events.end(), [&events](const mvccpb::Event& event) {
+    return event.kv().mod_revision() < events.rbegin()->kv().mod_revision();
+  });
+  for (auto event = events.begin(); event != last; ++event) *complete.add_events() = std::move(*event);
+  events.erase(events.begin(), last);
+  return complete;
+}
+
 }  // namespace
 
 bool is_progress(const WatchResponse& response) {
@@ -133,6 +147,10 @@ asio::awaitable<Status> WatchClient::serve(std::shared_ptr<rpc::ClientStream> st
     if (!response.MergeFromString(**message)) {
       status = Status(Code::kInternal, "grpc: failed to unmarshal the received message");
       break;
+    }
+    if (response.fragment() && delivers_by_revision_) {
+      WatchResponse complete = take_complete_revisions(response);
+      if (!complete.events().empty()) co_await handle(std::move(complete));
     }
     if (response.fragment()) continue;
     if (claim_new_token(response)) {

@@ -58,6 +58,8 @@ class WatchClient {
   // Once the responses exceed `bytes` in total, all watches end. No larger response is received.
   void limit_bytes(size_t bytes) { bytes_max_ = bytes; }
   bool is_over_limit() const { return bytes_ > bytes_max_; }
+  // Handlers then get the complete revisions of a fragment at once, so that only the last one waits for the next fragment.
+  void deliver_fragments_by_revision() { delivers_by_revision_ = true; }
   // Asks the server to tell all watches how far they are. Returns when the request is on its way; opens the stream if needed.
   asio::awaitable<void> request_progress();
 
@@ -81,6 +83,7 @@ class WatchClient {
   asio::io_context& loop_;
   const OnNoLeader on_no_leader_;
   size_t bytes_ = 0, bytes_max_ = SIZE_MAX;
+  bool delivers_by_revision_ = false;
   bool running_ = false;
   base::Duration pause_{0};                           // before the latest stream; 0 once that has worked
   std::deque<std::shared_ptr<Watch>> waiting_;        // to be created; the first one's request is under way

@@ -127,6 +127,7 @@ class WatchScene {
     request.set_start_revision(from);
     watches_.watch(request, [this, key](std::optional<WatchUpdate> update) { return note(key, std::move(update)); }, on_create);
   }
+  void deliver_fragments_by_revision() { watches_.deliver_fragments_by_revision(); }
   // Waits for request number `index` on stream number `stream`, both counted from 0.
   etcdserverpb::WatchRequest request(size_t stream, size_t index) {
     const auto& streams = member.watch_streams;
@@ -260,6 +261,23 @@ TEST_CASE("watch: after a break it has the new stream's id, and old fragments ar
   scene.send("watch_id: 2 fragment: true events { kv { mod_revision: 3 } }");
   scene.send("watch_id: 2 events { kv { mod_revision: 4 } }");
   CHECK(scene.notes(4) == Notes{"a created", "a created", "a 3", "a 4"});
+}
+
+TEST_CASE("watch: fragments that are delivered by revision never split one, even at a break") {
+  WatchScene scene;
+  scene.deliver_fragments_by_revision();
+  scene.watch("a", 3);
+  (void)scene.request(0, 0);
+  scene.send("created: true watch_id: 1");
+  scene.send("watch_id: 1 fragment: true events { kv { mod_revision: 3 } } events { kv { mod_revision: 4 } }");
+  CHECK(scene.notes(1) == Notes{"a 3"});
+  scene.send("watch_id: 1 fragment: true events { kv { mod_revision: 4 } } events { kv { mod_revision: 5 } }");
+  CHECK(scene.notes(3) == Notes{"a 3", "a 4", "a 4"});
+  scene.end_stream();
+  CHECK(scene.creation(1, 0) == "a from 5");
+  scene.send("created: true watch_id: 2");
+  scene.send("watch_id: 2 events { kv { mod_revision: 5 } }");
+  CHECK(scene.notes(4) == Notes{"a 3", "a 4", "a 4", "a 5"});
 }
 
 TEST_CASE("watch: a refused token is replaced once") {

@@ -24,7 +24,11 @@ Status KeyEvents::read(const std::string& key, const std::string& range_end, int
   request.set_key(key);
   request.set_range_end(range_end);
   request.set_start_revision(from);
-  request.set_prev_kv(true);
+  request.set_prev_kv(!range_end.empty());
+  // Go etcd sends 1,000 revisions in one response. Its time to cut fragments grows with the square of their events, of which
+  // one key has few.
+  request.set_fragment(range_end.empty());
+  watcher_.deliver_fragments_by_revision();
   watcher_.watch(request, [this](std::optional<client::WatchUpdate> update) { return handle_update(std::move(update)); });
   net::spawn(connection_.loop.get_executor(), "progress", poll_progress());
   while (!ended_) {

@@ -16,10 +16,11 @@ class KeyEvents {
   KeyEvents(Connection& connection, base::Duration idle_timeout)
       : connection_(connection), idle_timeout_(idle_timeout), watcher_(*connection.client, connection.loop) {}
 
-  // Calls `visit` in order for each event from revision `from` to `to`, each with its previous key-value; an error from it ends
-  // the read. `range_end` is as in a WatchCreateRequest. REQUIRES: 0 < from, `to` is not in the future, and this is the first
-  // call, because a server sends no progress on a stream where a watch was refused. kOutOfRange: revisions before compacted()
-  // are gone. kDeadlineExceeded: the server went silent or never sends progress, like etcd's grpc-proxy.
+  // Calls `visit` in order for each event from revision `from` to `to`; an error from it ends the read. `range_end` is as in a
+  // WatchCreateRequest. The events of a range have their previous key-value, and those of one key need constant memory.
+  // REQUIRES: 0 < from, `to` is not in the future, and this is the first call, because a server sends no progress on a stream
+  // where a watch was refused. kOutOfRange: revisions before compacted() are gone. kDeadlineExceeded: the server went silent or
+  // never sends progress, like etcd's grpc-proxy.
   base::Status read(const std::string& key, const std::string& range_end, int64_t from, int64_t to,
                     std::function<base::Status(const mvccpb::Event&)> visit);
   // Ends a read with kResourceExhausted, and stops its stream, once the events exceed `bytes`.
