@@ -81,7 +81,10 @@ Status read_history(Connection& connection, base::Duration timeout, const RangeR
   }
 }
 
-void print_event(const Event& event, std::optional<std::string>& before, bool is_json, bool colours, std::ostream& out) {
+// The readable_lines() of a version, which take most of the time and serve for two changes; nullopt: the key is absent.
+using VersionLines = std::optional<std::vector<std::string>>;
+
+void print_event(const Event& event, VersionLines& before, bool is_json, bool colours, std::ostream& out) {
   const KeyValue& pair = event.kv();
   const bool deleted = event.type() == Event::DELETE;
   if (is_json) {
@@ -92,9 +95,10 @@ void print_event(const Event& event, std::optional<std::string>& before, bool is
   } else {
     const std::string title = "revision " + std::to_string(pair.mod_revision()) +
                               (deleted ? ", deleted" : ", version " + std::to_string(pair.version()));
-    out << change_text(title, before ? &*before : nullptr, deleted ? nullptr : &pair.value(), colours);
+    VersionLines after = deleted ? std::nullopt : std::optional(readable_lines(pair.value()));
+    out << change_text_of_lines(title, before ? &*before : nullptr, after ? &*after : nullptr, colours);
+    before = std::move(after);
   }
-  before = deleted ? std::nullopt : std::optional(pair.value());
 }
 
 Exit run_history(const Invocation& invocation) {
@@ -104,7 +108,7 @@ Exit run_history(const Invocation& invocation) {
   if (Exit exit = open_history(invocation, setup, connection); exit.code != kExitOk) return exit;
   Terminal& terminal = invocation.terminal;
   const bool is_json = setup.printer->format() == Format::kJson, colours = wants_colours(terminal);
-  std::optional<std::string> before;
+  VersionLines before;
   bool has_events = false;
   const auto print = [&](const Event& event) {
     has_events = true;

@@ -168,10 +168,18 @@ bool wants_colours(const Terminal& terminal) {
 }
 
 std::string change_text(std::string_view title, const std::string* before, const std::string* after, bool colours) {
+  std::vector<std::string> old_lines, new_lines;
+  if (before != nullptr) old_lines = readable_lines(*before);
+  if (after != nullptr) new_lines = readable_lines(*after);
+  return change_text_of_lines(title, before == nullptr ? nullptr : &old_lines, after == nullptr ? nullptr : &new_lines,
+                              colours);
+}
+
+std::string change_text_of_lines(std::string_view title, const std::vector<std::string>* before,
+                                 const std::vector<std::string>* after, bool colours) {
   const char kind = before == nullptr ? '+' : after == nullptr ? '-' : '~';
-  std::vector<std::string> none;
-  std::vector<std::string> lines =
-      changed_lines(before == nullptr ? none : readable_lines(*before), after == nullptr ? none : readable_lines(*after));
+  const std::vector<std::string> none;
+  std::vector<std::string> lines = changed_lines(before == nullptr ? none : *before, after == nullptr ? none : *after);
   lines.insert(lines.begin(), std::string(1, kind) + " " + std::string(title));
   std::string out;
   for (size_t i = 0; i < lines.size(); ++i) {

@@ -24,6 +24,9 @@ bool wants_colours(const Terminal& terminal);
 // The title, followed by the indented diff. A null value means that the key is absent. With colours, additions are green and
 // removals red.
 std::string change_text(std::string_view title, const std::string* before, const std::string* after, bool colours);
+// The same for the readable_lines() of the values.
+std::string change_text_of_lines(std::string_view title, const std::vector<std::string>* before,
+                                 const std::vector<std::string>* after, bool colours);
 // The same as a line of JSON: {"key":...,"before":...,"after":...}
 std::string change_json(std::string_view key, const std::string* before, const std::string* after);
 
