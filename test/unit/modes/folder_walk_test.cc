@@ -12,6 +12,7 @@ namespace {
 struct FakeServer {
   std::map<std::string, std::string> pairs;
   size_t requests = 0;
+  int64_t counted = 0;
 
   base::Status range(const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse& response) {
     ++requests;
@@ -23,6 +24,7 @@ struct FakeServer {
       pair.set_key(at->first);
       if (!request.keys_only()) pair.set_value(at->second);
     }
+    counted += count;
     response.set_count(count);
     response.set_more(!request.count_only() && count > request.limit());
     return base::Status();
@@ -73,4 +75,12 @@ TEST_CASE("folder walk: a folder's cost is independent of its size, and no key i
   CHECK(walked(keys, "b", 1) == "big/:20000 big0:1 ");
   CHECK(keys.requests == 3);
   CHECK(walked(keys, "b", 1, true) == "big/:20000:168890 big0:1:4 ");
+}
+
+TEST_CASE("folder walk: a server that counts the rest for each page does linear work") {
+  constexpr int kKeys = 100'000;
+  FakeServer keys;
+  for (int i = 0; i < kKeys; ++i) keys.pairs[std::to_string(i)] = "";
+  CHECK(walked(keys, "", 1).ends_with(" 99999:1 "));
+  CHECK(keys.counted < 50 * kKeys);
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 #include "api/usage.h"
 #include "client/key_requests.h"
@@ -15,7 +16,9 @@ using client::set_prefix;
 namespace {
 
 // Page size in keys. Some servers load the values of a page even for a keys-only request.
-constexpr int64_t kWalkKeysMax = 512, kWalkKeysMin = 32;
+constexpr int64_t kWalkKeysMin = 32, kWalkKeysUsual = 512, kWalkKeysMax = 20'000;
+// Go etcd counts all remaining keys for each page. If a page is a fixed share of them, the sum of that work is linear.
+constexpr int64_t kWalkPagesPerRest = 32;
 
 }  // namespace
 
@@ -59,21 +62,28 @@ Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
       open->bytes += bytes;
     }
     if (!page.more() || page.kvs().empty()) return close();
-    limit = std::min(limit * 2, kWalkKeysMax);
+    const int64_t keys_max = std::clamp(page.count() / kWalkPagesPerRest, kWalkKeysUsual, kWalkKeysMax);
+    limit = std::min(limit * 2, keys_max);
     if (options.sizes) limit = keys_per_page(page, limit);
     request.set_key(page.kvs().rbegin()->key() + '\0');
     if (!open || options.sizes) continue;
     // The page ended inside a folder. Let the server count its keys, and start the next page after it.
-    etcdserverpb::RangeRequest count;
-    set_prefix(open->name, count);
-    count.set_count_only(true);
-    etcdserverpb::RangeResponse counted;
-    if (Status status = read_range(count, counted); !status.ok()) return status;
-    open->keys = std::max(open->keys, static_cast<uint64_t>(counted.count()));
-    request.set_key(count.range_end());
+    const base::Result<uint64_t> counted = count_keys(read_range, open->name);
+    if (!counted.ok()) return counted.status();
+    open->keys = std::max(open->keys, *counted);
+    request.set_key(client::prefix_range_end(open->name));
     if (Status status = close(); !status.ok()) return status;
-    if (counted.count() > kWalkKeysMax) limit = kWalkKeysMin;
+    if (std::cmp_greater(*counted, keys_max)) limit = kWalkKeysMin;
   }
+}
+
+base::Result<uint64_t> count_keys(const RangeReader& read_range, const std::string& prefix) {
+  etcdserverpb::RangeRequest request;
+  set_prefix(prefix, request);
+  request.set_count_only(true);
+  etcdserverpb::RangeResponse response;
+  if (Status status = read_range(request, response); !status.ok()) return status;
+  return static_cast<uint64_t>(response.count());
 }
 
 }  // namespace ctl

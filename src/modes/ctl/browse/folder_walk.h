@@ -36,4 +36,7 @@ struct WalkOptions {
 base::Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
                           const std::function<base::Status(FolderEntry)>& visit);
 
+// The number of keys that start with `prefix`.
+base::Result<uint64_t> count_keys(const RangeReader& read_range, const std::string& prefix);
+
 }  // namespace ctl

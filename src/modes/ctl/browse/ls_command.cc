@@ -1,12 +1,14 @@
-// ls and tree share one walk. ls prints entries as they arrive; tree collects them first.
+// ls and tree share one walk. ls prints entries as they arrive; tree holds back a bounded number.
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <deque>
 #include <ostream>
 
 #include "api/usage.h"
 #include "base/json/writer.h"
 #include "base/text/size_text.h"
+#include "client/key_requests.h"
 #include "modes/ctl/browse/folder_walk.h"
 #include "modes/ctl/own_commands.h"
 #include "modes/ctl/print/readable.h"
@@ -14,7 +16,7 @@
 namespace ctl {
 namespace {
 
-using base::Code;
+using base::Result;
 using base::Status;
 using cli::fail;
 using cli::kExitBadArguments;
@@ -27,16 +29,18 @@ the name. Folders are counted, not read, so a folder with millions of keys costs
 constexpr const char* kTreeDetails =
     R"(Draws the keys below a prefix as a tree; "/" ends a folder's name. Each folder is followed by its number of keys.)";
 
-constexpr uint64_t kDepthMax = 64;             // deeper keys are counted, not shown
-constexpr size_t kTreeEntriesMax = 1'000'000;  // a tree is collected before it is drawn
+constexpr uint64_t kDepthMax = 64;  // deeper keys are counted, not shown
+constexpr size_t kTreeWindowBytes = 4 << 20;
 
 struct LsOptions {
   bool sizes = false;
   uint64_t depth = 0;
 };
 
+using VisitEntry = std::function<Status(FolderEntry, const RangeReader&)>;
+
 // Validates the output format, then connects and walks.
-Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const std::function<Status(FolderEntry)>& visit) {
+Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const VisitEntry& visit) {
   if (invocation.arguments.size() > 1) return fail(kExitBadArguments, invocation.command.name() + " takes one prefix");
   Setup setup;
   Connection connection;
@@ -46,8 +50,15 @@ Exit walk(const Invocation& invocation, LsOptions options, bool& is_json, const 
   exit = connect(setup.config, connection);
   if (exit.code != kExitOk) return exit;
   const WalkOptions walk_options{invocation.arguments.empty() ? "" : invocation.arguments[0], options.depth, options.sizes};
-  const Status status = walk_folders(walk_options, range_reader(connection, setup), visit);
+  const RangeReader read_range = range_reader(connection, setup);
+  const Status status =
+      walk_folders(walk_options, read_range, [&](FolderEntry entry) { return visit(std::move(entry), read_range); });
   return status.ok() ? Exit() : failed(status);
+}
+
+void add_totals(const FolderEntry& entry, FolderEntry& sum) {
+  sum.keys += entry.keys;
+  sum.bytes += entry.bytes;
 }
 
 // Leaves the object open, so that tree can add a folder's entries.
@@ -63,9 +74,8 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
   FolderEntry total;
   base::JsonWriter json(base::kTerminalJson);
   json.begin_object().key("entries").begin_array();
-  const Exit exit = walk(invocation, options, is_json, [&](const FolderEntry& entry) {
-    total.keys += entry.keys;
-    total.bytes += entry.bytes;
+  const Exit exit = walk(invocation, options, is_json, [&](const FolderEntry& entry, const RangeReader&) {
+    add_totals(entry, total);
     if (is_json) {
       begin_json_entry(entry.name, entry, options.sizes, json);
       out << json.end_object().take();
@@ -83,88 +93,135 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
   return exit;
 }
 
-// Draws entries that are sorted by name, so the entries of a folder are adjacent.
+// Draws entries that arrive in name order. A folder's line has its totals and shows whether it is the last in its parent, so
+// entries wait in a window. For a folder that does not end there, the cluster is asked.
 class Tree {
  public:
-  Tree(const std::vector<FolderEntry>& entries, bool sizes, std::ostream& out) : entries_(entries), sizes_(sizes), out_(out) {}
-
-  // Draws [begin, end), which share their first `prefix_size` bytes. Names are shown from offset `name_from`.
-  void draw(size_t begin, size_t end, size_t prefix_size, size_t name_from, const std::string& indent) const {
-    while (begin < end) {
-      const Group group = group_at(begin, end, prefix_size);
-      const bool top = name_from == 0, last = group.end == end;
-      out_ << indent << (top ? "" : last ? "└── " : "├── ") << escape_name(group.sum.name.substr(name_from));
-      if (group.sum.is_folder || sizes_) out_ << "  (";
-      if (group.sum.is_folder) out_ << group.sum.keys << (sizes_ ? ", " : "");
-      if (sizes_) out_ << base::size_text(group.sum.bytes);
-      out_ << (group.sum.is_folder || sizes_ ? ")\n" : "\n");
-      if (group.has_entries) {
-        const size_t size = group.sum.name.size();
-        draw(begin, group.end, size, size, top ? indent : indent + (last ? "    " : "│   "));
-      }
-      begin = group.end;
-    }
+  // `is_json` must be set before the first call.
+  Tree(size_t prefix_size, bool sizes, const bool& is_json, std::ostream& out)
+      : prefix_size_(prefix_size), sizes_(sizes), is_json_(is_json), out_(out) {
+    json_.begin_object().key("entries").begin_array();
   }
 
-  void write_json(size_t begin, size_t end, size_t prefix_size, size_t name_from, base::JsonWriter& json) const {
-    json.begin_array();
-    while (begin < end) {
-      const Group group = group_at(begin, end, prefix_size);
-      begin_json_entry(std::string_view(group.sum.name).substr(name_from), group.sum, sizes_, json);
-      if (group.has_entries) write_json(begin, group.end, group.sum.name.size(), group.sum.name.size(), json.key("entries"));
-      out_ << json.end_object().take();
-      begin = group.end;
+  Status add(FolderEntry entry, const RangeReader& read_range) {
+    window_bytes_ += sizeof entry + entry.name.size();
+    window_.push_back(std::move(entry));
+    while (window_bytes_ > kTreeWindowBytes && window_.size() > 1) {
+      if (Status status = draw_first(&read_range); !status.ok()) return status;
     }
-    json.end_array();
+    return Status();
+  }
+
+  void finish() {
+    while (!window_.empty()) (void)draw_first(nullptr);  // Only a request can fail.
+    close_folders_without("");
+    if (is_json_) out_ << json_.end_array().end_object().take() << "\n";
   }
 
  private:
-  struct Group {
-    FolderEntry sum;
-    size_t end;
-    bool has_entries;  // false for a key and for a skipped folder
+  struct Line {
+    FolderEntry entry;
+    bool is_last = false;  // in its parent
+  };
+  struct OpenFolder {
+    std::string name;
+    std::string indent;  // of its entries
   };
 
-  Group group_at(size_t begin, size_t end, size_t prefix_size) const {
-    const FolderEntry& first = entries_[begin];
-    const size_t size = api::folder_size(first.name, prefix_size, 1);
-    if (size == 0 || (first.is_folder && size == first.name.size())) return {first, begin + 1, false};
-    Group group{{first.name.substr(0, size), true, 0, 0}, begin, true};
-    for (; group.end < end && entries_[group.end].name.starts_with(group.sum.name); ++group.end) {
-      group.sum.keys += entries_[group.end].keys;
-      group.sum.bytes += entries_[group.end].bytes;
+  // Draws the first entry of the window, below the folders that begin with it. `read_range` is null if no more will arrive.
+  Status draw_first(const RangeReader* read_range) {
+    FolderEntry& first = window_.front();
+    close_folders_without(first.name);
+    for (;;) {
+      const size_t size = api::folder_size(first.name, open_.empty() ? prefix_size_ : open_.back().name.size(), 1);
+      if (size == 0 || (first.is_folder && size == first.name.size())) break;
+      Result<Line> folder = folder_line(first.name.substr(0, size), read_range);
+      if (!folder.ok()) return folder.status();
+      draw(*folder, /*has_entries=*/true);
     }
-    return group;
+    window_bytes_ -= sizeof first + first.name.size();
+    draw({std::move(first), !is_in_open_folder(window_.begin() + 1)}, /*has_entries=*/false);
+    window_.pop_front();
+    return Status();
   }
 
-  const std::vector<FolderEntry>& entries_;
+  bool is_in_open_folder(const std::deque<FolderEntry>::const_iterator& entry) const {
+    return entry != window_.end() && (open_.empty() || entry->name.starts_with(open_.back().name));
+  }
+
+  // REQUIRES: the window begins with the folder's first entry.
+  Result<Line> folder_line(std::string name, const RangeReader* read_range) const {
+    FolderEntry sum{std::move(name), true, 0, 0};
+    auto entry = window_.begin();
+    for (; entry != window_.end() && entry->name.starts_with(sum.name); ++entry) add_totals(*entry, sum);
+    if (entry == window_.end() && read_range != nullptr) return ask_for_folder_line(sum.name, *read_range);
+    return Line{std::move(sum), !is_in_open_folder(entry)};
+  }
+
+  Result<Line> ask_for_folder_line(const std::string& name, const RangeReader& read_range) const {
+    Line line{{name, true, 0, 0}};
+    if (sizes_) {
+      const Status walked = walk_folders({name, 1, true}, read_range, [&line](const FolderEntry& entry) {
+        add_totals(entry, line.entry);
+        return Status();
+      });
+      if (!walked.ok()) return walked;
+    } else {
+      const Result<uint64_t> keys = count_keys(read_range, name);
+      if (!keys.ok()) return keys.status();
+      line.entry.keys = *keys;
+    }
+    if (open_.empty()) return line;  // The top level has no branches.
+    etcdserverpb::RangeRequest siblings;
+    siblings.set_key(client::prefix_range_end(name));
+    siblings.set_range_end(client::prefix_range_end(open_.back().name));
+    siblings.set_count_only(true);
+    etcdserverpb::RangeResponse counted;
+    if (Status status = read_range(siblings, counted); !status.ok()) return status;
+    line.is_last = counted.count() == 0;
+    return line;
+  }
+
+  void draw(const Line& line, bool has_entries) {
+    const FolderEntry& entry = line.entry;
+    const bool is_top = open_.empty();
+    const std::string_view name = std::string_view(entry.name).substr(is_top ? 0 : open_.back().name.size());
+    if (is_json_) {
+      begin_json_entry(name, entry, sizes_, json_);
+      out_ << (has_entries ? json_.key("entries").begin_array() : json_.end_object()).take();
+    } else {
+      if (!is_top) out_ << open_.back().indent << (line.is_last ? "└── " : "├── ");
+      out_ << escape_name(name);
+      if (entry.is_folder || sizes_) out_ << "  (";
+      if (entry.is_folder) out_ << entry.keys << (sizes_ ? ", " : "");
+      if (sizes_) out_ << base::size_text(entry.bytes);
+      out_ << (entry.is_folder || sizes_ ? ")\n" : "\n");
+    }
+    if (has_entries) open_.push_back({entry.name, is_top ? "" : open_.back().indent + (line.is_last ? "    " : "│   ")});
+  }
+
+  void close_folders_without(std::string_view name) {
+    for (; !open_.empty() && !name.starts_with(open_.back().name); open_.pop_back()) {
+      if (is_json_) json_.end_array().end_object();
+    }
+  }
+
+  const size_t prefix_size_;
   const bool sizes_;
+  const bool& is_json_;
   std::ostream& out_;
+  base::JsonWriter json_{base::kTerminalJson};
+  std::deque<FolderEntry> window_;
+  size_t window_bytes_ = 0;
+  std::vector<OpenFolder> open_;  // outermost first
 };
 
 Exit run_tree(const Invocation& invocation, LsOptions options) {
   if (options.depth == 0 || options.depth > kDepthMax) options.depth = kDepthMax;
-  std::vector<FolderEntry> entries;
   bool is_json = false;
-  const Exit exit = walk(invocation, options, is_json, [&](FolderEntry entry) {
-    if (entries.size() == kTreeEntriesMax) {
-      return Status(Code::kResourceExhausted, "more than " + std::to_string(kTreeEntriesMax) +
-                                                  " entries: name a longer prefix, or fewer levels with --depth");
-    }
-    entries.push_back(std::move(entry));
-    return Status();
-  });
-  if (exit.code != kExitOk) return exit;
-  const size_t prefix_size = invocation.arguments.empty() ? 0 : invocation.arguments[0].size();
-  std::ostream& out = invocation.terminal.out;
-  const Tree tree(entries, options.sizes, out);
-  if (!is_json) {
-    tree.draw(0, entries.size(), prefix_size, 0, "");
-    return exit;
-  }
-  base::JsonWriter json(base::kTerminalJson);
-  tree.write_json(0, entries.size(), prefix_size, 0, json.begin_object().key("entries"));
-  out << json.end_object().take() << "\n";
+  Tree tree(invocation.arguments.empty() ? 0 : invocation.arguments[0].size(), options.sizes, is_json, invocation.terminal.out);
+  const Exit exit = walk(invocation, options, is_json, std::bind_front(&Tree::add, &tree));
+  if (exit.code == kExitOk) tree.finish();
   return exit;
 }
 
