@@ -251,4 +251,20 @@ asio::awaitable<Status> SpanReader::read_page() {
   co_return Status();
 }
 
+asio::awaitable<Status> SpanMerger::read_pages() {
+  Status status;
+  if (past_.needs_page()) status = co_await past_.read_page();
+  if (status.ok() && present_.needs_page()) status = co_await present_.read_page();
+  co_return status;
+}
+
+std::optional<SpanMerger::Pairs> SpanMerger::take() {
+  mvccpb::KeyValue *const old = past_.front(), *const now = present_.front();
+  if (old == nullptr && now == nullptr) return std::nullopt;
+  const int order = old == nullptr ? 1 : now == nullptr ? -1 : old->key().compare(now->key());
+  if (order <= 0) past_.pop();
+  if (order >= 0) present_.pop();
+  return Pairs{order <= 0 ? old : nullptr, order >= 0 ? now : nullptr};
+}
+
 }  // namespace client

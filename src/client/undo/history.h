@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/status.h"
@@ -121,6 +122,26 @@ class SpanReader {
   etcdserverpb::RangeResponse page_;
   int at_ = 0;
   bool has_more_ = true;
+};
+
+// Reads two states of a span side by side, in key order.
+class SpanMerger {
+ public:
+  SpanMerger(SpanReader past, SpanReader present) : past_(std::move(past)), present_(std::move(present)) {}
+
+  bool needs_pages() const { return past_.needs_page() || present_.needs_page(); }
+  asio::awaitable<base::Status> read_pages();
+  // One key in both states; null where it is absent. Valid until read_pages(), and the caller may move from them.
+  struct Pairs {
+    mvccpb::KeyValue *old = nullptr, *now = nullptr;
+
+    const std::string& key() const { return (now != nullptr ? now : old)->key(); }
+  };
+  // The next key; nullopt at the end. REQUIRES: !needs_pages().
+  std::optional<Pairs> take();
+
+ private:
+  SpanReader past_, present_;
 };
 
 }  // namespace client

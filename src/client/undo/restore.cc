@@ -29,20 +29,15 @@ std::optional<KeyRevert> plan_restore(const mvccpb::KeyValue* now, mvccpb::KeyVa
   return revert;
 }
 
-asio::awaitable<Status> merge_spans(SpanReader& present, SpanReader& past, const RestoreRequest& request, GuardedWriter& writer,
+asio::awaitable<Status> merge_spans(SpanMerger& states, const RestoreRequest& request, GuardedWriter& writer,
                                     RevertObserver& observer) {
   for (;;) {
     Status status = observer.on_progress();
-    if (status.ok() && past.needs_page()) status = co_await past.read_page();
-    if (status.ok() && present.needs_page()) status = co_await present.read_page();
+    if (status.ok() && states.needs_pages()) status = co_await states.read_pages();
     if (!status.ok()) co_return status;
-    const mvccpb::KeyValue* now = present.front();
-    mvccpb::KeyValue* old = past.front();
-    if (now == nullptr && old == nullptr) co_return co_await writer.finish();
-    const int order = now == nullptr ? 1 : old == nullptr ? -1 : now->key().compare(old->key());
-    std::optional<KeyRevert> revert = plan_restore(order <= 0 ? now : nullptr, order >= 0 ? old : nullptr, request, observer);
-    if (order <= 0) present.pop();
-    if (order >= 0) past.pop();
+    const std::optional<SpanMerger::Pairs> pairs = states.take();
+    if (!pairs) co_return co_await writer.finish();
+    std::optional<KeyRevert> revert = plan_restore(pairs->now, pairs->old, request, observer);
     if (!revert) continue;
     if (writer.is_full_for(*revert)) status = co_await writer.flush();
     if (!status.ok()) co_return status;
@@ -55,9 +50,9 @@ asio::awaitable<Status> merge_spans(SpanReader& present, SpanReader& past, const
 asio::awaitable<Status> restore(ClusterApi& cluster, History& history, RestoreRequest request, RevertObserver& observer) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   LiveHistory live(cluster);
-  SpanReader present(live, request.keys, 0), past(history, request.keys, request.revision);
+  SpanMerger states(SpanReader(history, request.keys, request.revision), SpanReader(live, request.keys, 0));
   GuardedWriter writer(executor, cluster, request.write, observer);
-  const Status merged = co_await merge_spans(present, past, request, writer, observer);
+  const Status merged = co_await merge_spans(states, request, writer, observer);
   const Status drained = co_await writer.drain();
   co_return merged.ok() ? drained : merged;
 }

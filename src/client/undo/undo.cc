@@ -5,11 +5,15 @@
 //
 // A comparison detects any later write to a key, except one that leaves an absent key absent: a put followed by a delete. So
 // step 2 looks for deletes in the history. Step 4 finds those that raced with step 3, and deletes such a key again.
+//
+// A watch costs the member all events of its revisions, whatever its keys, so later windows do not repeat it. Their step 1
+// compares the keys of two revisions, and their step 2 begins where an earlier one has left off.
 #include "client/undo/undo.h"
 
 #include <algorithm>
 #include <iterator>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -25,17 +29,25 @@ constexpr size_t kWindowBytesMax = 32 << 20;
 constexpr size_t kWindowEntryBytes = 128;  // besides the key
 constexpr size_t kKnownLeasesMax = 10'000;
 
+// The part of a span that the windows so far have left.
+struct Rest {
+  KeySpan keys;
+  bool is_first_window = true;
+  int64_t deletes_from = 0;  // none of the keys was deleted after the last revision of the undo and before this one
+};
+
 class UndoWindow {
  public:
   UndoWindow(const asio::any_io_executor& executor, ClusterApi& cluster, History& history, const UndoRequest& request,
-             RevertObserver& observer, KeySpan keys)
+             RevertObserver& observer, Rest rest)
       : executor_(executor),
         cluster_(cluster),
         history_(history),
         live_(cluster),
         request_(request),
         observer_(observer),
-        keys_(std::move(keys)),
+        rest_(std::move(rest)),
+        keys_(rest_.keys),
         old_values_(history, request.write.txn_ops_max),
         writer_(executor, cluster, request.write, observer, std::bind_front(&UndoWindow::on_applied, this)) {}
 
@@ -48,8 +60,11 @@ class UndoWindow {
     co_return !status.ok() ? status : !drained.ok() ? drained : withdrawn;
   }
 
-  // Where the window has ended. It is lower than the end that was asked for if keys are left.
-  const std::string& end() const { return keys_.end; }
+  // What is left after run(), if anything.
+  std::optional<Rest> rest() const {
+    if (!is_full_) return std::nullopt;
+    return Rest{{keys_.end, rest_.keys.end}, false, rest_.deletes_from};
+  }
 
  private:
   struct Touched {
@@ -61,29 +76,58 @@ class UndoWindow {
   // --- 1 ---
 
   asio::awaitable<Status> find_keys() {
-    EventQuery query{keys_, request_.first, request_.last};
-    History::Visit visit = std::bind_front(&UndoWindow::on_event, this);
-    const Status status = co_await history_.events(std::move(query), std::move(visit));
+    asio::awaitable<Status> search = rest_.is_first_window ? find_keys_in_events() : find_keys_in_states();
+    const Status status = co_await std::move(search);
     std::erase_if(touched_, [this](const auto& entry) {
       return entry.second.expected_revision == 0 ? !entry.second.existed_before : request_.only_deleted;
     });
     co_return status;
   }
 
-  Status on_event(const KeyEvent& event) {
-    if (!keys_.end.empty() && event.key >= keys_.end) return observer_.on_progress();
+  asio::awaitable<Status> find_keys_in_events() {
+    std::string highest;
+    EventQuery query{keys_, request_.first, request_.last};
+    History::Visit visit = [this, &highest](const KeyEvent& event) {
+      if (event.key > highest) highest = event.key;
+      const int64_t revision = event.kind == KeyEvent::Kind::kDeleted ? 0 : event.revision;
+      if (!is_full_ || event.key < keys_.end) touch(event.key, revision, event.kind != KeyEvent::Kind::kCreated);
+      return observer_.on_progress();
+    };
+    const Status status = co_await history_.events(std::move(query), std::move(visit));
+    rest_.keys.end = highest + '\0';
+    co_return status;
+  }
+
+  asio::awaitable<Status> find_keys_in_states() {
+    constexpr auto kOmit = SpanReader::Values::kOmit;
+    SpanMerger states(SpanReader(history_, keys_, request_.first - 1, kOmit),
+                      SpanReader(history_, keys_, request_.last, kOmit));
+    while (!is_full_) {
+      Status status = observer_.on_progress();
+      if (status.ok() && states.needs_pages()) status = co_await states.read_pages();
+      if (!status.ok()) co_return status;
+      const std::optional<SpanMerger::Pairs> pairs = states.take();
+      if (!pairs) break;
+      const int64_t revision = pairs->now != nullptr ? pairs->now->mod_revision() : 0;
+      if (revision == 0 || revision >= request_.first) touch(pairs->key(), revision, pairs->old != nullptr);
+    }
+    co_return Status();
+  }
+
+  // `revision` 0: the key is deleted. `existed` counts only at its first call. A full window drops its highest keys.
+  void touch(std::string_view key, int64_t revision, bool existed) {
     const size_t known = touched_.size();
-    Touched& touched = touched_.try_emplace(touched_.end(), std::string(event.key))->second;
-    touched.expected_revision = event.kind == KeyEvent::Kind::kDeleted ? 0 : event.revision;
+    Touched& touched = touched_.try_emplace(touched_.end(), std::string(key))->second;
+    touched.expected_revision = revision;
     if (touched_.size() > known) {
-      touched.existed_before = event.kind != KeyEvent::Kind::kCreated;
-      bytes_ += event.key.size() + kWindowEntryBytes;
+      touched.existed_before = existed;
+      bytes_ += key.size() + kWindowEntryBytes;
     }
     while (bytes_ > kWindowBytesMax && touched_.size() > 1) {
+      is_full_ = true;
       keys_.end = std::move(touched_.extract(std::prev(touched_.end())).key());
       bytes_ -= keys_.end.size() + kWindowEntryBytes;
     }
-    return observer_.on_progress();
   }
 
   // --- 2 ---
@@ -96,8 +140,10 @@ class UndoWindow {
     const Result<int64_t> current = co_await live_.current_revision(deleted_);
     if (!current.ok()) co_return current.status();
     checked_revision_ = *current;
-    EventQuery query{deleted_, request_.last + 1, checked_revision_, true};
+    EventQuery query{deleted_, std::exchange(rest_.deletes_from, checked_revision_ + 1), checked_revision_, true};
+    if (is_full_) query.keys.end = rest_.keys.end;
     History::Visit visit = [this](const KeyEvent& event) {
+      if (is_full_ && event.key >= keys_.end) rest_.deletes_from = std::min(rest_.deletes_from, event.revision);
       if (const auto found = touched_.find(event.key); found != touched_.end()) {
         found->second.expected_revision = KeyRevert::kDeletedSince;
       }
@@ -220,7 +266,9 @@ class UndoWindow {
   LiveHistory live_;
   const UndoRequest& request_;
   RevertObserver& observer_;
+  Rest rest_;
   KeySpan keys_;
+  bool is_full_ = false;  // touched keys begin again at the end of keys_
   std::map<std::string, Touched, std::less<>> touched_;
   size_t bytes_ = 0;
   KeySpan deleted_;  // covers the keys that are absent at the last revision
@@ -234,13 +282,12 @@ class UndoWindow {
 
 asio::awaitable<Status> undo(ClusterApi& cluster, History& history, UndoRequest request, RevertObserver& observer) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
-  for (KeySpan& rest : request.keys) {
-    for (;;) {
-      UndoWindow window(executor, cluster, history, request, observer, rest);
+  for (const KeySpan& keys : request.keys) {
+    for (std::optional<Rest> rest = Rest{keys, true, request.last + 1}; rest;) {
+      UndoWindow window(executor, cluster, history, request, observer, std::move(*rest));
       const Status status = co_await window.run();
       if (!status.ok()) co_return status;
-      if (window.end() == rest.end) break;
-      rest.begin = window.end();
+      rest = window.rest();
     }
   }
   co_return Status();

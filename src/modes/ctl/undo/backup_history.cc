@@ -31,6 +31,8 @@ Status BackupHistory::replay(backup::Archive& archive, backup::Cluster cluster, 
 }
 
 asio::awaitable<Result<etcdserverpb::TxnResponse>> BackupHistory::read(etcdserverpb::TxnRequest ranges) {
+  const auto is_later = [this](const auto& operation) { return operation.request_range().revision() > reached().revision; };
+  if (std::ranges::any_of(ranges.success(), is_later)) co_return co_await later_.read(std::move(ranges));
   etcdserverpb::TxnResponse response;
   for (const etcdserverpb::RequestOp& operation : ranges.success()) {
     const Status status = read_range(operation.request_range(), *response.add_responses()->mutable_response_range());

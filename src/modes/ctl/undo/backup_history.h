@@ -14,7 +14,7 @@ namespace ctl {
 
 class BackupHistory final : public client::History {
  public:
-  // `later` has the events after the moment.
+  // `later` has the revisions after the moment.
   explicit BackupHistory(client::History& later) : later_(later) {}
 
   // Call once, before anything else. `err` gets the progress line and warnings.
