@@ -30,6 +30,8 @@ using base::Status;
 
 constexpr int kEntriesBetweenTurns = 256;
 constexpr size_t kPairsBatchBytes = 1u << 20;
+// A restore reads each value once, and would fill the cache of a member's size for nothing.
+constexpr size_t kReplayValueCacheBytes = 16u << 20;
 
 }  // namespace
 
@@ -87,8 +89,9 @@ Status ReplayMember::apply_to(std::unique_ptr<storage::Engine> engine, std::span
 
 Result<std::unique_ptr<ReplayMember>> ReplayMember::open(std::unique_ptr<Runtime> runtime,
                                                          std::unique_ptr<storage::Engine> engine, const Header& copy) {
-  const member::Environment environment{runtime->loop,   runtime->disk_worker, runtime->helper_worker, runtime->disk, 1,
-                                        runtime->metrics};
+  member::Environment environment{runtime->loop,   runtime->disk_worker, runtime->helper_worker, runtime->disk, 1,
+                                  runtime->metrics};
+  environment.value_cache_bytes = kReplayValueCacheBytes;
   Result<std::unique_ptr<recovery::DetachedNode>> detached = recovery::DetachedNode::open(
       runtime->config, environment, std::move(engine), copy.cluster_id, {copy.last_term, copy.last});
   if (!detached.ok()) return detached.status();
@@ -101,7 +104,7 @@ void ReplayMember::apply(const raft::Entry& entry) {
   Runtime& runtime = *runtime_;
   member::Node& node = *runtime.node;
   runtime.detached->apply(entry);
-  if (++runtime.entries_since_poll < kEntriesBetweenTurns) return;
+  if (++runtime.entries_since_poll < kEntriesBetweenTurns && !node.components().backend.must_wait()) return;
   runtime.entries_since_poll = 0;
   node.components().commits.schedule();
   runtime.io_context.poll();
