@@ -40,6 +40,7 @@ class EncryptedBackup(unittest.TestCase):
                               env=harness.clean_environment())
 
     def test_a_drill_reads_the_keys_and_changes_nothing(self):
+        wait_until("a full copy from before the puts", lambda: self.drill().returncode == 0)
         for value in ("old", "new"):
             self.cluster.ctl("put", "/app/a", value)
         wait_until("the backup has the put", lambda: self.drill("--", CTL, "get", "/app/a").stdout == "/app/a\nnew\n")
