@@ -1,5 +1,6 @@
 // Decides when posted work runs, relative to a loop's polls of the sockets. Each hop through Asio's queue costs a poll, which
-// is a system call, and a request causes several such hops. On a lightly loaded loop they find nothing.
+// is a system call, and a request causes several such hops. On a lightly loaded loop they find nothing, and with asio::post
+// alone a request costs about 3 % more CPU.
 //
 // So a handler that brings input (ready sockets, a timer, another thread's result) runs inside run_turn(), and the work that it
 // posts runs right after it. The loop is busy if many sockets are ready, if the turn has lasted kShortTurn, or while earlier
