@@ -117,7 +117,8 @@ asio::awaitable<std::string> Gateway::check_address(std::string listen_addr) {
   if (!listen_at.ok()) co_return "failed to validate listen address: " + listen_addr + "\n";
   const std::string listen_host = listen_at->host;
   const auto ours = co_await net::resolve(listen_host, base::Instant::max());
-  if (!ours.ok()) co_return "failed to resolve listen host: " + listen_host + "\n";
+  // Go refuses an empty host too. resolve() takes it for the loopback, but the listener would bind every interface.
+  if (!ours.ok() || listen_host.empty()) co_return "failed to resolve listen host: " + listen_host + "\n";
   for (const Backend& backend : backends_) {
     const auto theirs = co_await net::resolve(backend.host, base::Instant::max());
     if (!theirs.ok()) co_return "failed to resolve endpoint host: " + backend.host + "\n";
