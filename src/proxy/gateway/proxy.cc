@@ -110,8 +110,7 @@ asio::awaitable<void> Proxy::serve(net::Socket client) {
   while (const std::optional<size_t> backend = pool->balancer.pick()) {
     Result<net::Socket> socket = co_await reach(pool, *backend);
     if (socket.ok()) {
-      const Status joined = relay_.join(std::move(client), std::move(*socket));
-      if (!joined.ok()) base::log::warn("failed to proxy a connection", {{"error", joined}});
+      relay_.join(std::move(client), std::move(*socket));
       break;
     }
     if (socket.status().code() == Code::kResourceExhausted) {  // Not the backend's fault.

@@ -203,6 +203,22 @@ class Bytes(unittest.TestCase):
             for connection in slow:
                 connection.close()
 
+    @harness.only_ours("etcd gateway when one side")
+    @unittest.skipIf(harness.SANITIZED, "a sanitizer keeps freed memory")
+    def test_idle_connections_hold_no_buffer(self):
+        count, message = 200, PIECE[:100_000]
+        with Backend(echo) as backend, Gateway(f"--endpoints={backend.address}") as gateway, contextlib.ExitStack() as stack:
+            def use_one():
+                connection = stack.enter_context(gateway.connect())
+                connection.sendall(message)
+                with connection.makefile("rb") as answer:
+                    self.assertEqual(answer.read(len(message)), message)
+            use_one()
+            before = gateway.rss_kb()
+            for _ in range(count):
+                use_one()
+            self.assertLess((gateway.rss_kb() - before) / count, 16)
+
     def test_small_messages(self):
         with Backend(echo) as backend, Gateway(f"--endpoints={backend.address}") as gateway:
             connections = [gateway.connect() for _ in range(20)]

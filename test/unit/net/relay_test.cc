@@ -31,12 +31,12 @@ std::pair<net::Socket, net::Socket> connection() {
 }
 
 struct Setup {
-  Setup() {
+  Setup() { std::tie(client, backend) = add_pair(); }
+  std::pair<net::Socket, net::Socket> add_pair() {
     auto [client_end, client_far] = connection();
     auto [backend_end, backend_far] = connection();
-    client = std::move(client_end);
-    backend = std::move(backend_end);
-    REQUIRE(relay.join(std::move(client_far), std::move(backend_far)).ok());
+    relay.join(std::move(client_far), std::move(backend_far));
+    return {std::move(client_end), std::move(backend_end)};
   }
   void turn() {
     loop.restart();
@@ -141,6 +141,40 @@ TEST_CASE("relay: the silent ones end when asked for") {
   char byte = 0;
   CHECK(::recv(setup.backend.fd(), &byte, 1, 0) == 1);
   CHECK(ended(setup.backend.fd()));
+}
+
+TEST_CASE("relay: only a pair that is half closed and silent ends at the limit") {
+  Setup setup;
+  const auto open = setup.add_pair();
+  REQUIRE(::shutdown(setup.client.fd(), SHUT_WR) == 0);
+  setup.turn();
+  setup.clock.advance(net::Relay::kHalfClosedMax - std::chrono::seconds(1));
+  REQUIRE(::send(setup.backend.fd(), "x", 1, 0) == 1);
+  setup.turn();
+  setup.clock.advance(net::Relay::kHalfClosedMax - std::chrono::seconds(1));
+  setup.relay.sweep();
+  CHECK(setup.relay.pairs() == 2);
+  setup.clock.advance(std::chrono::seconds(1));
+  setup.relay.sweep();
+  CHECK(setup.relay.pairs() == 1);
+  CHECK_FALSE(ended(setup.client.fd()));  // the byte
+  CHECK(ended(setup.client.fd()));
+  CHECK_FALSE(ended(open.first.fd()));
+}
+
+TEST_CASE("relay: the bytes of a stalled pair do not reach another") {
+  Setup setup;
+  const std::string stalled = seeded_noise(size_t{32} << 20, 1), other = seeded_noise(size_t{4} << 20, 2);
+  size_t sent = 0;
+  for (int refused = 0; refused < 100; setup.turn()) {
+    const ssize_t n = ::send(setup.client.fd(), stalled.data() + sent, stalled.size() - 1 - sent, MSG_NOSIGNAL);
+    refused = n > 0 ? 0 : refused + 1;
+    if (n > 0) sent += static_cast<size_t>(n);
+  }
+  CHECK(setup.relay.bytes_spliced() > 0);
+  const auto [client, backend] = setup.add_pair();
+  CHECK((pass(setup, client.fd(), backend.fd(), other) == other));
+  CHECK((pass(setup, setup.client.fd(), setup.backend.fd(), stalled.substr(sent)) == stalled));
 }
 
 TEST_CASE("dns: priorities in order, weights decide who is first how often") {
