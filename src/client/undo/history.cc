@@ -223,7 +223,8 @@ asio::awaitable<Result<KeyReader::Pairs>> KeyReader::read_some(std::span<const s
   }
 }
 
-SpanReader::SpanReader(History& history, const KeySpan& keys, int64_t revision, Values values) : history_(history) {
+SpanReader::SpanReader(History& history, const KeySpan& keys, int64_t revision, Values values)
+    : history_(history), cursor_(keys.range_end()) {
   request_.set_key(keys.key());
   request_.set_range_end(keys.range_end());
   request_.set_revision(revision);
@@ -232,6 +233,12 @@ SpanReader::SpanReader(History& history, const KeySpan& keys, int64_t revision, 
 }
 
 asio::awaitable<Status> SpanReader::read_page() {
+  Status status;
+  while (status.ok() && needs_page()) status = co_await read_once();
+  co_return status;
+}
+
+asio::awaitable<Status> SpanReader::read_once() {
   TxnRequest request;
   *request.add_success()->mutable_request_range() = request_;
   Result<TxnResponse> response = co_await history_.read(request);
@@ -244,9 +251,8 @@ asio::awaitable<Status> SpanReader::read_page() {
   if (response->responses_size() != 1) co_return wrong_result_count();
   page_ = std::move(*response->mutable_responses(0)->mutable_response_range());
   at_ = 0;
-  has_more_ = page_.more() && !page_.kvs().empty();
-  if (!has_more_) co_return Status();
-  request_.set_key(page_.kvs().rbegin()->key() + '\0');
+  has_more_ = cursor_.advance(page_, request_);
+  if (page_.kvs().empty()) co_return Status();
   request_.set_limit(keys_per_page(page_, std::min(request_.limit() * kReadGrowth, kSpanPageKeysMax)));
   co_return Status();
 }

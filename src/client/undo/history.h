@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "client/page_cursor.h"
 #include "client/undo/cluster_api.h"
 #include "rpc.pb.h"
 
@@ -117,7 +118,10 @@ class SpanReader {
   void pop() { ++at_; }
 
  private:
+  asio::awaitable<base::Status> read_once();
+
   History& history_;
+  PageCursor cursor_;
   etcdserverpb::RangeRequest request_;
   etcdserverpb::RangeResponse page_;
   int at_ = 0;

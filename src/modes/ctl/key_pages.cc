@@ -22,7 +22,7 @@ constexpr size_t kPageBytesMax = 16u << 20;
 }  // namespace
 
 KeyPages::KeyPages(Connection& connection, base::Duration page_timeout, const std::string& prefix, int64_t revision)
-    : connection_(connection), page_timeout_(page_timeout) {
+    : connection_(connection), page_timeout_(page_timeout), cursor_(client::prefix_range_end(prefix)) {
   set_prefix(prefix, request_);
   request_.set_revision(revision);
   request_.set_limit(kPageKeysFirst);
@@ -54,9 +54,9 @@ Status KeyPages::next(etcdserverpb::RangeResponse& page) {
   if (!response.ok()) return response.status();
   if (!page.ParseFromString(*response)) return Status(Code::kInternal, "malformed Range response");
   if (request_.revision() <= 0) request_.set_revision(page.header().revision());
-  ended_ = !page.more() || page.kvs().empty();
+  ended_ = !cursor_.advance(page, request_);
   if (ended_) return Status();
-  request_.set_key(page.kvs().rbegin()->key() + '\0');
+  if (page.kvs().empty()) return next(page);
   request_.set_limit(keys_per_page(page, kPageKeysMax));
   request_page();
   return Status();

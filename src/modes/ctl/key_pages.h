@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "client/page_cursor.h"
 #include "modes/ctl/session.h"
 #include "rpc.pb.h"
 
@@ -26,6 +27,7 @@ class KeyPages {
   using PendingResponse = std::optional<base::Result<std::string>>;
   Connection& connection_;
   const base::Duration page_timeout_;
+  client::PageCursor cursor_;
   etcdserverpb::RangeRequest request_;
   std::shared_ptr<PendingResponse> response_;  // null: no request is in flight
   bool ended_ = false;
