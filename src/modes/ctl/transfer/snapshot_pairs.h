@@ -15,8 +15,8 @@ namespace ctl {
 bool is_snapshot(const std::string& path);
 
 // Calls `visit` once with the final value of each key that has `prefix`, in the order of their last changes; an error from it
-// ends the read. The file is read twice, and before the first call once more if it has a digest. Uses 40 bytes of memory per
-// key. kDataLoss: the file is corrupt.
+// ends the read. The file is read twice, and before the first call once more if it has a digest. Uses up to 120 bytes of
+// memory per key. kDataLoss: the file is corrupt.
 base::Status read_snapshot(const std::string& path, std::string_view prefix,
                            const std::function<base::Status(mvccpb::KeyValue)>& visit);
 
