@@ -13,7 +13,7 @@ deps-static: deps  ## ... and what the static programs need, with the source of 
 	@$(DEPS) apt ca-certificates libzstd-dev $(DEB_TOOLS)
 	@packaging/build/source libmimalloc-dev $(MIMALLOC)
 deps-bench: deps-test  ## ... and what the benchmarks need
-	@$(DEPS) apt nghttp2-client valgrind strace nftables libfuse3-dev e2fsprogs procps
+	@$(DEPS) apt nghttp2-client valgrind strace nftables libfuse3-dev e2fsprogs procps time
 deps-lint: deps-test  ## ... and what lint needs
 	@$(DEPS) apt clang-format-19 clang-tidy-22 shellcheck flake8 mypy eslint node-typescript
 deps-clang: deps-test  ## ... and what DEV=1, sanitize and fuzz need
