@@ -12,6 +12,12 @@
 
 namespace ctl {
 
+// Small values may be followed by large ones, so a response with several keys has a size limit. A page above it is asked for
+// again with fewer keys.
+size_t page_bytes_max(const etcdserverpb::RangeRequest& request);
+// Lowers the limit of `request` if `status` says that its page was too large. False: `status` is final.
+bool shorten_page(const base::Status& status, etcdserverpb::RangeRequest& request);
+
 class KeyPages {
  public:
   // `revision` 0 means the revision at which the first page is read. `connection` must outlive this object.

@@ -103,6 +103,15 @@ class AnyServer(LargeDataCase):
         self.assertTrue(self.output_in_bounded_memory("tree").splitlines() == list(lines_of(entries)))
         self.assertTrue(json.loads(self.output_in_bounded_memory("tree", "--size", "-w", "json")) == {"entries": entries})
 
+    def test_sizes_of_large_values_between_small_ones(self):
+        """The pages have grown on the small values when they reach the large ones."""
+        small = [f"{folder}{number:05}" for folder, count in (("a/", 2000), ("c", 30_000)) for number in range(count)]
+        self.store.put_all(dict.fromkeys(small, ""))
+        self.store.put_all({f"b/{number:03}": "v" * 200_000 for number in range(500)}, per_txn=5)
+        entries = json.loads(self.output_in_bounded_memory("ls", "--size", "-w", "json"))["entries"]
+        self.assertEqual([(entry["keys"], entry["bytes"]) for entry in entries[:2]], [(2000, 14_000), (500, 500 * 200_005)])
+        self.assertEqual(len(entries), 30_002)
+
     def test_undo_receives_the_events_of_its_revisions_once(self):
         revisions = self.make_large_mistake()
         self.check_undo(*revisions)

@@ -6,6 +6,8 @@
 
 #include "api/usage.h"
 #include "client/key_requests.h"
+#include "modes/ctl/key_pages.h"
+#include "net/run_until.h"
 
 namespace ctl {
 
@@ -23,9 +25,17 @@ constexpr int64_t kWalkPagesPerRest = 32;
 }  // namespace
 
 RangeReader range_reader(Connection& connection, const Setup& setup) {
-  return [&](const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse& response) {
-    return connection.client->call("/etcdserverpb.KV/Range", request, client::Retry::kRead, connection.deadline(setup),
-                                   response);
+  return [&](etcdserverpb::RangeRequest request, etcdserverpb::RangeResponse& response) {
+    std::optional<base::Result<std::string>> answer;
+    const auto keep = [&answer](base::Result<std::string> result) { answer = std::move(result); };
+    while (!answer || shorten_page(answer->status(), request)) {
+      answer.reset();
+      connection.client->unary("/etcdserverpb.KV/Range", request.SerializeAsString(), client::Retry::kRead,
+                               connection.deadline(setup), keep, page_bytes_max(request));
+      net::run_until(connection.loop, [&answer] { return answer.has_value(); });
+    }
+    if (!answer->ok() || response.ParseFromString(**answer)) return answer->status();
+    return Status(base::Code::kInternal, "malformed Range response");
   };
 }
 

@@ -15,7 +15,8 @@ namespace ctl {
 
 using RangeReader = std::function<base::Status(const etcdserverpb::RangeRequest&, etcdserverpb::RangeResponse&)>;
 
-// Each request gets --command-timeout. The arguments must outlive the returned function.
+// Each request gets --command-timeout, and a page of large values has fewer keys than its limit. The arguments must outlive the
+// returned function.
 RangeReader range_reader(Connection& connection, const Setup& setup);
 
 struct FolderEntry {
