@@ -165,8 +165,8 @@ void check_ports(const std::vector<MemberState>& members, bool for_peers, std::v
     out.push_back({"no_authentication", "cluster",
                    "users or roles exist, but authentication is off, so every client with a certificate can read and change " +
                        ("all data: " + absl::StrJoin(unrestricted, ", ")),
-                   "run `etcdctl auth enable`, or delete the unused users and roles: see security.md#users-and-roles in the "
-                   "manual"});
+                   "add the user root if it is missing and run `etcdctl auth enable`, or delete the unused users and roles: "
+                   "see security.md#users-and-roles in the manual"});
   }
   if (!plain.empty()) {
     out.push_back({"no_tls", "cluster", side + " traffic is not encrypted: " + absl::StrJoin(plain, ", "),
