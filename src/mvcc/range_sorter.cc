@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/fiber.h"
+#include "base/rng.h"
 #include "base/sort_as_go.h"
 #include "base/verify.h"
 #include "mvcc/read_cost.h"
@@ -114,7 +115,8 @@ void RangeSorter::recode(std::span<Item*> ties) {
     return may_go_on(1) && a->pair.version.revision() < b->pair.version.revision();
   });
   Bytes reference_holder, holder;
-  const std::string_view reference = value_of(*ties[ties.size() / 2], &reference_holder);
+  // As with the pivot of a quicksort, a fixed position would make some orderly inputs take quadratic time.
+  const std::string_view reference = value_of(*ties[base::Rng(ties.size()).below(ties.size())], &reference_holder);
   for (Item* item : ties) {
     if (may_go_on(1)) item->set_code(value_of(*item, &holder), reference);
   }

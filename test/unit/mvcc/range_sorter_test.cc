@@ -108,6 +108,17 @@ TEST_CASE("range sorter: long values that begin alike are read again at most abo
   }
 }
 
+TEST_CASE("range sorter: values of which the middle one always differs first are read a few times each") {
+  constexpr size_t kValues = 2000, kBytes = 16 * kValues;
+  std::vector<std::string> values{"other"};
+  for (size_t i = 0; i < kValues; ++i) {
+    values.emplace_back(kBytes, 'a')[16 * (i < kValues / 2 ? kValues - 1 - 2 * i : 2 * i - kValues)] = 'b';
+  }
+  const Run run = sort_values(values, 0, false);
+  CHECK(run.order == reference_sort(values, 0, false));
+  CHECK(run.loads < 10 * kValues);
+}
+
 TEST_CASE("range sorter: a limit keeps only the best pairs if they differ, or if the input is in order") {
   std::vector<std::string> distinct, equal(1000, "same");
   for (size_t i = 0; i < 1000; ++i) distinct.push_back(std::to_string(i * 7919 % 1000));
