@@ -71,21 +71,24 @@ DatabaseMirror::DatabaseMirror(Parts parts)
     : parts_(std::move(parts)),
       database_(parts_.environment.files, parts_.config.member_dir()),
       is_automatic_(datadir::export_mode(parts_.config) == datadir::ExportMode::kAutomatic),
-      was_new_(parts_.is_new() && !file_has_keys_of_store()),
+      was_new_(parts_.is_new()),
+      first_revision_(was_new_ ? revision_of_current_file() : 0),
       pacer_(base::Duration(0), kCopyStepPauseMax),
       current_at_(now() - age_of_file(database_.path())) {
   // A member without a quorum may never catch up.
   schedule(!database_.head().ok() ? base::Duration(0) : is_automatic_ ? kExportCheckInterval : parts_.config.db_file_interval);
 }
 
-// A restored member has never been ready either, but the restore has written its data to the file.
-bool DatabaseMirror::file_has_keys_of_store() const {
+int64_t DatabaseMirror::revision_of_current_file() const {
   const base::Result<datadir::StoreHead> file = database_.head();
-  return parts_.store.current_revision() > 1 && file.ok() && file->index == parts_.consensus.applied_index();
+  const int64_t revision = parts_.store.current_revision();
+  return revision > 1 && file.ok() && file->index == parts_.consensus.applied_index() ? revision : 0;
 }
 
 void DatabaseMirror::on_caught_up(std::function<void()> done) {
-  const bool is_present = !was_new_ && database_.head().ok() && parts_.health.db_file_status().ok();
+  // A restored member has never been ready either, but its file is complete unless the cluster has gone on without it.
+  const bool lacks_keys = was_new_ && first_revision_ != parts_.store.current_revision();
+  const bool is_present = !lacks_keys && database_.head().ok() && parts_.health.db_file_status().ok();
   if (!is_present || !is_automatic_) is_due_ = true;
   if (timer_ != base::kNoTimer) schedule(base::Duration(0));
   if (is_present) return done();

@@ -39,7 +39,7 @@ class DatabaseMirror {
 
  private:
   struct Job;
-  bool file_has_keys_of_store() const;
+  int64_t revision_of_current_file() const;
   void schedule(base::Duration pause);
   void inspect();
   void decide(const base::Result<datadir::StoreHead>& file, uint64_t bytes);
@@ -51,6 +51,7 @@ class DatabaseMirror {
   const Parts parts_;
   const datadir::MemberDatabase database_;
   const bool is_automatic_, was_new_;
+  const int64_t first_revision_;  // of the file at the start; 0: it had no keys, or less than the store
   member::Pacer pacer_;
   base::Instant current_at_;              // when the file had all data
   bool is_due_ = false;                   // the next copy does not wait for its turn

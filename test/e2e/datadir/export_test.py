@@ -9,6 +9,7 @@ import unittest
 import harness
 from harness import Cluster, Member, wait_until
 from harness.etcdutl import utl
+from harness.lineages import restore
 from harness.small_disk import small_disk
 from harness.store_damage import (DAMAGES, NO_EXPORT, contents, copy_over, damage_value, drop_from_log, next_start,
                                   overwrite, put, segment_of, store_of, unseal, wait_for_line, wait_until_repaired)
@@ -145,15 +146,26 @@ class Export(unittest.TestCase):
             member.ctl("snapshot", "save", str(member.root / "saved.db"))
             member.stop()
             shutil.rmtree(member.data_dir)
-            restored = utl("snapshot", "restore", member.root / "saved.db", f"--data-dir={member.data_dir}",
-                           f"--name={member.name}", f"--initial-cluster={member.name}={member.peer_url}",
-                           f"--initial-advertise-peer-urls={member.peer_url}")
-            self.assertEqual(restored.returncode, 0, restored.stderr)
+            restore(member, member.root / "saved.db")
             written = database_of(member).stat().st_mtime_ns
             self.assertTrue(put(member.start(), b"key", b"written later"))
             self.assertEqual(database_of(member).stat().st_mtime_ns, written)
             member.stop()
             self.assertIn(b"written later", database_of(member).read_bytes())
+
+    def test_a_restored_member_that_starts_late_writes_what_it_has_missed(self):
+        with Cluster() as cluster:
+            *early, late = cluster.members
+            self.assertTrue(put(late, b"key", b"restored"))
+            late.ctl("snapshot", "save", str(late.root / "saved.db"))
+            for member in cluster.members:
+                member.kill()
+                shutil.rmtree(member.data_dir)
+                restore(member, late.root / "saved.db", cluster.members)
+            early[0].launch()
+            self.assertTrue(put(early[1].start(), b"key", b"missed value"))
+            late.start()
+            wait_until("the value in the file", lambda: b"missed value" in database_of(late).read_bytes())
 
     def test_a_new_member_has_one_before_it_has_a_quorum(self):
         with Cluster(size=2) as cluster:
