@@ -47,7 +47,8 @@ std::optional<std::string> from_ucs2(std::string units) {
   size_t unread = units.size(), room = text.size();
   (void)::iconv(converter, &in, &unread, &out, &room);
   (void)::iconv_close(converter);
-  return unread == 0 ? std::optional(text.substr(0, text.size() - room)) : std::nullopt;
+  // `echo >> file` leaves an odd byte at the end.
+  return unread <= 1 ? std::optional(text.substr(0, text.size() - room)) : std::nullopt;
 }
 
 }  // namespace
@@ -70,7 +71,9 @@ Result<std::string> decode_key_text(std::string_view bytes, std::string_view nam
   std::optional<std::string> text(bytes);
   if (bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff")) text = from_ucs2(std::move(*text));
   if (text) absl::StrReplaceAll({{"\xef\xbb\xbf", ""}}, &*text);
-  if (!text || is_utf16(*text)) return Status(Code::kInvalidArgument, std::string(name) + " is not UTF-8");
+  if (!text || (is_utf16(*text) && !text->contains("-----BEGIN"))) {
+    return Status(Code::kInvalidArgument, std::string(name) + " is not UTF-8");
+  }
   return std::move(*text);
 }
 

@@ -30,14 +30,16 @@ TEST_CASE("key file: byte order marks and UTF-16 are decoded") {
   CHECK(decoded("\xff\xfex\0\n\0\xe4\0\n\x4e\xff\xfey\0"sv) == "x\n\u00e4\u4e0ay");
   CHECK(decoded("\xfe\xff\0x\0\n"sv) == "x\n");
   CHECK(decoded("# Latin-1: \xe4\n\ny\n") == "# Latin-1: \xe4\n\ny\n");
+  CHECK(decoded("\xff\xfex\0\n"sv) == "x");  // after `echo >> file`
+  CHECK(decoded("\0\n-----BEGIN"sv) == "\0\n-----BEGIN"sv);
   CHECK(decoded("").empty());
 }
 
 TEST_CASE("key file: text that cannot be converted whole is refused") {
   using namespace std::string_view_literals;
-  // UTF-16 without a mark, cut off, or with a surrogate; UTF-32.
+  // UTF-16 without a mark, or with a surrogate; UTF-32.
   for (const std::string_view bytes :
-       {"x\0y\0"sv, "\0x\0y"sv, "\xff\xfex\0y"sv, "\xff\xfex\0\0\xd8y\0"sv, "\xff\xfe\0\0x\0\0\0"sv, "\0\0\xfe\xff\0\0\0x"sv}) {
+       {"x\0y\0"sv, "\0x\0y"sv, "\xff\xfex\0\0\xd8y\0"sv, "\xff\xfe\0\0x\0\0\0"sv, "\0\0\xfe\xff\0\0\0x"sv}) {
     CHECK(base::decode_key_text(bytes, "a.pem").status().text() == "a.pem is not UTF-8");
   }
 }
