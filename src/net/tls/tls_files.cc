@@ -259,6 +259,9 @@ Result<std::vector<RevocationList>> read_revocation_lists(const std::string& crl
   Result<std::string> decoded = base::decode_key_text(*bytes, crl_file);
   if (!decoded.ok() || !base::valid_utf8(*decoded)) return unknown_format;
   std::string& text = *decoded;
+  // A list in UTF-8 behind one in UTF-16 decodes to other characters, and would be taken for a comment.
+  const bool has_utf16_mark = bytes->starts_with("\xff\xfe") || bytes->starts_with("\xfe\xff");
+  if (has_utf16_mark && !std::ranges::all_of(text, absl::ascii_isascii)) return unknown_format;
   std::erase(text, '\0');  // the terminator of a C string
   for (const PemBlock& block : pem_blocks(text)) {
     std::string_view der = block.bytes;

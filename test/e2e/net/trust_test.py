@@ -147,6 +147,7 @@ class Trust(unittest.TestCase):
                 "comments in Japanese": "# 10か月\n30まで\n".encode() + pem,
                 "a doubled END line": pem + b"-----END X509 CRL-----\n",
                 "a doubled END line behind a note": pem + b"the old end:\n-----END X509 CRL-----\n" + certificate,
+                "UTF-16": pem.decode().encode("utf-16") * 2,
                 "a C string": pem.rstrip() + b"\0"}
         for name, content in rows.items():
             with self.subTest(name):
@@ -157,7 +158,9 @@ class Trust(unittest.TestCase):
     def test_other_formats_are_refused_with_the_remedy(self):
         der = Path(self.middle.revoke())
         one, pem = der.read_bytes(), Path(f"{der}.pem").read_bytes()
-        for content in one + one, one + pem, pem + one, "# 10か月\n".encode("shift_jis") + pem:
+        wide = pem.decode().encode("utf-16")
+        mixed = "# 10か月\n".encode("shift_jis") + pem, wide + pem, wide + b"\n" + wide
+        for content in one + one, one + pem, pem + one, *mixed:
             (self.folder / "lists").write_bytes(content)
             member = TlsMember(f"--cert-file={self.server[0]}", f"--key-file={self.server[1]}",
                                f"--trusted-ca-file={self.both}", f"--client-crl-file={self.folder / 'lists'}")
