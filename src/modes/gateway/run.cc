@@ -121,7 +121,7 @@ asio::awaitable<std::string> Gateway::check_address(std::string listen_addr) {
   if (!ours.ok() || listen_host.empty()) co_return "failed to resolve listen host: " + listen_host + "\n";
   for (const Backend& backend : backends_) {
     const auto theirs = co_await net::resolve(backend.host, base::Instant::max());
-    if (!theirs.ok()) co_return "failed to resolve endpoint host: " + backend.host + "\n";
+    if (!theirs.ok() || backend.host.empty()) co_return "failed to resolve endpoint host: " + backend.host + "\n";
     const std::string port = std::to_string(backend.port);
     if (port != listen_at->port) continue;
     for (const asio::ip::address& address : *theirs) {

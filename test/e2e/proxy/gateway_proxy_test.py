@@ -419,6 +419,7 @@ class StartAndEnd(unittest.TestCase):
                 (["--endpoints=,"], 'error parsing endpoint ""'),
                 (["--listen-addr=here"], "failed to validate listen address: here\n"),
                 ([f"--listen-addr=:{harness.free_port()}", "--endpoints=127.0.0.1:1"], "failed to resolve listen host: \n"),
+                (["--endpoints=:1"], "failed to resolve endpoint host: \n"),
                 (["--listen-addr=nowhere.invalid:1"], "failed to resolve listen host: nowhere.invalid\n"),
                 (["--endpoints=http://nowhere.invalid:2379"], "failed to resolve endpoint host: nowhere.invalid\n"),
                 (["--listen-addr=127.0.0.1:23790", "--endpoints=127.0.0.1:1,http://localhost:23790"],
