@@ -12,10 +12,11 @@ namespace {
 struct FakeServer {
   std::map<std::string, std::string> pairs;
   size_t requests = 0;
-  int64_t counted = 0;
+  int64_t counted = 0, largest_limit = 0;
 
   base::Status range(const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse& response) {
     ++requests;
+    largest_limit = std::max(largest_limit, request.limit());
     const bool open_end = request.range_end() == std::string(1, '\0');
     int64_t count = 0;
     for (auto at = pairs.lower_bound(request.key()); at != pairs.end() && (open_end || at->first < request.range_end()); ++at) {
@@ -83,4 +84,8 @@ TEST_CASE("folder walk: a server that counts the rest for each page does linear 
   for (int i = 0; i < kKeys; ++i) keys.pairs[std::to_string(i)] = "";
   CHECK(walked(keys, "", 1).ends_with(" 99999:1 "));
   CHECK(keys.counted < 50 * kKeys);
+  keys.counted = keys.largest_limit = 0;
+  CHECK(walked(keys, "", 1, true).ends_with(" 99999:1:5 "));
+  CHECK(keys.counted < 50 * kKeys);
+  CHECK(keys.largest_limit <= 512);  // Any value may be large, and Go etcd builds a page whole.
 }

@@ -6,6 +6,7 @@
 
 #include "api/usage.h"
 #include "client/key_requests.h"
+#include "client/page_cursor.h"
 #include "modes/ctl/key_pages.h"
 #include "net/run_until.h"
 
@@ -44,6 +45,7 @@ Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
   etcdserverpb::RangeRequest request;
   set_prefix(options.prefix, request);
   request.set_keys_only(!options.sizes);
+  client::PageCursor cursor(request.range_end());
   int64_t limit = kWalkKeysMin;
   std::optional<FolderEntry> open;  // the folder of the last key, which may continue
   const auto close = [&] {
@@ -71,12 +73,17 @@ Status walk_folders(const WalkOptions& options, const RangeReader& read_range,
       ++open->keys;
       open->bytes += bytes;
     }
+    if (options.sizes) {
+      // These pages stay small, because Go etcd builds one whole even if its values turn out too large to be received.
+      if (!cursor.advance(page, request)) return close();
+      if (!page.kvs().empty()) limit = keys_per_page(page, std::min(limit * 2, kWalkKeysUsual));
+      continue;
+    }
     if (!page.more() || page.kvs().empty()) return close();
     const int64_t keys_max = std::clamp(page.count() / kWalkPagesPerRest, kWalkKeysUsual, kWalkKeysMax);
     limit = std::min(limit * 2, keys_max);
-    if (options.sizes) limit = keys_per_page(page, limit);
     request.set_key(page.kvs().rbegin()->key() + '\0');
-    if (!open || options.sizes) continue;
+    if (!open) continue;
     // The page ended inside a folder. Let the server count its keys, and start the next page after it.
     const base::Result<uint64_t> counted = count_keys(read_range, open->name);
     if (!counted.ok()) return counted.status();
