@@ -243,7 +243,9 @@ void SimTransport::pull(std::shared_ptr<peer::SnapshotBody> body, std::shared_pt
   body->next([this, body, database, message = std::move(message)](base::Result<std::string> piece) mutable {
     const NodeId to = message.to;
     SimTransport* other = network_.find(to);
-    if (!piece.ok() || other == nullptr || !network_.open(self_, to) || world_.rng().one_in(200)) {
+    // Only the first pieces are cut at random, or a database of 100 MB would rarely arrive.
+    const bool may_be_cut = database->size() < (8u << 20);
+    if (!piece.ok() || other == nullptr || !network_.open(self_, to) || (may_be_cut && world_.rng().one_in(200))) {
       probe("a database was cut on its way");
       return end_snapshot(to, false);
     }
