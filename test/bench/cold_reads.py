@@ -51,7 +51,7 @@ def slow_disk(scratch):
 
 def evict(member):
     """Drops the member's files from the page cache, including what it has mapped."""
-    process = os.pidfd_open(member.process.pid)
+    process = ctypes.CDLL(None).pidfd_open(member.process.pid, 0)  # Some builds of Python lack os.pidfd_open.
     for line in Path(f"/proc/{member.process.pid}/maps").read_text().splitlines():
         if str(member.data_dir) in line:
             begin, end = (int(address, 16) for address in line.split()[0].split("-"))
