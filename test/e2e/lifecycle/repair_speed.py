@@ -119,9 +119,9 @@ def log(cluster):
         member.start()
         return time.monotonic() - began
 
-    stop(member)
+    member.stop()
     sound = seconds_to_start()
-    stop(member)
+    member.stop()
     segments = sorted(wal_of(member).glob("*.wal"))
     megabytes = sum(segment.stat().st_size for segment in segments) / 1e6
     with open(segments[-1], "r+b") as file:
