@@ -63,8 +63,7 @@ HARDEN := $(if $(DEV)$(SAN),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) -D_GLIBCXX_A
 INSTRUMENT := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all) \
   $(if $(COVERAGE),-fprofile-instr-generate -fcoverage-mapping -Xclang -mllvm -Xclang -runtime-counter-relocation)
 # packaging/build/asio_library.cc compiles Asio. Version 1.22 does not detect clang's coroutines by itself.
-# fmt is used as headers, because Debian 12 has no archive of it for the static programs.
-DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION -DFMT_HEADER_ONLY \
+DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION \
   -D_FILE_OFFSET_BITS=64 $(if $(USE_CLANG),-DASIO_HAS_CO_AWAIT) $(if $(SAN),-DETCD_DVERIFY) \
   $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen

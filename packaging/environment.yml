@@ -13,7 +13,6 @@ dependencies:
   - pkgconf
   - asio
   - cli11
-  - fmt
   - leveldb
   - libabseil
   - libdeflate

@@ -1,11 +1,12 @@
 // One executable, many names: that in the base name of argv[0], or the first word after `etcd`, picks the program.
+#include <absl/strings/str_join.h>
+
 #include <fcntl.h>
-#include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
+#include <format>
 #include <map>
 #include <memory>
 #include <ranges>
@@ -39,8 +40,8 @@ using Program = int (*)(int argc, char** argv);  // argv[0] is the name; returns
 int start_main(int argc, char** argv);
 
 struct Mode {
-  const char* word;  // argv[1] of etcd
-  const char* link;  // another name of the executable; a mode that has none gets the word too
+  const char* word;      // argv[1] of etcd
+  const char* link;      // another name of the executable; a mode that has none gets the word too
   const char* commands;  // separated by "|"; a mode with a link lists and completes its own
   const char* what;
   Program run;
@@ -102,12 +103,12 @@ int describe_modes(int argc, char** argv) {
 std::string modes_help() {
   std::string text = "Modes, each with a --help of its own:\n\n";
   for (const Mode& mode : kModes) {
-    const std::string use = fmt::format("{} {}", mode.word, mode.link != nullptr ? "..." : mode.commands);
+    const std::string use = std::format("{} {}", mode.word, mode.link != nullptr ? "..." : mode.commands);
     const std::string alias = mode.link != nullptr ? std::string("; for scripts: ") + mode.link : "";
-    text += fmt::format("  etcd {:<30}{}{}\n", use, mode.what, alias);
+    text += std::format("  etcd {:<30}{}{}\n", use, mode.what, alias);
   }
-  text += fmt::format("  etcd {:<30}print the version and the release\n", "version");
-  return text + fmt::format("  etcd {:<30}print a script for completion in that shell\n\n", "completion SHELL") +
+  text += std::format("  etcd {:<30}print the version and the release\n", "version");
+  return text + std::format("  etcd {:<30}print a script for completion in that shell\n\n", "completion SHELL") +
          "For a new cluster with TLS, start with `etcd utl init`. To check a running one, use `etcd ctl doctor`.\n\n";
 }
 
@@ -159,7 +160,7 @@ std::string command_hint(const std::string& word) {
   if (word.empty() || word.starts_with('-')) return {};
   std::map<std::string, Words> meanings;
   const auto add_commands = [&meanings](const std::string& mode, const Words& commands) {
-    for (const std::string& command : commands) meanings[command].push_back(fmt::format("{} {}", mode, command));
+    for (const std::string& command : commands) meanings[command].push_back(std::format("{} {}", mode, command));
   };
   add_commands("ctl", command_names(*ctl::make_ctl_commands()));
   add_commands("utl", command_names(*cli::utl::make_utl_commands()));
@@ -174,7 +175,7 @@ std::string command_hint(const std::string& word) {
   meanings["proxy"] = {"grpc-proxy"};
   const auto words = std::views::keys(meanings);
   const std::string meant = cli::closest_match(word, Words(words.begin(), words.end()));
-  return meant.empty() ? meant : fmt::format("Did you mean \"etcd {}\"?\n", fmt::join(meanings[meant], "\" or \"etcd "));
+  return meant.empty() ? meant : std::format("Did you mean \"etcd {}\"?\n", absl::StrJoin(meanings[meant], "\" or \"etcd "));
 }
 
 // Whoever starts us may have closed input, output or errors. The next file opened would get that number, and what is printed or

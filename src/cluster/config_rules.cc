@@ -2,10 +2,10 @@
 // several mistakes is reported, so both are part of the interface.
 #include <absl/strings/ascii.h>
 #include <absl/strings/str_join.h>
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>
+#include <format>
 #include <map>
 
 #include "base/flags.h"
@@ -45,12 +45,12 @@ Status first_violation(std::initializer_list<Rule> table) {
 }
 
 template <class... Values>
-Status violation(fmt::format_string<const Values&...> text, const Values&... values) {
-  return {base::Code::kInvalidArgument, fmt::format(text, values...)};
+Status violation(std::format_string<const Values&...> text, const Values&... values) {
+  return {base::Code::kInvalidArgument, std::format(text, values...)};
 }
 
 template <class... Values>
-Status refuse_if(bool applies, fmt::format_string<const Values&...> text, const Values&... values) {
+Status refuse_if(bool applies, std::format_string<const Values&...> text, const Values&... values) {
   return applies ? violation(text, values...) : Status();
 }
 

@@ -1,8 +1,7 @@
 #include "member/replication/raft_texts.h"
 
-#include <fmt/format.h>
-
 #include <array>
+#include <format>
 #include <variant>
 
 #include "base/bytes.h"
@@ -26,10 +25,10 @@ std::string parenthesized(const std::vector<base::NodeId>& ids) {
 
 struct EventLogger {
   void operator()(const raft::RoleChanged& event) const {
-    info(fmt::format("became {} at term {}", kRoleWords.at(static_cast<size_t>(event.role)), event.term.value()));
+    info(std::format("became {} at term {}", kRoleWords.at(static_cast<size_t>(event.role)), event.term.value()));
   }
   void operator()(const raft::ElectionStarted& event) const {
-    info(fmt::format("is starting a new election at term {}", event.term.value()));
+    info(std::format("is starting a new election at term {}", event.term.value()));
   }
   void operator()(const raft::QuorumLost&) const { warn("stepped down to follower since quorum is not active"); }
   void operator()(const raft::MembershipChanged& event) const {
@@ -37,16 +36,16 @@ struct EventLogger {
     info("switched to configuration voters=" + parenthesized(event.members.voters) + learners);
   }
   void operator()(const raft::FollowerLostEntries& event) const {
-    warn(fmt::format(
+    warn(std::format(
         "resends entries to {:x}, which had acknowledged them up to {} and no longer has them: its disk lost synced writes",
         event.id.value(), event.acknowledged.value()));
   }
   void operator()(const raft::CommitBeyondLog& event) const {
-    stop(fmt::format("tocommit({}) is out of range [lastIndex({})]. Was the raft log corrupted, truncated, or lost?",
+    stop(std::format("tocommit({}) is out of range [lastIndex({})]. Was the raft log corrupted, truncated, or lost?",
                      event.commit.value(), event.last.value()));
   }
   void operator()(const raft::HistoryConflict& event) const {
-    stop(fmt::format(
+    stop(std::format(
         "entry {} conflict with committed entry [committed({})]: the leader {:x} has it from term {}. Either the cluster was "
         "restored from a snapshot and this member still has its old data, or a disk lost what it had saved. Keep a copy of "
         "this member's data, remove the member from the cluster and add it again",
@@ -73,7 +72,7 @@ void log_leader_change(const raft::Raft& raft, base::NodeId before) {
   if (before == base::kNoNode) change = "elected leader " + to;
   if (raft.leader() == base::kNoNode) change = "lost leader " + from;
   base::log::write_named("raft", base::log::Level::kInfo,
-                         fmt::format("raft.node: {:x} {} at term {}", raft.id().value(), change, raft.term().value()));
+                         std::format("raft.node: {:x} {} at term {}", raft.id().value(), change, raft.term().value()));
 }
 
 std::string raft_status_json(const raft::Raft& raft) {

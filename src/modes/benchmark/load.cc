@@ -1,13 +1,13 @@
 #include "modes/benchmark/load.h"
 
 #include <absl/strings/str_replace.h>
-#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
 #include <ctime>
 #include <filesystem>
+#include <format>
 #include <fstream>
 #include <ostream>
 
@@ -79,10 +79,10 @@ Load::~Load() = default;
 
 Exit Load::connect() {
   if (flags_.conns == 0 || flags_.conns > kConnsMax) {
-    return fail(kExitError, fmt::format("expected --conns from 1 to {}", kConnsMax));
+    return fail(kExitError, std::format("expected --conns from 1 to {}", kConnsMax));
   }
   if (flags_.clients == 0 || flags_.clients > kClientsMax) {
-    return fail(kExitError, fmt::format("expected --clients from 1 to {}", kClientsMax));
+    return fail(kExitError, std::format("expected --clients from 1 to {}", kClientsMax));
   }
   if (flags_.endpoints.empty()) return fail(kExitError, "dial error: etcdclient: no available endpoints");
   if (Exit exit = read_environment(); exit.code != kExitOk) return exit;
@@ -134,7 +134,7 @@ Exit Load::read_environment() {
     return Exit();
   }
   if (has_endpoints_flag_ || etcdctl_variable("CACERT").empty() || works_without_certificates(/*waits=*/true)) return Exit();
-  return fail(kExitError, fmt::format("no answer from {}; to send the load to {}, add --endpoints=\"$ETCDCTL_ENDPOINTS\"",
+  return fail(kExitError, std::format("no answer from {}; to send the load to {}, add --endpoints=\"$ETCDCTL_ENDPOINTS\"",
                                       flags_.endpoints[0], listed));
 }
 

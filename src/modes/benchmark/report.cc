@@ -1,12 +1,12 @@
 #include "modes/benchmark/report.h"
 
 #include <absl/strings/ascii.h>
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <cctype>
 #include <cmath>
+#include <format>
 
 #include "base/json/writer.h"
 #include "base/log.h"
@@ -46,7 +46,7 @@ std::string time_with_unit(double seconds) {
     value *= 1000;
     unit = smaller;
   }
-  return fmt::format("{:.{}f} {}", value, value == 0 ? 0 : value < 9.9995 ? 3 : value < 99.995 ? 2 : 1, unit);
+  return std::format("{:.{}f} {}", value, value == 0 ? 0 : value < 9.9995 ? 3 : value < 99.995 ? 2 : 1, unit);
 }
 
 Report::Report(ReportOptions options, size_t expected) : options_(options) {
@@ -67,7 +67,7 @@ void Report::sort() {
 }
 
 std::string Report::number(double value) const {
-  return options_.precise ? base::metrics::number_text(value) : fmt::format("{:.{}f}", value, options_.units ? 1 : 4);
+  return options_.precise ? base::metrics::number_text(value) : std::format("{:.{}f}", value, options_.units ? 1 : 4);
 }
 
 base::Duration Report::percentile(double percent) {
@@ -96,7 +96,7 @@ std::string Report::summary(double total) const {
   const double slowest = at(took_ns_.size() - 1), fastest = at(0);
   std::string out = "\nSummary:\n  Total:\t" + seconds(total) + ".\n";
   if (shows_latency()) {
-    out += fmt::format("  Slowest:\t{}.\n  Fastest:\t{}.\n  Average:\t{}.\n  Stddev:\t{}.\n", seconds(slowest),
+    out += std::format("  Slowest:\t{}.\n  Fastest:\t{}.\n  Average:\t{}.\n  Stddev:\t{}.\n", seconds(slowest),
                        seconds(fastest), seconds(average), seconds(deviation));
   }
   return out + "  Requests/sec:\t" + number(static_cast<double>(took_ns_.size()) / total) + "\n";
@@ -116,8 +116,8 @@ std::string Report::histogram() const {
   const uint64_t most = *std::max_element(counts.begin(), counts.end());
   std::string out = "\nResponse time histogram:\n";
   for (size_t i = 0; i < limits.size(); ++i) {
-    out += options_.units ? fmt::format("  {:<8} [{:>{}}] |", seconds(limits[i]), counts[i], std::to_string(most).size())
-                          : fmt::format("  {} [{}]\t|", number(limits[i]), counts[i]);
+    out += options_.units ? std::format("  {:<8} [{:>{}}] |", seconds(limits[i]), counts[i], std::to_string(most).size())
+                          : std::format("  {} [{}]\t|", number(limits[i]), counts[i]);
     for (uint64_t cell = counts[i] * kBarCells / most; cell > 0; --cell) out += "∎";
     out += "\n";
   }
@@ -127,7 +127,7 @@ std::string Report::histogram() const {
 std::string Report::percentiles() const {
   std::string out = "\nLatency distribution:\n";
   for (const auto& [level, latency] : latency_by_level(took_ns_)) {
-    if (latency > 0) out += fmt::format("  {:g}% in {}.\n", static_cast<double>(level) / 10, seconds(latency));
+    if (latency > 0) out += std::format("  {:g}% in {}.\n", static_cast<double>(level) / 10, seconds(latency));
   }
   return out;
 }

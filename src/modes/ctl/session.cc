@@ -1,10 +1,10 @@
 #include "modes/ctl/session.h"
 
-#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
+#include <format>
 #include <iostream>
 #include <map>
 
@@ -233,7 +233,7 @@ Exit connect(const client::ClientConfig& config, Connection& connection) {
     return fail(kExitBadConnection, "etcdclient: no available endpoints");
   }
   if (config.receive_bytes_max > 0 && config.send_bytes_max > config.receive_bytes_max) {
-    return fail(kExitBadConnection, fmt::format("gRPC message recv limit ({} bytes) must be greater than send limit ({} bytes)",
+    return fail(kExitBadConnection, std::format("gRPC message recv limit ({} bytes) must be greater than send limit ({} bytes)",
                                                 config.receive_bytes_max, config.send_bytes_max));
   }
   auto client = client::Client::open(connection.loop, connection.clock, config);

@@ -2,9 +2,9 @@
 
 #include <absl/strings/ascii.h>
 #include <absl/strings/str_join.h>
-#include <fmt/format.h>
 
 #include <algorithm>
+#include <format>
 #include <list>
 #include <map>
 #include <ostream>
@@ -131,7 +131,7 @@ void print_columns(const std::vector<cli::Row>& rows, std::ostream& out) {
     for (size_t i = 0; i < widths.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
   }
   for (const cli::Row& row : rows) {
-    for (size_t i = 0; i < widths.size(); ++i) out << fmt::format("{:{}}  ", row[i], widths[i]);
+    for (size_t i = 0; i < widths.size(); ++i) out << std::format("{:{}}  ", row[i], widths[i]);
     out << row.back() << "\n";
   }
 }

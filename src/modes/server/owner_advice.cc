@@ -1,6 +1,5 @@
 #include "modes/server/owner_advice.h"
 
-#include <fmt/format.h>
 #include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -8,6 +7,7 @@
 #include <array>
 #include <cerrno>
 #include <filesystem>
+#include <format>
 #include <optional>
 
 #include "base/text/shell_word.h"
@@ -30,8 +30,8 @@ std::string user_text(uid_t id) {
   passwd entry = {};
   passwd* user = nullptr;
   (void)::getpwuid_r(id, &entry, buffer.data(), buffer.size(), &user);
-  if (user == nullptr) return id == 0 ? "root" : fmt::format("user {}", id);
-  return id == 0 ? user->pw_name : fmt::format("user {} ({})", id, user->pw_name);
+  if (user == nullptr) return id == 0 ? "root" : std::format("user {}", id);
+  return id == 0 ? user->pw_name : std::format("user {} ({})", id, user->pw_name);
 }
 
 std::optional<Obstacle> obstacle_at(const fs::path& path) {
@@ -67,10 +67,10 @@ std::string remedy(const fs::path& dir, const Obstacle& obstacle) {
   if (fs::exists(dir, error)) {
     // chown -R does not follow a link.
     const fs::path target = fs::canonical(fs::is_symlink(obstacle.path, error) ? obstacle.path : dir, error);
-    return fmt::format("run `chown -R {}:{} {}` as root", ::geteuid(), ::getegid(), base::shell_word(error ? dir : target));
+    return std::format("run `chown -R {}:{} {}` as root", ::geteuid(), ::getegid(), base::shell_word(error ? dir : target));
   }
   if (error) return "let this user enter " + obstacle.path.string();
-  return fmt::format("run `install -d -m 700 -o {} -g {} {}` as root", ::geteuid(), ::getegid(), base::shell_word(dir));
+  return std::format("run `install -d -m 700 -o {} -g {} {}` as root", ::geteuid(), ::getegid(), base::shell_word(dir));
 }
 
 }  // namespace
@@ -87,7 +87,7 @@ base::Status with_owner_advice(const base::Status& error, const cluster::Config&
     if (!obstacle) continue;
     return {
         error.code(),
-        fmt::format("{}; etcd runs as {}, but {} belongs to {}: {}, or run etcd as the owner (Docker: --user {}; "
+        std::format("{}; etcd runs as {}, but {} belongs to {}: {}, or run etcd as the owner (Docker: --user {}; "
                     "Kubernetes: runAsUser or fsGroup{})",
                     error.text(), user_text(::geteuid()), obstacle->path.string(), user_text(obstacle->owner),
                     remedy(dir, *obstacle), obstacle->owner, obstacle->owner == 0 ? "; or the image that runs as root" : ""),

@@ -1,6 +1,5 @@
 #include "modes/server/server_main.h"
 
-#include <fmt/format.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <unistd.h>
@@ -12,6 +11,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <format>
 #include <new>
 #include <string>
 #include <vector>
@@ -76,15 +76,23 @@ void check_architecture() {
 // Ends the process for everything but a configuration to run with.
 void leave_unless_run(const CommandLine& line, const std::string& usage) {
   switch (line.outcome) {
-    case Outcome::kRun: return;
+    case Outcome::kRun:
+      return;
     case Outcome::kHelp:
       print(stderr, usage);
       print(stdout, flags_text());
       std::exit(0);
-    case Outcome::kVersion: print(stdout, cluster::version_text()); std::exit(0);
-    case Outcome::kSyntax: print(stderr, line.error + "\n" + usage + line.hint); std::exit(2);
-    case Outcome::kPlain: print(stderr, line.error + "\n"); std::exit(1);
-    case Outcome::kInvalid: return;  // said after the line with the arguments
+    case Outcome::kVersion:
+      print(stdout, cluster::version_text());
+      std::exit(0);
+    case Outcome::kSyntax:
+      print(stderr, line.error + "\n" + usage + line.hint);
+      std::exit(2);
+    case Outcome::kPlain:
+      print(stderr, line.error + "\n");
+      std::exit(1);
+    case Outcome::kInvalid:
+      return;  // said after the line with the arguments
   }
 }
 
@@ -145,8 +153,10 @@ void disable_huge_pages_if_limited(const cluster::Config& config) {
 void check_compaction_unit(const cluster::Config& config) {
   const std::string& retention = config.auto_compaction_retention_text;
   if (config.auto_compaction_revisions <= 0 || std::isdigit(static_cast<unsigned char>(retention.back())) != 0) return;
-  const std::string why = "--auto-compaction-mode=revision needs a number of revisions, but --auto-compaction-retention is the "
-                          "duration " + retention + "; use --auto-compaction-mode=periodic or a plain number";
+  const std::string why =
+      "--auto-compaction-mode=revision needs a number of revisions, but --auto-compaction-retention is the "
+      "duration " +
+      retention + "; use --auto-compaction-mode=periodic or a plain number";
   base::log::warn("automatic compaction is misconfigured and will not run as intended", {{"error", why}});
 }
 
@@ -192,9 +202,10 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
     if (!valid.ok() && !line.config_file.empty()) (void)base::log::configure({});
   }
   if (!line.config_file.empty() && error.empty()) {
-    base::log::info("loaded server configuration, other configuration command line flags and environment variables will be "
-                    "ignored if provided",
-                    {{"path", line.config_file}});
+    base::log::info(
+        "loaded server configuration, other configuration command line flags and environment variables will be "
+        "ignored if provided",
+        {{"path", line.config_file}});
   }
   if (error.empty() || line.config_file.empty()) write_notes(warnings(config));
   base::log::info("Running: ", {{"args", shown_arguments(argc, argv)}});
@@ -204,7 +215,7 @@ int server_main(int argc, char** argv, const std::string& modes_help, const std:
   const std::string type = data_dir_type(config);
   base::log::info(type == "member" ? "server has already been initialized" : "Initialize and start etcd server",
                   {{"data-dir", config.data_dir}, {"dir-type", type}});
-  base::log::notice(fmt::format("starting {}: etcd {}, C++ release {}, {} data directory {}", config.name, cluster::kVersion,
+  base::log::notice(std::format("starting {}: etcd {}, C++ release {}, {} data directory {}", config.name, cluster::kVersion,
                                 cluster::kRelease, type == "member" ? "existing" : "new", config.data_dir));
   log_other_data(config);
   // One that fell back to a proxy stays one.

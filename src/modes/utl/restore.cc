@@ -1,10 +1,9 @@
 #include "modes/utl/restore.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
+#include <format>
 #include <functional>
 #include <optional>
 #include <ostream>
@@ -81,7 +80,7 @@ base::Result<FromBackup> replay(const Terminal& terminal, const RestoreFlags& fl
                                           {"entries-applied", done->entries},
                                           {"cluster-id", base::hex(cluster->id)},
                                           {"timeline", backup::timeline_text(done->timeline)}});
-  base::log::notice(fmt::format("replayed the backup to revision {} of {}", done->revision, backup::time_text(done->unix_ms)));
+  base::log::notice(std::format("replayed the backup to revision {} of {}", done->revision, backup::time_text(done->unix_ms)));
   return FromBackup{*done, highest->last_revision, cluster->timelines.size() > 1, archive.cluster("").ok() ? 0 : cluster->id};
 }
 
@@ -178,7 +177,7 @@ std::string restore_summary(const RestoreFlags& flags, const recovery::RestoreOp
   const RestoreFlags defaults;
   if (flags.name != defaults.name) command += " --name " + base::shell_word(flags.name);
   if (flags.peer_urls != defaults.peer_urls) {
-    command += fmt::format(" --listen-peer-urls {0} --initial-advertise-peer-urls {0}", base::shell_word(flags.peer_urls));
+    command += std::format(" --listen-peer-urls {0} --initial-advertise-peer-urls {0}", base::shell_word(flags.peer_urls));
   }
   if (flags.initial_cluster != defaults.initial_cluster) {
     command += " --initial-cluster " + base::shell_word(flags.initial_cluster);
@@ -190,7 +189,7 @@ std::string restore_summary(const RestoreFlags& flags, const recovery::RestoreOp
   }
   if (recovery::has_several_members(options)) notes += "It serves once a majority of the members are restored and running.\n";
   const auto [revision, keys] = *options.summary;
-  return fmt::format("Restored revision {} with {} {} into {}\nStart the member with:\n  {}\n{}", revision, keys,
+  return std::format("Restored revision {} with {} {} into {}\nStart the member with:\n  {}\n{}", revision, keys,
                      keys == 1 ? "key" : "keys", data_dir, command, notes);
 }
 

@@ -1,6 +1,6 @@
-#include <fmt/format.h>
 #include <unistd.h>
 
+#include <format>
 #include <ostream>
 
 #include "base/json/writer.h"
@@ -21,7 +21,7 @@ constexpr const char* kStatusDetails =
 
 Exit show_status(const datadir::SnapshotFileStatus& status, const std::string& format, std::ostream& out) {
   const Row titles{"hash", "revision", "total keys", "total size", "version"};
-  const Row cells{fmt::format("{:x}", status.hash), std::to_string(status.revision), std::to_string(status.keys),
+  const Row cells{std::format("{:x}", status.hash), std::to_string(status.revision), std::to_string(status.keys),
                   base::size_text(status.size_bytes), status.version};
   if (format == "simple") {
     for (size_t i = 0; i < cells.size(); ++i) out << (i > 0 ? ", " : "") << cells[i];

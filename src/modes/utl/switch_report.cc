@@ -1,9 +1,9 @@
 #include "modes/utl/switch_report.h"
 
 #include <absl/strings/str_join.h>
-#include <fmt/format.h>
 
 #include <algorithm>
+#include <format>
 
 #include "base/bytes.h"
 #include "base/flags.h"
@@ -39,7 +39,7 @@ void judge_data(SwitchReport& report) {
   }
   if (!rehearsal.difference) return;
   if (rehearsal.ambiguous_entry > base::Index(0)) {
-    report.missing.push_back(fmt::format(
+    report.missing.push_back(std::format(
         "the data from entry {} on: that transaction reads an unavailable revision, so the Go member that was asked "
         "refused it, while other members and this program apply it; check that `etcdctl endpoint hashkv --cluster` shows "
         "equal hashes, and rehearse again with two new snapshots",
@@ -48,11 +48,11 @@ void judge_data(SwitchReport& report) {
   }
   std::string text = "The data differs: " + *rehearsal.difference + ".";
   if (rehearsal.differing_entry > base::Index(0)) {
-    text += fmt::format(" The first entry that can have caused it is {} ({}).", rehearsal.differing_entry.value(),
+    text += std::format(" The first entry that can have caused it is {} ({}).", rehearsal.differing_entry.value(),
                         rehearsal.differing_request);
   }
   if (rehearsal.comparison.compact_revision > rehearsal.first_revision) {
-    text += fmt::format(" History before revision {} is compacted, so an earlier write may be the cause.",
+    text += std::format(" History before revision {} is compacted, so an earlier write may be the cause.",
                         rehearsal.comparison.compact_revision);
   }
   report.obstacles.push_back(std::move(text));
@@ -69,7 +69,7 @@ void judge_releases(SwitchReport& report) {
   const std::string minor = minor_of(rehearsal.cluster_version);
   if (std::ranges::any_of(report.releases, [&minor](const std::string& release) { return minor_of(release) == minor; })) return;
   if (const std::optional<cluster::ReleaseProblem> problem = cluster::check_release(minor + ".0", rehearsal.use)) {
-    report.missing.push_back(fmt::format(
+    report.missing.push_back(std::format(
         "whether the members of this {} cluster run {} or later, which snapshots do not record; give --release with "
         "the versions that `etcdctl endpoint status --cluster` shows",
         minor, problem->upgrade_to));
@@ -102,7 +102,7 @@ void judge_leftovers(SwitchReport& report, const cluster::Config& config) {
   versions.push_back(report.rehearsal.cluster_version);
   for (const std::string& version : versions) {
     for (const cluster::LeftoverSetting& setting : cluster::leftover_settings(config, version)) {
-      std::string text = fmt::format("Go etcd {} ignores {}, but with this program it {}. Remove it before the switch.",
+      std::string text = std::format("Go etcd {} ignores {}, but with this program it {}. Remove it before the switch.",
                                      minor_of(version), setting.name, setting.effect);
       if (std::ranges::count(report.obstacles, text) == 0) report.obstacles.push_back(std::move(text));
     }
@@ -162,19 +162,19 @@ Lines findings_of(const SwitchReport& report) {
   const backup::Rehearsal& rehearsal = report.rehearsal;
   const backup::StoreComparison& compared = rehearsal.comparison;
   Lines lines{
-      fmt::format("Cluster: etcd {}, {} members, authentication {}.", minor_of(rehearsal.cluster_version),
+      std::format("Cluster: etcd {}, {} members, authentication {}.", minor_of(rehearsal.cluster_version),
                   rehearsal.members.size(), rehearsal.use.auth ? "enabled" : "disabled"),
-      fmt::format("Replayed {} log entries ({} to {}), from revision {} to {}.", rehearsal.later_index - rehearsal.first_index,
+      std::format("Replayed {} log entries ({} to {}), from revision {} to {}.", rehearsal.later_index - rehearsal.first_index,
                   rehearsal.first_index.value() + 1, rehearsal.later_index.value(), rehearsal.first_revision,
                   rehearsal.replayed_hash.revision),
-      fmt::format("Compared {} key revisions, {} leases, {} users and {} roles with Go etcd's: {}.", compared.revisions,
+      std::format("Compared {} key revisions, {} leases, {} users and {} roles with Go etcd's: {}.", compared.revisions,
                   compared.leases, compared.users, compared.roles, rehearsal.difference ? "not equal" : "equal"),
-      fmt::format("HashKV: {} here, {} in Go etcd.", rehearsal.replayed_hash.hash, rehearsal.go_hash.hash),
-      fmt::format(
+      std::format("HashKV: {} here, {} in Go etcd.", rehearsal.replayed_hash.hash, rehearsal.go_hash.hash),
+      std::format(
           "Taking over the first snapshot took {:.1f} s on this machine, with {} of additional disk space and {} of memory.",
           seconds_of(rehearsal.takeover_time), base::size_text(rehearsal.store_bytes),
           base::size_text(rehearsal.peak_memory_bytes))};
-  if (rehearsal.v2_keys) lines.push_back(fmt::format("v2 keys: {}.", *rehearsal.v2_keys));
+  if (rehearsal.v2_keys) lines.push_back(std::format("v2 keys: {}.", *rehearsal.v2_keys));
   if (report.flags && report.flags->refused.empty()) lines.emplace_back("All flags are accepted.");
   return lines;
 }

@@ -1,12 +1,12 @@
 #include "net/tls/system_trust.h"
 
-#include <fmt/format.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <sys/stat.h>
 
 #include <cstdlib>
 #include <filesystem>
+#include <format>
 #include <functional>
 #include <mutex>
 #include <set>
@@ -63,7 +63,7 @@ SystemFiles find_system_files() {
     struct stat info{};
     if (::stat(path.c_str(), &info) != 0 || !(may_be_pipe || S_ISREG(info.st_mode))) return;
     files.paths.push_back(path);
-    facts += fmt::format("{} {} {} {}.{} {}.{}\n", path, info.st_ino, info.st_size, info.st_mtim.tv_sec, info.st_mtim.tv_nsec,
+    facts += std::format("{} {} {} {}.{} {}.{}\n", path, info.st_ino, info.st_size, info.st_mtim.tv_sec, info.st_mtim.tv_nsec,
                          info.st_ctim.tv_sec, info.st_ctim.tv_nsec);
   };
   add(bundle_path(), /*may_be_pipe=*/true);

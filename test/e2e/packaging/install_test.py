@@ -104,7 +104,7 @@ class Install(unittest.TestCase):
             for file in ("THIRD-PARTY-LICENSES", "copyright"):
                 texts = Path(root, "usr/share/doc/etcd-cpp", file).read_bytes()
                 self.assertIn(b"GCC RUNTIME LIBRARY EXCEPTION", texts)
-                for package in ("libasio-dev", "libfmt-dev", "libc6", "libssl-dev"):
+                for package in ("libasio-dev", "libcli11-dev", "libc6", "libssl-dev"):
                     self.assertTrue(Path("/usr/share/doc", package, "copyright").read_bytes().strip() in texts, package)
             program = Path(root, "usr/bin/etcd")
             self.assertEqual(stat.S_IMODE(program.stat().st_mode), 0o755)

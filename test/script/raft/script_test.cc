@@ -29,7 +29,7 @@ class Scenario {
     };
     group_.on_message = [this](uint64_t sender, const Message& m, bool lost) {
       if (shown_.contains(kind(m)))
-        output_ += fmt::format("{} > {}: {}{}\n", sender, m.to.value(), text(m), lost ? " (lost)" : "");
+        output_ += std::format("{} > {}: {}{}\n", sender, m.to.value(), text(m), lost ? " (lost)" : "");
     };
     group_.on_turn = [this](uint64_t id) { print_turn(id); };
   }
@@ -129,30 +129,30 @@ class Scenario {
     if (!group_[id]->propose({entry})) print(id, "proposal refused");
   }
 
-  void print(uint64_t id, const std::string& line) { output_ += fmt::format("{}: {}\n", id, line); }
+  void print(uint64_t id, const std::string& line) { output_ += std::format("{}: {}\n", id, line); }
   void print_turn(uint64_t id) {
     Node& node = group_[id];
     if (const std::string events = node.events(); !events.empty() && shown_.contains("events")) print(id, events);
     if (std::exchange(commits_[id], node.committed()) < node.committed() && shown_.contains("commits")) {
-      print(id, fmt::format("commits {}", node.committed()));
+      print(id, std::format("commits {}", node.committed()));
     }
     if (const std::string reads = node.taken_reads(); !reads.empty()) print(id, "reads " + reads);
   }
   void print_status(uint64_t id) {
     Node& node = group_[id];
     std::string line = node.state();
-    if (const NodeId vote = node->hard_state().vote; vote != kNoNode) line += fmt::format(", vote {}", vote.value());
+    if (const NodeId vote = node->hard_state().vote; vote != kNoNode) line += std::format(", vote {}", vote.value());
     if (const Index start = node->log().first_index() - 1; start != Index{})
-      line += fmt::format(", compacted {}", start.value());
-    line += fmt::format(", log [{}], commit {}, {}", text(node->log()), node.committed(), text(node->members()));
-    if (node->unapplied_bytes() != 0) line += fmt::format(", unapplied bytes {}", node->unapplied_bytes());
+      line += std::format(", compacted {}", start.value());
+    line += std::format(", log [{}], commit {}, {}", text(node->log()), node.committed(), text(node->members()));
+    if (node->unapplied_bytes() != 0) line += std::format(", unapplied bytes {}", node->unapplied_bytes());
     print(id, line);
   }
   void print_peers(uint64_t id) {
     constexpr const char* kFlows[] = {"probing", "streaming", "snapshot"};
     for (const PeerStatus& peer : group_[id]->peers()) {
       print(id,
-            fmt::format("peer {} {}, match {}", peer.id.value(), kFlows[static_cast<size_t>(peer.flow)], peer.match.value()));
+            std::format("peer {} {}, match {}", peer.id.value(), kFlows[static_cast<size_t>(peer.flow)], peer.match.value()));
     }
   }
 
@@ -177,7 +177,7 @@ void run_file(const std::string& path, bool rewrite) {
     return static_cast<bool>(std::getline(file, line));
   };
   while (next_line()) {
-    const std::string place = fmt::format("{}:{}", path, line_number);
+    const std::string place = std::format("{}:{}", path, line_number);
     CAPTURE(place);
     rewritten += line + "\n";
     if (line == "----") {

@@ -119,9 +119,9 @@ TEST_CASE("raft: votes and pre-votes of a member in term 4 whose log ends at 3@2
     const From candidate(3, row.term);
     const char* verdict = row.granted ? "granted" : "denied";
     CHECK(node.step(candidate.ask(kPreVote, row.last)) ==
-          fmt::format("to 3: pre-vote t{} {}", row.granted ? row.term : 4, verdict));
+          std::format("to 3: pre-vote t{} {}", row.granted ? row.term : 4, verdict));
     CHECK(!node->has_unsaved());
-    CHECK(node.answer(candidate.ask(kVote, row.last)) == fmt::format("to 3: vote t{} {}", row.term, verdict));
+    CHECK(node.answer(candidate.ask(kVote, row.last)) == std::format("to 3: vote t{} {}", row.term, verdict));
     CHECK((node.disk.state.vote == NodeId(3)) == row.granted);
   }
 }

@@ -112,7 +112,7 @@ TEST_CASE("raft: a read response carries the promise, or waits for the commit") 
     CHECK(m.type != kReadIndexResp);
     if (m.type == kHeartbeat) CHECK(node.step(From(m.to.value(), 3).echo(m.context), kReadIndexResp) == kNothing);
   }
-  CHECK(node.step(From(2, 3).ack(5), kReadIndexResp) == fmt::format("to {}: read t3 b at 5", asker));
+  CHECK(node.step(From(2, 3).ack(5), kReadIndexResp) == std::format("to {}: read t3 b at 5", asker));
 }
 
 // Returns the context of the heartbeats that a read at member `asker` causes.

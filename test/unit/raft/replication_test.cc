@@ -143,8 +143,8 @@ TEST_CASE("raft: a full window holds entries back until an acknowledgement") {
       CHECK(node.take().size() == (i < row.appends ? 1 : 0));
     }
     const uint64_t last = 4 + row.appends;
-    CHECK(node.heartbeat_round(2) == fmt::format("to 2: append t3 after {}@3 [] commit 4", last));
-    CHECK(node.step(From(2, 3).ack(5)) == fmt::format("to 2: append t3 after {}@3 [{}] commit 4", last, last + 1));
+    CHECK(node.heartbeat_round(2) == std::format("to 2: append t3 after {}@3 [] commit 4", last));
+    CHECK(node.step(From(2, 3).ack(5)) == std::format("to 2: append t3 after {}@3 [{}] commit 4", last, last + 1));
     node.propose();
     CHECK(node.sent() == kNothing);
   }

@@ -92,7 +92,7 @@ TEST_CASE("raft: entries that are replaced during their save are neither saved n
     CHECK(node->saved().value() == kept);
     CHECK(node.sent() == kNothing);
     node.save();
-    CHECK(node.sent() == fmt::format("to 3: ack t3 {}", kept + 1));
+    CHECK(node.sent() == std::format("to 3: ack t3 {}", kept + 1));
     CHECK(node.disk.log.last() == at(kept + 1, 3));
   }
 }

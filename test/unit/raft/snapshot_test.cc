@@ -20,7 +20,7 @@ TEST_CASE("raft: snapshots that need no installation") {
        }) {
     CAPTURE(row.rule);
     Node node({.log = {1, 2, 2, 2}, .commit = 2});
-    CHECK(node.step(row.in) == fmt::format("to 2: ack t2 {}", row.commit));
+    CHECK(node.step(row.in) == std::format("to 2: ack t2 {}", row.commit));
     CHECK(node.committed() == row.commit);
     CHECK(text(node->log()) == "1 2 2 2");
     CHECK(!node->has_unsaved());
@@ -35,13 +35,13 @@ TEST_CASE("raft: a snapshot replaces log, commit and members at the end of its s
     const ConfState& state = node->members();
     CHECK(node.step(From(2, 3).snapshot(at(index, 3), members({4, 2}, {1}))) == kNothing);
     CHECK(node->has_unsaved());
-    CHECK(node.begin_save() == fmt::format("t3 vote 0 commit {} [] snapshot", index));
+    CHECK(node.begin_save() == std::format("t3 vote 0 commit {} [] snapshot", index));
     CHECK(node.sent() == kNothing);
     CHECK(text(log) == "1 2 2");
     CHECK(text(state) == "voters 1 2 3");
     CHECK(node.committed() == 1);
     node.end_save();
-    CHECK(node.sent() == fmt::format("to 2: ack t3 {}", index));
+    CHECK(node.sent() == std::format("to 2: ack t3 {}", index));
     CHECK(log.last() == at(index, 3));
     CHECK(log.entry_count() == 0);
     CHECK(text(state) == "voters 2 4 learners 1");
@@ -79,7 +79,7 @@ TEST_CASE("raft: a member with a pending snapshot") {
     node.apply();
     node.save();
     CHECK(node->log().last() == at(9, 2));
-    CHECK(node.sent() == (row.leader == 0 ? "" : fmt::format("to {}: ack t{} 9", row.leader, row.in.term.value())));
+    CHECK(node.sent() == (row.leader == 0 ? "" : std::format("to {}: ack t{} 9", row.leader, row.in.term.value())));
   }
 }
 

@@ -4,9 +4,9 @@
 #pragma once
 
 #include <doctest/doctest.h>
-#include <fmt/format.h>
 
 #include <algorithm>
+#include <format>
 #include <functional>
 #include <map>
 #include <memory>
@@ -109,13 +109,13 @@ inline void add(std::string& list, const std::string& item, const char* separato
   list += (list.empty() ? "" : separator) + item;
 }
 
-inline std::string text(EntryId id) { return fmt::format("{}@{}", id.index.value(), id.term.value()); }
-inline std::string text(const ReadState& read) { return fmt::format("{} at {}", read.context, read.index.value()); }
+inline std::string text(EntryId id) { return std::format("{}@{}", id.index.value(), id.term.value()); }
+inline std::string text(const ReadState& read) { return std::format("{} at {}", read.context, read.index.value()); }
 
 inline std::string text(const std::vector<Entry>& entries) {
   if (entries.empty()) return "[]";
-  if (entries.size() == 1) return fmt::format("[{}]", entries[0].index.value());
-  return fmt::format("[{}..{}]", entries.front().index.value(), entries.back().index.value());
+  if (entries.size() == 1) return std::format("[{}]", entries[0].index.value());
+  return std::format("[{}..{}]", entries.front().index.value(), entries.back().index.value());
 }
 
 // The terms of the entries.
@@ -127,76 +127,76 @@ inline std::string text(const Log& log) {
 
 inline std::string text(const ConfState& state) {
   std::string out = "voters";
-  for (const NodeId id : state.voters) out += fmt::format(" {}", id.value());
+  for (const NodeId id : state.voters) out += std::format(" {}", id.value());
   if (!state.learners.empty()) out += " learners";
-  for (const NodeId id : state.learners) out += fmt::format(" {}", id.value());
+  for (const NodeId id : state.learners) out += std::format(" {}", id.value());
   return out;
 }
 
 inline std::string text(const Save& save) {
   const auto& [term, vote, commit] = save.state;
-  return fmt::format("t{} vote {} commit {} {}{}", term.value(), vote.value(), commit.value(), text(save.entries),
+  return std::format("t{} vote {} commit {} {}{}", term.value(), vote.value(), commit.value(), text(save.entries),
                      save.snapshot ? " snapshot" : "");
 }
 
 inline std::string text(const Event& event) {
   if (const auto* e = std::get_if<RoleChanged>(&event)) {
     constexpr const char* kRoles[] = {"follower", "pre-candidate", "candidate", "leader"};
-    return fmt::format("{} t{}", kRoles[static_cast<size_t>(e->role)], e->term.value());
+    return std::format("{} t{}", kRoles[static_cast<size_t>(e->role)], e->term.value());
   }
-  if (const auto* e = std::get_if<ElectionStarted>(&event)) return fmt::format("election after t{}", e->term.value());
+  if (const auto* e = std::get_if<ElectionStarted>(&event)) return std::format("election after t{}", e->term.value());
   if (const auto* e = std::get_if<MembershipChanged>(&event)) return text(e->members);
   if (const auto* e = std::get_if<FollowerLostEntries>(&event)) {
-    return fmt::format("{} lost entry {}", e->id.value(), e->acknowledged.value());
+    return std::format("{} lost entry {}", e->id.value(), e->acknowledged.value());
   }
   if (const auto* e = std::get_if<CommitBeyondLog>(&event)) {
-    return fmt::format("commit {} beyond {}", e->commit.value(), e->last.value());
+    return std::format("commit {} beyond {}", e->commit.value(), e->last.value());
   }
   if (const auto* e = std::get_if<HistoryConflict>(&event)) {
-    return fmt::format("{} of {} contradicts commit {}", text(e->theirs), e->leader.value(), e->commit.value());
+    return std::format("{} of {} contradicts commit {}", text(e->theirs), e->leader.value(), e->commit.value());
   }
   return "quorum lost";
 }
 
 // The first word names the kind of message. Heartbeat contexts are opaque, and left out.
 inline std::string text(const Message& m) {
-  const std::string term = m.term == Term{} ? "" : fmt::format(" t{}", m.term.value());
+  const std::string term = m.term == Term{} ? "" : std::format(" t{}", m.term.value());
   const std::string entry = text(EntryId{m.log_term, m.index});
   const uint64_t index = m.index.value();
   const uint64_t commit = m.commit.value();
   switch (m.type) {
     case kPreVote:
-      return fmt::format("pre-vote{} last {}", term, entry);
+      return std::format("pre-vote{} last {}", term, entry);
     case kVote:
-      return fmt::format("vote{} last {}{}", term, entry, m.context.empty() ? "" : " " + m.context);
+      return std::format("vote{} last {}{}", term, entry, m.context.empty() ? "" : " " + m.context);
     case kPreVoteResp:
       return "pre-vote" + term + (m.reject ? " denied" : " granted");
     case kVoteResp:
       return "vote" + term + (m.reject ? " denied" : " granted");
     case kHeartbeat:
-      return fmt::format("heartbeat{} commit {}", term, commit);
+      return std::format("heartbeat{} commit {}", term, commit);
     case kHeartbeatResp:
       return "echo" + term;
     case kApp:
-      return fmt::format("append{} after {} {} commit {}", term, entry, text(m.entries), commit);
+      return std::format("append{} after {} {} commit {}", term, entry, text(m.entries), commit);
     case kAppResp:
-      if (!m.reject) return fmt::format("ack{} {}", term, index);
-      return fmt::format("reject{} {} hint {}", term, index, text(EntryId{m.log_term, m.reject_hint}));
+      if (!m.reject) return std::format("ack{} {}", term, index);
+      return std::format("reject{} {} hint {}", term, index, text(EntryId{m.log_term, m.reject_hint}));
     case kSnap:
       return "snapshot" + term + (m.snapshot ? " " + text(EntryId{m.snapshot->term, m.snapshot->index}) : "");
     case kProp:
-      return fmt::format("propose{} {} for {}", term, m.entries.size(), m.from.value());
+      return std::format("propose{} {} for {}", term, m.entries.size(), m.from.value());
     case kReadIndex:
-      return fmt::format("read{} {} for {}", term, m.entries.at(0).payload(), m.from.value());
+      return std::format("read{} {} for {}", term, m.entries.at(0).payload(), m.from.value());
     case kReadIndexResp:
-      return fmt::format("read{} {} at {}{}", term, m.entries.at(0).payload(), index,
-                         commit == 0 ? "" : fmt::format(" promise {}", commit));
+      return std::format("read{} {} at {}{}", term, m.entries.at(0).payload(), index,
+                         commit == 0 ? "" : std::format(" promise {}", commit));
     case kTransferLeader:
-      return fmt::format("transfer to {}", m.from.value());
+      return std::format("transfer to {}", m.from.value());
     case kTimeoutNow:
       return "timeout-now" + term;
     case kCommitPromise:
-      return fmt::format("promise{} {}", term, commit);
+      return std::format("promise{} {}", term, commit);
     default:
       return "unknown";
   }
@@ -311,7 +311,7 @@ class Node {
   std::string sent(MessageType only = kNone) {
     std::string out;
     for (const Message& m : take()) {
-      if (only == kNone || m.type == only) add(out, fmt::format("to {}: {}", m.to.value(), text(m)));
+      if (only == kNone || m.type == only) add(out, std::format("to {}: {}", m.to.value(), text(m)));
     }
     return out;
   }

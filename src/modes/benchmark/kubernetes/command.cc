@@ -1,8 +1,8 @@
 // benchmark kubernetes: checks the flags, prepares the cluster, runs the measurement and prints the report.
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <deque>
+#include <format>
 #include <functional>
 #include <ostream>
 
@@ -179,13 +179,13 @@ void Benchmark::print(const Invocation& invocation) {
   std::ostream& out = invocation.terminal.out;
   const bool units = load_.report_options().units;
   const auto cell = [units](std::chrono::duration<double, std::milli> time) {
-    return units ? time_with_unit(time.count() / 1000) : fmt::format("{:.2f}", time.count());
+    return units ? time_with_unit(time.count() / 1000) : std::format("{:.2f}", time.count());
   };
   static constexpr std::string_view kRow = "{:<14} {:>10} {:>10} {:>10} {:>10} {:>10}\n";
   const std::string unit = units ? "" : " ms";
-  out << "\n" << fmt::format(kRow, "Operation", "Count", "Errors", "p50" + unit, "p99" + unit, "Max" + unit);
+  out << "\n" << std::format(kRow, "Operation", "Count", "Errors", "p50" + unit, "p99" + unit, "Max" + unit);
   for (const auto& [name, report] : rows) {
-    out << fmt::format(kRow, name, report->count(), error_count(*report), cell(report->percentile(50)),
+    out << std::format(kRow, name, report->count(), error_count(*report), cell(report->percentile(50)),
                        cell(report->percentile(99)), cell(report->percentile(100)));
   }
   for (const auto& [name, report] : periodic) {
@@ -214,7 +214,7 @@ Exit run_kubernetes(const Invocation& invocation, Options options) {
   Benchmark benchmark(options, load);
   if (const base::Status status = benchmark.prepare(); !status.ok()) return fail(kExitError, std::string(status.text()));
   benchmark.start();
-  out << "Measuring " << fmt::format("{:.1f}", rate) << " writes per second for "
+  out << "Measuring " << std::format("{:.1f}", rate) << " writes per second for "
       << base::log::duration_text(options.duration.count()) << "\n"
       << std::flush;
   benchmark.finish();

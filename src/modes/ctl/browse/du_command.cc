@@ -1,6 +1,6 @@
-#include <fmt/format.h>
 
 #include <algorithm>
+#include <format>
 #include <map>
 #include <ostream>
 
@@ -87,8 +87,8 @@ void print_du(const std::vector<std::pair<std::string, Usage>>& parts, const Usa
     return print_quotas(quotas, format, out);
   }
   const auto line = [&](const Usage& usage, const std::string& name) {
-    out << fmt::format("{:>9} {:10} {:10}  ", base::size_text(usage.bytes), usage.keys, usage.versions)
-        << (has_history ? fmt::format("{:>8}  ", base::size_text(usage.history_bytes)) : "") << name << "\n";
+    out << std::format("{:>9} {:10} {:10}  ", base::size_text(usage.bytes), usage.keys, usage.versions)
+        << (has_history ? std::format("{:>8}  ", base::size_text(usage.history_bytes)) : "") << name << "\n";
   };
   out << "    BYTES       KEYS   VERSIONS  " << (has_history ? " HISTORY  " : "") << "NAME\n";
   for (const auto& [name, usage] : parts) line(usage, name.empty() ? "(in no folder)" : escape_name(name));

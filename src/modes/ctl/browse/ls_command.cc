@@ -1,8 +1,8 @@
 // ls and tree share one walk. ls prints entries as they arrive; tree holds back a bounded number.
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <deque>
+#include <format>
 #include <ostream>
 
 #include "api/usage.h"
@@ -80,8 +80,8 @@ Exit run_ls(const Invocation& invocation, LsOptions options) {
       begin_json_entry(entry.name, entry, options.sizes, json);
       out << json.end_object().take();
     } else {
-      out << fmt::format("{:10}  ", entry.keys);
-      if (options.sizes) out << fmt::format("{:>7}  ", base::size_text(entry.bytes));
+      out << std::format("{:10}  ", entry.keys);
+      if (options.sizes) out << std::format("{:>7}  ", base::size_text(entry.bytes));
       out << escape_name(entry.name) << "\n";
     }
     return Status();

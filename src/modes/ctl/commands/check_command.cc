@@ -1,8 +1,8 @@
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <csignal>
 #include <deque>
+#include <format>
 #include <optional>
 #include <ostream>
 
@@ -254,16 +254,16 @@ Exit judge_perf(Writers& writers, int64_t rate, std::ostream& out) {
     out << "PASS: Throughput is " << per_second << " writes/s\n";
   }
   if (numbers.slowest > kSlowestMaxSeconds) {
-    out << fmt::format("Slowest request took too long: {:f}s\n", numbers.slowest);
+    out << std::format("Slowest request took too long: {:f}s\n", numbers.slowest);
     passed = false;
   } else {
-    out << fmt::format("PASS: Slowest request took {:f}s\n", numbers.slowest);
+    out << std::format("PASS: Slowest request took {:f}s\n", numbers.slowest);
   }
   if (numbers.stddev > kStddevMaxSeconds) {
-    out << fmt::format("Stddev too high: {:f}s\n", numbers.stddev);
+    out << std::format("Stddev too high: {:f}s\n", numbers.stddev);
     passed = false;
   } else {
-    out << fmt::format("PASS: Stddev is {:f}s\n", numbers.stddev);
+    out << std::format("PASS: Stddev is {:f}s\n", numbers.stddev);
   }
   out << (passed ? "PASS\n" : "FAIL\n");
   return passed ? Exit() : fail(kExitError, "");
@@ -285,7 +285,7 @@ Exit run_perf(const Invocation& invocation, const CheckOptions& options) {
   if (exit.code != kExitOk) return exit;
 
   {
-    cli::ProgressLine line(invocation.terminal.err, fmt::format("writing for {} s, so far", kPerfTime.count()));
+    cli::ProgressLine line(invocation.terminal.err, std::format("writing for {} s, so far", kPerfTime.count()));
     line.count_seconds(writers.loop());
     const net::Timeout end(writers.loop(), writers.clock().now() + kPerfTime, [&writers] { writers.stop(); });
     writers.run(std::nullopt, [] {});
@@ -360,7 +360,7 @@ Exit run_datascale(const Invocation& invocation, const CheckOptions& options) {
   if (exit.code == kExitOk && options.auto_defrag) exit = defrag(setup, out);
   if (exit.code != kExitOk) return exit;
   if (print_errors(writers.report(), out)) return fail(kExitError, "");
-  out << fmt::format("PASS: Approximate system memory used : {:.2f} MB.\n", (after - before) / kMegabyte);
+  out << std::format("PASS: Approximate system memory used : {:.2f} MB.\n", (after - before) / kMegabyte);
   return Exit();
 }
 
@@ -388,8 +388,7 @@ std::unique_ptr<Command> make_check_command() {
       make_check("perf [options]", "Writes for a minute and checks throughput and latency", "/etcdctl-check-perf/", run_perf));
   auto scale = make_check("datascale [options]", "Measures the memory that the first endpoint needs for a workload",
                           "/etcdctl-check-datascale/", run_datascale);
-  scale->details =
-      "Writes keys, reports how much memory the member at the first endpoint needs for them, and deletes them.";
+  scale->details = "Writes keys, reports how much memory the member at the first endpoint needs for them, and deletes them.";
   command->add(std::move(scale));
   return command;
 }

@@ -1,4 +1,3 @@
-#include <fmt/format.h>
 #include <poll.h>
 #include <sys/ioctl.h>
 #include <termios.h>
@@ -8,6 +7,7 @@
 #include <array>
 #include <bit>
 #include <cmath>
+#include <format>
 #include <map>
 #include <optional>
 #include <ostream>
@@ -176,10 +176,10 @@ std::vector<Folder> busiest(const Loads& loads, uint64_t limit) {
 }
 
 void write_load(const Load& load, base::JsonWriter& json) {
-  json.key("reads").raw(fmt::format("{:.1f}", load.reads));
-  json.key("writes").raw(fmt::format("{:.1f}", load.writes));
-  json.key("bytes_in").raw(fmt::format("{:.0f}", load.bytes_in));
-  json.key("bytes_out").raw(fmt::format("{:.0f}", load.bytes_out));
+  json.key("reads").raw(std::format("{:.1f}", load.reads));
+  json.key("writes").raw(std::format("{:.1f}", load.writes));
+  json.key("bytes_in").raw(std::format("{:.0f}", load.bytes_in));
+  json.key("bytes_out").raw(std::format("{:.0f}", load.bytes_out));
   json.field("clients", load.client_count());
 }
 
@@ -201,8 +201,8 @@ std::string json_of(const TrafficSample& sample, const TopOptions& options) {
   for (const SlowCall& call : sample.slowest) {
     json.begin_object().bytes_field("method", call.method()).bytes_field("key", call.key());
     json.bytes_field("client", call.client()).bytes_field("user", call.user());
-    json.key("ms").raw(fmt::format("{:.3f}", static_cast<double>(call.took_us()) / 1000));
-    json.key("seconds_ago").raw(fmt::format("{:.1f}", static_cast<double>(call.ago_ms()) / 1000));
+    json.key("ms").raw(std::format("{:.3f}", static_cast<double>(call.took_us()) / 1000));
+    json.key("seconds_ago").raw(std::format("{:.1f}", static_cast<double>(call.ago_ms()) / 1000));
     json.end_object();
   }
   json.end_array().key("silent").begin_array();
@@ -230,7 +230,7 @@ std::string slowest_text(const TrafficSample& sample, size_t shown_max) {
     const SlowCall& call = sample.slowest[i];
     if (call.took_us() < kSlowFromUs) break;
     if (i == 0) out += "\n SLOWEST  AGO  CALL\n";
-    out += fmt::format("{:5.0f} ms {:3.0f}s  ", static_cast<double>(call.took_us()) / 1000,
+    out += std::format("{:5.0f} ms {:3.0f}s  ", static_cast<double>(call.took_us()) / 1000,
                        static_cast<double>(call.ago_ms()) / 1000);
     out += escape_name(call.method().substr(call.method().rfind('.') + 1)) + " ";
     if (!call.key().empty()) out += escape_name(call.key()) + " ";
@@ -245,9 +245,9 @@ std::string load_titles(const std::string& last, bool narrow) {
 }
 
 std::string load_line(const Load& load, const std::string& name, bool narrow) {
-  std::string out = fmt::format("{:9.1f} {:9.1f}  ", load.reads, load.writes);
+  std::string out = std::format("{:9.1f} {:9.1f}  ", load.reads, load.writes);
   if (!narrow) {
-    out += fmt::format("{:>8} {:>9} {:8}  ", base::size_text(static_cast<uint64_t>(load.bytes_in)),
+    out += std::format("{:>8} {:>9} {:8}  ", base::size_text(static_cast<uint64_t>(load.bytes_in)),
                        base::size_text(static_cast<uint64_t>(load.bytes_out)), load.client_count());
   }
   return out + name + "\n";

@@ -1,9 +1,9 @@
 #include "modes/ctl/print/printer.h"
 
 #include <absl/strings/str_join.h>
-#include <fmt/format.h>
 
 #include <algorithm>
+#include <format>
 
 #include "base/bytes.h"
 #include "base/log.h"
@@ -58,7 +58,7 @@ std::string range_text(const std::string& key, const std::string& range_end) {
   return "[" + key + ", " + (open ? "<open ended>" : range_end + ")");
 }
 
-std::string lease_text(int64_t id) { return fmt::format("{:016x}", static_cast<uint64_t>(id)); }
+std::string lease_text(int64_t id) { return std::format("{:016x}", static_cast<uint64_t>(id)); }
 
 Cells member_cells(const etcdserverpb::MemberListResponse& response) {
   Cells cells{{"ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"}, {}};

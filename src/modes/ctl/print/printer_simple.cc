@@ -1,5 +1,5 @@
-#include <fmt/format.h>
 
+#include <format>
 #include <ostream>
 
 #include "base/text/shell_word.h"
@@ -112,12 +112,12 @@ class SimplePrinter final : public Printer {
   }
 
   Exit member_change(const MemberChange& change) override {
-    out() << fmt::format("Member {:16x} {} cluster {:16x}\n", change.id, change.what, change.header.cluster_id());
+    out() << std::format("Member {:16x} {} cluster {:16x}\n", change.id, change.what, change.header.cluster_id());
     return Exit();
   }
 
   Exit move_leader(uint64_t from, uint64_t to, const etcdserverpb::MoveLeaderResponse&) override {
-    out() << fmt::format("Leadership transferred from {:x} to {:x}\n", from, to);
+    out() << std::format("Leadership transferred from {:x} to {:x}\n", from, to);
     return Exit();
   }
 

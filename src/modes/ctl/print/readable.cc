@@ -3,10 +3,10 @@
 #include <absl/strings/str_join.h>
 #include <absl/strings/str_replace.h>
 #include <absl/strings/str_split.h>
-#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <format>
 
 #include "base/text/shell_word.h"
 #include "base/text/utf8.h"
@@ -43,7 +43,7 @@ std::string escape_for_terminal(std::string_view bytes, bool is_name) {
       else
         out += base::hex_escaped(bytes.substr(0, 1));
     } else if (is_control(rune.value)) {
-      out += fmt::format("\\u{:04x}", rune.value);
+      out += std::format("\\u{:04x}", rune.value);
     } else if (is_name && rune.value == '\\') {
       out += "\\\\";
     } else {

@@ -1,6 +1,6 @@
-#include <fmt/format.h>
 
 #include <algorithm>
+#include <format>
 #include <ostream>
 
 #include "backup/time_text.h"
@@ -149,14 +149,14 @@ Status choose_history(RevertSession& session, const client::UndoRequest& request
   if (!bounds.ok()) return bounds.status();
   if (request.last > bounds->current) {
     return Status(base::Code::kOutOfRange,
-                  fmt::format("there is no revision {} yet: the cluster is at revision {}", request.last, bounds->current));
+                  std::format("there is no revision {} yet: the cluster is at revision {}", request.last, bounds->current));
   }
   if (request.first > bounds->oldest || request.first > request.last) return {};
   moment.revision = bounds->oldest;
   moment.history_from = request.first - 1;
   const Status opened = session.use_backup(flags, moment);
   if (opened.ok()) return opened;
-  return Status(opened.code(), fmt::format("nothing was changed: revisions up to {} are compacted, and {}", bounds->oldest,
+  return Status(opened.code(), std::format("nothing was changed: revisions up to {} are compacted, and {}", bounds->oldest,
                                            std::string_view(opened.text())));
 }
 
