@@ -121,9 +121,9 @@ JsonScanner::Got JsonScanner::scan(std::string_view* input) {
     if (step != kPastNumber) ++at;
     switch (step) {
       case kRefuse:
-        return refuse(byte, json_grammar::kRules[state_].error);
+        return refuse({at - 1, end}, json_grammar::kRules[state_].error);
       case kOpen:
-        if (containers_.size() == kJsonDepthMax) return refuse(byte, "exceeded max depth");
+        if (containers_.size() == kJsonDepthMax) return refuse({at - 1, end}, "exceeded max depth");
         containers_ += byte;
         state_ = byte == '[' ? kFirstItem : kFirstKey;
         break;
@@ -167,10 +167,11 @@ bool JsonScanner::inside() const { return state_ != json_grammar::kValue || !con
 
 const std::string& JsonScanner::error() const { return error_; }
 
-JsonScanner::Got JsonScanner::refuse(char byte, std::string_view why) {
-  std::string character;
-  base::append_utf8(character, static_cast<uint8_t>(byte));
-  const std::string quoted = base::flags::quote(character);
+// Names the first character of `rest`, as Go 1.27 does.
+JsonScanner::Got JsonScanner::refuse(std::string_view rest, std::string_view why) {
+  const char byte = rest.front();
+  const base::Rune rune = base::decode_rune(rest);
+  const std::string quoted = base::flags::quote(rest.substr(0, rune.valid ? rune.bytes : 1));
   const std::string shown = byte == '"' ? "\"" : byte == '\'' ? "\\'" : quoted.substr(1, quoted.size() - 2);
   error_ = "invalid character '" + shown + "' " + std::string(why);
   return Got::kError;

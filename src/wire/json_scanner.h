@@ -26,7 +26,7 @@ class JsonScanner {
   const std::string& error() const;
 
  private:
-  Got refuse(char byte, std::string_view why);
+  Got refuse(std::string_view rest, std::string_view why);
 
   uint8_t state_ = 0;       // of the automaton in json_scanner.cc
   bool in_key_ = false;     // the current string is an object's key

@@ -62,7 +62,7 @@ TEST_CASE("json: where documents end, and etcd's words for what is none") {
                          Row{"1.x", "invalid character 'x' after decimal point in numeric literal"},
                          Row{"1ex", "invalid character 'x' in exponent of numeric literal"},
                          Row{"'", "invalid character '\\'' looking for beginning of value"},
-                         Row{"\xff", "invalid character '\u00ff' looking for beginning of value"}}) {
+                         Row{"\xff", "invalid character '\\xff' looking for beginning of value"}}) {
     for (const size_t piece : {size_t{1}, size_t{1000}}) {
       CAPTURE(row.input);
       CAPTURE(piece);
