@@ -67,7 +67,8 @@ DEFINES := -DASIO_STANDALONE -DASIO_NO_DEPRECATED -DASIO_SEPARATE_COMPILATION \
   -D_FILE_OFFSET_BITS=64 $(if $(USE_CLANG),-DASIO_HAS_CO_AWAIT) $(if $(SAN),-DETCD_DVERIFY) \
   $(if $(FAILPOINTS),-DETCD_FAILPOINTS)
 GEN := build/gen
-CODE_FLAGS = $(OPT) -g1 -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT)
+# The compiler of the image's base, gcc:16, does not default to -fPIE.
+CODE_FLAGS = $(OPT) -g1 -fPIE -fno-omit-frame-pointer $(HARDEN) $(INSTRUMENT)
 # g++ collects garbage when its heap has grown by min-expand percent beyond min-heapsize (KiB), or beyond what the last
 # collection left. Here that is at 1 GB: small groups never pay for a collection, and the largest compile within 1.5 GiB.
 GC := $(if $(USE_CLANG),,--param=ggc-min-heapsize=900000 --param=ggc-min-expand=12)

@@ -50,7 +50,6 @@ class Release(unittest.TestCase):
         for source in (f"oci-archive:{self.archive}", f"docker-archive:{self.archive}:{self.name}"):
             run("skopeo", "--insecure-policy", "copy", source, f"dir:{self.folder}/copy")  # verifies the digests
             config = json.loads(run("skopeo", "inspect", "--config", "--raw", source))["config"]
-            self.assertEqual(config["Healthcheck"]["Test"], ["CMD", *container_image.HEALTH_CHECK])
             self.assertEqual(dict(setting.split("=", 1) for setting in config["Env"]), container_image.ENVIRONMENT)
 
     def test_the_second_image_runs_as_root(self):
@@ -99,8 +98,8 @@ class Release(unittest.TestCase):
 
         def is_healthy():
             self.assertIsNone(member.poll(), (self.folder / "log").read_text())
-            return subprocess.run(inside + container_image.HEALTH_CHECK, env=environment, capture_output=True).returncode == 0
-        harness.wait_until("the health check passes", is_healthy, 60)
+            return not subprocess.run([*inside, "etcdctl", "endpoint", "health"], env=environment, capture_output=True).returncode
+        harness.wait_until("a healthy member", is_healthy, 60)
         run(*inside, "etcdctl", "put", "key", "value", env=environment)
         self.assertEqual(run(*inside, "etcdctl", "get", "key", env=environment), "key\nvalue\n")
 

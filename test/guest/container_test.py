@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """The image under containerd and runc, with their default seccomp profile, a read-only root and a memory limit."""
 
-import shlex
-
 import harness
 from guest import PATIENT_CTL, GuestTest, built
 from harness import container_image
@@ -32,7 +30,6 @@ class Container(GuestTest):
         (image,) = guest.run("ctr image list --quiet").split()
         self.start(guest, image)
         self.execute(guest, f"{PATIENT_CTL} put key value")
-        guest.wait_until(f"ctr task exec --exec-id $RANDOM member {shlex.join(container_image.HEALTH_CHECK)}")
 
         (process,) = guest.run("cat /sys/fs/cgroup/default/member/cgroup.procs").split()
         status = guest.run(f"cat /proc/{process}/status")

@@ -18,6 +18,5 @@ def instruction(name):
 ENVIRONMENT = dict(setting.split("=", 1) for setting in instruction("ENV").split())
 USER, GROUP = map(int, instruction("USER").split(":"))
 WORKDIR = instruction("WORKDIR")
-# Without a shell in the image, both must be JSON lists.
+# Without a shell in the image, it must be a JSON list.
 COMMAND = json.loads(instruction("CMD"))
-HEALTH_CHECK = json.loads(instruction("HEALTHCHECK").split(" CMD ")[1])

@@ -153,13 +153,12 @@ class Builds(unittest.TestCase):
         self.assertEqual(docker, "docker")
         image = arguments[arguments.index("-t") + 1]
         with open(self.log, "ab") as log:
-            buildah(build, "--isolation=chroot", "--format=docker", "--pull-never", "--build-arg=BASE=localhost/base",
+            buildah(build, "--isolation=chroot", "--pull-never", "--build-arg=BASE=localhost/base",
                     *arguments, cwd=self.root / "etcd", stdout=log, stderr=log)
         self.check_memory()
 
         config = json.loads(buildah("inspect", "--type=image", image))["Docker"]["config"]
         self.assertEqual(dict(setting.split("=", 1) for setting in config["Env"]), container_image.ENVIRONMENT)
-        self.assertEqual(config["Healthcheck"]["Test"], ["CMD", *container_image.HEALTH_CHECK])
         files = Path(buildah("mount", buildah("from", "--pull-never", image)))
         self.assertEqual(sorted(str(path.relative_to(files)) for path in files.rglob("*") if not path.is_dir()), IMAGE_FILES)
         user, group = config["User"].split(":")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands, variables and health checks of the image, the compose file and the static pod in packaging/, with loopback
+"""Runs the commands, variables and probes of the image, the compose file and the static pod in packaging/, with loopback
 ports and temporary directories in place of their addresses and paths. test/chart checks their syntax with the real tools."""
 
 import json
@@ -47,7 +47,7 @@ class Container(harness.Member):
                               timeout=harness.COMMAND_SECONDS_MAX)
 
     def is_healthy(self):
-        return self.execute(*container_image.HEALTH_CHECK).returncode == 0
+        return self.execute("etcdctl", "endpoint", "health").returncode == 0
 
     def value(self, key):
         return self.execute("etcdctl", "get", key, "--consistency=s", "--print-value-only").stdout.strip()
@@ -81,6 +81,17 @@ class BuildStage(unittest.TestCase):
                 commands += [f"install -D -m 644 /dev/null {path}" for path in scripts if path.is_relative_to(rest.split()[0])]
         subprocess.run(["bash", "-ec", "\n".join(commands)], cwd=folder, check=True)
 
+    def test_the_flags_suit_a_compiler_without_default_pie(self):
+        """As that of the base image. The static program also has an object of C, with CODE_FLAGS."""
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="etcd-e2e-")))
+        (folder / "main.cc").write_text('#include <stdio.h>\nint main() { return puts("linked") < 0; }\n')
+        rule = (f"probe: ; cd {folder}; $(CXX) $(ALL_CXXFLAGS) -c main.cc; $(CXX) $(ALL_LDFLAGS) main.o; ./a.out; "
+                "$(CXX) $(CODE_FLAGS) -xc -c main.cc; $(CXX) $(ALL_LDFLAGS) main.o; ./a.out")
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
+        done = subprocess.run(["make", "-s", f"--eval={rule}", f"CXX={os.environ.get('CXX', 'g++')} -fno-pie", "DEV=", "SAN=",
+                               "COUNTING=1", "probe"], cwd=harness.TOP, env=environment, capture_output=True, text=True)
+        self.assertEqual(done.stdout, "linked\n" * 2, done.stderr)
+
 
 class Image(ContainerTest):
     def test_the_user_is_not_root_and_owns_the_data_directory(self):
@@ -101,15 +112,18 @@ class Image(ContainerTest):
                 with tarfile.open(fileobj=archive.extractfile(manifest["Layers"][0])) as layer:
                     self.assertEqual(layer.getmember("var/lib/etcd").uid, user)
 
-    def test_the_health_check_follows_the_member(self):
+    def test_it_has_no_health_check(self):
+        """Docker Swarm resolves a name only once its container is healthy, and without a quorum a member serves no client."""
+        self.assertNotIn("HEALTHCHECK", container_image.TEXT)
+        self.assertNotIn("healthcheck", COMPOSE)
+
+    def test_its_command_starts_a_member(self):
         member = self.container()
         member.configure(container_image.COMMAND, {"ETCD_LISTEN_PEER_URLS": member.peer_url}, {
             "/var/lib/etcd": member.data_dir, "0.0.0.0:2379": address(member.client_url),
             "localhost:2379": address(member.client_url)})
         member.start()
         wait_until("healthy", member.is_healthy)
-        member.kill()
-        self.assertFalse(member.is_healthy())
 
 
 class Volumes(ContainerTest):
