@@ -37,7 +37,6 @@ std::string encode(uint64_t remaining_bytes, std::string_view blob, const std::s
   return response.SerializeAsString();
 }
 
-// Log fields are built outside the coroutine: g++ 12 mishandles braced temporaries in coroutines, and UBSan reported it here.
 void log_begin(uint64_t total, const std::string& version) {
   base::log::info("sending database snapshot to client",
                   {{"total-bytes", total}, {"size", base::size_text(total)}, {"storage-version", version}});
