@@ -33,3 +33,4 @@ dependencies:
   - git
   - gperftools
   - python >=3.15
+  - xz

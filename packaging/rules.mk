@@ -10,11 +10,14 @@ deps:  ## check what the build needs, and install what is missing with apt (sudo
 deps-test:  ## ... and what the tests need
 	@$(DEPS) install test
 deps-static: deps  ## ... and what the static programs need, with the source of Debian's mimalloc in build/mimalloc
+	@$(DEPS) from-debian
 	@$(DEPS) apt ca-certificates libzstd-dev $(DEB_TOOLS)
 	@packaging/build/source libmimalloc-dev $(MIMALLOC)
 deps-bench: deps-test  ## ... and what the benchmarks need
+	@$(DEPS) require python
 	@$(DEPS) apt nghttp2-client valgrind strace nftables libfuse3-dev e2fsprogs procps time
 deps-lint: deps-test  ## ... and what lint needs
+	@$(DEPS) require python node
 	@$(DEPS) apt clang-format-19 clang-tidy-22 shellcheck flake8 mypy eslint node-typescript
 deps-clang: deps-test  ## ... and what DEV=1, sanitize and fuzz need
 	@$(DEPS) apt clang-22 libclang-rt-22-dev llvm-22 mold
@@ -22,14 +25,16 @@ deps-fuzz: deps-clang
 deps-chart: deps-test  ## ... and what test-chart needs (Helm, Prometheus, Compose and Kubernetes are not installed)
 	@$(DEPS) apt python3-yaml iproute2 skopeo umoci procps
 deps-browser: deps-test  ## ... and what test-browser needs
-	@$(DEPS) apt chromium chromium-driver python3-selenium libnss3-tools fonts-dejavu-core nodejs
+	@$(DEPS) require node
+	@$(DEPS) apt chromium chromium-driver python3-selenium libnss3-tools fonts-dejavu-core
 deps-model:  ## ... and what model needs
 	@$(DEPS) apt gcc libc6-dev spin
 deps-arm64: deps-test  ## ... and what arm64 needs
 	@$(DEPS) apt g++-aarch64-linux-gnu qemu-user
 deps-guest: deps-test  ## ... and what test-guest needs
 	@$(DEPS) apt qemu-system-x86 kmod e2fsprogs xfsprogs
-deps-interop: deps-test  ## ... and what interop needs (Go itself is not installed)
+deps-interop: deps-test  ## ... and what interop needs (Python, Go, Node.js and Maven are not installed)
+	@$(DEPS) require python
 	@$(DEPS) apt python3-etcd3 python3-etcd3gw python3-prometheus-client sslscan debootstrap systemd-container iproute2 \
 	  python3-hpack procps
 deps-builds:  ## ... and what test-builds needs (micromamba is not installed)
@@ -74,6 +79,7 @@ uninstall:  ## remove what install and install-library put there
 	rm -rf $(SHARE)/etcd $(DOCDIR) $(INCLUDEDIR)
 	rm -f $(LIBDIR)/libetcd.a $(LIBDIR)/pkgconfig/etcd.pc
 deb: deps  ## install dependencies, build, and make a Debian package of the programs: build/etcd_VERSION-RELEASE_ARCH.deb
+	@$(DEPS) from-debian
 	@$(DEPS) apt $(DEB_TOOLS)
 	@$(MAKE) --no-print-directory deb-package
 deb-package: all

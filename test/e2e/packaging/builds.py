@@ -131,6 +131,7 @@ class Builds(unittest.TestCase):
         shutil.copy(shutil.which("micromamba"), self.root / "usr/local/bin")
         shutil.copy(ssl.get_default_verify_paths().cafile, self.root / "etc/ssl/certs/ca-certificates.crt")  # for a proxy
         self.shell(create)
+        self.assertIn("gcc:16 make deb dist", self.shell(run.replace(RUN, "make deb"), code=2))
         self.check_member(run)
         self.check_tests(run.replace(RUN, TEST))
 

@@ -13,6 +13,8 @@ import harness
 TABLE = """tool  g++     12    g++            c++
 link  first   1.10  libfirst-dev   first
 link  second  2.3   libsecond-dev  second  second.h SECOND_VERSION
+libc  glibc   2.17  libc6-dev      glibc   features.h __GLIBC__ * 100 + __GLIBC_MINOR__
+ci-tool  node  26  -  node
 """
 PROGRAMS = "as cat cp cut dirname env grep id ld mktemp rm sed sort xargs pkgconf pkg-config".split()
 PC = "Name: first\nDescription:\nVersion: {}\nCflags: -DFIRST\nLibs: -lfirst1\n"
@@ -101,6 +103,32 @@ class Deps(unittest.TestCase):
         for compiler in COMPILER, "g++":  # The second one is not installed yet.
             self.assertIn("needs glibc", self.deps("install", "build", code=1, CXX=compiler))
         self.assertEqual(self.apt_calls(), [])
+
+    def test_missing_headers_of_glibc_are_installed(self):
+        self.write({"first.pc": PC.format("2"), "getconf": "#!/bin/sh\n", "sudo": '#!/bin/sh\nexec "$@"\n',
+                    "apt-cache": "#!/bin/sh\nprintf 'libc6-dev:\\n  Candidate: 2.36-9\\n'\n",
+                    "apt-get": '#!/bin/sh\nshift 2; echo "$@" >> calls; cp package features.h\n',
+                    "package": "#define __GLIBC__ 2\n#define __GLIBC_MINOR__ 36\n"})
+        self.assertRegex(self.deps("check", code=1, CXXFLAGS="-nostdinc -I."), "glibc +2.17 or later +not found")
+        self.deps("install", "build", CXXFLAGS="-nostdinc -I.")
+        self.assertEqual(self.apt_calls(), ["install -y --no-install-recommends libc6-dev"])
+
+    def test_a_tool_that_debian_lacks_is_required_and_never_installed(self):
+        self.offer("2.0")
+        self.write({"node": "#!/bin/sh\necho v18.20.4\n"})
+        self.assertRegex(self.deps("require", "node", code=1), "node +26 or later +found 18.20.4")
+        self.write({"node": "#!/bin/sh\necho v26.1.0\n"})
+        self.assertEqual((self.deps("require", "node"), self.apt_calls()), ("", []))
+
+    def test_packing_stops_at_once_with_a_library_that_is_not_debians(self):
+        self.write({"zlib.pc": PC.format("1.3")})
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
+        for target in "deb", "dist", "release":
+            # MAKE=false: without the check, no build begins.
+            done = subprocess.run(["make", "-o", "deps", "MAKE=false", f"PKG_CONFIG_PATH={self.folder}", target],
+                                  cwd=harness.TOP, env=environment, capture_output=True, text=True)
+            self.assertRegex(done.stderr, r"(?s)not Debian's.*gcc:16 make deb dist")
+            self.assertIn(str(self.folder), done.stderr)
 
     def test_nghttp2_must_have_the_limit_on_resets(self):
         self.write({"first.pc": PC.format("2"), "nghttp2/nghttp2.h": ""})
