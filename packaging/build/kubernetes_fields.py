@@ -3,7 +3,7 @@
 
 usage: packaging/build/kubernetes_fields.py VERSION > src/web/page/kubernetes_fields.js
 
-VERSION is that of the Go module k8s.io/api, such as v0.34.3 for Kubernetes 1.34.3. It needs Go, which downloads the module.
+VERSION is that of the Go module k8s.io/api, such as v0.38.0 for Kubernetes 1.38.0. It needs Go, which downloads the module.
 """
 
 import json
@@ -20,7 +20,8 @@ HEAD = """\
 /** @type {{Record<string, Record<string, string>>}} */
 export const kFields = {{"""
 # An API that has just become stable is stored in its beta version for one more release.
-STORED_BETAS = ("resource/v1beta2", "storage/v1beta1")
+STORED_BETAS = ("admissionregistration/v1beta1", "certificates/v1beta1", "resource/v1beta2", "storage/v1beta1",
+                "storagemigration/v1beta1")
 FIELD = re.compile(r"^  (optional |repeated |map<string, )([\w.]+)>? (\w+) = (\d+);", re.M)
 # The types that kubernetes.js reads by itself.
 BUILT_IN = {"string": "", "bytes": "", "bool": "bool", "int32": "int", "int64": "int", "Time": "time", "MicroTime": "microtime",

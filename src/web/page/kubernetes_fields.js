@@ -1,18 +1,26 @@
-// The fields of the objects that Kubernetes stores, by API version and message, as of k8s.io/api v0.34.3.
+// The fields of the objects that Kubernetes stores, by API version and message, as of k8s.io/api v0.38.0.
 // packaging/build/kubernetes_fields.py writes this file, and kubernetes.js explains its notation.
 
 /** @type {Record<string, Record<string, string>>} */
 export const kFields = {
   'admissionregistration.k8s.io/v1': {
+    ApplyConfiguration: `1:expression?`,
     AuditAnnotation: `1:key 2:valueExpression`,
     ExpressionWarning: `2:fieldRef 3:warning`,
+    JSONPatch: `1:expression?`,
     MatchCondition: `1:name 2:expression`,
     MatchResources: `1:namespaceSelector:meta.LabelSelector 2:objectSelector:meta.LabelSelector
       3:resourceRules[]:NamedRuleWithOperations 4:excludeResourceRules[]:NamedRuleWithOperations 7:matchPolicy`,
+    MutatingAdmissionPolicy: `1:metadata:meta.ObjectMeta 2:spec:MutatingAdmissionPolicySpec`,
+    MutatingAdmissionPolicyBinding: `1:metadata:meta.ObjectMeta 2:spec:MutatingAdmissionPolicyBindingSpec`,
+    MutatingAdmissionPolicyBindingSpec: `1:policyName? 2:paramRef:ParamRef 3:matchResources:MatchResources`,
+    MutatingAdmissionPolicySpec: `1:paramKind:ParamKind 2:matchConstraints:MatchResources 3:variables[]:Variable
+      4:mutations[]:Mutation 5:failurePolicy 6:matchConditions[]:MatchCondition 7:reinvocationPolicy?`,
     MutatingWebhook: `1:name 2:clientConfig:WebhookClientConfig 3:rules[]:RuleWithOperations 4:failurePolicy
       5:namespaceSelector:meta.LabelSelector 6:sideEffects 7:timeoutSeconds:int 8:admissionReviewVersions[] 9:matchPolicy
       10:reinvocationPolicy 11:objectSelector:meta.LabelSelector 12:matchConditions[]:MatchCondition`,
     MutatingWebhookConfiguration: `1:metadata:meta.ObjectMeta 2:webhooks[]:MutatingWebhook`,
+    Mutation: `2:patchType 3:applyConfiguration:ApplyConfiguration 4:jsonPatch:JSONPatch`,
     NamedRuleWithOperations: `1:resourceNames[] 2::RuleWithOperations`,
     ParamKind: `1:apiVersion? 2:kind?`,
     ParamRef: `1:name? 2:namespace? 3:selector:meta.LabelSelector 4:parameterNotFoundAction`,
@@ -36,6 +44,45 @@ export const kFields = {
     Variable: `1:name 2:expression`,
     WebhookClientConfig: `1:service:ServiceReference 2:caBundle? 3:url`,
   },
+  'admissionregistration.k8s.io/v1beta1': {
+    ApplyConfiguration: `1:expression?`,
+    AuditAnnotation: `1:key 2:valueExpression`,
+    ExpressionWarning: `2:fieldRef 3:warning`,
+    JSONPatch: `1:expression?`,
+    MatchCondition: `1:name 2:expression`,
+    MatchResources: `1:namespaceSelector:meta.LabelSelector 2:objectSelector:meta.LabelSelector
+      3:resourceRules[]:NamedRuleWithOperations 4:excludeResourceRules[]:NamedRuleWithOperations 7:matchPolicy`,
+    MutatingAdmissionPolicy: `1:metadata:meta.ObjectMeta 2:spec:MutatingAdmissionPolicySpec`,
+    MutatingAdmissionPolicyBinding: `1:metadata:meta.ObjectMeta 2:spec:MutatingAdmissionPolicyBindingSpec`,
+    MutatingAdmissionPolicyBindingSpec: `1:policyName? 2:paramRef:ParamRef 3:matchResources:MatchResources`,
+    MutatingAdmissionPolicySpec: `1:paramKind:ParamKind 2:matchConstraints:MatchResources 3:variables[]:Variable
+      4:mutations[]:Mutation 5:failurePolicy 6:matchConditions[]:MatchCondition 7:reinvocationPolicy?`,
+    MutatingWebhook: `1:name 2:clientConfig:WebhookClientConfig 3:rules[]:admissionregistration.k8s.io/v1.RuleWithOperations
+      4:failurePolicy 5:namespaceSelector:meta.LabelSelector 6:sideEffects 7:timeoutSeconds:int 8:admissionReviewVersions[]
+      9:matchPolicy 10:reinvocationPolicy 11:objectSelector:meta.LabelSelector 12:matchConditions[]:MatchCondition`,
+    MutatingWebhookConfiguration: `1:metadata:meta.ObjectMeta 2:webhooks[]:MutatingWebhook`,
+    Mutation: `2:patchType 3:applyConfiguration:ApplyConfiguration 4:jsonPatch:JSONPatch`,
+    NamedRuleWithOperations: `1:resourceNames[] 2::admissionregistration.k8s.io/v1.RuleWithOperations`,
+    ParamKind: `1:apiVersion? 2:kind?`,
+    ParamRef: `1:name? 2:namespace? 3:selector:meta.LabelSelector 4:parameterNotFoundAction`,
+    ServiceReference: `1:namespace 2:name 3:path 4:port:int`,
+    TypeChecking: `1:expressionWarnings[]:ExpressionWarning`,
+    ValidatingAdmissionPolicy: `1:metadata:meta.ObjectMeta 2:spec:ValidatingAdmissionPolicySpec
+      3:status:ValidatingAdmissionPolicyStatus`,
+    ValidatingAdmissionPolicyBinding: `1:metadata:meta.ObjectMeta 2:spec:ValidatingAdmissionPolicyBindingSpec`,
+    ValidatingAdmissionPolicyBindingSpec: `1:policyName? 2:paramRef:ParamRef 3:matchResources:MatchResources
+      4:validationActions[]`,
+    ValidatingAdmissionPolicySpec: `1:paramKind:ParamKind 2:matchConstraints:MatchResources 3:validations[]:Validation
+      4:failurePolicy 5:auditAnnotations[]:AuditAnnotation 6:matchConditions[]:MatchCondition 7:variables[]:Variable`,
+    ValidatingAdmissionPolicyStatus: `1:observedGeneration?:int 2:typeChecking:TypeChecking 3:conditions[]:meta.Condition`,
+    ValidatingWebhook: `1:name 2:clientConfig:WebhookClientConfig 3:rules[]:admissionregistration.k8s.io/v1.RuleWithOperations
+      4:failurePolicy 5:namespaceSelector:meta.LabelSelector 6:sideEffects 7:timeoutSeconds:int 8:admissionReviewVersions[]
+      9:matchPolicy 10:objectSelector:meta.LabelSelector 11:matchConditions[]:MatchCondition`,
+    ValidatingWebhookConfiguration: `1:metadata:meta.ObjectMeta 2:webhooks[]:ValidatingWebhook`,
+    Validation: `1:expression 2:message? 3:reason 4:messageExpression?`,
+    Variable: `1:name 2:expression`,
+    WebhookClientConfig: `1:service:ServiceReference 2:caBundle? 3:url`,
+  },
   'apidiscovery.k8s.io/v2': {
     APIGroupDiscovery: `1:metadata:meta.ObjectMeta 2:versions[]:APIVersionDiscovery`,
     APIResourceDiscovery: `1:resource 2:responseKind:meta.GroupVersionKind 3:scope 4:singularResource 5:verbs[] 6:shortNames[]
@@ -45,7 +92,7 @@ export const kFields = {
     APIVersionDiscovery: `1:version 2:resources[]:APIResourceDiscovery 3:freshness?`,
   },
   'apps/v1': {
-    ControllerRevision: `1:metadata:meta.ObjectMeta 2:data?:wrapped 3:revision:int`,
+    ControllerRevision: `1:metadata:meta.ObjectMeta 2:data:wrapped 3:revision:int`,
     DaemonSet: `1:metadata:meta.ObjectMeta 2:spec:DaemonSetSpec 3:status:DaemonSetStatus`,
     DaemonSetCondition: `1:type 2:status 3:lastTransitionTime?:time 4:reason? 5:message?`,
     DaemonSetSpec: `1:selector:meta.LabelSelector 2:template:v1.PodTemplateSpec 3:updateStrategy:DaemonSetUpdateStrategy
@@ -56,8 +103,13 @@ export const kFields = {
     DaemonSetUpdateStrategy: `1:type? 2:rollingUpdate:RollingUpdateDaemonSet`,
     Deployment: `1:metadata:meta.ObjectMeta 2:spec:DeploymentSpec 3:status:DeploymentStatus`,
     DeploymentCondition: `1:type 2:status 4:reason? 5:message? 6:lastUpdateTime?:time 7:lastTransitionTime?:time`,
+    DeploymentSchedulingConfiguration: `1:schedulingPolicy:scheduling.k8s.io/v1.WorkloadPodGroupSchedulingPolicy
+      2:schedulingConstraints:scheduling.k8s.io/v1.WorkloadPodGroupSchedulingConstraints
+      3:disruptionMode:scheduling.k8s.io/v1.WorkloadPodGroupDisruptionMode
+      4:resourceClaims[]:scheduling.k8s.io/v1.WorkloadPodGroupResourceClaim`,
     DeploymentSpec: `1:replicas:int 2:selector:meta.LabelSelector 3:template:v1.PodTemplateSpec 4:strategy:DeploymentStrategy
-      5:minReadySeconds?:int 6:revisionHistoryLimit:int 7:paused?:bool 9:progressDeadlineSeconds:int`,
+      5:minReadySeconds?:int 6:revisionHistoryLimit:int 7:paused?:bool 9:progressDeadlineSeconds:int
+      10:scheduling:DeploymentSchedulingConfiguration`,
     DeploymentStatus: `1:observedGeneration?:int 2:replicas?:int 3:updatedReplicas?:int 4:availableReplicas?:int
       5:unavailableReplicas?:int 6:conditions[]:DeploymentCondition 7:readyReplicas?:int 8:collisionCount:int
       9:terminatingReplicas:int`,
@@ -103,7 +155,8 @@ export const kFields = {
     HorizontalPodAutoscaler: `1:metadata:meta.ObjectMeta 2:spec:HorizontalPodAutoscalerSpec
       3:status:HorizontalPodAutoscalerStatus`,
     HorizontalPodAutoscalerBehavior: `1:scaleUp:HPAScalingRules 2:scaleDown:HPAScalingRules`,
-    HorizontalPodAutoscalerCondition: `1:type 2:status 3:lastTransitionTime?:time 4:reason? 5:message?`,
+    HorizontalPodAutoscalerCondition: `1:type 2:status 3:lastTransitionTime?:time 4:reason? 5:message?
+      6:observedGeneration:int`,
     HorizontalPodAutoscalerSpec: `1:scaleTargetRef:CrossVersionObjectReference 2:minReplicas:int 3:maxReplicas:int
       4:metrics[]:MetricSpec 5:behavior:HorizontalPodAutoscalerBehavior`,
     HorizontalPodAutoscalerStatus: `1:observedGeneration:int 2:lastScaleTime:time 3:currentReplicas?:int 4:desiredReplicas:int
@@ -129,10 +182,14 @@ export const kFields = {
     CronJobStatus: `1:active[]:v1.ObjectReference 4:lastScheduleTime:time 5:lastSuccessfulTime:time`,
     Job: `1:metadata:meta.ObjectMeta 2:spec:JobSpec 3:status:JobStatus`,
     JobCondition: `1:type 2:status 3:lastProbeTime?:time 4:lastTransitionTime?:time 5:reason? 6:message?`,
+    JobSchedulingConfiguration: `1:schedulingPolicy:scheduling.k8s.io/v1.WorkloadPodGroupSchedulingPolicy
+      2:schedulingConstraints:scheduling.k8s.io/v1.WorkloadPodGroupSchedulingConstraints
+      3:disruptionMode:scheduling.k8s.io/v1.WorkloadPodGroupDisruptionMode
+      4:resourceClaims[]:scheduling.k8s.io/v1.WorkloadPodGroupResourceClaim`,
     JobSpec: `1:parallelism:int 2:completions:int 3:activeDeadlineSeconds:int 4:selector:meta.LabelSelector
       5:manualSelector:bool 6:template:v1.PodTemplateSpec 7:backoffLimit:int 8:ttlSecondsAfterFinished:int 9:completionMode
       10:suspend:bool 11:podFailurePolicy:PodFailurePolicy 12:backoffLimitPerIndex:int 13:maxFailedIndexes:int
-      14:podReplacementPolicy 15:managedBy 16:successPolicy:SuccessPolicy`,
+      14:podReplacementPolicy 15:managedBy 16:successPolicy:SuccessPolicy 17:scheduling:JobSchedulingConfiguration`,
     JobStatus: `1:conditions[]:JobCondition 2:startTime:time 3:completionTime:time 4:active?:int 5:succeeded?:int 6:failed?:int
       7:completedIndexes? 8:uncountedTerminatedPods:UncountedTerminatedPods 9:ready:int 10:failedIndexes 11:terminating:int`,
     JobTemplateSpec: `1:metadata:meta.ObjectMeta 2:spec:JobSpec`,
@@ -140,7 +197,7 @@ export const kFields = {
     PodFailurePolicyOnExitCodesRequirement: `1:containerName 2:operator 3:values[]:int`,
     PodFailurePolicyOnPodConditionsPattern: `1:type 2:status`,
     PodFailurePolicyRule: `1:action 2:onExitCodes:PodFailurePolicyOnExitCodesRequirement
-      3:onPodConditions[]:PodFailurePolicyOnPodConditionsPattern`,
+      3:onPodConditions[]:PodFailurePolicyOnPodConditionsPattern 4:name`,
     SuccessPolicy: `1:rules[]:SuccessPolicyRule`,
     SuccessPolicyRule: `1:succeededIndexes 2:succeededCount:int`,
     UncountedTerminatedPods: `1:succeeded[] 2:failed[]`,
@@ -153,6 +210,29 @@ export const kFields = {
     CertificateSigningRequestSpec: `1:request 2:username? 3:uid? 4:groups[] 5:usages[] 6:extra{}:strings 7:signerName
       8:expirationSeconds:int`,
     CertificateSigningRequestStatus: `1:conditions[]:CertificateSigningRequestCondition 2:certificate?`,
+    ClusterTrustBundle: `1:metadata:meta.ObjectMeta 2:spec:ClusterTrustBundleSpec`,
+    ClusterTrustBundleSpec: `1:signerName? 2:trustBundle`,
+    PodCertificateRequest: `1:metadata:meta.ObjectMeta 2:spec:PodCertificateRequestSpec 3:status:PodCertificateRequestStatus`,
+    PodCertificateRequestSpec: `1:signerName 2:podName 3:podUID 4:serviceAccountName 5:serviceAccountUID 6:nodeName 7:nodeUID
+      8:maxExpirationSeconds:int 11:unverifiedUserAnnotations{} 12:stubPKCS10Request`,
+    PodCertificateRequestStatus: `1:conditions[]:meta.Condition 2:certificateChain? 4:notBefore:time 5:beginRefreshAt:time
+      6:notAfter:time`,
+  },
+  'certificates.k8s.io/v1beta1': {
+    CertificateSigningRequest: `1:metadata:meta.ObjectMeta 2:spec:CertificateSigningRequestSpec
+      3:status:CertificateSigningRequestStatus`,
+    CertificateSigningRequestCondition: `1:type 2:reason? 3:message? 4:lastUpdateTime?:time 5:lastTransitionTime?:time
+      6:status`,
+    CertificateSigningRequestSpec: `1:request 2:username? 3:uid? 4:groups[] 5:usages[] 6:extra{}:strings 7:signerName
+      8:expirationSeconds:int`,
+    CertificateSigningRequestStatus: `1:conditions[]:CertificateSigningRequestCondition 2:certificate?`,
+    ClusterTrustBundle: `1:metadata:meta.ObjectMeta 2:spec:ClusterTrustBundleSpec`,
+    ClusterTrustBundleSpec: `1:signerName? 2:trustBundle`,
+    PodCertificateRequest: `1:metadata:meta.ObjectMeta 2:spec:PodCertificateRequestSpec 3:status:PodCertificateRequestStatus`,
+    PodCertificateRequestSpec: `1:signerName 2:podName 3:podUID 4:serviceAccountName 5:serviceAccountUID 6:nodeName 7:nodeUID
+      8:maxExpirationSeconds:int 9:pkixPublicKey 10:proofOfPossession 11:unverifiedUserAnnotations{} 12:stubPKCS10Request`,
+    PodCertificateRequestStatus: `1:conditions[]:meta.Condition 2:certificateChain? 4:notBefore:time 5:beginRefreshAt:time
+      6:notAfter:time`,
   },
   'coordination.k8s.io/v1': {
     Lease: `1:metadata:meta.ObjectMeta 2:spec:LeaseSpec`,
@@ -206,6 +286,7 @@ export const kFields = {
   },
   'meta': {
     Condition: `1:type 2:status 3:observedGeneration?:int 4:lastTransitionTime:time 5:reason 6:message`,
+    GroupResource: `1:group 2:resource`,
     GroupVersionKind: `1:group 2:version 3:kind`,
     LabelSelector: `1:matchLabels{} 2:matchExpressions[]:LabelSelectorRequirement`,
     LabelSelectorRequirement: `1:key 2:operator 3:values[]`,
@@ -278,34 +359,48 @@ export const kFields = {
     CapacityRequestPolicy: `1:default:wrapped 3:validValues[]:wrapped 4:validRange:CapacityRequestPolicyRange`,
     CapacityRequestPolicyRange: `1:min:wrapped 2:max:wrapped 3:step:wrapped`,
     CapacityRequirements: `1:requests{}:wrapped`,
-    Counter: `1:value:wrapped`,
+    Counter: `1:value:wrapped 2:consumptionPolicy:CapacityRequestPolicy`,
+    CounterRequirement: `1:value:wrapped 2:valueFrom:CounterValueFrom`,
     CounterSet: `1:name 2:counters{}:Counter`,
+    CounterSetConsumption: `1:counterSet 2:counters{}:wrapped`,
+    CounterValueFrom: `1:capacityName`,
     Device: `1:name 2:attributes{}:DeviceAttribute 3:capacity{}:DeviceCapacity 4:consumesCounters[]:DeviceCounterConsumption
       5:nodeName 6:nodeSelector:v1.NodeSelector 7:allNodes:bool 8:taints[]:DeviceTaint 9:bindsToNode:bool 10:bindingConditions[]
-      11:bindingFailureConditions[] 12:allowMultipleAllocations:bool`,
+      11:bindingFailureConditions[] 12:allowMultipleAllocations:bool 14:nodeAllocatableResources{}:NodeAllocatableResource`,
     DeviceAllocationConfiguration: `1:source 2:requests[] 3::DeviceConfiguration`,
     DeviceAllocationResult: `1:results[]:DeviceRequestAllocationResult 2:config[]:DeviceAllocationConfiguration`,
-    DeviceAttribute: `2:int:int 3:bool:bool 4:string 5:version`,
+    DeviceAttribute: `2:int:int 3:bool:bool 4:string 5:version 6:ints[]:int 7:bools[]:bool 8:strings[] 9:versions[]`,
     DeviceCapacity: `1:value:wrapped 2:requestPolicy:CapacityRequestPolicy`,
     DeviceClaim: `1:requests[]:DeviceRequest 2:constraints[]:DeviceConstraint 3:config[]:DeviceClaimConfiguration`,
     DeviceClaimConfiguration: `1:requests[] 2::DeviceConfiguration`,
     DeviceClass: `1:metadata:meta.ObjectMeta 2:spec:DeviceClassSpec`,
     DeviceClassConfiguration: `1::DeviceConfiguration`,
-    DeviceClassSpec: `1:selectors[]:DeviceSelector 2:config[]:DeviceClassConfiguration 4:extendedResourceName`,
+    DeviceClassSpec: `1:selectors[]:DeviceSelector 2:config[]:DeviceClassConfiguration 4:extendedResourceName
+      5:extendedResourceRequest:ExtendedResourceRequest`,
     DeviceConfiguration: `1:opaque:OpaqueDeviceConfiguration`,
     DeviceConstraint: `1:requests[] 2:matchAttribute 3:distinctAttribute`,
-    DeviceCounterConsumption: `1:counterSet 2:counters{}:Counter`,
+    DeviceCounterConsumption: `1:counterSet 2:counters{}:CounterRequirement 3:compatibilityGroups[]`,
+    DeviceDerivedAttribute: `1:name 2:expression`,
     DeviceRequest: `1:name 2:exactly:ExactDeviceRequest 3:firstAvailable[]:DeviceSubRequest`,
     DeviceRequestAllocationResult: `1:request 2:driver 3:pool 4:device 5:adminAccess:bool 6:tolerations[]:DeviceToleration
-      7:bindingConditions[] 8:bindingFailureConditions[] 9:shareID 10:consumedCapacity{}:wrapped`,
+      7:bindingConditions[] 8:bindingFailureConditions[] 9:shareID 10:consumedCapacity{}:wrapped 11:skipNodeOperations[]
+      12:consumedCounters[]:CounterSetConsumption`,
     DeviceSelector: `1:cel:CELDeviceSelector`,
     DeviceSubRequest: `1:name 2:deviceClassName 3:selectors[]:DeviceSelector 4:allocationMode? 5:count?:int
-      6:tolerations[]:DeviceToleration 7:capacity:CapacityRequirements`,
+      6:tolerations[]:DeviceToleration 7:capacity:CapacityRequirements 8:derivedAttributes[]:DeviceDerivedAttribute`,
     DeviceTaint: `1:key 2:value? 3:effect 4:timeAdded:time`,
+    DeviceTaintRule: `1:metadata:meta.ObjectMeta 2:spec:DeviceTaintRuleSpec 3:status:DeviceTaintRuleStatus`,
+    DeviceTaintRuleSpec: `1:deviceSelector:DeviceTaintSelector 2:taint:DeviceTaint`,
+    DeviceTaintRuleStatus: `1:conditions[]:meta.Condition`,
+    DeviceTaintSelector: `2:driver 3:pool 4:device 6:all:bool`,
     DeviceToleration: `1:key? 2:operator? 3:value? 4:effect? 5:tolerationSeconds:int`,
     ExactDeviceRequest: `1:deviceClassName 2:selectors[]:DeviceSelector 3:allocationMode? 4:count?:int 5:adminAccess:bool
-      6:tolerations[]:DeviceToleration 7:capacity:CapacityRequirements`,
+      6:tolerations[]:DeviceToleration 7:capacity:CapacityRequirements 8:derivedAttributes[]:DeviceDerivedAttribute`,
+    ExtendedResourceRequest: `1:capacity:CapacityRequirements`,
     NetworkDeviceData: `1:interfaceName? 2:ips[] 3:hardwareAddress?`,
+    NodeAllocatableMapping: `1:capacityKey 2:capacityMultiplier:wrapped 3:deviceMultiplier:wrapped`,
+    NodeAllocatableOverhead: `1:perPod:wrapped 2:perContainer:wrapped`,
+    NodeAllocatableResource: `3:mapping:NodeAllocatableMapping 4:overhead:NodeAllocatableOverhead`,
     OpaqueDeviceConfiguration: `1:driver 2:parameters:wrapped`,
     ResourceClaim: `1:metadata:meta.ObjectMeta 2:spec:ResourceClaimSpec 3:status:ResourceClaimStatus`,
     ResourceClaimConsumerReference: `1:apiGroup? 3:resource 4:name 5:uid`,
@@ -317,7 +412,8 @@ export const kFields = {
     ResourcePool: `1:name 2:generation:int 3:resourceSliceCount:int`,
     ResourceSlice: `1:metadata:meta.ObjectMeta 2:spec:ResourceSliceSpec`,
     ResourceSliceSpec: `1:driver 2:pool:ResourcePool 3:nodeName 4:nodeSelector:v1.NodeSelector 5:allNodes:bool
-      6:devices[]:Device 7:perDeviceNodeSelection:bool 8:sharedCounters[]:CounterSet`,
+      6:devices[]:Device 7:perDeviceNodeSelection:bool 8:sharedCounters[]:CounterSet 9:partitionTypeAttribute
+      10:skipNodeOperations[]`,
   },
   'resource.k8s.io/v1beta2': {
     AllocatedDeviceStatus: `1:driver 2:pool 3:device 4:conditions[]:meta.Condition 5:data:wrapped
@@ -327,34 +423,48 @@ export const kFields = {
     CapacityRequestPolicy: `1:default:wrapped 3:validValues[]:wrapped 4:validRange:CapacityRequestPolicyRange`,
     CapacityRequestPolicyRange: `1:min:wrapped 2:max:wrapped 3:step:wrapped`,
     CapacityRequirements: `1:requests{}:wrapped`,
-    Counter: `1:value:wrapped`,
+    Counter: `1:value:wrapped 2:consumptionPolicy:CapacityRequestPolicy`,
+    CounterRequirement: `1:value:wrapped 2:valueFrom:CounterValueFrom`,
     CounterSet: `1:name 2:counters{}:Counter`,
+    CounterSetConsumption: `1:counterSet 2:counters{}:wrapped`,
+    CounterValueFrom: `1:capacityName`,
     Device: `1:name 2:attributes{}:DeviceAttribute 3:capacity{}:DeviceCapacity 4:consumesCounters[]:DeviceCounterConsumption
       5:nodeName 6:nodeSelector:v1.NodeSelector 7:allNodes:bool 8:taints[]:DeviceTaint 9:bindsToNode:bool 10:bindingConditions[]
-      11:bindingFailureConditions[] 12:allowMultipleAllocations:bool`,
+      11:bindingFailureConditions[] 12:allowMultipleAllocations:bool 14:nodeAllocatableResources{}:NodeAllocatableResource`,
     DeviceAllocationConfiguration: `1:source 2:requests[] 3::DeviceConfiguration`,
     DeviceAllocationResult: `1:results[]:DeviceRequestAllocationResult 2:config[]:DeviceAllocationConfiguration`,
-    DeviceAttribute: `2:int:int 3:bool:bool 4:string 5:version`,
+    DeviceAttribute: `2:int:int 3:bool:bool 4:string 5:version 6:ints[]:int 7:bools[]:bool 8:strings[] 9:versions[]`,
     DeviceCapacity: `1:value:wrapped 2:requestPolicy:CapacityRequestPolicy`,
     DeviceClaim: `1:requests[]:DeviceRequest 2:constraints[]:DeviceConstraint 3:config[]:DeviceClaimConfiguration`,
     DeviceClaimConfiguration: `1:requests[] 2::DeviceConfiguration`,
     DeviceClass: `1:metadata:meta.ObjectMeta 2:spec:DeviceClassSpec`,
     DeviceClassConfiguration: `1::DeviceConfiguration`,
-    DeviceClassSpec: `1:selectors[]:DeviceSelector 2:config[]:DeviceClassConfiguration 4:extendedResourceName`,
+    DeviceClassSpec: `1:selectors[]:DeviceSelector 2:config[]:DeviceClassConfiguration 4:extendedResourceName
+      5:extendedResourceRequest:ExtendedResourceRequest`,
     DeviceConfiguration: `1:opaque:OpaqueDeviceConfiguration`,
     DeviceConstraint: `1:requests[] 2:matchAttribute 3:distinctAttribute`,
-    DeviceCounterConsumption: `1:counterSet 2:counters{}:Counter`,
+    DeviceCounterConsumption: `1:counterSet 2:counters{}:CounterRequirement 3:compatibilityGroups[]`,
+    DeviceDerivedAttribute: `1:name 2:expression`,
     DeviceRequest: `1:name 2:exactly:ExactDeviceRequest 3:firstAvailable[]:DeviceSubRequest`,
     DeviceRequestAllocationResult: `1:request 2:driver 3:pool 4:device 5:adminAccess:bool 6:tolerations[]:DeviceToleration
-      7:bindingConditions[] 8:bindingFailureConditions[] 9:shareID 10:consumedCapacity{}:wrapped`,
+      7:bindingConditions[] 8:bindingFailureConditions[] 9:shareID 10:consumedCapacity{}:wrapped 11:skipNodeOperations[]
+      12:consumedCounters[]:CounterSetConsumption`,
     DeviceSelector: `1:cel:CELDeviceSelector`,
     DeviceSubRequest: `1:name 2:deviceClassName 3:selectors[]:DeviceSelector 4:allocationMode? 5:count?:int
-      6:tolerations[]:DeviceToleration 7:capacity:CapacityRequirements`,
+      6:tolerations[]:DeviceToleration 7:capacity:CapacityRequirements 8:derivedAttributes[]:DeviceDerivedAttribute`,
     DeviceTaint: `1:key 2:value? 3:effect 4:timeAdded:time`,
+    DeviceTaintRule: `1:metadata:meta.ObjectMeta 2:spec:DeviceTaintRuleSpec 3:status:DeviceTaintRuleStatus`,
+    DeviceTaintRuleSpec: `1:deviceSelector:DeviceTaintSelector 2:taint:DeviceTaint`,
+    DeviceTaintRuleStatus: `1:conditions[]:meta.Condition`,
+    DeviceTaintSelector: `2:driver 3:pool 4:device 6:all:bool`,
     DeviceToleration: `1:key? 2:operator? 3:value? 4:effect? 5:tolerationSeconds:int`,
     ExactDeviceRequest: `1:deviceClassName 2:selectors[]:DeviceSelector 3:allocationMode? 4:count?:int 5:adminAccess:bool
-      6:tolerations[]:DeviceToleration 7:capacity:CapacityRequirements`,
+      6:tolerations[]:DeviceToleration 7:capacity:CapacityRequirements 8:derivedAttributes[]:DeviceDerivedAttribute`,
+    ExtendedResourceRequest: `1:capacity:CapacityRequirements`,
     NetworkDeviceData: `1:interfaceName? 2:ips[] 3:hardwareAddress?`,
+    NodeAllocatableMapping: `1:capacityKey 2:capacityMultiplier:wrapped 3:deviceMultiplier:wrapped`,
+    NodeAllocatableOverhead: `1:perPod:wrapped 2:perContainer:wrapped`,
+    NodeAllocatableResource: `3:mapping:NodeAllocatableMapping 4:overhead:NodeAllocatableOverhead`,
     OpaqueDeviceConfiguration: `1:driver 2:parameters:wrapped`,
     ResourceClaim: `1:metadata:meta.ObjectMeta 2:spec:ResourceClaimSpec 3:status:ResourceClaimStatus`,
     ResourceClaimConsumerReference: `1:apiGroup? 3:resource 4:name 5:uid`,
@@ -366,22 +476,38 @@ export const kFields = {
     ResourcePool: `1:name 2:generation:int 3:resourceSliceCount:int`,
     ResourceSlice: `1:metadata:meta.ObjectMeta 2:spec:ResourceSliceSpec`,
     ResourceSliceSpec: `1:driver 2:pool:ResourcePool 3:nodeName 4:nodeSelector:v1.NodeSelector 5:allNodes:bool
-      6:devices[]:Device 7:perDeviceNodeSelection:bool 8:sharedCounters[]:CounterSet`,
+      6:devices[]:Device 7:perDeviceNodeSelection:bool 8:sharedCounters[]:CounterSet 9:partitionTypeAttribute
+      10:skipNodeOperations[]`,
   },
   'scheduling.k8s.io/v1': {
     PriorityClass: `1:metadata:meta.ObjectMeta 2:value:int 3:globalDefault?:bool 4:description? 5:preemptionPolicy`,
+    WorkloadPodGroupAllDisruptionMode: ``,
+    WorkloadPodGroupBasicSchedulingPolicy: ``,
+    WorkloadPodGroupDisruptionMode: `1:single:WorkloadPodGroupSingleDisruptionMode 2:all:WorkloadPodGroupAllDisruptionMode`,
+    WorkloadPodGroupGangSchedulingPolicy: `1:minCount:int`,
+    WorkloadPodGroupResourceClaim: `1:name 2:resourceClaimName 3:resourceClaimTemplateName`,
+    WorkloadPodGroupSchedulingConstraints: `1:topology[]:WorkloadTopologyConstraint`,
+    WorkloadPodGroupSchedulingPolicy: `1:basic:WorkloadPodGroupBasicSchedulingPolicy
+      2:gang:WorkloadPodGroupGangSchedulingPolicy`,
+    WorkloadPodGroupSingleDisruptionMode: ``,
+    WorkloadTopologyConstraint: `1:key`,
   },
   'storage.k8s.io/v1': {
     CSIDriver: `1:metadata:meta.ObjectMeta 2:spec:CSIDriverSpec`,
     CSIDriverSpec: `1:attachRequired:bool 2:podInfoOnMount:bool 3:volumeLifecycleModes[] 4:storageCapacity:bool 5:fsGroupPolicy
-      6:tokenRequests[]:TokenRequest 7:requiresRepublish:bool 8:seLinuxMount:bool 9:nodeAllocatableUpdatePeriodSeconds:int`,
-    CSINode: `1:metadata:meta.ObjectMeta 2:spec:CSINodeSpec`,
+      6:tokenRequests[]:TokenRequest 7:requiresRepublish:bool 8:seLinuxMount:bool 9:nodeAllocatableUpdatePeriodSeconds:int
+      10:serviceAccountTokenInSecrets:bool 11:preventPodSchedulingIfMissing:bool`,
+    CSINode: `1:metadata:meta.ObjectMeta 2:spec:CSINodeSpec 3:status:CSINodeStatus`,
     CSINodeDriver: `1:name 2:nodeID 3:topologyKeys[] 4:allocatable:VolumeNodeResources`,
-    CSINodeSpec: `1:drivers[]:CSINodeDriver`,
+    CSINodeDriverRegistration: `1:name 2:nodeID`,
+    CSINodeSpec: `1:drivers[]:CSINodeDriver 2:driverRegistrations[]:CSINodeDriverRegistration`,
+    CSINodeStatus: `1:storageHealth[]:StorageHealth`,
     CSIStorageCapacity: `1:metadata:meta.ObjectMeta 2:nodeTopology:meta.LabelSelector 3:storageClassName 4:capacity:wrapped
       5:maximumVolumeSize:wrapped`,
     StorageClass: `1:metadata:meta.ObjectMeta 2:provisioner 3:parameters{} 4:reclaimPolicy 5:mountOptions[]
       6:allowVolumeExpansion:bool 7:volumeBindingMode 8:allowedTopologies[]:v1.TopologySelectorTerm`,
+    StorageHealth: `1:name 2:healthConditions[]:StorageHealthCondition`,
+    StorageHealthCondition: `1:status 2:reason 3:message? 4:accessMode 5:volumeMode 6:lastTransitionTime?:time`,
     TokenRequest: `1:audience 2:expirationSeconds:int`,
     VolumeAttachment: `1:metadata:meta.ObjectMeta 2:spec:VolumeAttachmentSpec 3:status:VolumeAttachmentStatus`,
     VolumeAttachmentSource: `1:persistentVolumeName 2:inlineVolumeSpec:v1.PersistentVolumeSpec`,
@@ -394,14 +520,19 @@ export const kFields = {
   'storage.k8s.io/v1beta1': {
     CSIDriver: `1:metadata:meta.ObjectMeta 2:spec:CSIDriverSpec`,
     CSIDriverSpec: `1:attachRequired:bool 2:podInfoOnMount:bool 3:volumeLifecycleModes[] 4:storageCapacity:bool 5:fsGroupPolicy
-      6:tokenRequests[]:TokenRequest 7:requiresRepublish:bool 8:seLinuxMount:bool 9:nodeAllocatableUpdatePeriodSeconds:int`,
-    CSINode: `1:metadata:meta.ObjectMeta 2:spec:CSINodeSpec`,
+      6:tokenRequests[]:TokenRequest 7:requiresRepublish:bool 8:seLinuxMount:bool 9:nodeAllocatableUpdatePeriodSeconds:int
+      10:serviceAccountTokenInSecrets:bool 11:preventPodSchedulingIfMissing:bool`,
+    CSINode: `1:metadata:meta.ObjectMeta 2:spec:CSINodeSpec 3:status:CSINodeStatus`,
     CSINodeDriver: `1:name 2:nodeID 3:topologyKeys[] 4:allocatable:VolumeNodeResources`,
-    CSINodeSpec: `1:drivers[]:CSINodeDriver`,
+    CSINodeDriverRegistration: `1:name 2:nodeID`,
+    CSINodeSpec: `1:drivers[]:CSINodeDriver 2:driverRegistrations[]:CSINodeDriverRegistration`,
+    CSINodeStatus: `1:storageHealth[]:StorageHealth`,
     CSIStorageCapacity: `1:metadata:meta.ObjectMeta 2:nodeTopology:meta.LabelSelector 3:storageClassName 4:capacity:wrapped
       5:maximumVolumeSize:wrapped`,
     StorageClass: `1:metadata:meta.ObjectMeta 2:provisioner 3:parameters{} 4:reclaimPolicy 5:mountOptions[]
       6:allowVolumeExpansion:bool 7:volumeBindingMode 8:allowedTopologies[]:v1.TopologySelectorTerm`,
+    StorageHealth: `1:name 2:healthConditions[]:StorageHealthCondition`,
+    StorageHealthCondition: `1:status 2:reason 3:message? 4:accessMode 5:volumeMode 6:lastTransitionTime?:time`,
     TokenRequest: `1:audience 2:expirationSeconds:int`,
     VolumeAttachment: `1:metadata:meta.ObjectMeta 2:spec:VolumeAttachmentSpec 3:status:VolumeAttachmentStatus`,
     VolumeAttachmentSource: `1:persistentVolumeName 2:inlineVolumeSpec:v1.PersistentVolumeSpec`,
@@ -410,6 +541,18 @@ export const kFields = {
     VolumeAttributesClass: `1:metadata:meta.ObjectMeta 2:driverName 3:parameters{}`,
     VolumeError: `1:time?:time 2:message? 3:errorCode:int`,
     VolumeNodeResources: `1:count:int`,
+  },
+  'storagemigration.k8s.io/v1': {
+    StorageVersionMigration: `1:metadata:meta.ObjectMeta 2:spec:StorageVersionMigrationSpec
+      3:status:StorageVersionMigrationStatus`,
+    StorageVersionMigrationSpec: `1:resource:meta.GroupResource`,
+    StorageVersionMigrationStatus: `1:conditions[]:meta.Condition 2:resourceVersion?`,
+  },
+  'storagemigration.k8s.io/v1beta1': {
+    StorageVersionMigration: `1:metadata:meta.ObjectMeta 2:spec:StorageVersionMigrationSpec
+      3:status:StorageVersionMigrationStatus`,
+    StorageVersionMigrationSpec: `1:resource:meta.GroupResource`,
+    StorageVersionMigrationStatus: `1:conditions[]:meta.Condition 2:resourceVersion?`,
   },
   'v1': {
     AWSElasticBlockStoreVolumeSource: `1:volumeID 2:fsType? 3:partition?:int 4:readOnly?:bool`,
@@ -426,10 +569,11 @@ export const kFields = {
     Capabilities: `1:add[] 2:drop[]`,
     CephFSPersistentVolumeSource: `1:monitors[] 2:path? 3:user? 4:secretFile? 5:secretRef:SecretReference 6:readOnly?:bool`,
     CephFSVolumeSource: `1:monitors[] 2:path? 3:user? 4:secretFile? 5:secretRef:LocalObjectReference 6:readOnly?:bool`,
+    CgroupOptions: `1:mountMode`,
     CinderPersistentVolumeSource: `1:volumeID 2:fsType? 3:readOnly?:bool 4:secretRef:SecretReference`,
     CinderVolumeSource: `1:volumeID 2:fsType? 3:readOnly?:bool 4:secretRef:LocalObjectReference`,
     ClientIPConfig: `1:timeoutSeconds:int`,
-    ClusterTrustBundleProjection: `1:name 2:signerName 3:labelSelector:meta.LabelSelector 4:path 5:optional:bool`,
+    ClusterTrustBundleProjection: `1:name 2:signerName 3:labelSelector:meta.LabelSelector 4:path 5:optional:bool 6:user:int`,
     ComponentCondition: `1:type 2:status 3:message? 4:error?`,
     ComponentStatus: `1:metadata:meta.ObjectMeta 2:conditions[]:ComponentCondition`,
     ConfigMap: `1:metadata:meta.ObjectMeta 2:data{} 3:binaryData{} 4:immutable:bool`,
@@ -437,13 +581,13 @@ export const kFields = {
     ConfigMapKeySelector: `1::LocalObjectReference 2:key 3:optional:bool`,
     ConfigMapNodeConfigSource: `1:namespace 2:name 3:uid? 4:resourceVersion? 5:kubeletConfigKey`,
     ConfigMapProjection: `1::LocalObjectReference 2:items[]:KeyToPath 4:optional:bool`,
-    ConfigMapVolumeSource: `1::LocalObjectReference 2:items[]:KeyToPath 3:defaultMode:int 4:optional:bool`,
+    ConfigMapVolumeSource: `1::LocalObjectReference 2:items[]:KeyToPath 3:defaultMode:int 4:optional:bool 5:defaultUser:int`,
     Container: `1:name 2:image? 3:command[] 4:args[] 5:workingDir? 6:ports[]:ContainerPort 7:env[]:EnvVar
       8:resources:ResourceRequirements 9:volumeMounts[]:VolumeMount 10:livenessProbe:Probe 11:readinessProbe:Probe
       12:lifecycle:Lifecycle 13:terminationMessagePath? 14:imagePullPolicy? 15:securityContext:SecurityContext 16:stdin?:bool
       17:stdinOnce?:bool 18:tty?:bool 19:envFrom[]:EnvFromSource 20:terminationMessagePolicy? 21:volumeDevices[]:VolumeDevice
       22:startupProbe:Probe 23:resizePolicy[]:ContainerResizePolicy 24:restartPolicy
-      25:restartPolicyRules[]:ContainerRestartRule`,
+      25:restartPolicyRules[]:ContainerRestartRule 26:hostCgroupNamespace:bool`,
     ContainerExtendedResourceRequest: `1:containerName 2:resourceName 3:requestName`,
     ContainerImage: `1:names[] 2:sizeBytes?:int`,
     ContainerPort: `1:name? 2:hostPort?:int 3:containerPort:int 4:protocol? 5:hostIP?`,
@@ -461,9 +605,10 @@ export const kFields = {
     ContainerUser: `1:linux:LinuxContainerUser`,
     DaemonEndpoint: `1:Port:int`,
     DownwardAPIProjection: `1:items[]:DownwardAPIVolumeFile`,
-    DownwardAPIVolumeFile: `1:path 2:fieldRef:ObjectFieldSelector 3:resourceFieldRef:ResourceFieldSelector 4:mode:int`,
-    DownwardAPIVolumeSource: `1:items[]:DownwardAPIVolumeFile 2:defaultMode:int`,
-    EmptyDirVolumeSource: `1:medium? 2:sizeLimit:wrapped`,
+    DownwardAPIVolumeFile: `1:path 2:fieldRef:ObjectFieldSelector 3:resourceFieldRef:ResourceFieldSelector 4:mode:int
+      5:user:int`,
+    DownwardAPIVolumeSource: `1:items[]:DownwardAPIVolumeFile 2:defaultMode:int 3:defaultUser:int`,
+    EmptyDirVolumeSource: `1:medium? 2:sizeLimit:wrapped 3:mode:int`,
     EndpointAddress: `1:ip 2:targetRef:ObjectReference 3:hostname? 4:nodeName`,
     EndpointPort: `1:name? 2:port:int 3:protocol? 4:appProtocol`,
     EndpointSubset: `1:addresses[]:EndpointAddress 2:notReadyAddresses[]:EndpointAddress 3:ports[]:EndpointPort`,
@@ -478,25 +623,27 @@ export const kFields = {
       12:lifecycle:Lifecycle 13:terminationMessagePath? 14:imagePullPolicy? 15:securityContext:SecurityContext 16:stdin?:bool
       17:stdinOnce?:bool 18:tty?:bool 19:envFrom[]:EnvFromSource 20:terminationMessagePolicy? 21:volumeDevices[]:VolumeDevice
       22:startupProbe:Probe 23:resizePolicy[]:ContainerResizePolicy 24:restartPolicy
-      25:restartPolicyRules[]:ContainerRestartRule`,
+      25:restartPolicyRules[]:ContainerRestartRule 26:hostCgroupNamespace:bool`,
     EphemeralVolumeSource: `1:volumeClaimTemplate:PersistentVolumeClaimTemplate`,
     Event: `1:metadata:meta.ObjectMeta 2:involvedObject:ObjectReference 3:reason? 4:message? 5:source:EventSource
       6:firstTimestamp?:time 7:lastTimestamp?:time 8:count?:int 9:type? 10:eventTime?:microtime 11:series:EventSeries 12:action?
       13:related:ObjectReference 14:reportingComponent 15:reportingInstance`,
     EventSeries: `1:count?:int 2:lastObservedTime?:microtime`,
     EventSource: `1:component? 2:host?`,
+    EvictionResponder: `1:name 2:priority:int`,
     ExecAction: `1:command[]`,
+    ExtraNodeAllocatableResource: `1:containerName 2:requests{}:wrapped 3:limits{}:wrapped`,
     FCVolumeSource: `1:targetWWNs[] 2:lun:int 3:fsType? 4:readOnly?:bool 5:wwids[]`,
     FileKeySelector: `1:volumeName 2:path 3:key 4:optional:bool`,
     FlexPersistentVolumeSource: `1:driver 2:fsType? 3:secretRef:SecretReference 4:readOnly?:bool 5:options{}`,
     FlexVolumeSource: `1:driver 2:fsType? 3:secretRef:LocalObjectReference 4:readOnly?:bool 5:options{}`,
     FlockerVolumeSource: `1:datasetName? 2:datasetUUID?`,
     GCEPersistentDiskVolumeSource: `1:pdName 2:fsType? 3:partition?:int 4:readOnly?:bool`,
-    GRPCAction: `1:port:int 2:service`,
+    GRPCAction: `1:port:int 2:service 3:mode`,
     GitRepoVolumeSource: `1:repository 2:revision? 3:directory?`,
     GlusterfsPersistentVolumeSource: `1:endpoints 2:path 3:readOnly?:bool 4:endpointsNamespace`,
     GlusterfsVolumeSource: `1:endpoints 2:path 3:readOnly?:bool`,
-    HTTPGetAction: `1:path? 2:port:int_or_string 3:host? 4:scheme? 5:httpHeaders[]:HTTPHeader`,
+    HTTPGetAction: `1:path? 2:port:int_or_string 3:host? 4:scheme? 5:httpHeaders[]:HTTPHeader 6:protocol`,
     HTTPHeader: `1:name 2:value`,
     HostAlias: `1:ip 2:hostnames[]`,
     HostIP: `1:ip`,
@@ -506,7 +653,8 @@ export const kFields = {
     ISCSIVolumeSource: `1:targetPortal 2:iqn 3:lun:int 4:iscsiInterface? 5:fsType? 6:readOnly?:bool 7:portals[]
       8:chapAuthDiscovery?:bool 10:secretRef:LocalObjectReference 11:chapAuthSession?:bool 12:initiatorName`,
     ImageVolumeSource: `1:reference? 2:pullPolicy?`,
-    KeyToPath: `1:key 2:path 3:mode:int`,
+    ImageVolumeStatus: `1:imageRef?`,
+    KeyToPath: `1:key 2:path 3:mode:int 4:user:int`,
     Lifecycle: `1:postStart:LifecycleHandler 2:preStop:LifecycleHandler 3:stopSignal`,
     LifecycleHandler: `1:exec:ExecAction 2:httpGet:HTTPGetAction 3:tcpSocket:TCPSocketAction 4:sleep:SleepAction`,
     LimitRange: `1:metadata:meta.ObjectMeta 2:spec:LimitRangeSpec`,
@@ -533,20 +681,21 @@ export const kFields = {
     NodeConfigStatus: `1:assigned:NodeConfigSource 2:active:NodeConfigSource 3:lastKnownGood:NodeConfigSource 4:error?`,
     NodeDaemonEndpoints: `1:kubeletEndpoint:DaemonEndpoint`,
     NodeFeatures: `1:supplementalGroupsPolicy:bool`,
+    NodePodPreemptionPolicy: `1:disableResizePreemption[]`,
     NodeRuntimeHandler: `1:name 2:features:NodeRuntimeHandlerFeatures`,
-    NodeRuntimeHandlerFeatures: `1:recursiveReadOnlyMounts:bool 2:userNamespaces:bool`,
+    NodeRuntimeHandlerFeatures: `1:recursiveReadOnlyMounts:bool 2:userNamespaces:bool 3:cgroupNamespaces:bool`,
     NodeSelector: `1:nodeSelectorTerms[]:NodeSelectorTerm`,
     NodeSelectorRequirement: `1:key 2:operator 3:values[]`,
     NodeSelectorTerm: `1:matchExpressions[]:NodeSelectorRequirement 2:matchFields[]:NodeSelectorRequirement`,
     NodeSpec: `1:podCIDR? 2:externalID? 3:providerID? 4:unschedulable?:bool 5:taints[]:Taint 6:configSource:NodeConfigSource
-      7:podCIDRs[]`,
+      7:podCIDRs[] 8:podPreemptionPolicy:NodePodPreemptionPolicy`,
     NodeStatus: `1:capacity{}:wrapped 2:allocatable{}:wrapped 3:phase? 4:conditions[]:NodeCondition 5:addresses[]:NodeAddress
       6:daemonEndpoints:NodeDaemonEndpoints 7:nodeInfo:NodeSystemInfo 8:images[]:ContainerImage 9:volumesInUse[]
       10:volumesAttached[]:AttachedVolume 11:config:NodeConfigStatus 12:runtimeHandlers[]:NodeRuntimeHandler
-      13:features:NodeFeatures`,
+      13:features:NodeFeatures 14:declaredFeatures[]`,
     NodeSwapStatus: `1:capacity:int`,
     NodeSystemInfo: `1:machineID 2:systemUUID 3:bootID 4:kernelVersion 5:osImage 6:containerRuntimeVersion 7:kubeletVersion
-      8:kubeProxyVersion 9:operatingSystem 10:architecture 11:swap:NodeSwapStatus`,
+      8:kubeProxyVersion 9:operatingSystem 10:architecture 11:swap:NodeSwapStatus 12:runningInUserNamespace:bool`,
     ObjectFieldSelector: `1:apiVersion? 2:fieldPath`,
     ObjectReference: `1:kind? 2:namespace? 3:name? 4:uid? 5:apiVersion? 6:resourceVersion? 7:fieldPath?`,
     PersistentVolume: `1:metadata:meta.ObjectMeta 2:spec:PersistentVolumeSpec 3:status:PersistentVolumeStatus`,
@@ -557,7 +706,7 @@ export const kFields = {
       8:dataSourceRef:TypedObjectReference 9:volumeAttributesClassName`,
     PersistentVolumeClaimStatus: `1:phase? 2:accessModes[] 3:capacity{}:wrapped 4:conditions[]:PersistentVolumeClaimCondition
       5:allocatedResources{}:wrapped 7:allocatedResourceStatuses{} 8:currentVolumeAttributesClassName
-      9:modifyVolumeStatus:ModifyVolumeStatus`,
+      9:modifyVolumeStatus:ModifyVolumeStatus 10:healthStatus:VolumeHealthStatus`,
     PersistentVolumeClaimTemplate: `1:metadata:meta.ObjectMeta 2:spec:PersistentVolumeClaimSpec`,
     PersistentVolumeClaimVolumeSource: `1:claimName 2:readOnly?:bool`,
     PersistentVolumeSource: `1:gcePersistentDisk:GCEPersistentDiskVolumeSource
@@ -582,7 +731,7 @@ export const kFields = {
     PodAntiAffinity: `1:requiredDuringSchedulingIgnoredDuringExecution[]:PodAffinityTerm
       2:preferredDuringSchedulingIgnoredDuringExecution[]:WeightedPodAffinityTerm`,
     PodCertificateProjection: `1:signerName? 2:keyType? 3:maxExpirationSeconds:int 4:credentialBundlePath? 5:keyPath?
-      6:certificateChainPath?`,
+      6:certificateChainPath? 7:userAnnotations{} 8:user:int`,
     PodCondition: `1:type 2:status 3:lastProbeTime?:time 4:lastTransitionTime?:time 5:reason? 6:message?
       7:observedGeneration?:int`,
     PodDNSConfig: `1:nameservers[] 2:searches[] 3:options[]:PodDNSConfigOption`,
@@ -594,6 +743,7 @@ export const kFields = {
     PodResourceClaim: `1:name 3:resourceClaimName 4:resourceClaimTemplateName`,
     PodResourceClaimStatus: `1:name 2:resourceClaimName`,
     PodSchedulingGate: `1:name`,
+    PodSchedulingGroup: `1:podGroupName`,
     PodSecurityContext: `1:seLinuxOptions:SELinuxOptions 2:runAsUser:int 3:runAsNonRoot:bool 4:supplementalGroups[]:int
       5:fsGroup:int 6:runAsGroup:int 7:sysctls[]:Sysctl 8:windowsOptions:WindowsSecurityContextOptions 9:fsGroupChangePolicy
       10:seccompProfile:SeccompProfile 11:appArmorProfile:AppArmorProfile 12:supplementalGroupsPolicy 13:seLinuxChangePolicy`,
@@ -606,21 +756,25 @@ export const kFields = {
       28:readinessGates[]:PodReadinessGate 29:runtimeClassName 30:enableServiceLinks:bool 31:preemptionPolicy
       32:overhead{}:wrapped 33:topologySpreadConstraints[]:TopologySpreadConstraint 34:ephemeralContainers[]:EphemeralContainer
       35:setHostnameAsFQDN:bool 36:os:PodOS 37:hostUsers:bool 38:schedulingGates[]:PodSchedulingGate
-      39:resourceClaims[]:PodResourceClaim 40:resources:ResourceRequirements 41:hostnameOverride`,
+      39:resourceClaims[]:PodResourceClaim 40:resources:ResourceRequirements 41:hostnameOverride
+      43:schedulingGroup:PodSchedulingGroup 44:evictionResponders[]:EvictionResponder 45:podNetwork`,
     PodStatus: `1:phase? 2:conditions[]:PodCondition 3:message? 4:reason? 5:hostIP? 6:podIP? 7:startTime:time
       8:containerStatuses[]:ContainerStatus 9:qosClass? 10:initContainerStatuses[]:ContainerStatus 11:nominatedNodeName?
       12:podIPs[]:PodIP 13:ephemeralContainerStatuses[]:ContainerStatus 14:resize?
       15:resourceClaimStatuses[]:PodResourceClaimStatus 16:hostIPs[]:HostIP 17:observedGeneration?:int
-      18:extendedResourceClaimStatus:PodExtendedResourceClaimStatus`,
+      18:extendedResourceClaimStatus:PodExtendedResourceClaimStatus 19:allocatedResources{}:wrapped
+      20:resources:ResourceRequirements 23:volumeStatuses[]:PodVolumeStatus
+      24:extraNodeAllocatableResources[]:ExtraNodeAllocatableResource`,
     PodTemplate: `1:metadata:meta.ObjectMeta 2:template:PodTemplateSpec`,
     PodTemplateSpec: `1:metadata:meta.ObjectMeta 2:spec:PodSpec`,
+    PodVolumeStatus: `1:name 2:healthStatus:VolumeHealthStatus 3:hostPhase?`,
     PortStatus: `1:port:int 2:protocol 3:error`,
     PortworxVolumeSource: `1:volumeID 2:fsType? 3:readOnly?:bool`,
     PreferredSchedulingTerm: `1:weight:int 2:preference:NodeSelectorTerm`,
     Probe: `1::ProbeHandler 2:initialDelaySeconds?:int 3:timeoutSeconds?:int 4:periodSeconds?:int 5:successThreshold?:int
       6:failureThreshold?:int 7:terminationGracePeriodSeconds:int`,
     ProbeHandler: `1:exec:ExecAction 2:httpGet:HTTPGetAction 3:tcpSocket:TCPSocketAction 4:grpc:GRPCAction`,
-    ProjectedVolumeSource: `1:sources[]:VolumeProjection 2:defaultMode:int`,
+    ProjectedVolumeSource: `1:sources[]:VolumeProjection 2:defaultMode:int 3:defaultUser:int`,
     QuobyteVolumeSource: `1:registry 2:volume 3:readOnly?:bool 4:user? 5:group? 6:tenant?`,
     RBDPersistentVolumeSource: `1:monitors[] 2:image 3:fsType? 4:pool? 5:user? 6:keyring? 7:secretRef:SecretReference
       8:readOnly?:bool`,
@@ -634,7 +788,7 @@ export const kFields = {
       5:availableReplicas?:int 6:conditions[]:ReplicationControllerCondition`,
     ResourceClaim: `1:name 2:request?`,
     ResourceFieldSelector: `1:containerName? 2:resource 3:divisor?:wrapped`,
-    ResourceHealth: `1:resourceID 2:health?`,
+    ResourceHealth: `1:resourceID 2:health? 6:message`,
     ResourceQuota: `1:metadata:meta.ObjectMeta 2:spec:ResourceQuotaSpec 3:status:ResourceQuotaStatus`,
     ResourceQuotaSpec: `1:hard{}:wrapped 2:scopes[] 3:scopeSelector:ScopeSelector`,
     ResourceQuotaStatus: `1:hard{}:wrapped 2:used{}:wrapped`,
@@ -647,20 +801,23 @@ export const kFields = {
       6:storagePool? 7:storageMode? 8:volumeName? 9:fsType? 10:readOnly?:bool`,
     ScopeSelector: `1:matchExpressions[]:ScopedResourceSelectorRequirement`,
     ScopedResourceSelectorRequirement: `1:scopeName 2:operator 3:values[]`,
-    SeccompProfile: `1:type 2:localhostProfile`,
+    SeccompProfile: `1:type 2:localhostProfile 3:oci:SecurityProfileOCI`,
     Secret: `1:metadata:meta.ObjectMeta 2:data{} 3:type? 4:stringData{} 5:immutable:bool`,
     SecretEnvSource: `1::LocalObjectReference 2:optional:bool`,
     SecretKeySelector: `1::LocalObjectReference 2:key 3:optional:bool`,
     SecretProjection: `1::LocalObjectReference 2:items[]:KeyToPath 4:optional:bool`,
     SecretReference: `1:name? 2:namespace?`,
-    SecretVolumeSource: `1:secretName? 2:items[]:KeyToPath 3:defaultMode:int 4:optional:bool`,
+    SecretVolumeSource: `1:secretName? 2:items[]:KeyToPath 3:defaultMode:int 4:optional:bool 5:defaultUser:int`,
     SecurityContext: `1:capabilities:Capabilities 2:privileged:bool 3:seLinuxOptions:SELinuxOptions 4:runAsUser:int
       5:runAsNonRoot:bool 6:readOnlyRootFilesystem:bool 7:allowPrivilegeEscalation:bool 8:runAsGroup:int 9:procMount
-      10:windowsOptions:WindowsSecurityContextOptions 11:seccompProfile:SeccompProfile 12:appArmorProfile:AppArmorProfile`,
+      10:windowsOptions:WindowsSecurityContextOptions 11:seccompProfile:SeccompProfile 12:appArmorProfile:AppArmorProfile
+      13:cgroupOptions:CgroupOptions`,
+    SecurityProfileOCI: `1:ref 2:baseProfile:SecurityProfileOCIBase`,
+    SecurityProfileOCIBase: `1:type 2:localhostProfile`,
     Service: `1:metadata:meta.ObjectMeta 2:spec:ServiceSpec 3:status:ServiceStatus`,
     ServiceAccount: `1:metadata:meta.ObjectMeta 2:secrets[]:ObjectReference 3:imagePullSecrets[]:LocalObjectReference
       4:automountServiceAccountToken:bool`,
-    ServiceAccountTokenProjection: `1:audience? 2:expirationSeconds:int 3:path`,
+    ServiceAccountTokenProjection: `1:audience? 2:expirationSeconds:int 3:path 4:user:int`,
     ServicePort: `1:name? 2:protocol? 3:port:int 4:targetPort?:int_or_string 5:nodePort?:int 6:appProtocol`,
     ServiceSpec: `1:ports[]:ServicePort 2:selector{} 3:clusterIP? 4:type? 5:externalIPs[] 7:sessionAffinity? 8:loadBalancerIP?
       9:loadBalancerSourceRanges[] 10:externalName? 11:externalTrafficPolicy? 12:healthCheckNodePort?:int
@@ -684,8 +841,11 @@ export const kFields = {
     TypedObjectReference: `1:apiGroup 2:kind 3:name 4:namespace`,
     Volume: `1:name 2::VolumeSource`,
     VolumeDevice: `1:name 2:devicePath`,
-    VolumeMount: `1:name 2:readOnly?:bool 3:mountPath 4:subPath? 5:mountPropagation 6:subPathExpr? 7:recursiveReadOnly`,
-    VolumeMountStatus: `1:name 2:mountPath 3:readOnly?:bool 4:recursiveReadOnly`,
+    VolumeHealthCondition: `1:status 2:reason 3:message?`,
+    VolumeHealthStatus: `1:healthConditions[]:VolumeHealthCondition 2:lastTransitionTime?:time`,
+    VolumeMount: `1:name 2:readOnly?:bool 3:mountPath 4:subPath? 5:mountPropagation 6:subPathExpr? 7:recursiveReadOnly
+      8:bindMountOptions[]`,
+    VolumeMountStatus: `1:name 2:mountPath 3:readOnly?:bool 4:recursiveReadOnly 5:volumeStatus:VolumeStatus`,
     VolumeNodeAffinity: `1:required:NodeSelector`,
     VolumeProjection: `1:secret:SecretProjection 2:downwardAPI:DownwardAPIProjection 3:configMap:ConfigMapProjection
       4:serviceAccountToken:ServiceAccountTokenProjection 5:clusterTrustBundle:ClusterTrustBundleProjection
@@ -701,6 +861,7 @@ export const kFields = {
       22:azureDisk:AzureDiskVolumeSource 23:photonPersistentDisk:PhotonPersistentDiskVolumeSource
       24:portworxVolume:PortworxVolumeSource 25:scaleIO:ScaleIOVolumeSource 26:projected:ProjectedVolumeSource
       27:storageos:StorageOSVolumeSource 28:csi:CSIVolumeSource 29:ephemeral:EphemeralVolumeSource 30:image:ImageVolumeSource`,
+    VolumeStatus: `1:image:ImageVolumeStatus`,
     VsphereVirtualDiskVolumeSource: `1:volumePath 2:fsType? 3:storagePolicyName? 4:storagePolicyID?`,
     WeightedPodAffinityTerm: `1:weight:int 2:podAffinityTerm:PodAffinityTerm`,
     WindowsSecurityContextOptions: `1:gmsaCredentialSpecName 2:gmsaCredentialSpec 3:runAsUserName 4:hostProcess:bool`,

@@ -17,8 +17,7 @@ from pathlib import Path
 
 import harness
 
-MODULE = "go.etcd.io/etcd/tests/v3@v3.7.4"  # The registry has no later version.
-API_MODULE = "go.etcd.io/etcd/api/v3@v3.7.5"  # has the version that the tests expect of the programs
+MODULE = "go.etcd.io/etcd/tests/v3@v3.7.5"
 REFERENCE = Path(os.environ.get("ETCD_REFERENCE", harness.TOP / "build/reference/bin")).absolute()
 FAILPOINTS_BIN = Path(os.environ.get("ETCD_FAILPOINTS_BIN", harness.TOP / "build/failpoints/bin")).absolute()
 COMPILED, SOURCES = REFERENCE.parent / "test", REFERENCE.parent / "tests"
@@ -60,7 +59,7 @@ def compile_tests():
                                   stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
         path = MODULE.partition("@")[0]
         go("mod", "init", "acceptance")
-        go("get", MODULE, API_MODULE)
+        go("get", MODULE)
         go("test", "-c", "-tags=e2e", "-o", COMPILED / "common", f"{path}/common")
         go("test", "-c", "-o", COMPILED / "e2e", f"{path}/e2e")
         SOURCES.unlink(missing_ok=True)

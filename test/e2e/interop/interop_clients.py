@@ -30,7 +30,7 @@ require go.etcd.io/etcd v0.5.0-alpha.5.0.20200910180754-dd1b699fc489
 replace google.golang.org/grpc => google.golang.org/grpc v1.26.0
 replace github.com/coreos/bbolt => go.etcd.io/bbolt v1.3.5
 """
-GO_VERSIONS = {"3.4": None, "3.5": "v3.5.33", "3.6": "v3.6.14", "3.7": "v3.7.5"}
+GO_VERSIONS = {"3.4": None, "3.5": "v3.5.37", "3.6": "v3.6.18", "3.7": "v3.7.5"}
 GO_ENVIRONMENT = {"GOFLAGS": "-mod=mod", "CGO_ENABLED": "0"}
 
 CTL_STORY = [
@@ -111,7 +111,7 @@ def node_story():
     if done:
         for name in ("package.json", "story.js"):
             shutil.copy(SOURCES / "node" / name, folder)
-        fetch(["npm", "install", "--no-audit", "--no-fund", "--ignore-scripts"], folder)
+        fetch(["npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", "--engine-strict"], folder)
         done()
     return ["node", folder / "story.js"]
 

@@ -15,7 +15,7 @@ from harness.downloads import fetch
 
 BUILD = harness.TOP / "build/go_suites"
 CILIUM = "github.com/cilium/cilium"
-CILIUM_VERSION = "v1.19.11"
+CILIUM_VERSION = "v1.20.6"
 
 
 def go(*arguments, cwd):

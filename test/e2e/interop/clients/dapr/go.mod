@@ -2,4 +2,4 @@ module daprconformance
 
 go 1.27
 
-require github.com/dapr/components-contrib v1.16.1
+require github.com/dapr/components-contrib v1.19.6
