@@ -98,7 +98,8 @@ class Release(unittest.TestCase):
 
         def is_healthy():
             self.assertIsNone(member.poll(), (self.folder / "log").read_text())
-            return not subprocess.run([*inside, "etcdctl", "endpoint", "health"], env=environment, capture_output=True).returncode
+            done = subprocess.run([*inside, "etcdctl", "endpoint", "health"], env=environment, capture_output=True)
+            return done.returncode == 0
         harness.wait_until("a healthy member", is_healthy, 60)
         run(*inside, "etcdctl", "put", "key", "value", env=environment)
         self.assertEqual(run(*inside, "etcdctl", "get", "key", env=environment), "key\nvalue\n")
