@@ -13,7 +13,11 @@ constexpr std::string_view page_file_type(std::string_view name) {
   return name.ends_with(".svg") ? "image/svg+xml" : "application/json";
 }
 
-constexpr PageFile page_file(std::string_view name, std::string_view text) { return {name, page_file_type(name), text}; }
+// The size comes from the type: counting the bytes of all files exceeds clang's limit on constant evaluation.
+template <size_t kSize>
+constexpr PageFile page_file(std::string_view name, const char (&text)[kSize]) {
+  return {name, page_file_type(name), {text, kSize - 1}};
+}
 
 constexpr PageFile kPageFiles[] = {
 #include "page_files.inc"
