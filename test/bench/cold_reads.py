@@ -19,7 +19,7 @@ READ_MS = 2
 VALUE_BYTES = 10_000
 READERS = 32
 PUTS_PER_SECOND = 50
-IMAGE_BYTES = 2 << 30
+IMAGE_BYTES = 16 << 30  # sparse
 SYS_PROCESS_MADVISE, MADV_PAGEOUT = 440, 21
 
 
@@ -65,7 +65,7 @@ def evict(member):
 
 
 def read_each_once(member, token, keys, goes_on):
-    """Gets per second, with READERS in flight, until `goes_on` says no or the keys are used up."""
+    """(gets, their seconds), with READERS in flight, until `goes_on` says no or the keys are used up."""
     context = member.credentials.context
     context.set_alpn_protocols(["h2"])
     with Connection(member.client_url, window=1 << 30,
@@ -76,12 +76,12 @@ def read_each_once(member, token, keys, goes_on):
             kind, flags, _, payload = connection.read_frame()
             received += len(payload) if kind == DATA else 0
             finished += kind == HEADERS and bool(flags & END_STREAM)
-            while started - finished < READERS and started < len(keys) and goes_on():
+            while started - finished < READERS and started < len(keys) and (started == 0 or goes_on()):
                 connection.start("/etcdserverpb.KV/Range", field(1, keys[started]), [(b"token", token.encode())])
                 started += 1
         if received < finished * VALUE_BYTES:
             raise AssertionError("some gets failed")
-        return finished / (monotonic() - began)
+        return finished, monotonic() - began
 
 
 def measure(program, security, folder, megabytes, seconds):
@@ -102,5 +102,9 @@ def measure(program, security, folder, megabytes, seconds):
         alone = finish_load(start_load(member, puts, PUTS_PER_SECOND))
         evict(member)
         writer = start_load(member, puts, int(PUTS_PER_SECOND * seconds))
-        rate = read_each_once(member, root.token, keys, lambda: writer.poll() is None)
-        return rate, alone.p50_ms, finish_load(writer).p50_ms
+        passes = [read_each_once(member, root.token, keys, lambda: writer.poll() is None)]
+        while writer.poll() is None:
+            evict(member)
+            passes.append(read_each_once(member, root.token, keys, lambda: writer.poll() is None))
+        gets, took = map(sum, zip(*passes))
+        return gets / took, alone.p50_ms, finish_load(writer).p50_ms

@@ -87,7 +87,7 @@ def add_options(parser):
                         help="only this neighbour; may be repeated")
     parser.add_argument("--members", type=int, choices=(1, 3),
                         help="only this cluster size beside the neighbours; 3: also for kubernetes")
-    parser.add_argument("--load-seconds", type=float, default=8, help="time beside each neighbour")
+    parser.add_argument("--load-seconds", type=float, default=20, help="time beside each neighbour")
 
 
 def h2load(url, path, message, scratch, *options):

@@ -443,7 +443,7 @@ class Manual(ManualCase):
 
     def test_benchmarking(self):
         self.values = {"127.0.0.1:24379": self.hosts[1].client, "127.0.0.1:24380": self.hosts[1].peer,
-                       "--total 100000": "--total 200", "--total 300": "--total 2"}
+                       "--total 1000000": "--total 200", "--total 100000": "--total 200", "--total 300": "--total 2"}
         before = [f"SERVER={shlex.quote(harness.SERVER)}", "trap 'jobs -p | xargs -r kill' EXIT"]
         printed = self.shell("\n".join([*before, *block("bench-start"), *block("bench-speed"), *block("bench-memory"),
                                         *block("bench-stop")]))
