@@ -143,6 +143,7 @@ class Maker {
     const int64_t recent = std::max<int64_t>(1, revision_ - static_cast<int64_t>(rng_.below(20)));
     request.set_revision(rng_.one_in(4) ? revision() : recent);
     request.set_physical(rng_.one_in(2));
+    if (request.revision() == revision_) compacted_at_present_ = revision_;
     return request;
   }
 
@@ -150,6 +151,7 @@ class Maker {
     etcdserverpb::HashKVRequest request;
     // Not below the present: the hash at a compacted revision comes from a cache whose life is the server's own.
     request.set_revision(rng_.one_in(3) ? 0 : revision_ + static_cast<int64_t>(rng_.below(2)));
+    if (request.revision() == compacted_at_present_) request.set_revision(0);  // Go fills that cache in the background.
     return request;
   }
 
@@ -210,6 +212,7 @@ class Maker {
 
   base::Rng rng_;
   int64_t revision_ = 1;
+  int64_t compacted_at_present_ = 0;  // the last revision that was compacted while it was the newest
   bool open_deletes_ = false;
 };
 
