@@ -136,11 +136,16 @@ test-browser: deps-browser  ## the console, in Chromium or with BROWSER=firefox;
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process lifecycle/shutdown storage/crash lifecycle/embed) \
   "test/e2e/datadir/restart_test.py after_a_stop"
 SANITIZED := DEV=1 UNITY=module SAN=address,undefined
-.PHONY: sanitize sanitized-programs sanitized-inputs sanitized-tests
+THREAD_SANITIZED := DEV=1 UNITY=module SAN=thread
+.PHONY: sanitize sanitize-threads sanitized-programs sanitized-inputs sanitized-tests unit-program
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-tests
+sanitize-threads: deps-clang  ## unit tests under ThreadSanitizer
+	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit
 sanitized-programs:
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-inputs
+	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit-program
+unit-program: $(UNIT)
 sanitized-inputs: all $(SIM) $(UNIT) $(CLIENTS)
 sanitized-tests: sanitized-inputs
 	@$(E2E_ENV) SEEDS=3 test/run $(SHORT_SIM) $(MODULE_TESTS) $(SANITIZED_E2E)
@@ -248,10 +253,16 @@ failpoints:  ## a build with etcd's failpoints in build/failpoints, and their te
 	@$(E2E_ENV) ETCD_BIN=$(abspath build/failpoints/bin) test/e2e/storage/failpoints.py
 
 # --- comparison with real etcd ---
-.PHONY: reference test-acceptance interop interop-quick twins
+.PHONY: reference ci-reference test-go test-acceptance interop interop-quick twins
 .PHONY: bench bench-all bench-cluster bench-zones bench-failures bench-lists bench-instructions
 reference:  ## build real etcd 3.7.5, 3.6 and 3.5 with Go into build/reference, for interop and bench
 	@test/e2e/interop/build_reference $(REFERENCE)
+ci-reference:
+	@$(DEPS) require go
+	@test/e2e/interop/build_reference $(REFERENCE) etcd etcdctl etcdutl etcd-3.5.37
+test-go: deps-test  ## the part of interop that CI runs, against Go etcd 3.7.5 and 3.5.37; needs Go
+	@$(MAKE) --no-print-directory all $(OUT)/test/differential_client ci-reference
+	@$(E2E_ENV) test/e2e/interop/run ci
 test-acceptance: deps-interop  ## etcd's own acceptance tests, or those of ARGS="TestName..."; needs root and Go
 	@$(MAKE) --no-print-directory all reference
 	@$(MAKE) --no-print-directory FAILPOINTS=1 all
@@ -271,10 +282,10 @@ bench: deps-bench  ## the table of test/bench/README.md: ours compared with real
 bench-all: all  ## the CPU time of many kinds of work compared with etcd, the worst first
 	@$(E2E_ENV) test/bench/all_work $(ARGS)
 bench-cluster: deps-bench  ## three members compared with etcd: speed, leader loss, joining a member
-	@$(MAKE) --no-print-directory all
+	@$(MAKE) --no-print-directory all $(BENCHES)
 	@$(E2E_ENV) test/bench/cluster_bench $(ARGS)
 bench-zones: deps-bench  ## the same across zones, with slow disks, TLS and auth; cold reads need root
-	@$(MAKE) --no-print-directory all
+	@$(MAKE) --no-print-directory all $(BENCHES)
 	@$(E2E_ENV) test/bench/zones_bench $(ARGS)
 bench-failures: deps-bench  ## how long clients wait while a disk or link is broken, compared with etcd; needs root
 	@$(MAKE) --no-print-directory all

@@ -3,6 +3,7 @@
 keys with the same voters, and `rehearse` names those voters. Otherwise we serve the keys, or refuse and change nothing.
 
 ETCD_REFERENCE holds the releases from 3.5 on. Those before come from conda-forge, unless OLD_TOOLS has 3.3/bin and 3.4/bin.
+QUICK=1 takes a sample that needs only 3.5.37 and 3.7, and of which Go etcd is known to serve each.
 Arguments choose cases by name. `--record` rewrites the directories of datadir/go_directories_test.py."""
 
 import collections
@@ -29,11 +30,12 @@ from harness.store_damage import contents, copy_over, put
 
 REFERENCE = Path(os.environ["ETCD_REFERENCE"])
 OLD_TOOLS = Path(os.environ.get("OLD_TOOLS", REFERENCE.parent / "old-tools"))
-SERVERS = {"3.5": "etcd-3.5.16", "3.6": "etcd-last-release", "3.7": "etcd"}
+QUICK = bool(os.environ.get("QUICK"))
+SERVERS = {"3.5": "etcd-3.5.37" if QUICK else "etcd-3.5.16", "3.6": "etcd-last-release", "3.7": "etcd"}
 RELEASES = ["3.4", *SERVERS]
-TIMING = ["--heartbeat-interval=30", "--election-timeout=300"]
+TIMING = [] if QUICK else ["--heartbeat-interval=30", "--election-timeout=300"]  # A busy machine causes elections with these.
 SNAPSHOT_COUNT = 10
-ORACLE_SECONDS = 6  # Go etcd without a quorum does not exit.
+ORACLE_SECONDS = 60 if QUICK else 6  # Go etcd without a quorum does not exit.
 FORCE = "--force-new-cluster"
 RECORDED = harness.cases_of("datadir/go_directories_test.py")
 
@@ -63,6 +65,15 @@ def cases():
         yield Case(source, before, "backup", tool, "", (), "")
         for after in HISTORIES:
             yield Case(source, before, "backup", tool, "", (source,), after)
+
+
+QUICK_CASES = [
+    *(Case(source, before, "found", "", "", (), "") for source in ("3.5", "3.7") for before in ("snapshot", "change")),
+    Case("3.5", "change", "force", "", "", (), ""),
+    Case("3.7", "snapshot", "force", "", "", ("3.7",), "snapshot"),
+    Case("3.5", "snapshot", "restore", "3.7", "token", (), ""),
+    Case("3.7", "snapshot", "restore", "3.7", "moved", (), ""),
+]
 
 
 def name_of(case):
@@ -287,6 +298,7 @@ class GoDirectories(unittest.TestCase):
         members, flags = self.maker.make(case)
         flags = self.maker.run_go(case, members, flags)
         expected = self.ask_oracle(case, members, flags)
+        self.assertTrue(expected or not QUICK, members[0].log.text()[-3000:])
         if expected and case.servers and case.servers[-1] != "3.4":
             self.assertEqual(self.rehearse(members[0], case.servers[-1]), expected[1])
         before = None if expected else digests(members)
@@ -308,6 +320,7 @@ class GoDirectories(unittest.TestCase):
         self.assertIn(b"ours", wait_until("a read", lambda: contents(members[0])))
         return self.assertEqual(listed_voters(members[0]), voters)
 
+    @unittest.skipIf(QUICK, "needs etcd 3.4")
     def test_a_cluster_that_3_4_has_restored_gains_a_member_and_switches_one_by_one(self):
         self.addCleanup(self.maker.clear)
         members, _ = self.maker.make(Case("3.5", "writes", "restore", "3.4", "token", (), ""))
@@ -331,7 +344,7 @@ class GoDirectories(unittest.TestCase):
         write(joiner.start(), b"with a bare quorum")
 
 
-for each_case in cases():
+for each_case in QUICK_CASES if QUICK else cases():
     setattr(GoDirectories, "test_" + name_of(each_case), lambda self, case=each_case: self.compare(case))
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The procedure of man/migration.md with real etcd 3.5 and 3.6: each member is switched in place to ours and back while
+"""The procedure of man/migration.md with real etcd 3.5 to 3.7: each member is switched in place to ours and back while
 clients write. Either the switch is refused beforehand, or no request fails, no write is lost and all hashes are equal."""
 
 import os
@@ -23,7 +23,7 @@ DIVERGED = "this member's data differs from the majority"
 
 
 def go_etcd(release):
-    return REFERENCE / ("etcd-last-release" if release == "3.6.18" else f"etcd-{release}")
+    return REFERENCE / {"3.6.18": "etcd-last-release", "3.7.5": "etcd"}.get(release, f"etcd-{release}")
 
 
 def switch(member, program):
@@ -126,11 +126,10 @@ class ThereAndBack(unittest.TestCase):
             self.assertEqual([line for line in member.log_objects() if "data differs" in line["msg"]], [])
 
     def kill_and_migrate(self, member, old, version):
+        """What Go etcd does without `migrate` depends on the age of the export; interop_takeover.py tests that."""
         store_damage.wait_for_line(member, "saved snapshot to disk")
         member.kill()
         member.program = old
-        self.assertEqual(member.launch().wait(), 1)
-        self.assertIn("run-etcdutl-migrate", member.log.lines[-1])
         subprocess.run([harness.BIN / "etcdutl", "migrate", f"--data-dir={member.data_dir}", f"--target-version={version}"],
                        check=True, capture_output=True)
         member.start()
@@ -174,6 +173,9 @@ class ThereAndBack(unittest.TestCase):
 
     def test_3_6_18_with_auth(self):
         self.there_and_back("3.6.18", auth=True)
+
+    def test_3_7_5(self):
+        self.there_and_back("3.7.5")
 
 
 class Beside35(unittest.TestCase):
