@@ -3,7 +3,7 @@
 name: etcd
 
 x-member: &member
-  image: ${ETCD_IMAGE:-localhost/etcd:3.7.5-9}
+  image: ${ETCD_IMAGE:-localhost/etcd:3.7.5-10}
   restart: unless-stopped
   stop_grace_period: 60s
   read_only: true

@@ -20,7 +20,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: etcd
-      image: localhost/etcd:3.7.5-9
+      image: localhost/etcd:3.7.5-10
       imagePullPolicy: IfNotPresent
       command:
         - etcd

@@ -6,7 +6,7 @@
 namespace cluster {
 
 // Counts this program's own releases, of which several may match one version of etcd. The Makefile reads this line.
-inline constexpr int kRelease = 9;
+inline constexpr int kRelease = 10;
 
 std::string git_sha();        // short hex, or "Not provided"
 std::string compiler_text();  // "none (C++23, GCC 16.2.0)": where etcd names its Go version
