@@ -136,11 +136,13 @@ test-browser: deps-browser  ## the console, in Chromium or with BROWSER=firefox;
 SANITIZED_E2E := $(patsubst %,test/e2e/%_test.py,cli/process lifecycle/shutdown storage/crash lifecycle/embed) \
   "test/e2e/datadir/restart_test.py after_a_stop"
 SANITIZED := DEV=1 UNITY=module SAN=address,undefined
-THREAD_SANITIZED := DEV=1 UNITY=module SAN=thread
+# The tests of the other modules have one thread, or take minutes and mostly add LevelDB's. `make qualify` has them all.
+THREADED := base io net cli rpc client peer offline member recovery backup api lifecycle
+THREAD_SANITIZED := DEV=1 UNITY=module SAN=thread UNIT_FOLDERS='$(THREADED:%=test/unit/%)'
 .PHONY: sanitize sanitize-threads sanitized-programs sanitized-inputs sanitized-tests unit-program
 sanitize: deps-clang  ## unit and script tests, a short simulation, starts, stops and crashes under ASan and UBSan
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-tests
-sanitize-threads: deps-clang  ## unit tests under ThreadSanitizer
+sanitize-threads: deps-clang  ## the unit tests of the modules with threads, under ThreadSanitizer
 	@$(MAKE) --no-print-directory $(THREAD_SANITIZED) unit
 sanitized-programs:
 	@$(MAKE) --no-print-directory $(SANITIZED) sanitized-inputs

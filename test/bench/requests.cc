@@ -204,4 +204,5 @@ Options parse(const std::vector<std::string>& words) {
 
 }  // namespace
 
+// NOLINTNEXTLINE(bugprone-exception-escape): only a failure to allocate or to print throws, and should end the program.
 int main(int argc, char** argv) { Load(parse({argv + 1, argv + argc})).run(); }
