@@ -45,7 +45,8 @@ inline constexpr const char* kLineageMismatch = "lineage mismatch";
 inline constexpr const char* kLineageField = "x-etcd-lineage";
 // Ours, in requests for a stream: the sender understands commit promises.
 inline constexpr const char* kPromisesField = "x-etcd-commit-promises";
-// Ours, in the response that opens a stream. Release 8 sends kLineageField without it.
+// Ours, in the response that opens a stream. Nothing here reads it, but release 9 opens its members' routes to anyone
+// while a peer sends kLineageField without it.
 inline constexpr const char* kProofsField = "x-etcd-member-proofs";
 // Ours, in the refusal of a stream: the member has left Raft, and listens only for the repair of its store.
 inline constexpr const char* kRepairingField = "x-etcd-repairing";

@@ -131,10 +131,6 @@ bool HttpTransport::is_dialed_by(NodeId id) const {
   return peer != peers_.end() && peer->second->has_writer();
 }
 
-bool HttpTransport::has_release_8_peer() const {
-  return std::ranges::any_of(peers_, [](const auto& peer) { return peer.second->is_connected_release_8(); });
-}
-
 bool HttpTransport::understands_promises(NodeId id) const {
   const auto peer = peers_.find(id);
   return peer != peers_.end() && peer->second->understands_promises();

@@ -42,7 +42,6 @@ class HttpTransport final : public Transport {
   bool is_linked(base::NodeId id) const override;
   bool is_dialed_by(base::NodeId id) const override;
   bool understands_promises(base::NodeId id) const override;
-  bool has_release_8_peer() const override;
   base::Duration round_trip(base::NodeId id) const override;
   base::Duration distance(base::NodeId id) const override;
   void stop(std::function<void()> done) override;

@@ -670,7 +670,6 @@ asio::awaitable<Status> Peer::read_stream(Channel channel, HttpClient& client, s
   }
   if (!shared_->admits_lineage(id_, client.head().find(kLineageField))) co_return Status(Code::kUnavailable, kLineageMismatch);
   attempt->was_open = true;
-  is_release_8_ = !client.head().find(kLineageField).empty() && client.head().find(kProofsField).empty();
   if (channel == Channel::kMessage) stream_failure_ = {};
   record_round_trip(shared_->now() - asked);
   set_active();

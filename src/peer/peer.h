@@ -141,7 +141,6 @@ class Peer : public std::enable_shared_from_this<Peer> {
   base::Duration round_trip() const { return round_trip_; }
   base::Duration distance() const { return distance_; }
   // As announced for its current message stream. Without that stream, another release may be running at its address.
-  bool is_connected_release_8() const { return is_release_8_ && active_since_; }
   void set_understands_promises(bool understands) { understands_promises_ = understands; }
   bool understands_promises() const {
     return understands_promises_ && writers_[static_cast<size_t>(Channel::kMessage)] != nullptr;
@@ -197,7 +196,6 @@ class Peer : public std::enable_shared_from_this<Peer> {
   const bool full_;
   bool closed_ = false;
   bool understands_promises_ = false;
-  bool is_release_8_ = false;
   std::array<std::shared_ptr<Writer>, 2> writers_;  // by Channel; null: it has no such stream open
   std::deque<raft::Message> pipeline_;
   size_t pipeline_bytes_ = 0;

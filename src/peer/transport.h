@@ -82,9 +82,6 @@ class Transport {
   virtual bool is_linked(base::NodeId id) const { return active_since(id).has_value(); }
   // Whether it has announced that it understands commit promises (wire-and-disk 4.12).
   virtual bool understands_promises(base::NodeId /*id*/) const { return false; }
-  // Whether a rolling upgrade is under way: a connected member runs release 8, which sends no proof (cluster/member_proof.h)
-  // and writes logins to the backup.
-  virtual bool has_release_8_peer() const { return false; }
   // As last measured; 0: unknown.
   virtual base::Duration round_trip(base::NodeId /*id*/) const { return base::Duration(0); }
   // The round trip without a lost packet, as far as it is known.

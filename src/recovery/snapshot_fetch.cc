@@ -87,7 +87,6 @@ asio::awaitable<RepairResult> read_snapshot_page(peer::HttpClient* client, std::
   fields.emplace_back("X-Server-From", base::hex(request->plan.self.value()));
   if (request->plan.lineage.is_known()) fields.emplace_back(peer::kLineageField, to_text(request->plan.lineage));
   fields.emplace_back(cluster::kProofField, std::move(proof));
-  fields.emplace_back(kRepairFillerHeader, "1");
   std::string target = std::string(kRepairSnapshotPage) + base::hex(request->applied_min.value());
   done = co_await client->request("GET", std::move(target), std::move(fields), 0, kPeerResponseTimeout);
   if (!done.ok()) co_return done;

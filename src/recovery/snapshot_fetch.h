@@ -20,8 +20,7 @@ inline constexpr std::string_view kRepairSnapshotPage = "/members/snapshot/v1/";
 inline constexpr std::string_view kRemovedText = "this member was removed from the cluster";
 inline constexpr std::string_view kRepairTermHeader = "x-raft-term";
 // The body begins with one kRepairFiller for each step in which the sender measures its store, so that a slow sender is not
-// silent. A database begins with a zero byte. Release 8 sends them only if the request has this header.
-inline constexpr std::string_view kRepairFillerHeader = "x-accept-filler";
+// silent. A database begins with a zero byte.
 inline constexpr char kRepairFiller = '.';
 
 // `config` and `disk` outlive the result.

@@ -10,7 +10,6 @@
 #include "member/access/access.h"
 #include "member/environment.h"
 #include "member/integrity/lineage_keeper.h"
-#include "peer/transport.h"
 #include "web/http_access.h"
 
 namespace web {
@@ -43,8 +42,7 @@ bool serve_proof(const cluster::MemberProofs& proofs, rpc::HttpCall& call) {
 }
 
 bool PeerGuard::is_for_members(const rpc::HttpRequest& request) const {
-  // Release 8 needs these routes, and shows the same to anyone.
-  if (!parts_.access.restricts_clients() || parts_.environment.peers->has_release_8_peer()) return false;
+  if (!parts_.access.restricts_clients()) return false;
   // An unclean path is only redirected.
   const std::string path = parse_target(request.target).path;
   const bool asks_for_entries = path == member::kLineagePage && request.target.find(member::kEntriesQuery) != std::string::npos;

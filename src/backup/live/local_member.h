@@ -28,7 +28,6 @@ struct LocalMemberState {
   bool alone = false;       // the only voter
   bool installing = false;  // a snapshot is replacing the store
   bool mid_entry = false;   // the entry after `applied` is applied in part
-  bool has_release_8_peer = false;
   base::Index committed, applied;
   base::Index saved;  // the last entry in the WAL
   base::Term applied_term;

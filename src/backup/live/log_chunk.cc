@@ -53,7 +53,7 @@ Result<std::string> LogChunk::write(Archive& archive) {
   auto mark = marks.begin();
   Status written;
   const auto append = [&](const raft::Entry& entry) {
-    append_entry(records, keeps_tokens ? entry : without_token(entry));
+    append_entry(records, without_token(entry));
     if (mark != marks.end() && mark->index == entry.index) append_mark(records, *mark++);
     if (records.size() < kAppendBytes && entry.index != header.last) return Status();
     written = (*writer)->append(records);

@@ -28,7 +28,6 @@ struct LogChunk {
   const Header before;
   Header header;
   std::vector<Mark> marks;
-  bool keeps_tokens = false;         // Release 8 takes a chunk that differs from its log for that of another history.
   std::vector<raft::Entry> entries;  // if they come from memory
   std::optional<WalRange> in_wal;
   base::Status wal_error;  // why find_in_wal() or write() could not read the WAL

@@ -56,7 +56,6 @@ class RunningMember final : public LocalMember {
     state.members = parts_.membership.members().size();
     state.alone = driver.alone();
     state.mid_entry = parts_.consensus.is_mid_entry();
-    state.has_release_8_peer = parts_.environment.peers != nullptr && parts_.environment.peers->has_release_8_peer();
     state.committed = parts_.consensus.committed_index();
     state.applied = parts_.consensus.applied_index();
     state.saved = driver.saved();

@@ -316,7 +316,6 @@ void TimelineWriter::begin_chunk_from_wal() {
 
 // A chunk without entries is read from the WAL.
 void TimelineWriter::submit(const std::shared_ptr<LogChunk>& chunk) {
-  chunk->keeps_tokens = member_.state().has_release_8_peer;
   const auto digest = std::make_shared<Result<std::string>>(std::string());
   run(
       [chunk, digest, wal = wal_](Archive& archive) {

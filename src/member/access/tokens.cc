@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "member/access/side_work.h"
 #include "member/errors.h"
-#include "peer/transport.h"
 #include "raft_internal.pb.h"
 #include "storage/keyspace.h"
 
@@ -167,9 +166,6 @@ void Tokens::catch_up_after_outage(base::Instant now) {
 
 void Tokens::tick(base::Instant now) {
   catch_up_after_outage(now);
-  // Beside release 8, logins reach the backup with their tokens. None of those may outlive the upgrade.
-  const bool is_upgrading = parts_.environment.peers != nullptr && parts_.environment.peers->has_release_8_peer();
-  if (std::exchange(is_upgrading_, is_upgrading) && !is_upgrading) simple_.clear();
   tick_time_ = now;
   tick_unix_s_ = unix_s();
   if (kind_ != Kind::kJwt || reloading_keys_ || now < reload_keys_at_) return;

@@ -90,7 +90,7 @@ class Tokens {
   SideWork& side_work_;
   Kind kind_ = Kind::kSimple;
   auth::SimpleTokens simple_;
-  bool has_caught_up_ = false, is_catching_up_ = false, is_upgrading_ = false;
+  bool has_caught_up_ = false, is_catching_up_ = false;
   base::Instant had_leader_at_{};  // as of the last tick
   base::Index enabled_at_;         // the entry that enabled auth; 0: unknown
   // The time of the last tick, because reading the clock costs more than checking a token.

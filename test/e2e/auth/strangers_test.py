@@ -153,6 +153,23 @@ class Routes(unittest.TestCase):
                 wait_until(path, lambda: QUOTA.encode() in ask_page(member.peer_url, path, ids | stand_in.headers)[1])
             self.assertEqual({ask_page(member.peer_url, path, forged)[0] for path in MEMBER_PAGES}, {403})
 
+    def test_no_peer_can_open_the_routes_of_members_and_our_streams_announce_proofs(self):
+        with Cluster(AUTO, FAST_BCRYPT) as cluster:
+            member, absent = cluster.leader(), cluster.followers()[0]
+            enable_in(cluster)
+            stop(absent)
+            ids = public_ids(member, absent)
+
+            def streams():
+                return sum("stream-reader-type" in line and "established" in line["msg"] for line in member.log_objects())
+            before = streams()
+            with StandIn(absent, ids["X-Server-From"], opens_streams=True):
+                wait_until("a stream from the stand-in", lambda: streams() > before)
+                self.assertEqual({ask_page(member.peer_url, path, ids)[0] for path in MEMBER_PAGES}, {404})
+            # Without this header, a member of release 9 opens its routes.
+            refusal = harness.http_request(member.peer_url, "/raft/stream/message/1", headers=ids)
+            self.assertEqual(refusal[1].get("x-etcd-member-proofs"), "1")
+
     def test_members_still_report_to_each_other_and_repair(self):
         with Cluster(FAST_BCRYPT, "--peer-auto-tls", *SMALL_LOG, peer_scheme="https") as cluster:
             member, damaged = cluster.leader(), cluster.followers()[0]

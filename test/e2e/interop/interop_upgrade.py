@@ -40,15 +40,12 @@ class Upgrade(unittest.TestCase):
                 report = json.loads(asked.ctl(ROOT, "doctor", "--skip-hash", "-w", "json", check=False).stdout)
                 self.assertEqual([found for found in report.get("findings") or [] if found["check"].startswith("backup")], [])
             cluster.ctl(ROOT, "member", "can-stop", member.name, "--wait=1m")
-            mixed_login = User(member, "root", "root")
             began = time.time()
             member.stop()
             member.program = harness.SERVER
             member.start()
             restarts.append((member.client_url, began, time.time()))
         wait_until("a sound cluster and backup", lambda: cluster.ctl(ROOT, "doctor", check=False).returncode == 0, 120)
-        if "EARLIER" in os.environ:  # The backup has its token.
-            self.assertIn("invalid auth token", mixed_login.at(cluster.members[0]).refusal("auth/user/list"))
         self.assertEqual(len(list(Path(backup).rglob("*.base"))), 1, "one timeline")
         *failures, total = map(json.loads, load.communicate()[0].splitlines())
         print(f"{total['successes']} requests succeeded, and these failed: {failures}")

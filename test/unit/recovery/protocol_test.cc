@@ -4,7 +4,7 @@
 
 namespace recovery {
 
-TEST_CASE("auto start protocol: the report of release 8 is read, and each of its fields is required") {
+TEST_CASE("auto start protocol: a report is read, and each of its fields is required") {
   const std::vector<std::string> fields{R"("state":"running")",
                                         R"("id":"ffffffffffffffff")",
                                         R"("name":"m1")",
