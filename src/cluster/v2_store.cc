@@ -1,9 +1,8 @@
 #include "cluster/v2_store.h"
 
+#include <absl/time/time.h>
+
 #include <algorithm>
-#include <array>
-#include <cstdio>
-#include <ctime>
 
 #include "base/bytes.h"
 #include "base/json/writer.h"
@@ -101,17 +100,7 @@ constexpr base::JsonEscaping kV2Escaping{base::JsonEscaping::Extra::kHtml, base:
 
 // As Go prints a time.Time: 2026-01-02T03:04:05.5Z.
 std::string time_text(int64_t ns) {
-  const auto seconds = static_cast<std::time_t>(ns / kSecond);
-  std::tm utc{};
-  gmtime_r(&seconds, &utc);
-  std::array<char, 32> text;
-  std::string out(text.data(), std::strftime(text.data(), text.size(), "%Y-%m-%dT%H:%M:%S", &utc));
-  if (ns % kSecond != 0) {
-    std::snprintf(text.data(), text.size(), ".%09d", static_cast<int>(ns % kSecond));
-    out += text.data();
-    out.resize(out.find_last_not_of('0') + 1);
-  }
-  return out + "Z";
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%E*SZ", absl::FromUnixNanos(ns), absl::UTCTimeZone());
 }
 
 // `nodes`: the JSON of its children, or empty.

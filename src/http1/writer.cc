@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
-#include <cstdio>
-#include <ctime>
+#include <chrono>
+#include <format>
 
 #include "http1/token.h"
 
@@ -129,19 +129,12 @@ void append_last_chunk(std::string& out, const Fields& trailers) {
 }
 
 std::string http_date(int64_t unix_seconds) {
-  constexpr const char* kDays[] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
-  constexpr const char* kMonths[] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
   // Every answer has a date, most often that of the answer before.
   thread_local int64_t last_seconds = -1;
   thread_local std::string last;
   if (unix_seconds == last_seconds) return last;
-  const auto seconds = static_cast<time_t>(unix_seconds);
-  std::tm utc = {};
-  gmtime_r(&seconds, &utc);
-  std::array<char, 64> text;
-  const int length = std::snprintf(text.data(), text.size(), "%s, %02d %s %04d %02d:%02d:%02d GMT", kDays[utc.tm_wday],
-                                   utc.tm_mday, kMonths[utc.tm_mon], utc.tm_year + 1900, utc.tm_hour, utc.tm_min, utc.tm_sec);
-  last.assign(text.data(), static_cast<size_t>(length));
+  // Abseil would take the names from the locale, which an embedding program may set.
+  last = std::format("{:%a, %d %b %Y %T} GMT", std::chrono::sys_seconds(std::chrono::seconds(unix_seconds)));
   last_seconds = unix_seconds;
   return last;
 }

@@ -1,8 +1,8 @@
 #include "peer/peer.h"
 
+#include <absl/time/time.h>
+
 #include <algorithm>
-#include <cstdio>
-#include <ctime>
 
 #include "base/brief_log.h"
 #include "base/bytes.h"
@@ -34,28 +34,15 @@ class Listed {
   T* const item_;
 };
 
-// Nanoseconds since 1970 of "2026-11-22T16:52:52.123456789Z" (or with an offset); nullopt: no such time.
-std::optional<int64_t> parse_time(const std::string& text) {
-  std::tm parts{};
-  int used = 0;
-  if (std::sscanf(text.c_str(), "%4d-%2d-%2dT%2d:%2d:%2d%n", &parts.tm_year, &parts.tm_mon, &parts.tm_mday, &parts.tm_hour,
-                  &parts.tm_min, &parts.tm_sec, &used) != 6) {
-    return std::nullopt;
-  }
-  parts.tm_year -= 1900;
-  parts.tm_mon -= 1;
-  int64_t ns = static_cast<int64_t>(timegm(&parts)) * 1'000'000'000;
-  size_t at = static_cast<size_t>(used);
-  if (at < text.size() && text[at] == '.') {
-    int64_t unit = 100'000'000;
-    for (++at; at < text.size() && text[at] >= '0' && text[at] <= '9'; ++at, unit /= 10) ns += (text[at] - '0') * unit;
-  }
-  int hours = 0, minutes = 0;
-  char sign = 0;
-  if (std::sscanf(text.c_str() + at, "%c%2d:%2d", &sign, &hours, &minutes) == 3 && (sign == '+' || sign == '-')) {
-    ns -= (sign == '+' ? 1 : -1) * (hours * 3600 + minutes * 60) * int64_t{1'000'000'000};
-  }
-  return ns;
+// The time in the response to a probe: {"OK":true,"Now":"2026-11-22T16:52:52.123456789Z"}, or with an offset.
+std::optional<absl::Time> probe_time(std::string_view body) {
+  constexpr std::string_view kKey = R"("Now":")";
+  const size_t at = body.find(kKey);
+  if (at == std::string_view::npos) return std::nullopt;
+  body.remove_prefix(at + kKey.size());
+  absl::Time time;
+  if (!absl::ParseTime(absl::RFC3339_full, std::string(body.substr(0, body.find('"'))), &time, nullptr)) return std::nullopt;
+  return time;
 }
 
 // The brief log reports a peer's exit once, when the member finds it unreachable.
@@ -787,10 +774,10 @@ asio::awaitable<Status> Peer::probe_once(HttpClient& client, base::Duration* rou
   *round_trip = responded_at_ - began;
   record_round_trip(*round_trip);
   if (answer->status != 200) co_return Status(Code::kUnavailable, "unexpected http status " + std::to_string(answer->status));
-  const size_t at = answer->body.find("\"Now\":\"");
-  const std::optional<int64_t> theirs = at == std::string::npos ? std::nullopt : parse_time(answer->body.substr(at + 7));
+  const std::optional<absl::Time> theirs = probe_time(answer->body);
   if (!theirs) co_return Status(Code::kUnavailable, "invalid probe response");
-  *drift = base::Duration(shared_->timers.clock().unix_ns() - round_trip->count() / 2 - *theirs);
+  *drift =
+      absl::ToChronoNanoseconds(absl::FromUnixNanos(shared_->timers.clock().unix_ns() - round_trip->count() / 2) - *theirs);
   co_return Status();
 }
 

@@ -1,6 +1,6 @@
 #include "web/peer_port.h"
 
-#include <ctime>
+#include <absl/time/time.h>
 
 #include "base/bytes.h"
 #include "base/json/writer.h"
@@ -48,14 +48,7 @@ class HttpOutlet final : public peer::Outlet {
 
 // RFC 3339 with nanoseconds, UTC.
 std::string time_text(int64_t unix_ns) {
-  const std::time_t seconds = unix_ns / 1'000'000'000;
-  std::tm parts{};
-  gmtime_r(&seconds, &parts);
-  char text[64];
-  const int size =
-      std::snprintf(text, sizeof(text), "%04d-%02d-%02dT%02d:%02d:%02d.%09dZ", parts.tm_year + 1900, parts.tm_mon + 1,
-                    parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec, static_cast<int>(unix_ns % 1'000'000'000));
-  return std::string(text, static_cast<size_t>(size));
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%E9SZ", absl::FromUnixNanos(unix_ns), absl::UTCTimeZone());
 }
 
 }  // namespace

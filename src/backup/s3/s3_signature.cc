@@ -1,10 +1,10 @@
 #include "backup/s3/s3_signature.h"
 
+#include <absl/time/time.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
 #include <algorithm>
-#include <ctime>
 
 #include "base/bytes.h"
 #include "base/text/percent.h"
@@ -40,11 +40,7 @@ std::string query_text(const Pairs& query) {
 }
 
 void sign(S3Request& request, const Credentials& credentials, const std::string& region, int64_t unix_s) {
-  const auto seconds = static_cast<std::time_t>(unix_s);
-  std::tm parts{};
-  gmtime_r(&seconds, &parts);
-  char text[32];
-  const std::string time(text, std::strftime(text, sizeof text, "%Y%m%dT%H%M%SZ", &parts));
+  const std::string time = absl::FormatTime("%Y%m%dT%H%M%SZ", absl::FromUnixSeconds(unix_s), absl::UTCTimeZone());
   const std::string date = time.substr(0, 8), digest = sha256_hex(request.body);
   request.headers.emplace_back("x-amz-content-sha256", digest);
   request.headers.emplace_back("x-amz-date", time);

@@ -1,11 +1,11 @@
 #include "modes/benchmark/load.h"
 
 #include <absl/strings/str_replace.h>
+#include <absl/time/time.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
-#include <ctime>
 #include <filesystem>
 #include <format>
 #include <fstream>
@@ -314,11 +314,8 @@ void print_report(const Invocation& invocation, const Load& load, Report& report
   const std::string text = report.text(elapsed);
   if (load.flags().report_perfdash) {
     const char* folder = std::getenv("ARTIFACTS");
-    const std::time_t now = static_cast<std::time_t>(load.clock().unix_ns() / 1'000'000'000);
-    std::tm utc{};
-    ::gmtime_r(&now, &utc);
-    char stamp[32];
-    std::strftime(stamp, sizeof stamp, "%Y-%m-%dT%H:%M:%SZ", &utc);
+    const std::string stamp =
+        absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::FromUnixNanos(load.clock().unix_ns()), absl::UTCTimeZone());
     const std::filesystem::path path = std::filesystem::path(folder != nullptr && *folder != '\0' ? folder : "_artifacts") /
                                        ("EtcdAPI_benchmark_" + operation + "_" + stamp + ".json");
     std::error_code error;

@@ -1,8 +1,8 @@
 #include "modes/ctl/page_reader.h"
 
+#include <absl/time/time.h>
 #include <openssl/ssl.h>
 
-#include <ctime>
 #include <memory>
 #include <optional>
 
@@ -45,9 +45,9 @@ void on_handshake(const SSL* connection, int where, int) {
 
 // Parses a Date header: "Tue, 15 Nov 1994 08:12:31 GMT".
 std::optional<int64_t> date_of(const std::string& value) {
-  std::tm date = {};
-  if (::strptime(value.c_str(), "%a, %d %b %Y %H:%M:%S GMT", &date) == nullptr) return std::nullopt;
-  return ::timegm(&date);
+  absl::Time date;
+  if (!absl::ParseTime("%a, %d %b %Y %H:%M:%S GMT", value, &date, nullptr)) return std::nullopt;
+  return absl::ToUnixSeconds(date);
 }
 
 }  // namespace

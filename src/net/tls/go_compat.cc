@@ -1,5 +1,6 @@
 #include "net/tls/go_compat.h"
 
+#include <absl/time/time.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -139,19 +140,17 @@ int validity_error_index() {
   return kIndex;
 }
 
-std::string rfc3339_of(const std::tm& time) {
-  char text[32];
-  return std::string(text, std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &time));
+std::string rfc3339_of(int64_t unix_s) {
+  return absl::FormatTime("%E4Y-%m-%dT%H:%M:%SZ", absl::FromUnixSeconds(unix_s), absl::UTCTimeZone());
 }
 
 // Records the times for the log, because the clock may be what is wrong.
 void record_validity_error(X509_STORE_CTX* chain, int error, const X509* certificate) {
   if (error != X509_V_ERR_CERT_HAS_EXPIRED && error != X509_V_ERR_CERT_NOT_YET_VALID) return;
   const bool expired = error == X509_V_ERR_CERT_HAS_EXPIRED;
-  const std::time_t seconds = std::time(nullptr);
-  std::tm now{}, bound{};
-  if (certificate == nullptr || gmtime_r(&seconds, &now) == nullptr) return;
-  if (ASN1_TIME_to_tm(expired ? X509_get0_notAfter(certificate) : X509_get0_notBefore(certificate), &bound) != 1) return;
+  if (certificate == nullptr) return;
+  const CertificateValidity validity = validity_of(certificate);
+  const int64_t now = std::time(nullptr), bound = expired ? validity.not_after : validity.not_before;
   auto* const connection = const_cast<SSL*>(connection_of(chain));
   delete static_cast<std::string*>(SSL_get_ex_data(connection, validity_error_index()));
   const std::string text = ": current time " + rfc3339_of(now) + (expired ? " is after " : " is before ") + rfc3339_of(bound);
