@@ -50,7 +50,8 @@ Status FeatureGates::set(std::string_view text) {
       return invalid_gate("invalid value of " + name + "=" + value + ", err: strconv.ParseBool: parsing " +
                      base::flags::quote(value) + ": invalid syntax");
     }
-    pairs[name] = *on;
+    // etcd 3.8 adds this gate, and our defragmentation never blocks. Help and metrics list only the gates of 3.7.
+    if (name != "NonBlockingDefrag") pairs[name] = *on;
   }
   std::map<size_t, bool> wanted;
   for (const auto& [name, on] : pairs) {

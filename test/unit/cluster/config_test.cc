@@ -268,6 +268,10 @@ TEST_CASE("feature gates: set, all of a stage, text") {
   CHECK(!all.enabled(Feature::kLeaseCheckpoint));
   CHECK(all.enabled(Feature::kInitialCorruptCheck));
   CHECK(all.enabled(Feature::kTxnModeWriteWithSharedBuffer));
+  FeatureGates newer;
+  CHECK(newer.set("NonBlockingDefrag=false,CompactHashCheck=true").ok());
+  CHECK(newer.text() == "CompactHashCheck=true");
+  CHECK_FALSE(newer.set("NonBlockingDefrag=maybe").ok());
   struct Row {
     const char* text;
     const char* error;
