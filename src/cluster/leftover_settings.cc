@@ -28,7 +28,8 @@ std::vector<LeftoverSetting> leftover_settings(const Config& config, std::string
   };
   variable("ca-file", since(4) && !client.trusted_ca_file.empty(), "refuses clients without a certificate of this CA");
   variable("peer-ca-file", since(4) && !peer.trusted_ca_file.empty(), "refuses peers without a certificate of this CA");
-  key("enable-v2", since(6) && config.enable_v2 && !config.set_explicitly.contains(kV2Variable), "serves the v2 keys API");
+  variable("enable-v2", since(6) && config.enable_v2, "serves the v2 keys API");
+  variable("experimental-enable-distributed-tracing", since(7) && config.tracing.enabled, "sends traces to a collector");
   if (has_tls_from_file) {
     key("client-transport-security.crl-file", !client.crl_file.empty(), "refuses clients with a revoked certificate");
     key("peer-transport-security.crl-file", !peer.crl_file.empty(), "refuses peers with a revoked certificate");
@@ -37,6 +38,7 @@ std::vector<LeftoverSetting> leftover_settings(const Config& config, std::string
   } else {
     variable("client-cert-allowed-cn", !client.allowed_cns.empty(), "refuses clients with another common name");
     variable("peer-skip-client-san-verification", minor < 6 && skips_san, kSkipsSan);
+    variable("experimental-peer-skip-client-san-verification", since(7) && skips_san, kSkipsSan);
   }
   return found;
 }

@@ -19,10 +19,6 @@ struct LeftoverSetting {
 // If the version is unknown, those that any release ignores.
 std::vector<LeftoverSetting> leftover_settings(const Config& config, std::string_view version);
 
-// Go etcd ignores this variable since 3.6, and then has no v2 keys. So it opens the v2 API only in a cluster that has had such
-// keys. Config::set_explicitly has this name if `enable_v2` comes from it.
-inline constexpr const char* kV2Variable = "ETCD_ENABLE_V2";
-
 // These variables of Bitnami's image enable authentication, but only in a new cluster (lifecycle/root_login.h).
 inline bool is_root_password(std::string_view variable) {
   return variable == "ETCD_ROOT_PASSWORD" || variable == "ETCD_ROOT_PASSWORD_FILE";

@@ -8,9 +8,7 @@
 #include "base/json/writer.h"
 #include "base/log.h"
 #include "cluster/config.h"
-#include "cluster/leftover_settings.h"
 #include "cluster/membership.h"
-#include "cluster/v2_store.h"
 #include "lease.pb.h"
 #include "member/access/access.h"
 #include "member/alarms.h"
@@ -270,9 +268,6 @@ void Pages::serve_client(const ClientSite& site, HttpExchange exchange) {
     return site.console->serve(std::move(exchange.call), std::move(exchange.target), std::move(exchange.cors));
   }
   if (v2_keys_ != nullptr && V2Keys::owns(path)) {
-    if (config_.set_explicitly.contains(cluster::kV2Variable) && parts_.v2_store.index() == 0) {
-      return exchange.finish(plain_error(404, "ETCD_ENABLE_V2 counts only in a cluster that has v2 keys; use --enable-v2"));
-    }
     if (!admit_host(exchange)) return;
     const bool is_etcds_route = path.starts_with("/v2/");
     if (!(is_etcds_route ? admit_cors(exchange) : admit_origin(exchange))) return;

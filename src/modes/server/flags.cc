@@ -48,8 +48,8 @@ std::map<std::string, std::string> to_map(std::span<const std::string> environme
 }
 
 // --- variables that Go etcd ignores ---
-// They may be meant for another program that shares the environment, such as a backup script. So they never stop a member, and
-// never override a setting that Go etcd has.
+// They may be meant for another program that shares the environment, such as a backup script. So they stop a member only
+// where ignoring them is unsafe, and never override a setting that Go etcd has.
 
 // The flags of such variables, in the order in which they are read, after those of Go etcd's flags.
 std::vector<std::string> flags_that_go_lacks() {
@@ -66,16 +66,14 @@ std::vector<std::string> flags_that_go_lacks() {
   return names;
 }
 
-// Old flags whose variables never count. A leftover one would discard history, serve profiles, admit more peers or send keys to
-// a collector, where Go etcd did none of that.
+// Old flags whose variables no Go release from 3.5 on obeys. A leftover one would discard history or serve profiles, where
+// Go etcd did neither.
 struct RetiredVariable {
   std::string_view flag, advice;
 };
 constexpr RetiredVariable kRetiredVariables[] = {
     {"auto-compaction", "use ETCD_AUTO_COMPACTION_RETENTION"},
     {"debug", "use ETCD_LOG_LEVEL"},
-    {"experimental-enable-distributed-tracing", "use ETCD_ENABLE_DISTRIBUTED_TRACING"},
-    {"experimental-peer-skip-client-san-verification", "use ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION"},
 };
 
 bool is_backup_setting(std::string_view flag) { return flag == "backup-keep" || flag == "backup-key-file"; }
@@ -84,6 +82,10 @@ bool is_backup_setting(std::string_view flag) { return flag == "backup-keep" || 
 std::string_view misfit(std::string_view flag, std::string_view value, const cluster::Config& config, const GoFlagSet& flags) {
   for (const RetiredVariable& retired : kRetiredVariables) {
     if (retired.flag == flag) return retired.advice;
+  }
+  constexpr std::string_view kExperimental = "experimental-";
+  if (flag.starts_with(kExperimental) && flags.is_set(flag.substr(kExperimental.size()))) {
+    return "the setting is also given under its current name";
   }
   if (flag == "backup-url" && !value.starts_with("file://") && !value.starts_with("s3://")) {
     return "a backup URL starts with file:// or s3://";
@@ -291,8 +293,9 @@ class CommandLineReader {
     std::string reason(misfit(variable.flag, variable.value, out_.config, flags_));
     if (reason.empty()) {
       Status status = use(variable);
-      if (status.ok() && variable.name == cluster::kV2Variable) out_.config.set_explicitly.insert(variable.name);
-      if (status.ok() || is_backup_setting(variable.flag)) return status;
+      // etcd 3.5 obeys this one together with the v2 API. Ignoring it would show the v2 clients an empty store.
+      const bool hides_v2_keys = variable.flag == "experimental-enable-v2v3" && out_.config.enable_v2;
+      if (status.ok() || is_backup_setting(variable.flag) || hides_v2_keys) return status;
       reason = status.text();
     }
     note(Level::kWarn, "ignored an environment variable that may be meant for another program",

@@ -126,11 +126,11 @@ class Deployments(unittest.TestCase):
                 self.assertIn(shown, log)
 
     def test_leftover_variables_discard_nothing_and_open_nothing(self):
-        leftovers = {"ETCD_AUTO_COMPACTION": "1", "ETCD_DEBUG": "true", "ETCD_ENABLE_V2": "true"}
+        leftovers = {"ETCD_AUTO_COMPACTION": "1", "ETCD_DEBUG": "true"}
         with harness.Member(environment=leftovers) as member:
             (start,) = [line for line in member.log_objects() if line["msg"] == "starting an etcd server"]
             self.assertEqual(start["auto-compaction-retention"], "0s")
-            for path in "/debug/pprof/cmdline", "/debug/requests", "/v2/keys/", "/v2/members":
+            for path in "/debug/pprof/cmdline", "/debug/requests":
                 self.assertEqual(member.get(path)[0], 404, path)
 
     def test_a_leftover_ca_file_makes_no_certificate_a_login(self):
@@ -144,12 +144,9 @@ class Deployments(unittest.TestCase):
             member.ctl("--user=etcd:secret", "put", "k", "v")
 
     @harness.only_ours("Removed features")
-    def test_the_variable_keeps_v2_keys_available(self):
-        with harness.Member("--enable-v2") as member:
-            self.assertEqual(member.get("/v2/keys/k", "PUT")[0], 201)
-            self.assertEqual(member.get("/v2/keys/k", "DELETE")[0], 200)
-            member.flags, member.environment = [], {"ETCD_ENABLE_V2": "true"}
-            self.assertEqual(member.restart().get("/v2/keys/k", "PUT")[0], 201)
+    def test_the_variable_opens_the_v2_api_of_a_new_cluster(self):
+        with harness.Member(environment={"ETCD_ENABLE_V2": "true"}) as member:
+            self.assertEqual([member.get("/v2/keys/k", method)[0] for method in ("PUT", "GET")], [201, 200])
 
 
 if __name__ == "__main__":

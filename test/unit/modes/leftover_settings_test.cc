@@ -17,7 +17,7 @@ TEST_CASE("leftover settings: each is named for the releases that ignore it") {
       {"ETCD_TRUSTED_CA_FILE=/ca", ""},
       {"ETCD_DEBUG=true", ""},
       {"ETCD_LOG_LEVEL=debug", ""},
-      {"ETCD_ENABLE_V2=true", ""},
+      {"ETCD_ENABLE_V2=true", "67"},
       {"ETCD_ENABLE_V2=false", ""},
       {"enable-v2: true", "67"},
       {"ETCD_AUTO_COMPACTION=1", ""},
@@ -27,7 +27,8 @@ TEST_CASE("leftover settings: each is named for the releases that ignore it") {
       {"client-transport-security: {crl-file: /crl}", "34567"},
       {"peer-transport-security: {crl-file: /crl}", "34567"},
       {"ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION=true", "345"},
-      {"ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true", ""},
+      {"ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true", "7"},
+      {"ETCD_EXPERIMENTAL_ENABLE_DISTRIBUTED_TRACING=true", "7"},
       {"peer-transport-security: {skip-client-san-verification: true}", "345"},
       {"peer-transport-security: {auto-tls: true}\nexperimental-peer-skip-client-san-verification: true", "3457"},
   };

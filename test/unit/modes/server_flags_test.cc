@@ -538,7 +538,7 @@ TEST_CASE("flags: a variable that Go etcd ignores does not stop a member") {
         "ETCD_PROXY=http://proxy:3128", "ETCD_DISCOVERY=https://example.com/token", "ETCD_DEBUG=yes", "ETCD_ENABLE_V2=no",
         "ETCD_NET_THREADS=1000", "ETCD_AUTO_COMPACTION=true", "ETCD_CA_FILE=/ca.pem", "ETCD_LEADER_PRIORITY=high",
         "ETCD_EXPERIMENTAL_MAX_LEARNERS=many", "ETCD_AUTO_COMPACTION=1", "ETCD_DEBUG=true",
-        "ETCD_EXPERIMENTAL_ENABLE_DISTRIBUTED_TRACING=true", "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true"}) {
+        "ETCD_EXPERIMENTAL_ENABLE_V2V3=/v2"}) {
     CAPTURE(variable);
     const CommandLine line = read({"--initial-cluster=default=http://localhost:2380"}, {variable});
     CHECK(line.outcome == Outcome::kRun);
@@ -558,6 +558,20 @@ TEST_CASE("flags: a variable that Go etcd ignores does not stop a member") {
       CHECK(!flag.name.ends_with("-service-host"));
     }
   }
+}
+
+TEST_CASE("flags: the variable of each experimental flag counts, as in the releases that have the flag") {
+  for (const cli::ServerFlag& flag : cli::legacy_flags()) {
+    if (!flag.name.starts_with("experimental-") || flag.name == "experimental-enable-v2v3") continue;
+    CAPTURE(flag.name);
+    const std::string name(flag.name), variable = base::flags::environment_name("ETCD", name);
+    const std::string value = read({"--" + name + "=1"}).error.empty() ? "1" : "1s";
+    CHECK(read({}, {variable + "=" + value}).config.set_explicitly.contains(name));
+  }
+  const std::string skips = "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true";
+  CHECK(read({}, {skips}).config.peer_tls.skip_client_san_verification);
+  CHECK_FALSE(read({"--peer-skip-client-san-verification=false"}, {skips}).config.peer_tls.skip_client_san_verification);
+  CHECK(read({}, {"ETCD_ENABLE_V2=true", "ETCD_EXPERIMENTAL_ENABLE_V2V3=/v2"}).error.ends_with("to the v3 API first"));
 }
 
 TEST_CASE("flags: the backup's variables count once there is a backup URL") {
