@@ -8,11 +8,11 @@
 
 #include "auth/errors.h"
 #include "auth/passwords.h"
+#include "base/key_file.h"
 #include "base/log.h"
 #include "cluster/config.h"
 #include "cluster/leftover_settings.h"
 #include "cluster/v2_store.h"
-#include "io/real_disk.h"
 #include "member/access/access.h"
 #include "member/consensus.h"
 #include "member/environment.h"
@@ -24,7 +24,6 @@ namespace lifecycle {
 namespace {
 
 constexpr auto kRootLoginRetry = std::chrono::seconds(1);
-constexpr size_t kPasswordFileBytesMax = 4096;
 
 // The file takes precedence, and its final line breaks do not count, as in Bitnami's scripts.
 std::string root_password_variable(const cluster::Config& config) {
@@ -39,10 +38,9 @@ base::Result<std::string> read_root_password(const std::string& variable) {
   const char* const value = std::getenv(variable.c_str());
   std::string password = value == nullptr ? "" : value;
   if (variable.ends_with("_FILE")) {
-    io::RealDisk disk;
-    const base::Result<std::string> text = io::read_file(disk, password, kPasswordFileBytesMax);
+    const base::Result<std::string> text = base::read_key_file(password);
     if (!text.ok()) return text.status();
-    password = text->substr(0, text->find_last_not_of('\n') + 1);
+    password = text->substr(0, text->find_last_not_of("\r\n") + 1);
   }
   if (password.empty()) return base::Status(base::Code::kInvalidArgument, "the password is empty");
   if (base::Status valid = auth::check_password(password); !valid.ok()) return valid;

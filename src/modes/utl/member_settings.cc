@@ -1,5 +1,6 @@
 #include "modes/utl/member_settings.h"
 
+#include <absl/strings/str_replace.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,6 +14,7 @@
 #include "base/log.h"
 #include "base/text/split.h"
 #include "base/text/trimmed.h"
+#include "base/text/utf16.h"
 #include "modes/server/flags.h"
 
 namespace cli::utl {
@@ -85,13 +87,26 @@ void assign(Words& variables, const std::string& name, const std::string& value)
   variables.push_back(name + "=" + value);
 }
 
+// Another encoding is an error where it matters, because systemd would start the member without those settings.
+Result<std::string> read_environment_file(const std::string& path) {
+  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
+  const Result<std::string> bytes = read_config_file(path);
+  if (!bytes.ok()) return bytes.status();
+  if (base::is_utf16(*bytes)) return Status(Code::kInvalidArgument, path + " is not UTF-8");
+  std::string text = absl::StrReplaceAll(*bytes, {{"\r\n", "\n"}, {"\r", "\n"}});
+  if (!text.starts_with(kByteOrderMark)) return text;
+  text.erase(0, kByteOrderMark.size());
+  if (parse_environment_file(text.substr(0, text.find('\n'))).empty()) return text;
+  return Status(Code::kInvalidArgument, path + " begins with a byte order mark, so systemd ignores its first setting");
+}
+
 // Later files override earlier ones.
 Result<Launch> launch_of_service(const Words& paths) {
   std::array<char, 256> host{};
   (void)::gethostname(host.data(), host.size() - 1);
   std::string all = std::string("ETCD_NAME=") + host.data() + "\nETCD_DATA_DIR=" + kServiceDataDir;
   for (const std::string& path : paths) {
-    const Result<std::string> text = read_config_file(path);
+    const Result<std::string> text = read_environment_file(path);
     if (!text.ok()) return text.status();
     all += "\n" + *text;
   }

@@ -58,6 +58,13 @@ class RootPassword(unittest.TestCase):
         self.assertIn("user name is empty", first_answer(member.start()))
         member.ctl(ROOT, "put", "k", "v")
 
+    def test_a_file_from_another_system_gives_the_same_password(self):
+        for text, encoding in ("s3:cret\r\n", "utf-8-sig"), ("s3:cret\r", "utf-8"), ("s3:cret\r\n", "utf-16"):
+            with self.subTest(text=text, encoding=encoding):
+                member = self.member(environment={"ETCD_ROOT_PASSWORD_FILE": "password"})
+                (member.root / "password").write_bytes(text.encode(encoding))
+                member.start().ctl(ROOT, "user", "get", "root")
+
     def test_an_interrupted_setup_is_continued_and_a_changed_password_stays(self):
         member = self.member(environment={}).start()
         member.ctl("role", "add", "root")
