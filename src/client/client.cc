@@ -248,6 +248,8 @@ class Client::Impl : public std::enable_shared_from_this<Client::Impl> {
     if (call->deadline && *call->deadline <= clock_.now()) return fail(call, Status(Code::kDeadlineExceeded, kDeadlineText));
     rpc::CallOptions options = call_options(call->deadline);
     options.message_bytes_max = call->response_bytes_max;
+    // Go members among the endpoints lack our own services.
+    if (!call->method.starts_with("/etcdserverpb.")) options.search = std::make_shared<rpc::MethodSearch>();
     if (config_.only_for_snapshot) options.metadata.append(rpc::kSnapshotLoginField, "true");
     if (!config_.quiet) options.peer = std::make_shared<rpc::CallPeer>();
     call->login = logins_;

@@ -61,6 +61,7 @@ void Forwarder::start(std::shared_ptr<rpc::UnaryCall> call, std::string request)
   const std::string_view method = call->context().path;
   rpc::CallOptions options = members_.waiting_options_for(call);
   options.is_abandoned = [call] { return *call && call->cancelled(); };
+  if (method.starts_with("/quotapb.")) options.search = std::make_shared<rpc::MethodSearch>();  // Go members have no quotas.
   const auto done = [this, call, method](Result<std::string> answer) {
     forget_written(method, call->request());
     finish(*call, method, std::move(answer));

@@ -107,7 +107,9 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
   void slot_ended(Slot& slot, const Status& why);
   void release(Slot& slot);
   Slot* slot_of(ClientConnection& connection);
-  std::shared_ptr<ClientConnection> pick(Rotation* rotation = nullptr);
+  UnaryDone or_ask_next(std::string path, std::string request, CallOptions options, UnaryDone done);
+  bool is_exhausted(const MethodSearch& search) const;
+  std::shared_ptr<ClientConnection> pick(Rotation* rotation = nullptr, MethodSearch* search = nullptr);
   bool any_dialing() const;
   Status why_failed() const;
   void retry_pending();
@@ -132,6 +134,7 @@ class Channel::Impl final : public ClientCallPlace, public std::enable_shared_fr
 void Channel::Impl::start_unary(std::string_view path, std::string request, CallOptions options, UnaryDone done) {
   const size_t size = request.size();
   const size_t size_max = shared_->options.send_bytes_max;
+  if (options.search != nullptr) done = or_ask_next(std::string(path), request, options, std::move(done));
   auto call = std::make_shared<UnaryClientCall>(shared_->timers, path, std::move(request), std::move(options),
                                                 shared_->options.message_bytes_max, std::move(done));
   if (size > size_max) {
@@ -139,6 +142,24 @@ void Channel::Impl::start_unary(std::string_view path, std::string request, Call
   }
   call->arm_deadline();
   start(std::move(call));
+}
+
+// kUnimplemented proves that nothing was done, so a write may be sent again too.
+Channel::UnaryDone Channel::Impl::or_ask_next(std::string path, std::string request, CallOptions options, UnaryDone done) {
+  return [self = shared_from_this(), path = std::move(path), request = std::move(request), options = std::move(options),
+          done = std::move(done)](Result<std::string> answer) mutable {
+    MethodSearch& search = *options.search;
+    if (answer.status().code() != Code::kUnimplemented || search.asked.empty()) return done(std::move(answer));
+    search.lacking.push_back(std::exchange(search.asked, {}));
+    search.refusal = answer.status();
+    self->start_unary(path, std::move(request), std::move(options), std::move(done));
+  };
+}
+
+bool Channel::Impl::is_exhausted(const MethodSearch& search) const {
+  return !search.lacking.empty() && std::ranges::all_of(slots_, [&search](const auto& slot) {
+    return !slot->last_error.ok() || std::ranges::contains(search.lacking, slot->text);
+  });
 }
 
 asio::awaitable<Result<std::unique_ptr<ClientStream>>> Channel::Impl::open_stream(std::shared_ptr<Impl> self, std::string path,
@@ -158,8 +179,13 @@ void Channel::Impl::start(std::shared_ptr<ClientCall> call) {
   if (closed_) return fail_later(std::move(call), closing());
   dial_idle();
   call->set_waiting_because(Status());
+  MethodSearch* const search = call->options().search.get();
+  if (search != nullptr && is_exhausted(*search)) {
+    search->asked.clear();
+    return fail_later(std::move(call), search->refusal);
+  }
   for (size_t tries = slots_.size(); tries > 0; --tries) {
-    const std::shared_ptr<ClientConnection> connection = pick(call->options().rotation.get());
+    const std::shared_ptr<ClientConnection> connection = pick(call->options().rotation.get(), search);
     if (connection == nullptr) break;
     if (connection->start_call(call)) return;
   }
@@ -277,12 +303,17 @@ Channel::Impl::Slot* Channel::Impl::slot_of(ClientConnection& connection) {
   return nullptr;
 }
 
-std::shared_ptr<ClientConnection> Channel::Impl::pick(Rotation* rotation) {
+std::shared_ptr<ClientConnection> Channel::Impl::pick(Rotation* rotation, MethodSearch* search) {
   if (rotation != nullptr && !rotation->next) rotation->next = next_slot_++;
   size_t& next = rotation != nullptr ? *rotation->next : next_slot_;
   for (size_t i = 0; i < slots_.size(); ++i) {
     const Slot& slot = *slots_[next++ % slots_.size()];
-    if (slot.connection != nullptr && slot.connection->ready()) return slot.connection;
+    if (slot.connection == nullptr || !slot.connection->ready()) continue;
+    if (search != nullptr) {
+      if (std::ranges::contains(search->lacking, slot.text)) continue;
+      search->asked = slot.text;
+    }
+    return slot.connection;
   }
   return nullptr;
 }
@@ -332,6 +363,7 @@ void Channel::Impl::connection_slow(ClientConnection& connection, const Status& 
   if (slot == nullptr) return;
   slot->last_error = why;
   if (shared_->options.on_dialed) shared_->options.on_dialed(slot->text, why);
+  retry_pending();  // A MethodSearch may have waited only for this endpoint.
 }
 
 void Channel::Impl::connection_draining(ClientConnection& connection) {

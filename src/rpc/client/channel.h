@@ -65,6 +65,14 @@ struct Rotation {
   std::optional<size_t> next;
 };
 
+// The state of a unary call that goes on to another endpoint whenever one answers kUnimplemented. It ends with that answer once
+// each endpoint has given it, has failed to connect, or has taken longer than the dial timeout.
+struct MethodSearch {
+  std::string asked;                 // the endpoint of the attempt under way
+  std::vector<std::string> lacking;  // the endpoints that have refused
+  base::Status refusal;
+};
+
 struct CallOptions {
   // Sent as grpc-timeout and kept here too: kDeadlineExceeded "context deadline exceeded". While no connection could be had
   // the text is "latest balancer error: ..." with what went wrong.
@@ -81,6 +89,7 @@ struct CallOptions {
   // as fast as the source is read. An error of the call comes from the source, and destroying the source cancels the call.
   std::function<void(std::unique_ptr<Source>)> on_long_response = nullptr;
   std::shared_ptr<Rotation> rotation = nullptr;  // null: the channel's
+  std::shared_ptr<MethodSearch> search = nullptr;  // null: kUnimplemented ends the call
   size_t message_bytes_max = SIZE_MAX;  // lowers the channel's receive limit
   std::shared_ptr<std::string> status_details = nullptr;  // gets ClientResponse::status_details(), unless null
 };

@@ -18,7 +18,8 @@ class WithGoMembers(unittest.TestCase):
         with Cluster("--snapshot-count=10", "--snapshot-catchup-entries=2", programs=[None, GO_ETCD, GO_ETCD]) as cluster:
             ours, go, _ = cluster.members
             self.assertIn("does not support quotas", go.ctl("quota", "list", check=False).stderr)
-            ours.ctl("quota", "set", "a/", "--keys=5")
+            for keys in range(5, 10):
+                cluster.ctl("quota", "set", "a/", f"--keys={keys}")
             ours.ctl("quota", "set", "a/", "--keys=1")
             User(ours).put("a/1")
             self.assertIn(exceeded("a/"), refusal(ours, "a/2"))

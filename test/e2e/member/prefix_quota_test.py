@@ -3,6 +3,8 @@
 
 import json
 import re
+import socket
+import threading
 import unittest
 
 import harness
@@ -189,6 +191,27 @@ class OneMember(unittest.TestCase):
         with Proxy(self.member, "--namespace=proxied/") as proxy:
             self.assertIn(exceeded("proxied/"), proxy.ctl("put", "key", "v", check=False).stderr)
             self.assertIn("does not support quotas", proxy.ctl("quota", "remove", "proxied/", check=False).stderr)
+
+    def test_commands_find_the_endpoint_that_has_the_call(self):
+        """A proxy with a namespace lacks the same calls as Go etcd."""
+        with Proxy(self.member, "--namespace=n/") as lacking, socket.create_server(("127.0.0.1", 0)) as silent:
+            mixed = f"{lacking.url},{self.member.client_url}"
+            with Proxy(self.member, f"--endpoints={mixed}") as in_front:
+                for endpoints in [mixed, in_front.url] * 3:
+                    harness.ctl("quota", "set", "mixed/", "--keys=1", endpoint=endpoints)
+                    self.assertIn("mixed/", harness.ctl("quota", "list", endpoint=endpoints).stdout)
+                    self.assertIn("QUOTAS", harness.ctl("du", "mixed/", endpoint=mixed).stdout)
+                    harness.ctl("quota", "remove", "mixed/", endpoint=endpoints)
+
+            # The other endpoint refuses before the member has accepted the connection.
+            self.member.pause()
+            threading.Timer(0.5, self.member.resume).start()
+            harness.ctl("quota", "list", "--dial-timeout=30s", "--command-timeout=30s", endpoint=mixed)
+
+            for port in harness.free_port(), silent.getsockname()[1]:
+                done = harness.ctl("quota", "list", "--dial-timeout=200ms", "--command-timeout=15s",
+                                   endpoint=f"{lacking.url},http://127.0.0.1:{port}", check=False)
+                self.assertIn("does not support quotas", done.stderr)
 
 
 class OwnMembers(unittest.TestCase):

@@ -77,13 +77,8 @@ Exit RevertSession::open() {
   Result<std::unique_ptr<client::Client>> reader = client::Client::open(connection_.loop, connection_.clock, bounded);
   if (!reader.ok()) return cli::fail(cli::kExitBadConnection, reader.status());
   bounded_reader_ = std::move(*reader);
-  // Calls take the endpoints in turn, and Go etcd lacks this one.
-  for (size_t i = 0; i < setup_.config.endpoints.size(); ++i) {
-    const Status status = ask(kMembersMethod, caller_request(), member_);
-    if (status.ok()) break;
-    if (status.code() != Code::kUnimplemented) return failed(status);
-  }
-  return exit;
+  const Status status = ask(kMembersMethod, caller_request(), member_);
+  return status.ok() || status.code() == Code::kUnimplemented ? exit : failed(status);
 }
 
 void RevertSession::catch_signals() {
