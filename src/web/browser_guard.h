@@ -13,19 +13,21 @@
 
 namespace web {
 
-// What a GET of a path can return.
-enum class PageContent {
-  kStatus,  // Peers and scrapers ask for it under any name, so a foreign one is refused only with a browser's Accept-Language.
-  kData,
+// What a GET under a foreign name gets. It cannot be told from one that comes through a proxy, or from a scraper.
+enum class ForeignGet {
+  kServed,   // on the routes of Go etcd, whose clients use any name, and on status pages
+  kRefused,  // on our own routes to data
 };
 
 // Whether `request` may come from a page that has pointed its own name at this machine: its Host is no IP address, not
 // localhost and not in `own_urls`. Over TLS, the browser checks the name itself.
-bool may_be_rebound(const rpc::HttpRequest& request, PageContent content, const net::Urls& own_urls);
+bool may_be_rebound(const rpc::HttpRequest& request, ForeignGet get, const net::Urls& own_urls);
 
-rpc::HttpResponse origin_refusal();
-// Also logs the refusal.
-rpc::HttpResponse host_refusal(const rpc::HttpRequest& request);
+rpc::HttpResponse origin_refusal(const rpc::HttpRequest& request);
+// For a host that --host-whitelist lacks. Also logs the refusal.
+rpc::HttpResponse unlisted_host_refusal(const rpc::HttpRequest& request);
+// For a member without that flag. Proposes a list that also has the hosts of `own_urls`, and logs the refusal.
+rpc::HttpResponse foreign_host_refusal(const rpc::HttpRequest& request, const net::Urls& own_urls);
 
 // For a port that no page has a use for, whatever --cors and --host-whitelist say; nullopt: the request may be served.
 std::optional<rpc::HttpResponse> refuse_websites(const rpc::HttpRequest& request, const net::Urls& listen_urls);

@@ -4,7 +4,6 @@
 #include "base/crc32c.h"
 #include "web/access_pages.h"
 #include "web/lease_pages.h"
-#include "web/page_files.h"
 #include "web/transfer/import_page.h"
 
 namespace web {
@@ -47,23 +46,33 @@ void Console::serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Met
     target.path = "/" + path;
     return gateway_->serve(std::move(call), target, std::move(headers), /*by_certificate=*/true);
   }
-  const PageFile* file = find_page_file(path.empty() ? "index.html" : path);
-  if (file == nullptr) return finish_with(*call, headers, not_found());
+  finish_with(*call, headers, not_found());
+}
+
+const PageFile* find_console_file(std::string_view path) {
+  if (!path.starts_with(kConsoleRoot)) return nullptr;
+  return find_page_file(path == kConsoleRoot ? "index.html" : path.substr(kConsoleRoot.size()));
+}
+
+void serve_console_file(rpc::HttpCall& call, const PageFile& file) {
+  const rpc::HttpRequest& request = call.request();
+  rpc::Metadata headers;
+  add_console_headers(headers);
   if (request.method != "GET" && request.method != "HEAD") {
-    return finish_with(*call, headers, method_not_allowed("GET, HEAD"));
+    return finish_with(call, headers, method_not_allowed("GET, HEAD"));
   }
   // Browsers revalidate on each load; the body is sent only if the file has changed.
-  const std::string etag = '"' + base::hex(base::crc32c(file->text)) + '"';
+  const std::string etag = '"' + base::hex(base::crc32c(file.text)) + '"';
   rpc::HttpResponse response;
   response.headers.add("ETag", etag);
   response.headers.add("Cache-Control", "no-cache");
   if (request.headers.find("if-none-match") == etag) {
     response.status = 304;
   } else {
-    response.headers.add("Content-Type", std::string(file->type));
-    response.body = file->text;
+    response.headers.add("Content-Type", std::string(file.type));
+    response.body = file.text;
   }
-  finish_with(*call, headers, std::move(response));
+  finish_with(call, headers, std::move(response));
 }
 
 }  // namespace web

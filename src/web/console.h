@@ -13,12 +13,17 @@
 #include "web/activity_pages.h"
 #include "web/gateway.h"
 #include "web/http_access.h"
+#include "web/page_files.h"
 #include "web/transfer/downloads.h"
 #include "web/undo/undo_pages.h"
 
 namespace web {
 
 inline constexpr std::string_view kConsoleRoot = "/ui/";
+
+// The static file at a request's path; null if there is none.
+const PageFile* find_console_file(std::string_view path);
+void serve_console_file(rpc::HttpCall& call, const PageFile& file);
 
 class Console {
  public:
@@ -32,7 +37,7 @@ class Console {
         undo_({.home = home, .services = services, .access = parts.access}),
         transfer_{.home = home, .services = services, .components = parts, .body_bytes_max = body_bytes_max},
         downloads_(transfer_) {}
-  // Answers a request for a path below /ui/; `headers` are added to every response.
+  // Answers a request for any other path below /ui/; `headers` are added to every response.
   void serve(std::shared_ptr<rpc::HttpCall> call, Target target, rpc::Metadata headers);
 
  private:

@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "base/text/clean_path.h"
 #include "base/text/percent.h"
-#include "base/text/quote.h"
 #include "base/text/scheme.h"
 
 namespace web {
@@ -115,17 +114,6 @@ std::string host_name(std::string_view host) {
 
 bool host_allowed(const std::set<std::string>& whitelist, const std::string& host) {
   return whitelist.empty() || whitelist.contains("*") || whitelist.contains(host);
-}
-
-std::string refused_host_text(const std::string& host) {
-  return R"(
-etcd received your request, but the Host header was unrecognized.
-
-Over plain HTTP, this member answers only to the host names that it was given, so that a web page cannot reach it by
-DNS rebinding (CVE-2018-5702). Serve clients over HTTPS, where the name is not checked, or list this name too:
-
-  etcd --host-whitelist )" +
-         base::flags::quote(host) + "\n";
 }
 
 bool lists_origin(const std::set<std::string>& allowed, std::string_view origin) {

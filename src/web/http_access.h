@@ -38,7 +38,6 @@ std::string escape_path(std::string_view path);
 // The host without its port: "[::1]:2379" -> "::1".
 std::string host_name(std::string_view host_header);
 bool host_allowed(const std::set<std::string>& whitelist, const std::string& host);
-std::string refused_host_text(const std::string& host);
 
 // Whether `allowed` has `origin` by name. Browsers send it in lower case, and without the default port of its scheme.
 bool lists_origin(const std::set<std::string>& allowed, std::string_view origin);

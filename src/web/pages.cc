@@ -92,6 +92,11 @@ bool is_under(std::string_view path, std::string_view root) {
   return path == root || (path.starts_with(root) && path[root.size()] == '/');
 }
 
+// The routes on which a GET returns or changes keys, and which Go etcd lacks or shows only to localhost.
+bool is_own_data_route(std::string_view path) {
+  return path.starts_with(kRestRoot) || path.starts_with(kConsoleRoot) || path == "/debug/requests" || path == "/new";
+}
+
 struct Check {
   const char* name;
   enum Kind { kDataCorruption, kSerializableRead, kLinearizableRead, kNonLearner, kDisk, kCommit } kind;
@@ -135,7 +140,7 @@ bool Pages::admit_host(const HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
   if (request.secure || config_.host_whitelist.contains("*")) return true;
   if (host_allowed(config_.host_whitelist, host_name(request.headers.find("host")))) return true;
-  exchange.finish(host_refusal(request));
+  exchange.finish(unlisted_host_refusal(request));
   return false;
 }
 
@@ -143,19 +148,21 @@ bool Pages::admit_browser(Port port, const HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
   const std::string& path = exchange.target.path;
   if (parts_.access.enabled() || is_probe(path)) return true;
-  const bool is_status = path == "/metrics" || path == "/version" || path == kCanStopPage || path == kHealthReportPage;
-  const PageContent content = is_status || port == Port::kMetrics ? PageContent::kStatus : PageContent::kData;
+  const ForeignGet get = port == Port::kClient && is_own_data_route(path) ? ForeignGet::kRefused : ForeignGet::kServed;
   const bool is_local = port == Port::kMetrics ? net::is_local_only(config_.listen_metrics_urls)
                                                : net::is_local_only(config_.listen_client_urls) &&
                                                      net::is_local_only(config_.listen_client_http_urls);
   if (is_local && !config_.set_explicitly.contains("host-whitelist") &&
-      may_be_rebound(request, content, config_.advertise_client_urls)) {
-    exchange.finish(host_refusal(request));
+      may_be_rebound(request, get, config_.advertise_client_urls)) {
+    net::Urls own_urls = config_.advertise_client_urls;
+    own_urls.append_range(config_.listen_client_urls);
+    own_urls.append_range(config_.listen_client_http_urls);
+    exchange.finish(foreign_host_refusal(request, own_urls));
     return false;
   }
   // Missing CORS headers only hide the response: a form could still write and delete.
   if (is_trusted(request)) return true;
-  exchange.finish(origin_refusal());
+  exchange.finish(origin_refusal(request));
   return false;
 }
 
@@ -183,7 +190,7 @@ bool Pages::admit_cors(HttpExchange& exchange) const {
 bool Pages::admit_origin(HttpExchange& exchange) const {
   const rpc::HttpRequest& request = exchange.call->request();
   if (!is_trusted(request)) {
-    exchange.finish(origin_refusal());
+    exchange.finish(origin_refusal(request));
     return false;
   }
   if (is_cross_origin(request.headers)) exchange.cors = named_origin_headers(request.headers.find("origin"));
@@ -246,6 +253,10 @@ void Pages::serve(Port port, const ClientSite& site, std::shared_ptr<HttpCall> c
     return exchange.finish(std::move(response));
   }
   const std::string& path = exchange.target.path;
+  // The console's files hold no data. With them, the page can show why its calls are refused.
+  if (port == Port::kClient && site.console != nullptr) {
+    if (const PageFile* file = find_console_file(path)) return serve_console_file(*exchange.call, *file);
+  }
   if (port != Port::kPeer && !admit_browser(port, exchange)) return;
   if (port == Port::kClient) return serve_client(site, std::move(exchange));
   if (port == Port::kMetrics) return serve_monitoring_pages(exchange);

@@ -2,7 +2,7 @@
 """The console's Overview, Cluster and History pages say only what they know."""
 
 import harness
-from harness.browser import NARROW, ConsoleTest
+from harness.browser import NARROW, BrowserTest, ConsoleTest
 from harness.page_proxy import PageProxy
 
 OUTSIDE_OF_CARDS = """
@@ -167,6 +167,17 @@ class OneMember(ConsoleTest):
         self.browser.click("Close")
         others[0].pause()  # The member that serves the page still answers, and names the one that hangs.
         self.browser.wait_for(".health", "2 of 3 voters")
+
+
+class BehindPlainProxy(BrowserTest):
+    def test_the_page_shows_the_refusal_and_its_remedy_works(self):
+        with harness.Member() as member, PageProxy(member, is_plain=True) as proxy:
+            self.browser.open(proxy)
+            self.browser.wait_for("main", f'add "{proxy.client_url}" to --cors')
+            self.browser.screenshot("refused-origin")
+            member.flags.append(f"--cors={proxy.client_url}")
+            member.restart()
+            self.browser.wait_for(*CURRENT["overview/"])
 
 
 if __name__ == "__main__":

@@ -64,6 +64,10 @@ class Exchange(socketserver.StreamRequestHandler):
         fault = self.server.record(line.split()[1].decode(), body)
         del headers["Connection"]
         headers["Connection"] = "close"
+        if self.server.is_plain:
+            headers.replace_header("Host", f"127.0.0.1:{self.server.member_address[1]}")
+            for name in "Sec-Fetch-Site", "Sec-Fetch-Mode":
+                del headers[name]
         head = "".join(f"{name}: {value}\r\n" for name, value in headers.items()).encode("latin-1")
         fault.ended.wait(fault.request_delay)
         if not (fault.is_delivered and self.deliver(line + head + b"\r\n" + body, fault)):
@@ -92,15 +96,17 @@ class Exchange(socketserver.StreamRequestHandler):
 
 
 class PageProxy(socketserver.ThreadingTCPServer):
-    """`with PageProxy(member) as proxy: browser.open(proxy)`. `requests` lists the (path, body) of each request so far."""
+    """`with PageProxy(member) as proxy: browser.open(proxy)`. `requests` lists the (path, body) of each request so far.
+    With `is_plain` it rewrites Host, as nginx does by default, and drops what browsers send only to secure origins."""
 
     allow_reuse_address = daemon_threads = True
     request_queue_size = 128
 
-    def __init__(self, member):
+    def __init__(self, member, is_plain=False):
         super().__init__(("127.0.0.1", free_port()), Exchange)
         self.client_url = f"http://127.0.0.1:{self.server_address[1]}"
         self.member_address = ("127.0.0.1", int(member.client_url.rsplit(":", 1)[1]))
+        self.is_plain = is_plain
         self.requests, self.faults, self.lock = [], [], threading.Lock()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 

@@ -239,7 +239,7 @@ class WhoMayAsk(unittest.TestCase):
             status, _, body = get(Host="evil.example")
             self.assertEqual(status, 421)
             self.assertTrue(body.startswith(b"\netcd received your request, but the Host header was unrecognized.\n"), body)
-            self.assertIn(b'etcd --host-whitelist "evil.example"\n', body)
+            self.assertIn(b'"evil.example"', body)
             self.assertIsNotNone(member.log.wait_for("rejecting HTTP request to prevent DNS rebinding attacks", 10))
 
     def test_description_for_tools(self):

@@ -3,6 +3,8 @@
 
 import base64
 import json
+import re
+import shlex
 import socket
 import tempfile
 import unittest
@@ -15,7 +17,8 @@ from harness.websocket import WebSocket
 
 SITE = "http://site.example"
 CROSS_SITE = {"Origin": SITE, "Content-Type": "text/plain"}  # a form, or a fetch without a preflight
-REBOUND_GET = {"Host": "site.example:2379", "Accept-Language": "en"}
+# Also what Node's fetch sends through a TCP gateway.
+REBOUND_GET = {"Host": "site.example:2379", "Accept-Language": "*"}
 REBOUND = {**REBOUND_GET, "Origin": "http://site.example:2379"}
 KEY = json.dumps({"key": base64.b64encode(b"k").decode()})
 
@@ -56,29 +59,36 @@ class Defaults(unittest.TestCase):
         self.assertEqual(delete(self.member, REBOUND), 421)
         self.assertEqual(self.member.get("/kv/k", "DELETE", headers=REBOUND)[0], 421)
         self.assertEqual(handshake(self.member, REBOUND), 421)
-        for path in "/kv/k", "/v2/keys/", "/ui/", "/debug/vars":
+        self.assertEqual(self.member.get("/v2/keys/k", "PUT", headers=REBOUND)[0], 421)
+        for path in "/kv/k", "/ui/history", "/debug/requests", "/new":
             for host in "site.example", "localhost.site.example", "127.0.0.1.site.example", "notlocalhost":
-                self.assertEqual(self.member.get(path, headers={"Host": host})[0], 421, path)
-        for path in "/metrics", "/health/report":
-            self.assertEqual(self.member.get(path, headers=REBOUND_GET)[0], 421, path)
+                self.assertEqual(self.member.get(path, headers={"Host": host, "X-Etcd-Console": "1"})[0], 421, path)
+
+    def test_the_consoles_files_are_served_to_anyone_and_its_calls_name_the_remedy(self):
+        for headers, status, remedy in (CROSS_SITE, 403, f'add "{SITE}" to --cors'), (REBOUND, 421, "--host-whitelist"):
+            for path in "/ui/", "/ui/main.js":
+                self.assertEqual(self.member.get(path, headers=headers)[0], 200, path)
+            answer = self.member.get("/ui/v3/kv/range", "POST", KEY, headers | {"X-Etcd-Console": "1"})
+            self.assertEqual(answer[0], status)
+            self.assertIn(remedy, answer[2].decode())
 
     def test_the_peer_port_the_metrics_port_and_the_grpc_proxy_refuse_both(self):
         with Proxy(self.member) as proxy:
             for url, path in (self.member.peer_url, "/members"), (self.metrics_url, "/metrics"), (proxy.url, "/metrics"):
                 statuses = [harness.http_request(url, path, headers=headers)[0]
-                            for headers in (CROSS_SITE, REBOUND_GET, {"Host": "alias.example"}, {"Accept-Language": "en"})]
-                self.assertEqual(statuses, [403, 421, 200, 200], url)
+                            for headers in (CROSS_SITE, REBOUND, REBOUND_GET)]
+                self.assertEqual(statuses, [403, 421, 200], url)
 
     def test_the_members_own_pages_work_under_its_names(self):
         for host in "localhost:2379", "LOCALHOST.", "etcd.localhost:1", "127.0.0.1:2379", "[::1]:2379", "own.example:2379":
-            headers = {"Host": host, "Accept-Language": "en", "Sec-Fetch-Site": "same-origin"}
-            self.assertEqual(self.member.get("/ui/", headers=headers)[0], 200, host)
+            headers = {"Host": host, "Sec-Fetch-Site": "same-origin"}
+            self.assertEqual(self.member.get("/kv/k", headers=headers)[0], 200, host)
             headers |= {"Origin": f"http://{host}", "X-Etcd-Console": "1", "Content-Type": "application/json"}
             for path in "/ui/v3/kv/range", "/v3/kv/range":
                 self.assertEqual(self.member.get(path, "POST", KEY, headers)[0], 200, host)
             self.assertEqual(handshake(self.member, headers), 101)
         link = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}
-        self.assertEqual(self.member.get("/ui/", headers=link)[0], 200)
+        self.assertEqual(self.member.get("/kv/k", headers=link)[0], 200)
 
     def test_a_page_of_the_same_origin_works_through_a_proxy_that_rewrites_the_host(self):
         for site, status in ("same-origin", 200), ("same-site", 403), ("cross-site", 403):
@@ -90,8 +100,8 @@ class Defaults(unittest.TestCase):
         alias = {"Host": "alias.example"}
         self.assertEqual(self.member.get("/v3/kv/range", "POST", KEY, alias)[0], 200)
         self.assertEqual(handshake(self.member, alias), 101)
-        for path in "/version", "/metrics", "/health/report":
-            self.assertEqual(self.member.get(path, headers=alias)[0], 200, path)
+        for path in "/version", "/metrics", "/health/report", "/v2/keys/", "/v2/members", "/debug/vars", "/debug/pprof/cmdline":
+            self.assertEqual(self.member.get(path, headers=REBOUND_GET)[0], 200, path)
         for path in "/health", "/livez", "/readyz":
             self.assertEqual(self.member.get(path, headers={**REBOUND_GET, "Origin": SITE})[0], 200, path)
 
@@ -103,7 +113,7 @@ class Waiting(unittest.TestCase):
         member = cluster.members[0].launch()
         self.assertTrue(member.log.wait_for("waiting to start", harness.START_SECONDS_MAX))
         statuses = [harness.http_request(member.peer_url, "/members/auto", headers=headers)[0]
-                    for headers in (CROSS_SITE, REBOUND_GET, {})]
+                    for headers in (CROSS_SITE, REBOUND, REBOUND_GET)]
         self.assertEqual(statuses, [403, 421, 200])
 
 
@@ -119,6 +129,24 @@ class Choices(unittest.TestCase):
         for hosts in "*", "site.example":
             with Member(f"--host-whitelist={hosts}") as member:
                 self.assertEqual(delete(member, REBOUND), 200)
+
+    def test_the_proposed_whitelist_keeps_the_names_that_worked(self):
+        with Member("--advertise-client-urls=http://own.example:2379") as member:
+            page = member.get("/kv/?prefix", headers=REBOUND_GET)[2].decode()
+            member.flags += shlex.split(re.search(r"(?m)^  etcd (.*)", page)[1])
+            member.restart()
+            for host in "site.example", "own.example", "localhost", "127.0.0.1", "[::1]":
+                self.assertEqual(member.get("/kv/?prefix", headers={"Host": f"{host}:2379"})[0], 200, host)
+            self.assertEqual(member.get("/ui/main.js", headers={"Host": "other.example"})[0], 200)
+            status, _, page = member.get("/version", headers={"Host": "other.example"})
+            self.assertEqual(status, 421)
+            self.assertIn(b'add "other.example" to the names in --host-whitelist', page)
+
+    def test_the_manuals_whitelist_has_the_containers_name(self):
+        for file in "README.md", "man/kubernetes.md", "packaging/Containerfile":
+            (command,) = re.findall(r"docker run .*ETCD_HOST_WHITELIST=.*", (harness.TOP / file).read_text())
+            hosts = re.search(r"ETCD_HOST_WHITELIST=(\S+)", command)[1].split(",")
+            self.assertEqual(hosts, ["localhost", "127.0.0.1", *re.findall(r"--name (\S+)", command)], file)
 
     def test_blank_keys_of_a_configuration_file_are_no_choice(self):
         member = Member()
