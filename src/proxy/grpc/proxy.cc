@@ -27,7 +27,7 @@ constexpr base::Duration kHealthTimeout = std::chrono::seconds(1);
 constexpr base::Duration kHealthWatchTimeout = std::chrono::seconds(3);
 
 // Services whose calls finish quickly. Calls of the others are cancelled at the member when the client disconnects.
-constexpr std::string_view kQuickServices[] = {"etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Auth"};
+constexpr std::string_view kQuickServices[] = {"etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Auth", "quotapb.Quota"};
 constexpr std::string_view kWrites[] = {"/etcdserverpb.KV/Put", "/etcdserverpb.KV/DeleteRange", "/etcdserverpb.KV/Txn"};
 
 rpc::HttpResponse page(int status, std::string type, std::string body) {
