@@ -171,6 +171,8 @@ class Rehearsal(unittest.TestCase):
         self.assertRegex("\n".join(report["obstacles"]), r"^.*ETCD_CA_FILE.*refuses clients.*$")
         self.assertIn("ETCD_DEBUG", "".join(report["flagsWithoutEffect"]))
         self.assertTrue(self.report("--", "ETCD_CA_FILE=/without-tls.pem", "etcd", "--debug")["safe"])
+        report = self.report("--", "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true", "etcd", code=2)
+        self.assertRegex("\n".join(report["obstacles"]), r"^Go etcd 3.7 ignores ETCD_EXPERIMENTAL_PEER_SKIP.*$")
 
     def test_the_report_asks_about_the_database_file_and_has_no_password(self):
         text = self.rehearse("--", "ETCD_ROOT_PASSWORD=hunter2", "ETCD_AUTH_TOKEN=simple", "etcd", "--name=m1").stdout
