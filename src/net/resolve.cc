@@ -10,6 +10,7 @@
 #include <condition_variable>
 #include <cstring>
 #include <deque>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -35,6 +36,8 @@ constexpr size_t kLookupsPerCallerMax = 16;
 constexpr size_t kLookupStackBytes = size_t{512} << 10;
 // A new thread costs more than a lookup, and the gateway needs one for each connection, so a thread waits for the next.
 constexpr auto kLookupThreadIdleMax = std::chrono::seconds(1);
+// A lookup's thread is blocked, so the callers that wait enforce the timeout of its TCP connections.
+constexpr auto kConnectionCheckInterval = std::chrono::milliseconds(250);
 
 struct LookupKey {
   enum class Kind { kHost, kReverse, kSrv };
@@ -99,7 +102,6 @@ LookupResult look_up_address(const std::string& address) {
 }
 
 LookupResult look_up(const LookupKey& key) {
-  if (const Status chosen = choose_name_servers(); !chosen.ok()) return lookup_failure(std::string(chosen.text()));
   if (key.kind == LookupKey::Kind::kHost) return look_up_host(key.text);
   if (key.kind == LookupKey::Kind::kReverse) return look_up_address(key.text);
   LookupResult result;
@@ -156,6 +158,14 @@ class LookupThreads {
     return result;
   }
 
+  void end_overdue_connections() {
+    const std::lock_guard lock(mutex_);
+    const base::Instant now = base::RealClock().now();
+    if (now < next_connection_check_) return;
+    next_connection_check_ = now + kConnectionCheckInterval / 2;
+    for (NameServerConnection& connection : connections_) connection.end_if_overdue(now);
+  }
+
   void withdraw(const LookupInbox* inbox) {
     const std::lock_guard lock(mutex_);
     for (auto& [key, running] : running_) {
@@ -187,7 +197,18 @@ class LookupThreads {
     return true;
   }
 
-  // glibc checks /etc/resolv.conf and reads the hosts file in each lookup, so an old thread sees their changes too.
+  LookupResult run(const LookupKey& key) {
+    if (const Status configured = configure_resolver(); !configured.ok()) return lookup_failure(std::string(configured.text()));
+    std::unique_lock lock(mutex_);
+    const auto connection = connections_.emplace(connections_.end());
+    lock.unlock();
+    LookupResult result = look_up(key);
+    lock.lock();
+    connections_.erase(connection);
+    return result;
+  }
+
+  // Each lookup checks /etc/resolv.conf and reads the hosts file, so an old thread sees their changes too.
   void run_jobs() {
     pthread_setname_np(pthread_self(), "etcd-lookup");
     std::unique_lock lock(mutex_);
@@ -196,7 +217,7 @@ class LookupThreads {
       jobs_.pop_front();
       ++busy_threads_;
       lock.unlock();
-      const LookupResult result = look_up(job.key);
+      const LookupResult result = run(job.key);
       lock.lock();
       --busy_threads_;
       const Events events = finish(job.key, job.started, result);
@@ -213,12 +234,12 @@ class LookupThreads {
     pthread_attr_init(&attributes);
     pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
     pthread_attr_setstacksize(&attributes, kLookupStackBytes);
-    const auto run = [](void*) -> void* {
+    const auto body = [](void*) -> void* {
       instance().run_jobs();
       return nullptr;
     };
     pthread_t thread{};
-    const bool has_started = pthread_create(&thread, &attributes, run, nullptr) == 0;
+    const bool has_started = pthread_create(&thread, &attributes, body, nullptr) == 0;
     pthread_attr_destroy(&attributes);
     if (has_started) ++threads_;
     return has_started;
@@ -242,6 +263,8 @@ class LookupThreads {
   std::mutex mutex_;
   std::map<LookupKey, Running> running_;
   std::deque<Job> jobs_;
+  std::list<NameServerConnection> connections_;  // one for each running lookup
+  base::Instant next_connection_check_;
   std::condition_variable job_queued_;
   size_t threads_ = 0, busy_threads_ = 0;
 };
@@ -256,11 +279,7 @@ class Lookups {
       return;
     }
     event_.assign(inbox_.event->fd());
-    timer_.expires_at(std::min<base::Instant>(deadline, base::RealClock().now() + kLookupTimeout));
-    timer_.async_wait(lifetime_.guard([this](const asio::error_code&) {
-      ended_by_ = "i/o timeout";
-      event_.cancel();
-    }));
+    watch_until(std::min<base::Instant>(deadline, base::RealClock().now() + kLookupTimeout));
   }
   ~Lookups() {
     LookupThreads::instance().withdraw(&inbox_);
@@ -282,6 +301,16 @@ class Lookups {
   }
 
  private:
+  void watch_until(base::Instant deadline) {
+    LookupThreads::instance().end_overdue_connections();
+    timer_.expires_at(std::min<base::Instant>(deadline, base::RealClock().now() + kConnectionCheckInterval));
+    timer_.async_wait(lifetime_.guard([this, deadline](const asio::error_code&) {
+      if (base::RealClock().now() < deadline) return watch_until(deadline);
+      ended_by_ = "i/o timeout";
+      event_.cancel();
+    }));
+  }
+
   LookupInbox inbox_;
   asio::posix::stream_descriptor event_;
   asio::steady_timer timer_;

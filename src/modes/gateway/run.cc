@@ -180,7 +180,7 @@ Result<std::unique_ptr<net::Listener>> Gateway::listen(const std::string& addres
 
 // The exit code, if there is no going on.
 asio::awaitable<int> Gateway::open() {
-  if (const base::Status chosen = net::choose_name_servers(); !chosen.ok()) co_return fail(chosen.text());
+  if (const base::Status chosen = net::configure_resolver(); !chosen.ok()) co_return fail(chosen.text());
   std::string wrong = co_await find_backends();
   if (!wrong.empty()) co_return fail(wrong);
   // Clients that asked for a domain's cluster are never passed on to the default address: it may be another's.

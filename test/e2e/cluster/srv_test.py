@@ -20,7 +20,37 @@ def ctl(dns, *arguments, endpoint=None, **environment):
                           env=harness.clean_environment({"ETCD_DNS_SERVERS": dns.address, **environment}))
 
 
+class RefusingDns(dns_server.DnsServer):
+    def answer(self, query):
+        answer = super().answer(query)
+        return answer[:3] + b"\x85" + answer[4:] if self.asked[-1][0].endswith(".refused.test") else answer
+
+
 class Srv(unittest.TestCase):
+    def test_the_search_goes_on_until_a_name_has_records(self):
+        many = " ".join(f"d{i}.test" for i in range(7))
+        with harness.Member() as member, RefusingDns() as dns:
+            dns.srv[PLAIN] = [(1, 1, int(member.client_url.rsplit(":", 1)[1]), "localhost")]
+            dns.aliases["wild.test"] = "parked.test"
+            for domain, search, dots in (("example.test", "wild.test", 5), ("example", "wild.test test", 1),
+                                         ("example", "refused.test test.", 5), ("example", f"{many} test", 1),
+                                         ("example.test.", "wild.test", 5), ("example.test", ".", 5)):
+                with self.subTest(domain=domain, search=search):
+                    done = ctl(dns, f"--discovery-srv={domain}", "put", "k", "v", LOCALDOMAIN=search,
+                               RES_OPTIONS=f"ndots:{dots}")
+                    self.assertEqual((done.returncode, done.stderr), (0, ""))
+
+    def test_long_answers_need_no_tcp(self):
+        targets = [f"etcd-{i}.etcd-headless.infrastructure.svc.cluster.example.test" for i in range(7)]
+        with harness.Member() as member, dns_server.DnsServer(hosts={target: ["127.0.0.1"] for target in targets}) as dns:
+            port = int(member.client_url.rsplit(":", 1)[1])
+            dns.srv[PLAIN] = [(1, 1, port, target) for target in targets]
+            dns.hosts["many.test"] = ["127.0.0.1"] * 40
+            for flag in ("--discovery-srv=example.test", f"--endpoints=many.test:{port}"):
+                with self.subTest(flag):
+                    done = ctl(dns, flag, "put", "k", "v")
+                    self.assertEqual((done.returncode, done.stderr), (0, ""))
+
     def test_etcdctl_uses_the_cluster_of_the_domain(self):
         with harness.Member() as intended, harness.Member() as other:
             port = int(intended.client_url.rsplit(":", 1)[1])

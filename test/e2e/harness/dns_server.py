@@ -5,8 +5,10 @@ import socket
 import struct
 import threading
 
-A, AAAA, SRV = 1, 28, 33
+A, CNAME, AAAA, SRV, OPT = 1, 5, 28, 33, 41
 NO_SUCH_NAME = 3
+TRUNCATED = 0x0200
+PLAIN_UDP_BYTES = 512
 
 
 def encode_name(name):
@@ -14,11 +16,13 @@ def encode_name(name):
 
 
 class DnsServer:
-    """`srv`: name -> [(priority, weight, port, target)]; `hosts`: name -> [address]. Both may change while it serves."""
+    """`srv`: name -> [(priority, weight, port, target)]; `hosts`: name -> [address]; `aliases`: domain -> the target of its
+    wildcard CNAME, which has no records. All may change while it serves."""
 
     def __init__(self, srv=None, hosts=None, listen=("127.0.0.1", 0)):
         self.srv = srv or {}
         self.hosts = hosts or {}
+        self.aliases = {}
         self.asked = []
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind(listen)
@@ -59,6 +63,13 @@ class DnsServer:
                 if (kind == A and address.version == 4) or (kind == AAAA and address.version == 6):
                     records.append(address.packed)
         known = name in self.srv or name in self.hosts
+        for domain, target in self.aliases.items():
+            if not known and name.endswith("." + domain):
+                known, kind, records = True, CNAME, [encode_name(target)]
         flags = 0x8580 | (0 if known else NO_SUCH_NAME)
-        head = query[:2] + struct.pack(">HHHHH", flags, 1, len(records), 0, 0) + query[12:at + 5]
-        return head + b"".join(b"\xc0\x0c" + struct.pack(">HHIH", kind, 1, 0, len(data)) + data for data in records)
+        question, extension = query[12:at + 5], query[at + 5:]
+        body = b"".join(b"\xc0\x0c" + struct.pack(">HHIH", kind, 1, 0, len(data)) + data for data in records)
+        has_edns = extension.startswith(struct.pack(">BH", 0, OPT))
+        if 12 + len(question) + len(body) > (struct.unpack(">H", extension[3:5])[0] if has_edns else PLAIN_UDP_BYTES):
+            flags, records, body = flags | TRUNCATED, [], b""
+        return query[:2] + struct.pack(">HHHHH", flags, 1, len(records), 0, 0) + question + body

@@ -11,6 +11,8 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
+import time
 import unittest
 from pathlib import Path
 
@@ -39,6 +41,29 @@ class FailingDomain(dns_server.DnsServer):
     def answer(self, query):
         answer = super().answer(query)
         return answer[:3] + b"\x82" + answer[4:] if self.asked[-1][0].endswith(".failing.test") else answer
+
+
+@contextlib.contextmanager
+def tcp_name_server(address, hosts, delay=0):
+    """Answers each connection after `delay` seconds."""
+    def serve(connection):
+        with contextlib.suppress(OSError), connection, connection.makefile("rb") as queries:
+            time.sleep(delay)
+            while size := queries.read(2):
+                answer = table.answer(queries.read(int.from_bytes(size)))
+                connection.sendall(len(answer).to_bytes(2) + answer)
+
+    def accept():
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=serve, args=(listener.accept()[0],), daemon=True).start()
+
+    with dns_server.DnsServer(hosts=hosts) as table, socket.create_server((address, 53)) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        try:
+            yield
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
 
 
 def with_host(url, host):
@@ -208,6 +233,27 @@ class Gateway(Processes):
             silent.bind(("127.0.0.5", 53))
             file.write_text("nameserver 127.0.0.5\nnameserver 127.0.0.6\n")
             gateway.ctl("put", "k", "v", "--dial-timeout=20s", "--command-timeout=20s")
+
+    def test_a_name_server_accepts_tcp_and_never_answers(self):
+        member = self.managed(harness.Member()).start()
+        with tcp_name_server("127.0.0.10", {"backend": ["127.0.0.1"]}), socket.create_server(("127.0.0.11", 53)) as silent:
+            sound = "nameserver 127.0.0.10\noptions use-vc\n"
+            gateway, file = self.gateway(member, sound)
+            file.write_text("nameserver 127.0.0.11\noptions use-vc timeout:1 attempts:1\n")
+            silent.settimeout(harness.COMMAND_SECONDS_MAX)
+            for _ in range(5):  # more than the threads that one name gets
+                with connect(gateway):
+                    self.addCleanup(silent.accept()[0].close)
+                    time.sleep(1.1)
+            file.write_text(sound)
+            harness.wait_until("an answer", lambda: gateway.ctl("put", "k", "v", check=False).returncode == 0, 20)
+
+    def test_a_silent_tcp_server_is_skipped_and_a_slow_one_is_not(self):
+        member = self.managed(harness.Member()).start()
+        with tcp_name_server("127.0.0.12", {"backend": ["127.0.0.1"]}), socket.create_server(("127.0.0.13", 53)):
+            self.gateway(member, "nameserver 127.0.0.13\nnameserver 127.0.0.12\noptions use-vc timeout:2\n")
+        with tcp_name_server("127.0.0.14", {"backend": ["127.0.0.1"]}, delay=1.5):
+            self.gateway(member, "nameserver 127.0.0.14\noptions use-vc timeout:20 attempts:1\n")
 
     def test_a_search_domain_fails(self):
         member = self.managed(harness.Member()).start()
