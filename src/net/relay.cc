@@ -42,10 +42,10 @@ struct Relay::Pair {
 
   Side client, backend;
   base::Instant moved_at;
-  bool is_half_closed = false;
 };
 
-Relay::Relay(asio::io_context& loop, const base::Clock& clock) : loop_(loop), clock_(clock), sweeper_(loop) {
+Relay::Relay(asio::io_context& loop, const base::Clock& clock, size_t half_closed_pairs_max)
+    : loop_(loop), clock_(clock), half_closed_pairs_max_(half_closed_pairs_max), sweeper_(loop) {
   (void)std::signal(SIGPIPE, SIG_IGN);  // splice() has no MSG_NOSIGNAL.
   std::array<int, 2> ends{};
   VERIFY(::pipe2(ends.data(), O_NONBLOCK | O_CLOEXEC) == 0);
@@ -78,12 +78,18 @@ asio::awaitable<void> Relay::forward(std::shared_ptr<Pair> pair, Side* from, Sid
       state = from->sends_bulk ? splice_some(*from, *to) : copy_some(*from, *to);
     }
     if (state != IoState::kEnd) continue;
-    if (std::exchange(pair->is_half_closed, true)) break;
+    if (!half_closed_.insert(pair).second) break;
     to->stream->shutdown_write();
+    if (half_closed_.size() > half_closed_pairs_max_) end(std::ranges::min(half_closed_, {}, &Pair::moved_at));
     co_return;
   }
+  end(pair);
+}
+
+void Relay::end(const std::shared_ptr<Pair>& pair) {
   pair->close();
   pairs_.erase(pair);
+  half_closed_.erase(pair);
 }
 
 IoState Relay::copy_some(Side& from, Side& to) {
@@ -115,7 +121,9 @@ void Relay::close_quiet(base::Instant since) {
 
 void Relay::sweep() {
   const base::Instant since = clock_.now() - kHalfClosedMax;
-  std::erase_if(pairs_, [since](const auto& pair) { return pair->is_half_closed && pair->moved_at <= since && pair->close(); });
+  std::erase_if(pairs_, [this, since](const auto& pair) {
+    return pair->moved_at <= since && half_closed_.erase(pair) > 0 && pair->close();
+  });
   sweeper_.expires_after(kSweepInterval);
   on_expiry(sweeper_, lifetime_, [this] { sweep(); });
 }

@@ -3,6 +3,8 @@
 // All pairs share one buffer and one pipe, which are empty whenever a coroutine waits. So an idle pair holds no buffer. What a
 // receiver cannot take yet is set aside, at most kPipeBytes, and its sender is not read meanwhile. The end of one direction is
 // passed on and the other goes on (half-close). A pair ends at an error, or if it is half closed and silent for kHalfClosedMax.
+// A client that has given up on a hung backend looks like one that waits for its answer, so the number of half-closed pairs is
+// bounded too: one more ends the pair that has been silent longest.
 #pragma once
 
 #include <asio.hpp>
@@ -25,7 +27,7 @@ class Relay {
   static constexpr auto kSweepInterval = std::chrono::seconds(30);
 
   // REQUIRES: the loop does not run after this object is destroyed.
-  Relay(asio::io_context& loop, const base::Clock& clock);
+  Relay(asio::io_context& loop, const base::Clock& clock, size_t half_closed_pairs_max);
 
   void join(Socket client, Socket backend);
   size_t pairs() const { return pairs_.size(); }
@@ -40,12 +42,14 @@ class Relay {
   struct Pair;
 
   asio::awaitable<void> forward(std::shared_ptr<Pair> pair, Side* from, Side* to);
+  void end(const std::shared_ptr<Pair>& pair);
   IoState copy_some(Side& from, Side& to);
   IoState splice_some(Side& from, Side& to);
 
   asio::io_context& loop_;
   const base::Clock& clock_;
-  std::set<std::shared_ptr<Pair>> pairs_;
+  const size_t half_closed_pairs_max_;
+  std::set<std::shared_ptr<Pair>> pairs_, half_closed_;  // the second is a subset
   std::vector<char> buffer_ = std::vector<char>(kReadBytes);
   Socket pipe_in_, pipe_out_;
   uint64_t bytes_spliced_ = 0;

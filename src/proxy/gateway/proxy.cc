@@ -58,6 +58,9 @@ asio::awaitable<Status> Verifier::check(std::string host, uint16_t port) const {
 
 namespace {
 
+// They hold at most an eighth of the descriptors, and few of the ports from which one backend can be dialed.
+size_t half_closed_pairs_max(size_t descriptor_limit) { return std::clamp<size_t>(descriptor_limit / 16, 1, 1024); }
+
 std::vector<Rank> ranks_of(const std::vector<Backend>& backends) {
   std::vector<Rank> ranks;
   for (const Backend& backend : backends) ranks.push_back(backend.rank);
@@ -77,7 +80,7 @@ Proxy::Proxy(asio::io_context& loop, const base::Clock& clock, const Verifier& v
       seed_(seed),
       pool_(std::make_shared<Pool>(std::move(backends), seed)),
       interval_(retry_delay == base::Duration::zero() ? kRetryDelayDefault : retry_delay),
-      relay_(loop, clock),
+      relay_(loop, clock, half_closed_pairs_max(net::descriptor_limit())),
       dials_(loop),
       retry_timer_(loop),
       drain_timer_(loop) {}

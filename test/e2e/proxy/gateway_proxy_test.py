@@ -8,6 +8,7 @@ import hashlib
 import json
 import os
 import queue
+import resource
 import signal
 import socket
 import ssl
@@ -179,6 +180,18 @@ class Bytes(unittest.TestCase):
             sent = send_big(client)
             reader.join(SECONDS_MAX)
             self.assertEqual(results.get(timeout=SECONDS_MAX), (answers[0], sent))
+
+    def test_clients_that_gave_up_on_a_hung_member_lock_nobody_out(self):
+        def few_descriptors():
+            resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
+        count = 200  # for each backend, which get the connections in turn
+        with socket.create_server(("127.0.0.1", 0), backlog=2 * count) as hung, Backend(say(b"sound")) as sound, \
+                Gateway(f"--endpoints=127.0.0.1:{hung.getsockname()[1]},{sound.address}", limits=few_descriptors) as gateway:
+            hung.settimeout(SECONDS_MAX)
+            for _ in range(count):
+                with gateway.connect():
+                    self.addCleanup(hung.accept()[0].close)
+                self.assertEqual(heard(gateway), b"sound")
 
     def test_nobody_reads(self):
         """What a client does not take stops its backend and costs the gateway no memory; others are served."""

@@ -45,7 +45,7 @@ struct Setup {
 
   sim::SimClock clock{base::Instant(std::chrono::hours(1))};
   asio::io_context loop{1};
-  net::Relay relay{loop, clock};
+  net::Relay relay{loop, clock, /*half_closed_pairs_max=*/2};
   net::Socket client, backend;
 };
 
@@ -160,6 +160,28 @@ TEST_CASE("relay: only a pair that is half closed and silent ends at the limit")
   CHECK_FALSE(ended(setup.client.fd()));  // the byte
   CHECK(ended(setup.client.fd()));
   CHECK_FALSE(ended(open.first.fd()));
+}
+
+TEST_CASE("relay: one half-closed pair too many ends the one that has been silent longest") {
+  Setup setup;  // Its own pair stays open, and is the most silent of all.
+  const auto answered = setup.add_pair(), abandoned = setup.add_pair(), last = setup.add_pair();
+  const auto tick = [&setup] {
+    setup.clock.advance(std::chrono::seconds(1));
+    setup.turn();
+  };
+  for (const int client : {answered.first.fd(), abandoned.first.fd()}) {
+    REQUIRE(::shutdown(client, SHUT_WR) == 0);
+    tick();
+  }
+  REQUIRE(::send(answered.second.fd(), "x", 1, 0) == 1);
+  tick();
+  CHECK(setup.relay.pairs() == 4);
+  REQUIRE(::shutdown(last.first.fd(), SHUT_WR) == 0);
+  tick();
+  CHECK(setup.relay.pairs() == 3);
+  CHECK(ended(abandoned.first.fd()));
+  CHECK_FALSE(ended(answered.first.fd()));  // the byte
+  for (const int client : {setup.client.fd(), answered.first.fd(), last.first.fd()}) CHECK_FALSE(ended(client));
 }
 
 TEST_CASE("relay: the bytes of a stalled pair do not reach another") {
