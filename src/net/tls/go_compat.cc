@@ -28,6 +28,7 @@ constexpr const char* kCipherSuites =
     "ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305:ECDHE-ECDSA-AES128-SHA:ECDHE-RSA-AES128-SHA:"
     "ECDHE-ECDSA-AES256-SHA:ECDHE-RSA-AES256-SHA";
 constexpr const char* kGroups = "X25519:P-256:P-384:P-521";
+constexpr const char* kFastGroups = "X25519:P-256";
 constexpr const char* kSignatures =
     "RSA-PSS+SHA256:ECDSA+SHA256:ed25519:RSA-PSS+SHA384:RSA-PSS+SHA512:RSA+SHA256:RSA+SHA384:RSA+SHA512:ECDSA+SHA384:"
     "ECDSA+SHA512";
@@ -82,6 +83,27 @@ void set_cipher_suites(SSL_CTX* context, const std::vector<std::string>& suites)
   ERR_clear_error();
 }
 
+// Before 3.5, OpenSSL takes any key share that it supports. Beside the post-quantum one, Go sends only P-384, which costs
+// several times the rest of the handshake. So a client that supports a fast group is asked for that (RFC 8446 4.1.4), as
+// from 3.5 on.
+int prefer_fast_groups(SSL* connection, int* /*alert*/, void* /*argument*/) {
+  const unsigned char* list = nullptr;
+  size_t size = 0;
+  // In TLS 1.2 there are no shares, and the groups also limit the curves of client certificates.
+  if (SSL_get_max_proto_version(connection) == TLS1_2_VERSION ||
+      SSL_client_hello_get0_ext(connection, TLSEXT_TYPE_key_share, &list, &size) != 1 ||
+      SSL_client_hello_get0_ext(connection, TLSEXT_TYPE_supported_groups, &list, &size) != 1) {
+    return SSL_CLIENT_HELLO_SUCCESS;
+  }
+  constexpr int kP256 = 23, kX25519 = 29;
+  for (size_t at = 2; at + 1 < size; at += 2) {  // two bytes each, after the length
+    if (list[at] != 0 || (list[at + 1] != kP256 && list[at + 1] != kX25519)) continue;
+    (void)SSL_set1_groups_list(connection, kFastGroups);
+    break;
+  }
+  return SSL_CLIENT_HELLO_SUCCESS;
+}
+
 }  // namespace
 
 base::Status check_cipher_suites(const std::vector<std::string>& names) {
@@ -111,8 +133,11 @@ void set_go_algorithms(asio::ssl::context& context, const std::vector<std::strin
   // A library that refuses a list, as in FIPS mode, keeps its own. Since 3.5, its groups include Go's post-quantum exchange.
   constexpr unsigned long kPostQuantumVersion = 0x30500000;
   (void)SSL_CTX_set_ciphersuites(native, kCipherSuites13);
-  const char* const groups = OpenSSL_version_num() < kPostQuantumVersion ? kGroups : "DEFAULT:-ffdhe2048:-ffdhe3072";
-  (void)SSL_CTX_set1_groups_list(native, groups);
+  if (OpenSSL_version_num() >= kPostQuantumVersion) {
+    (void)SSL_CTX_set1_groups_list(native, "DEFAULT:-ffdhe2048:-ffdhe3072");
+  } else if (SSL_CTX_set1_groups_list(native, kGroups) == 1) {
+    SSL_CTX_set_client_hello_cb(native, prefer_fast_groups, nullptr);
+  }
   (void)SSL_CTX_set1_sigalgs_list(native, kSignatures);
   ERR_clear_error();
   set_cipher_suites(native, cipher_suites);
