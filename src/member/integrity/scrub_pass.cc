@@ -48,6 +48,15 @@ Result<std::vector<datadir::IndexFile>> sealed_index_files(const storage::Engine
   return *found ? datadir::parse_index_seal(seal) : std::vector<datadir::IndexFile>();
 }
 
+// Whether a sound record now stands where `failed` found none. The reader saw the end of the log there, looked further, and
+// took the records that were appended meanwhile as proof of a hole.
+bool was_overtaken_by_writer(const storage::wal::LogReader& failed, const storage::wal::LogReader::Source& segment) {
+  storage::wal::LogReader reader({segment});
+  reader.start_at(failed.end_offset(), failed.crc());
+  const auto stop = [](uint32_t, std::string_view) { return Status(Code::kCancelled, "found a record"); };
+  return reader.read_all(stop).code() == Code::kCancelled;
+}
+
 }  // namespace
 
 ScrubPass::ScrubPass(const cluster::Config& config, io::Disk& disk, const storage::LevelDbEngine& store,
@@ -237,9 +246,14 @@ Result<uint64_t> ScrubPass::check_segment(const std::string& path) {
     }
     return Status();
   };
-  storage::wal::LogReader reader({{path, file->get()}});
-  if (Status read = reader.read_all(note_index); !read.ok()) return read;
-  if (reader.torn_bytes() > 0 && io::base_name(path) != segments_.back()) {
+  const storage::wal::LogReader::Source segment{path, file->get()};
+  const bool is_last = io::base_name(path) == segments_.back();
+  storage::wal::LogReader reader({segment});
+  if (Status read = reader.read_all(note_index); !read.ok()) {
+    const bool may_be_end = is_last && read.code() == Code::kDataLoss && highest_index_ >= saved_index_;
+    if (!may_be_end || !was_overtaken_by_writer(reader, segment)) return read;
+  }
+  if (reader.torn_bytes() > 0 && !is_last) {
     return Status(Code::kDataLoss, "wal: incomplete record in " + reader.position());
   }
   if (Status same = io::check_device_matches_cache(disk_, path, 0, reader.end_offset()); !same.ok()) return same;

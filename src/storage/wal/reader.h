@@ -47,7 +47,8 @@ class LogReader {
   size_t segment() const { return current_; }
   uint64_t record_end() const { return record_end_; }
 
-  // After success: where the last segment's records end, the CRC there, and what lies behind it of a torn write.
+  // After success: where the last segment's records end, the CRC there, and what lies behind it of a torn write. After a broken
+  // record, the first two are about its start.
   uint64_t end_offset() const { return offset_; }
   uint32_t crc() const { return crc_; }
   uint64_t torn_bytes() const { return torn_bytes_; }
