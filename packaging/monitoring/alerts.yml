@@ -291,7 +291,7 @@ groups:
           action: "etcdctl doctor shows the figures and the remedy."
       - alert: EtcdMisconfigured
         expr: >-
-          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"even_voters|mixed_versions|incompatible_release|downgrade_enabled|clock_skew|force_new_cluster|settings_differ|settings_ignored|root_password_ignored|other_data"})
+          max by (job, namespace, check, member) (etcd_server_health_finding{job="etcd", check=~"even_voters|mixed_versions|incompatible_release|downgrade_enabled|clock_skew|force_new_cluster|settings_differ|settings_ignored|root_password_ignored|other_data|backup_unencrypted"})
         for: 1h
         labels: {severity: warning}
         annotations:

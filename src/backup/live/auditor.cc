@@ -24,9 +24,10 @@ std::vector<ArchiveFile> needed_files(const Timeline& timeline) {
 // Changes whenever the timeline is pruned or gets its first full copy.
 std::string start_of_listing(const Timeline& timeline) { return timeline.copies.empty() ? "" : timeline.copies.front().name; }
 
-// Changes whenever the timeline grows or is dismissed.
-std::string end_of_listing(const Timeline& timeline) {
-  return (timeline.is_dismissed ? "dismissed" : "") + (timeline.copies.empty() ? "" : timeline.copies.back().name) +
+// Also changes whenever the timeline grows or is dismissed.
+std::string ends_of_listing(const Timeline& timeline) {
+  return start_of_listing(timeline) + (timeline.is_dismissed ? "dismissed" : "") +
+         (timeline.copies.empty() ? "" : timeline.copies.back().name) +
          (timeline.chunks.empty() ? "" : timeline.chunks.back().name) + (timeline.heartbeat ? timeline.heartbeat->version : "");
 }
 
@@ -223,7 +224,7 @@ Result<Span> Auditor::span_of(Archive& archive, const Timeline& timeline, const 
 Status Auditor::check_ancestry(Archive& archive, const std::vector<Cluster>& clusters, int64_t now_ms, AuditResult& result) {
   const Span& own = result.span;
   Result<std::vector<Span>> spans = read_spans(clusters, [&](const Timeline& timeline) -> Result<Span> {
-    return is_same_timeline(timeline, own) ? Result<Span>(own) : span_of(archive, timeline, end_of_listing(timeline));
+    return is_same_timeline(timeline, own) ? Result<Span>(own) : span_of(archive, timeline, ends_of_listing(timeline));
   });
   if (!spans.ok()) return spans.status();
   while (!is_same_timeline(spans->back(), own)) spans->pop_back();
@@ -238,6 +239,10 @@ Status Auditor::check_ancestry(Archive& archive, const std::vector<Cluster>& clu
   std::erase_if(*spans, [&](const Span& span) {
     return is_running(span) || (!related.contains(span.cluster_id) && neighbours.have_written(span));
   });
+  for (const Span& span : *spans) {
+    if (!span.has_plain_files || archive.keys().current().id == 0) continue;
+    result.plain_folders.push_back(file_name(span.cluster_id, span.id, ""));
+  }
   result.rewind = find_rewind(*spans);
   if (result.rewind) result.rewind->is_url_shared = clusters.size() > 1;
   return {};
@@ -249,7 +254,7 @@ Status Auditor::find_conflicting_timeline(Archive& archive, const Cluster& clust
   for (size_t age = 0; age < std::min(count, kConflictCandidatesMax); ++age) {
     const Timeline& other = cluster.timelines[count - 1 - age];
     if (other.id == own.id) continue;
-    const Result<Span> span = span_of(archive, other, end_of_listing(other));
+    const Result<Span> span = span_of(archive, other, ends_of_listing(other));
     if (!span.ok()) return span.status();
     if (other.id < own.id && !were_concurrent(*span, result.span)) continue;
     result.conflicting_timeline = *span;

@@ -44,6 +44,8 @@ struct AuditResult {
   Header end;                                // where a restore ends
   Span span;                                 // of the audited timeline; only its start is current
   std::optional<Rewind> rewind;
+  // With a key: the timelines of this cluster and its predecessors that have unencrypted files, as paths below the URL.
+  std::vector<std::string> plain_folders;
   base::Index newest_copy, last_chunk_entry;
   bool has_unread_copy = false;  // part of the full copy has never been read
   size_t listed_files = 0;

@@ -214,6 +214,7 @@ void BackupScheduler::audit_if_due() {
 void BackupScheduler::on_audit(const AuditRequest& request, const AuditResult& result) {
   restorable_.Clear();
   if (stopping_ || !result.failure.ok()) return;
+  restorable_.mutable_plain_folders()->Assign(result.plain_folders.begin(), result.plain_folders.end());
   if (result.damage.ok()) {
     restorable_.set_restorable_from_revision(result.span.first_revision);
     restorable_.set_restorable_from_unix_ms(result.span.start_ms);
@@ -247,6 +248,9 @@ void BackupScheduler::on_audit(const AuditRequest& request, const AuditResult& r
     repair(result);
   } else if (result.last_chunk_entry > position->last.last && !writer_.is_busy()) {
     writer_.drop_position();  // another member has appended
+  } else if (result.span.has_plain_files && workers_.chunks->key_id() != 0 && member_->now() >= next_repair_) {
+    // A new timeline needs none of the plain files, so they can go. Unlike a mere copy, it also works without a new write.
+    restart_timeline(Status(Code::kFailedPrecondition, "it has unencrypted files, and this member has a --backup-key-file"));
   }
 }
 

@@ -120,7 +120,7 @@ class BackupScheduler final : public member::BackupService {
   base::Index verified_copy_;
   base::Status copy_failure_;
 
-  browsepb::BackupState restorable_;  // only the range, from the last audit
+  browsepb::BackupState restorable_;  // only the range and the plain folders, from the last audit
   std::optional<Rewind> audited_rewind_;
   bool is_rewind_logged_ = false;
   std::optional<base::Instant> problem_since_;

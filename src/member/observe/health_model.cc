@@ -1,5 +1,7 @@
 #include "member/observe/health_model.h"
 
+#include <absl/strings/str_join.h>
+
 #include <algorithm>
 #include <map>
 #include <set>
@@ -73,6 +75,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"settings_differ", Severity::kWarning},
     {"root_password_ignored", Severity::kWarning},
     {"other_data", Severity::kWarning},
+    {"backup_unencrypted", Severity::kWarning},
     {"settings_ignored", Severity::kWarning},
     {"audit_incomplete", Severity::kWarning},
     {"wrong_address", Severity::kWarning},
@@ -603,6 +606,11 @@ class Assessment {
       const std::string advice =
           "check that the --backup-url storage is reachable, writable and not full; read the member's log and run "
           "`etcdutl backup verify`";
+      if (!backup.plain_folders().empty()) {
+        add("backup_unencrypted", name_of(state),
+            "files of the backup can be read without its key, in " + absl::StrJoin(backup.plain_folders(), ", "),
+            "they expire after --backup-keep; to remove them now, see backup.md#add-a-key-later in the manual");
+      }
       // The backup waits for a leader too.
       if ((leader_ == 0 || lacks_leader(state)) && !backup.rewound()) continue;
       if (backup.starting()) {

@@ -18,6 +18,7 @@ from pathlib import Path
 import harness
 from harness.backup_load import Writers, backup_lag
 from harness.etcdutl import utl
+from harness.store_damage import doctor
 
 SEED = int(os.environ.get("SEED", "1"))
 KEY_ID_AT = 96  # the offset in a backup file; four zero bytes mean clear text
@@ -140,6 +141,31 @@ class Health(BackupCase):
             self.assertNotIn(bytes(4), ids)
             self.assertNotEqual(ids[-1], old_id)
             self.assertEqual(self.restored_hash("--backup-key-file", key), keyed.hash()[0])
+
+    def test_a_key_is_added_later(self):
+        key = self.dir / "key"
+        key.write_text("5e" * 32 + "\n")
+
+        def plain_files():
+            return [path for path in self.files("*.base") + self.files("*.piece")
+                    if path.read_bytes()[KEY_ID_AT:KEY_ID_AT + 4] == bytes(4)]
+        with harness.Member(self.flag) as member:
+            finding = ("backup_unencrypted", member.name)
+            member.ctl("put", "a", "1")
+            wait_until_backed_up(member)
+            self.assertNotIn(finding, doctor(member))
+            member.flags.append(f"--backup-key-file={key}")
+            member.restart()
+            harness.wait_until("an encrypted full copy", lambda: set(self.files("*.base")) - set(plain_files()))
+            wait_until_backed_up(member)
+            harness.wait_until("the warning", lambda: finding in doctor(member))
+            self.assertIn(plain_files()[0].parent.name, doctor(member)[finding]["what"])
+            done = utl("backup", "prune", self.url, "--keep-days", "0", "--backup-key-file", key)
+            self.assertEqual((done.returncode, plain_files()), (0, []), done.stderr)
+            member.ctl("put", "a", "2")
+            harness.wait_until("the end of the warning", lambda: finding not in doctor(member), REPAIR_SECONDS)
+            wait_until_backed_up(member)
+            self.assertEqual(self.restored_hash("--backup-key-file", key), member.hash()[0])
 
     def test_list_and_verify_fail_on_what_cannot_be_restored(self):
         with harness.Member(self.flag) as member:

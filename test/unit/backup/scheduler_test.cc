@@ -294,6 +294,40 @@ TEST_CASE("scheduler: a member without a key does not write before a slow member
   }
 }
 
+TEST_CASE("scheduler: a key that all members get at once gives one encrypted copy, and plain files are reported until gone") {
+  for (const bool is_idle : {true, false}) {
+    CAPTURE(is_idle);
+    SimWorld world;
+    SimCluster cluster(world, world.storage, 3);
+    const auto check_reports = [&cluster](int folders) {
+      check_all_healthy(cluster);
+      for (const auto& member : cluster.members) CHECK(member->scheduler->state()->plain_folders_size() == folders);
+    };
+    cluster.start_all();
+    cluster.run_with_load(10);
+    world.run(60s);
+    check_reports(0);
+    cluster.stop_all();
+    world.run(5s);
+    REQUIRE(world.storage.names(".base").size() == 1);
+    for (const auto& member : cluster.members) {
+      member->key_file = world.write_keys("key", "a");
+      member->running = true;
+    }
+    cluster.start_all();
+    is_idle ? world.run(10s) : cluster.run_with_load(10);
+    CHECK(world.key_id_of(world.storage.names(".base").back()) != 0);
+    world.run(120s);
+    CHECK(world.storage.names(".base").size() == 2);
+    check_reports(1);
+    const std::string folder = cluster[0].scheduler->state()->plain_folders(0);
+    std::erase_if(world.storage.memory.files, [&folder](const auto& file) { return file.first.starts_with(folder); });
+    for (const std::string& name : world.sealed_files()) CHECK_MESSAGE(world.key_id_of(name) != 0, name);
+    world.run(60s);
+    check_reports(0);
+  }
+}
+
 TEST_CASE("scheduler: a changed key file takes effect, and a broken one is reported") {
   SimWorld world;
   SimCluster cluster(world, world.storage, 1);
@@ -310,6 +344,8 @@ TEST_CASE("scheduler: a changed key file takes effect, and a broken one is repor
   world.write_keys("key", "ba");
   world.run(11s);
   check_all_healthy(cluster);
+  CHECK(world.storage.names(".base").size() == 1);
+  CHECK(cluster[0].scheduler->state()->plain_folders().empty());
 }
 
 TEST_CASE("scheduler: a second cluster with the same id does not take over a live backup") {
