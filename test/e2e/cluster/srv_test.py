@@ -28,13 +28,12 @@ class RefusingDns(dns_server.DnsServer):
 
 class Srv(unittest.TestCase):
     def test_the_search_goes_on_until_a_name_has_records(self):
-        many = " ".join(f"d{i}.test" for i in range(7))
         with harness.Member() as member, RefusingDns() as dns:
             dns.srv[PLAIN] = [(1, 1, int(member.client_url.rsplit(":", 1)[1]), "localhost")]
             dns.aliases["wild.test"] = "parked.test"
             for domain, search, dots in (("example.test", "wild.test", 5), ("example", "wild.test test", 1),
-                                         ("example", "refused.test test.", 5), ("example", f"{many} test", 1),
-                                         ("example.test.", "wild.test", 5), ("example.test", ".", 5)):
+                                         ("example", "refused.test test.", 5), ("example.test.", "wild.test", 5),
+                                         ("example.test", ".", 5)):
                 with self.subTest(domain=domain, search=search):
                     done = ctl(dns, f"--discovery-srv={domain}", "put", "k", "v", LOCALDOMAIN=search,
                                RES_OPTIONS=f"ndots:{dots}")

@@ -161,6 +161,13 @@ class Names(Processes):
         alone = harness.ctl("get", "k", "--dial-timeout=1s", "--command-timeout=1s", endpoint=f"{SILENT}:1", check=False)
         self.assertIn("deadline exceeded", alone.stderr)
 
+    def test_srv_records_in_the_eighth_search_domain(self):
+        member = self.managed(harness.Member()).start()
+        self.dns.srv["_etcd-client._tcp.etcd.d7.test"] = [(1, 1, int(member.client_url.rsplit(":", 1)[1]), "localhost")]
+        search = " ".join(f"d{i}.test" for i in range(8))
+        subprocess.run([harness.CTL, "--discovery-srv=etcd", "put", "k", "v"], check=True, capture_output=True,
+                       timeout=harness.COMMAND_SECONDS_MAX, env=harness.clean_environment({"LOCALDOMAIN": search}))
+
     @harness.only_ours("Host names that do not")
     def test_localhost_needs_no_hosts_file_and_no_dns(self):
         member = self.managed(harness.Member())
