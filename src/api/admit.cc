@@ -327,12 +327,11 @@ std::string client_name(const Components& parts, const rpc::CallContext& context
 
 void run_if_root(Access& access, Caller caller, rpc::UnaryCall call, const UnaryHandler& handler) {
   if (!access.enabled()) return handler(std::move(caller), std::move(call));
-  const auto owned_caller = std::make_shared<Caller>(std::move(caller));
-  const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  access.check_admin_after_barrier(owned_caller, [owned_caller, shared, handler](const Status& allowed) {
-    if (!allowed.ok()) return shared->finish(allowed);
-    handler(std::move(*owned_caller), std::move(*shared));
-  });
+  auto done = [call = std::move(call), handler](const Status& allowed, Caller checked) mutable {
+    if (!allowed.ok()) return call.finish(allowed);
+    handler(std::move(checked), std::move(call));
+  };
+  access.check_admin_after_barrier(std::move(caller), std::move(done));
 }
 
 Access::Subscription end_when_denied(Access& access, const std::shared_ptr<rpc::ServerStream>& stream,
@@ -363,8 +362,8 @@ void Services::unary(std::string path, Needs needs, UnaryHandler handler, OnLear
     if (!waits_for_promise(*parts, form, kv_op, call)) {
       return serve_or_enqueue(*parts, *method, form, audit, std::move(call));
     }
-    parts->consensus.after_promise([parts, method, form, audit, waiting = std::make_shared<rpc::UnaryCall>(std::move(call))] {
-      serve_or_enqueue(*parts, *method, form, audit, std::move(*waiting));
+    parts->consensus.after_promise([parts, method, form, audit, call = std::move(call)] mutable {
+      serve_or_enqueue(*parts, *method, form, audit, std::move(call));
     });
   };
   const wire::MethodKind kind = wire::method_kind(method->path);

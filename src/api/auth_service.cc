@@ -68,10 +68,9 @@ void propose_change(const Components& parts, Caller caller, rpc::UnaryCall call)
 }
 
 void enable_auth(const Components& parts, Caller caller, rpc::UnaryCall call) {
-  const auto waiting = std::make_shared<rpc::UnaryCall>(std::move(call));
-  parts.releases.check_auth_enable([&parts, who = std::move(caller), waiting](const Status& safe) {
-    if (!safe.ok()) return waiting->finish(safe);
-    propose_change<etcdserverpb::AuthEnableRequest, Op::kAuthEnable>(parts, who, std::move(*waiting));
+  parts.releases.check_auth_enable([&parts, who = std::move(caller), call = std::move(call)](const Status& safe) mutable {
+    if (!safe.ok()) return call.finish(safe);
+    propose_change<etcdserverpb::AuthEnableRequest, Op::kAuthEnable>(parts, who, std::move(call));
   });
 }
 
@@ -117,9 +116,11 @@ void change_password(const Components& parts, Caller caller, rpc::UnaryCall call
 void log_in(const Components& parts, Caller, rpc::UnaryCall call) {
   etcdserverpb::AuthenticateRequest request;
   if (!read_request(call, &request)) return;
-  const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  parts.access.logins().log_in(request.name(), request.password(), shared->context(),
-                               [&parts, shared](member::Outcome outcome) { answer_auth(parts, *shared, std::move(outcome)); });
+  const rpc::CallContext& context = call.context();
+  auto done = [&parts, call = std::move(call)](member::Outcome outcome) mutable {
+    answer_auth(parts, call, std::move(outcome));
+  };
+  parts.access.logins().log_in(request.name(), request.password(), context, std::move(done));
 }
 
 // --- permissions ------------------------------------------------------------------------------------------------------------
@@ -179,10 +180,9 @@ template <class Request, Op op>
 void answer_query(const Components& parts, Caller caller, rpc::UnaryCall call) {
   Request request;
   if (!read_request(call, &request)) return;
-  const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  parts.consensus.linearizable_barrier([&parts, caller, shared](const Status& read) mutable {
-    if (!read.ok()) return shared->finish(read);
-    answer_auth(parts, *shared, parts.access.query(caller, op, shared->request()));
+  parts.consensus.linearizable_barrier([&parts, caller, call = std::move(call)](const Status& read) mutable {
+    if (!read.ok()) return call.finish(read);
+    answer_auth(parts, call, parts.access.query(caller, op, call.request()));
   });
 }
 

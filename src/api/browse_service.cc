@@ -430,9 +430,8 @@ void answer_members(const Components& parts, member::Caller caller, rpc::UnaryCa
   if (request.caller_only()) return finish_members(parts, caller, root.ok(), {}, call);
   if (Status known = parts.access.check_user(caller); !known.ok()) return call.finish(std::move(known));
   if (request.compare_data() && !root.ok()) return call.finish(root);
-  const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto done = [&parts, caller, is_root = root.ok(), shared](std::vector<browsepb::MemberState> states) {
-    if (parts.consensus.stopping()) return shared->finish(member::errors::stopped());
+  auto done = [&parts, caller, is_root = root.ok(), call = std::move(call)](std::vector<browsepb::MemberState> states) mutable {
+    if (parts.consensus.stopping()) return call.finish(member::errors::stopped());
     if (!is_root) {
       for (browsepb::MemberState& state : states) {
         state.clear_settings();
@@ -441,16 +440,15 @@ void answer_members(const Components& parts, member::Caller caller, rpc::UnaryCa
         state.clear_client_certificates();
       }
     }
-    finish_members(parts, caller, is_root, member::make_members_response(parts, std::move(states)), *shared);
+    finish_members(parts, caller, is_root, member::make_members_response(parts, std::move(states)), call);
   };
-  member::collect_states(parts, request.compare_data(), done);
+  member::collect_states(parts, request.compare_data(), std::move(done));
 }
 
 void answer_traffic(const Components& parts, member::Caller /*caller*/, rpc::UnaryCall call) {
   const member::Traffic* const traffic = parts.environment.traffic;
   const std::string client(call.context().peer);
-  const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto answer = [&parts, traffic, client, shared] {
+  auto answer = [&parts, traffic, client, call = std::move(call)] mutable {
     browsepb::TrafficResponse response;
     fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
     if (traffic != nullptr) traffic->report(response);
@@ -460,9 +458,9 @@ void answer_traffic(const Components& parts, member::Caller /*caller*/, rpc::Una
       return slow.client() == client && slow.method() == "/etcdserverpb.Auth/Authenticate";
     };
     slowest.erase(std::remove_if(slowest.begin(), slowest.end(), is_own_login), slowest.end());
-    shared->finish(response.SerializeAsString());
+    call.finish(response.SerializeAsString());
   };
-  traffic == nullptr ? answer() : traffic->poll(answer);
+  traffic == nullptr ? answer() : traffic->poll(std::move(answer));
 }
 
 // Parses the request and answers it, after a read barrier unless it is serializable.
@@ -472,11 +470,11 @@ void serve_read(const Components& parts, member::Caller caller, rpc::UnaryCall c
   if (!read_request(call, &request)) return;
   if (request.serializable()) return answer(parts, caller, request, call);
   if (refuses_as_learner(parts.config, parts.consensus)) return call.finish(member::errors::learner_unsupported());
-  const auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  parts.consensus.linearizable_barrier([&parts, caller, shared, request = std::move(request)](const Status& barrier) mutable {
-    if (!barrier.ok()) return shared->finish(barrier);
-    answer(parts, caller, request, *shared);
-  });
+  parts.consensus.linearizable_barrier(
+      [&parts, caller, call = std::move(call), request = std::move(request)](const Status& barrier) mutable {
+        if (!barrier.ok()) return call.finish(barrier);
+        answer(parts, caller, request, call);
+      });
 }
 
 }  // namespace

@@ -109,8 +109,8 @@ void promote_member(const Components& parts, member::Caller caller, rpc::UnaryCa
 }
 
 void report_fitness(const Components& parts, member::Caller, rpc::UnaryCall call) {
-  parts.fitness.survey([shared = share(std::move(call))](const base::Result<browsepb::FitnessResponse>& cluster) {
-    cluster.ok() ? shared->finish(cluster->SerializeAsString()) : shared->finish(cluster.status());
+  parts.fitness.survey([call = std::move(call)](const base::Result<browsepb::FitnessResponse>& cluster) mutable {
+    cluster.ok() ? call.finish(cluster->SerializeAsString()) : call.finish(cluster.status());
   });
 }
 

@@ -78,11 +78,10 @@ void answer_defragment(const Components& parts, member::Caller, rpc::UnaryCall c
 void answer_move_leader(const Components& parts, member::Caller, rpc::UnaryCall call) {
   etcdserverpb::MoveLeaderRequest request;
   if (!read_request(call, &request)) return;
-  auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
   parts.reconfiguration.move_leader(base::NodeId(request.targetid()), parts.consensus.request_timeout(),
-                                    [shared](const Status& done) {
-                                      if (!done.ok()) return shared->finish(done);
-                                      shared->finish(etcdserverpb::MoveLeaderResponse().SerializeAsString());
+                                    [call = std::move(call)](const Status& done) mutable {
+                                      if (!done.ok()) return call.finish(done);
+                                      call.finish(etcdserverpb::MoveLeaderResponse().SerializeAsString());
                                     });
 }
 
@@ -90,26 +89,25 @@ void answer_downgrade(const Components& parts, member::Caller, rpc::UnaryCall ca
   using etcdserverpb::DowngradeRequest;
   DowngradeRequest request;
   if (!read_request(call, &request)) return;
-  auto shared = std::make_shared<rpc::UnaryCall>(std::move(call));
-  const auto done = [&parts, shared](const base::Result<std::string>& version) {
+  auto done = [&parts, call = std::move(call)](const base::Result<std::string>& version) mutable {
     if (!version.ok()) {
       base::log::warn("reject downgrade request", {{"error", version.status()}});
-      return shared->finish(version.status());
+      return call.finish(version.status());
     }
     etcdserverpb::DowngradeResponse response;
     fill_header(parts.consensus, parts.store.current_revision(), response.mutable_header());
     response.set_version(*version);
-    shared->finish(response.SerializeAsString());
+    call.finish(response.SerializeAsString());
   };
   switch (request.action()) {
     case DowngradeRequest::VALIDATE:
-      return parts.versions.validate_downgrade(request.version(), done);
+      return parts.versions.validate_downgrade(request.version(), std::move(done));
     case DowngradeRequest::ENABLE:
-      return parts.versions.enable_downgrade(request.version(), done);
+      return parts.versions.enable_downgrade(request.version(), std::move(done));
     case DowngradeRequest::CANCEL:
-      return parts.versions.cancel_downgrade(done);
+      return parts.versions.cancel_downgrade(std::move(done));
     default:
-      return shared->finish(Status(Code::kUnknown, "etcdserver: unknown method"));
+      return done(Status(Code::kUnknown, "etcdserver: unknown method"));
   }
 }
 

@@ -13,10 +13,14 @@ namespace base {
 template <class T>
 using Reply = std::function<void(T)>;
 
+// Takes the results of all operations.
+template <class T>
+using Gathered = std::move_only_function<void(std::vector<T>)>;
+
 // Calls `start(item, reply)` for each of `items`. Once each reply has been called, `done` gets the results in the order of the
 // items. That may be before this returns, but never before every operation has started.
 template <class T, class Items, class Start>
-void gather(Items&& items, const Start& start, Reply<std::vector<T>> done) {
+void gather(Items&& items, const Start& start, Gathered<T> done) {
   struct Gathering {
     void count_down() {
       if (--pending > 0) return;
@@ -26,7 +30,7 @@ void gather(Items&& items, const Start& start, Reply<std::vector<T>> done) {
     }
     std::vector<std::optional<T>> results;
     size_t pending = 1;  // the replies, and the loop that starts the operations
-    Reply<std::vector<T>> on_complete;
+    Gathered<T> on_complete;
   };
   const auto gathering = std::make_shared<Gathering>();
   gathering->on_complete = std::move(done);

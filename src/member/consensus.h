@@ -30,7 +30,7 @@ class Waiter;
 
 class Consensus {
  public:
-  using Done = std::function<void(const base::Status&)>;
+  using Done = std::move_only_function<void(const base::Status&)>;
 
   // --- proposals ---
   // Proposes a request, in its canonical encoding. The permissions of `who` are checked when it is applied. `waiter` gets the
@@ -59,7 +59,7 @@ class Consensus {
   virtual void catch_up(Done done) = 0;
   // Runs `resume` at once unless has_open_promise(). Otherwise it runs right after the promised entry is applied, or after five
   // heartbeat intervals, in the order of the calls. It sends no message, and needs no quorum.
-  virtual void after_promise(std::function<void()> resume) = 0;
+  virtual void after_promise(std::move_only_function<void()> resume) = 0;
 
   // --- state ---
   virtual wire::ResponseHeader header(int64_t revision) const = 0;

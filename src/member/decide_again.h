@@ -2,7 +2,6 @@
 // answered: the member catches up and decides again, and that decision is final. Owner: core loop.
 #pragma once
 
-#include <memory>
 #include <utility>
 
 #include "member/consensus.h"
@@ -13,8 +12,9 @@ namespace member {
 // member could not catch up. Either may run before this returns. A member that is closed abruptly destroys the request instead.
 template <class Request, class Decide, class Fail>
 void decide_again(Consensus& consensus, Request request, Decide decide, Fail fail) {
-  consensus.catch_up([held = std::make_shared<Request>(std::move(request)), decide = std::move(decide),
-                      fail](const base::Status& status) { status.ok() ? decide(std::move(*held)) : fail(*held, status); });
+  consensus.catch_up([held = std::move(request), decide = std::move(decide), fail](const base::Status& status) mutable {
+    status.ok() ? decide(std::move(held)) : fail(held, status);
+  });
 }
 
 }  // namespace member

@@ -27,23 +27,23 @@ using base::Status;
 // Adapters for callbacks, used off the hot path.
 class CallbackWaiter final : public Waiter {
  public:
-  explicit CallbackWaiter(std::function<void(const Status&)> done) : done_(std::move(done)) {}
+  explicit CallbackWaiter(Consensus::Done done) : done_(std::move(done)) {}
   void done(Outcome outcome) override { done_(outcome.status); }
 
  private:
-  std::function<void(const Status&)> done_;
+  Consensus::Done done_;
 };
 
 class CallbackReader final : public Reader {
  public:
-  CallbackReader(std::function<void(const Status&)> done, bool needs_quorum, bool needs_state = true)
+  CallbackReader(Consensus::Done done, bool needs_quorum, bool needs_state = true)
       : done_(std::move(done)), needs_quorum_(needs_quorum), needs_state_(needs_state) {}
   void read(const Status& status) override { done_(status); }
   bool needs_quorum() const override { return needs_quorum_; }
   bool needs_state() const override { return needs_state_; }
 
  private:
-  std::function<void(const Status&)> done_;
+  Consensus::Done done_;
   const bool needs_quorum_, needs_state_;
 };
 
@@ -214,7 +214,7 @@ void RequestPath::catch_up(Done done) {
                       driver_->can_skip_read_index() || is_leaderless());
 }
 
-void RequestPath::after_promise(std::function<void()> resume) { driver_->after_promise(std::move(resume)); }
+void RequestPath::after_promise(std::move_only_function<void()> resume) { driver_->after_promise(std::move(resume)); }
 
 void RequestPath::read_when_confirmed(std::unique_ptr<Reader> reader, bool is_confirmed) {
   if (stopping_) return reader->read(errors::stopped());

@@ -73,7 +73,7 @@ class RequestPath final : public Consensus {
   void linearizable_read(std::unique_ptr<Reader> reader) override;
   void linearizable_barrier(Done done) override;
   void catch_up(Done done) override;
-  void after_promise(std::function<void()> resume) override;
+  void after_promise(std::move_only_function<void()> resume) override;
   wire::ResponseHeader header(int64_t revision) const override;
   base::NodeId id() const override { return parts_.membership.self(); }
   base::NodeId leader() const override;

@@ -200,10 +200,11 @@ Status Access::check_lease(Caller& caller, Right right, base::LeaseId lease) {
   return auth::check_lease(store_, caller.who, right, lease, parts_.lease_keys);
 }
 
-void Access::check_admin_after_barrier(std::shared_ptr<Caller> caller, std::function<void(const Status&)> done) {
-  if (!enabled()) return done(Status());
-  parts_.consensus.catch_up([this, caller = std::move(caller), done = std::move(done)](const Status& read) {
-    done(read.ok() ? check_admin(*caller) : read);
+void Access::check_admin_after_barrier(Caller caller, std::move_only_function<void(const Status&, Caller)> done) {
+  if (!enabled()) return done(Status(), std::move(caller));
+  parts_.consensus.catch_up([this, caller = std::move(caller), done = std::move(done)](const Status& read) mutable {
+    const Status allowed = read.ok() ? check_admin(caller) : read;
+    done(allowed, std::move(caller));
   });
 }
 

@@ -99,8 +99,8 @@ class Access {
   // Requires `right` on every key of the lease. O(keys) unless the caller has it on all keys.
   base::Status check_lease(Caller& caller, auth::Right right, base::LeaseId lease);
   // Checks for the root role after a read barrier, because a lagging member may have missed its grant or revocation. Without a
-  // leader the local state counts, so that a snapshot can be saved from a broken cluster. `caller` lives until `done`.
-  void check_admin_after_barrier(std::shared_ptr<Caller> caller, std::function<void(const base::Status&)> done);
+  // leader the local state counts, so that a snapshot can be saved from a broken cluster. `done` gets the caller back.
+  void check_admin_after_barrier(Caller caller, std::move_only_function<void(const base::Status&, Caller)> done);
 
   // The same for a caller that has not been identified yet.
   void check_admin_after_barrier(const rpc::CallContext& context, std::function<void(const base::Status&)> done);

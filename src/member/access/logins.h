@@ -36,7 +36,7 @@ class Logins {
 
   // `done` receives the fields of an AuthenticateResponse, or etcd's error. If the call has rpc::kSnapshotLoginField and there
   // is no leader, the local state counts, as it does for tokens and certificates. The result is then a snapshot token.
-  using Done = std::function<void(Outcome)>;
+  using Done = std::move_only_function<void(Outcome)>;
   void log_in(std::string user, std::string password, const rpc::CallContext& context, Done done);
 
   // A snapshot token is valid only in this process, only to begin Maintenance.Snapshot, and only briefly.

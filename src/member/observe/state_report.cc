@@ -505,9 +505,9 @@ void read_state(const Components& parts, std::function<void(MemberState)> done) 
 }
 
 // Two rounds of parallel requests: the states, then optionally the hashes at a revision that all members have.
-void collect_states(const Components& parts, bool compare_data, std::function<void(std::vector<MemberState>)> done) {
+void collect_states(const Components& parts, bool compare_data, base::Gathered<MemberState> done) {
   const std::vector<cluster::Member> members = cluster::all_members(parts.membership);
-  const auto on_states = [parts, members, compare_data, done](std::vector<MemberState> states) {
+  auto on_states = [parts, members, compare_data, done = std::move(done)](std::vector<MemberState> states) mutable {
     for (size_t i = 0; i < members.size(); ++i) {
       states[i].clear_member();
       fill_member(members[i], states[i].mutable_member());
@@ -516,9 +516,9 @@ void collect_states(const Components& parts, bool compare_data, std::function<vo
     if (revision == 0) return done(std::move(states));
     auto state = states.begin();
     const auto hash = [&](const auto& member, const auto& reply) { request_hash(parts, member, *state++, revision, reply); };
-    base::gather<MemberState>(members, hash, done);
+    base::gather<MemberState>(members, hash, std::move(done));
   };
-  base::gather<MemberState>(members, std::bind_front(request_state, parts), on_states);
+  base::gather<MemberState>(members, std::bind_front(request_state, parts), std::move(on_states));
 }
 
 browsepb::MembersResponse make_members_response(const Components& parts, std::vector<MemberState> states) {

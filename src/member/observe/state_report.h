@@ -26,7 +26,8 @@ etcdserverpb::StatusResponse status_of(const Components& parts);
 void read_state(const Components& parts, std::function<void(browsepb::MemberState)> done);
 // The states of all members, sorted by id. Calls `done` once: within a few seconds, or with `compare_data` when every member
 // has hashed its keys or timed out.
-void collect_states(const Components& parts, bool compare_data, std::function<void(std::vector<browsepb::MemberState>)> done);
+void collect_states(const Components& parts, bool compare_data,
+                    std::move_only_function<void(std::vector<browsepb::MemberState>)> done);
 // The header, the states and their assessment.
 browsepb::MembersResponse make_members_response(const Components& parts, std::vector<browsepb::MemberState> states);
 

@@ -135,10 +135,10 @@ void Traffic::end_window() {
   }
   current_window_.clear();
   calls_ = 0;
-  for (const auto& ready : std::exchange(polling_.waiting, {})) ready();
+  for (auto& ready : std::exchange(polling_.waiting, {})) ready();
 }
 
-void Traffic::poll(std::function<void()> ready) const {
+void Traffic::poll(std::move_only_function<void()> ready) const {
   polling_.last = clock_.now();
   if (!polling_.active) polling_.began = polling_.last;
   polling_.active = true;
@@ -148,7 +148,7 @@ void Traffic::poll(std::function<void()> ready) const {
 
 void Traffic::stop() {
   stopped_ = true;
-  for (const auto& ready : std::exchange(polling_.waiting, {})) ready();
+  for (auto& ready : std::exchange(polling_.waiting, {})) ready();
 }
 
 void Traffic::Folder::write_to(browsepb::FolderTraffic& out) const {

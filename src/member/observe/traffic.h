@@ -47,7 +47,7 @@ class Traffic {
   // To be called each kWindow.
   void end_window();
   // Records a poll. Calls `ready` as soon as report() has a complete window: at once if counting is already on.
-  void poll(std::function<void()> ready) const;
+  void poll(std::move_only_function<void()> ready) const;
   void report(browsepb::TrafficResponse& response) const;
   // Releases all waiting polls, now and from now on.
   void stop();
@@ -73,7 +73,7 @@ class Traffic {
   struct Polling {
     bool active = false;
     base::Instant last{}, began{};  // the last poll; the start of the window
-    std::vector<std::function<void()>> waiting;
+    std::vector<std::move_only_function<void()>> waiting;
   };
 
   void count_folder(const rpc::FinishedUnary& call);

@@ -166,7 +166,7 @@ void FitnessCheck::survey(SurveyDone done) {
 
 void FitnessCheck::check_joined(Consensus::Done done) {
   if (has_joined_) return done(Status());
-  survey([this, done = std::move(done)](const Result<browsepb::FitnessResponse>& cluster) {
+  survey([this, done = std::move(done)](const Result<browsepb::FitnessResponse>& cluster) mutable {
     if (stopped_ || !cluster.ok()) return done(stopped_ ? errors::stopped() : cluster.status());
     const peer::Transport* peers = parts_.environment.peers;
     std::set<uint64_t> dialers;
@@ -216,7 +216,7 @@ void FitnessCheck::check_all() {
 }
 
 void FitnessCheck::finish_survey(const Result<browsepb::FitnessResponse>& result) {
-  for (const SurveyDone& done : std::exchange(surveying_, {})) done(result);
+  for (SurveyDone& done : std::exchange(surveying_, {})) done(result);
   start_survey();
 }
 

@@ -53,7 +53,7 @@ class FitnessCheck {
     std::function<uint32_t()> leader_priority;
   };
   using Done = std::function<void(browsepb::MemberFitness)>;
-  using SurveyDone = std::function<void(const base::Result<browsepb::FitnessResponse>&)>;
+  using SurveyDone = std::move_only_function<void(const base::Result<browsepb::FitnessResponse>&)>;
 
   explicit FitnessCheck(const Parts& parts) : parts_(parts) {}
   // From now on every member is reported as unfit.

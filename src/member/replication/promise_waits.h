@@ -27,7 +27,7 @@ class PromiseWaits {
   bool empty() const { return waits_.empty(); }
   // Whether a call that arrives now should wait.
   bool must_wait(const Position& at) const { return !empty() || (at.promised > at.applied && !is_overdue(at)); }
-  void add(const Position& at, base::Instant deadline, std::function<void()> resume) {
+  void add(const Position& at, base::Instant deadline, std::move_only_function<void()> resume) {
     waits_.push_back({at, deadline, std::move(resume)});
   }
   // The entry that the first wait needs; 0: none.
@@ -41,7 +41,7 @@ class PromiseWaits {
         if (now < first.deadline && !is_overdue(at)) return;
         overdue_ = first.began;
       }
-      const std::function<void()> resume = std::move(first.resume);
+      std::move_only_function<void()> resume = std::move(first.resume);
       waits_.pop_front();
       resume();
     }
@@ -51,7 +51,7 @@ class PromiseWaits {
   struct Wait {
     Position began;
     base::Instant deadline;
-    std::function<void()> resume;
+    std::move_only_function<void()> resume;
   };
   bool is_overdue(const Position& at) const { return at.term == overdue_.term && at.applied < overdue_.promised; }
 

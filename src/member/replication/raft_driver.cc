@@ -183,7 +183,7 @@ PromiseWaits::Position RaftDriver::promise_position() const {
 
 bool RaftDriver::has_open_promise() const { return promise_waits_.must_wait(promise_position()); }
 
-void RaftDriver::after_promise(std::function<void()> resume) {
+void RaftDriver::after_promise(std::move_only_function<void()> resume) {
   constexpr int kHeartbeatsMax = 5;  // A commit takes a round trip, and operators set the heartbeat interval to about that.
   if (!has_open_promise()) return resume();
   const base::Duration bound = kHeartbeatsMax * std::chrono::milliseconds(config_.heartbeat_ms);

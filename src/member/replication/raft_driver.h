@@ -171,7 +171,7 @@ class RaftDriver final : public peer::Events {
   base::Index applied() const { return apply_.applied(); }
   // As in Consensus.
   bool has_open_promise() const;
-  void after_promise(std::function<void()> resume);
+  void after_promise(std::move_only_function<void()> resume);
   // This member leads, but its entries have not reached a quorum for several election timeouts.
   bool cannot_commit() const { return commit_stall_.is_stalled(); }
   base::Term applied_term() const { return apply_.term(); }

@@ -281,7 +281,7 @@ void Reconfiguration::ask_leader(std::shared_ptr<Promotion> promotion) {
 
 // --- leadership -------------------------------------------------------------------------------------------------------------
 
-void Reconfiguration::move_leader(NodeId to, base::Duration timeout, Done done) {
+void Reconfiguration::move_leader(NodeId to, base::Duration timeout, Consensus::Done done) {
   if (!parts_.consensus.is_leader()) return done(errors::not_leader());
   const cluster::Member* member = parts_.membership.find(to);
   if (member == nullptr || member->is_learner) return done(errors::bad_leader_transferee());
@@ -293,10 +293,10 @@ struct Reconfiguration::Transfer {
   NodeId to;
   base::Instant began, deadline;
   bool leaving;  // this member stops when it is done
-  Done done;
+  Consensus::Done done;
 };
 
-void Reconfiguration::transfer(NodeId to, base::Duration timeout, bool leaving, Done done) {
+void Reconfiguration::transfer(NodeId to, base::Duration timeout, bool leaving, Consensus::Done done) {
   base::log::info("leadership transfer starting", {{"local-member-id", base::hex(parts_.membership.self().value())},
                                                    {"current-leader-member-id", base::hex(parts_.consensus.leader().value())},
                                                    {"transferee-member-id", base::hex(to.value())}});

@@ -58,7 +58,7 @@ class Reconfiguration {
   // The same for a forwarded request. kFailedPrecondition `etcdserver: not leader` when we do not lead.
   void promote_as_leader(base::NodeId id, base::Instant deadline, Done done);
   // Hands leadership to a voter; done when it leads. Errors: not leader, bad leader transferee, and a timeout.
-  void move_leader(base::NodeId to, base::Duration timeout, Done done);
+  void move_leader(base::NodeId to, base::Duration timeout, Consensus::Done done);
   // Before a graceful stop: transfers the leadership to Parts::successor(). Ok if this member is not the leader, or once
   // any other member is. Fails as soon as the successor disconnects, so that a cluster which stops as a whole does not wait.
   void hand_over(Done done);
@@ -71,7 +71,7 @@ class Reconfiguration {
   void propose(raft::ConfChange change, Done done, Gone gone);
   void ask_leader(std::shared_ptr<Promotion> promotion);
   void ask_leader_again(std::shared_ptr<Promotion> promotion);
-  void transfer(base::NodeId to, base::Duration timeout, bool leaving, Done done);
+  void transfer(base::NodeId to, base::Duration timeout, bool leaving, Consensus::Done done);
   void wait_for_leader(std::shared_ptr<Transfer> transfer);
 
   const Parts parts_;

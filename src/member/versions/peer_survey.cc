@@ -24,7 +24,7 @@ void PeerSurvey::ask(const cluster::Member& member, base::Duration timeout, base
   environment_.members->ask(member, std::move(question), timeout, on_response);
 }
 
-void PeerSurvey::ask_all(base::Duration age_max, base::Duration timeout, base::Reply<std::vector<VersionAnswer>> done) {
+void PeerSurvey::ask_all(base::Duration age_max, base::Duration timeout, base::Gathered<VersionAnswer> done) {
   if (environment_.members == nullptr) return done({});
   std::erase_if(facts_, [this](const auto& known) { return membership_.find(known.first) == nullptr; });
   const auto ask_unless_known = [&](const cluster::Member& member, const base::Reply<VersionAnswer>& reply) {

@@ -44,7 +44,7 @@ class PeerSurvey {
   void ask(const cluster::Member& member, base::Duration timeout, base::Reply<VersionAnswer> done);
   // An answer for each other member, sorted by id; none without a member client. Facts that are younger than `age_max` replace
   // requests. `done` may run before this returns.
-  void ask_all(base::Duration age_max, base::Duration timeout, base::Reply<std::vector<VersionAnswer>> done);
+  void ask_all(base::Duration age_max, base::Duration timeout, base::Gathered<VersionAnswer> done);
 
  private:
   bool is_current(base::NodeId id, base::Duration age_max) const;

@@ -22,7 +22,7 @@ void ReleaseMonitor::stop() {
   environment_.loop.cancel(timer_);
 }
 
-void ReleaseMonitor::poll(base::Duration age_max, std::function<void()> done) {
+void ReleaseMonitor::poll(base::Duration age_max, std::move_only_function<void()> done) {
   const std::optional<discovery::MinorVersion> version = discovery::parse_minor_version(membership_.cluster_version());
   if (environment_.members == nullptr || !version || version >= discovery::parse_minor_version(cluster::kVersion)) {
     tracking_since_.reset();
@@ -30,7 +30,8 @@ void ReleaseMonitor::poll(base::Duration age_max, std::function<void()> done) {
   }
   const base::Instant now = environment_.loop.clock().now();
   if (!tracking_since_) tracking_since_ = now;
-  survey_.ask_all(std::min(age_max, now - *tracking_since_), kTimeout, [polled = std::move(done)](const auto&) { polled(); });
+  survey_.ask_all(std::min(age_max, now - *tracking_since_), kTimeout,
+                  [polled = std::move(done)](const auto&) mutable { polled(); });
 }
 
 std::string ReleaseMonitor::problem_with(cluster::ClusterUse use) const {
@@ -53,8 +54,8 @@ void ReleaseMonitor::report() {
                    {{"problem", reported_}, base::log::shown()});
 }
 
-void ReleaseMonitor::check_auth_enable(std::function<void(const base::Status&)> done) {
-  poll(base::Duration(0), [this, checked = std::move(done)] {
+void ReleaseMonitor::check_auth_enable(std::move_only_function<void(const base::Status&)> done) {
+  poll(base::Duration(0), [this, checked = std::move(done)] mutable {
     cluster::ClusterUse use = use_();
     const bool was_enabled = std::exchange(use.auth, true);
     const std::string found = was_enabled ? "" : problem_with(use);

@@ -33,12 +33,12 @@ class ReleaseMonitor {
   std::string problem() const { return problem_with(use_()); }
   bool has_problem() const { return tracking_since_ && !problem().empty(); }
   // Asks all members again. `done` gets an error if authentication would be unsafe; it may run before this returns.
-  void check_auth_enable(std::function<void(const base::Status&)> done);
+  void check_auth_enable(std::move_only_function<void(const base::Status&)> done);
   // An error while a 3.5 member may be present, which would not see the write.
   base::Status check_v2_write() const;
 
  private:
-  void poll(base::Duration age_max, std::function<void()> done);
+  void poll(base::Duration age_max, std::move_only_function<void()> done);
   void report();
   std::string problem_with(cluster::ClusterUse use) const;
 

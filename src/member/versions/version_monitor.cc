@@ -196,13 +196,14 @@ void VersionMonitor::propose(discovery::MinorVersion version) {
 
 // --- downgrades ---
 
-void VersionMonitor::read_cluster_version(DowngradeDone done, std::function<void(discovery::MinorVersion)> next) {
+void VersionMonitor::read_cluster_version(DowngradeDone done,
+                                          std::function<void(discovery::MinorVersion, DowngradeDone)> next) {
   // Without a cluster version there may be no leader either, so the barrier would only time out.
   if (membership_.cluster_version().empty()) return done(errors::no_cluster_version());
-  consensus_.linearizable_barrier([this, done = std::move(done), next = std::move(next)](const Status& read) {
+  consensus_.linearizable_barrier([this, done = std::move(done), next = std::move(next)](const Status& read) mutable {
     if (!read.ok()) return done(read);
     const std::optional<discovery::MinorVersion> current = discovery::parse_minor_version(membership_.cluster_version());
-    current ? next(*current) : done(errors::no_cluster_version());
+    current ? next(*current, std::move(done)) : done(errors::no_cluster_version());
   });
 }
 
@@ -210,28 +211,28 @@ void VersionMonitor::validate_downgrade(std::string_view target, DowngradeDone d
   std::optional<discovery::MinorVersion> requested = discovery::parse_minor_version(target);
   if (!requested) requested = discovery::parse_minor_version(std::string(target) + ".0");
   if (!requested) return done(errors::wrong_downgrade_format());
-  read_cluster_version(done, [this, requested = *requested, done](discovery::MinorVersion current) {
+  read_cluster_version(std::move(done), [this, requested = *requested](discovery::MinorVersion current, DowngradeDone answer) {
     if (requested.major != current.major || requested.minor != current.minor - 1) {
-      return done(errors::invalid_downgrade_target());
+      return answer(errors::invalid_downgrade_target());
     }
-    if (!membership_.downgrade_target().empty()) return done(errors::downgrade_in_process());
-    done(minor_text(current));
+    if (!membership_.downgrade_target().empty()) return answer(errors::downgrade_in_process());
+    answer(minor_text(current));
   });
 }
 
 void VersionMonitor::enable_downgrade(std::string_view target, DowngradeDone done) {
-  validate_downgrade(target, [this, done = std::move(done)](const Result<std::string>& valid) {
+  validate_downgrade(target, [this, done = std::move(done)](const Result<std::string>& valid) mutable {
     if (!valid.ok()) return done(valid.status());
     // The target was just validated to be one minor version below the cluster's.
     const discovery::MinorVersion current = *discovery::parse_minor_version(membership_.cluster_version());
-    set_downgrade(discovery::MinorVersion{current.major, current.minor - 1}.text(), done);
+    set_downgrade(discovery::MinorVersion{current.major, current.minor - 1}.text(), std::move(done));
   });
 }
 
 void VersionMonitor::cancel_downgrade(DowngradeDone done) {
-  read_cluster_version(done, [this, done](discovery::MinorVersion) {
-    if (membership_.downgrade_target().empty()) return done(errors::no_downgrade());
-    set_downgrade("", done);
+  read_cluster_version(std::move(done), [this](discovery::MinorVersion, DowngradeDone answer) {
+    if (membership_.downgrade_target().empty()) return answer(errors::no_downgrade());
+    set_downgrade("", std::move(answer));
   });
 }
 
@@ -239,7 +240,7 @@ void VersionMonitor::set_downgrade(const std::string& target, DowngradeDone done
   membershippb::DowngradeInfoSetRequest request;
   request.set_enabled(!target.empty());
   request.set_ver(target);
-  consensus_.propose_message(wire::Op::kDowngradeInfoSet, request, [this, done = std::move(done)](const Status& set) {
+  consensus_.propose_message(wire::Op::kDowngradeInfoSet, request, [this, done = std::move(done)](const Status& set) mutable {
     if (!set.ok()) return done(set);
     done(minor_text(*discovery::parse_minor_version(membership_.cluster_version())));
   });

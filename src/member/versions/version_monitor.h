@@ -66,7 +66,7 @@ class VersionMonitor {
 
   // Downgrade requests, which any member accepts. `target`: "3.6" or "3.6.1". The result is the current cluster version
   // ("3.7"), or one of etcd's errors.
-  using DowngradeDone = std::function<void(base::Result<std::string>)>;
+  using DowngradeDone = std::move_only_function<void(base::Result<std::string>)>;
   void validate_downgrade(std::string_view target, DowngradeDone done);
   void enable_downgrade(std::string_view target, DowngradeDone done);
   void cancel_downgrade(DowngradeDone done);
@@ -80,8 +80,8 @@ class VersionMonitor {
   void end_downgrade(discovery::MinorVersion target);
   // An empty `target` ends the downgrade.
   void set_downgrade(const std::string& target, DowngradeDone done);
-  // Runs `next` with the cluster version after a read barrier; on failure, `done` gets the error.
-  void read_cluster_version(DowngradeDone done, std::function<void(discovery::MinorVersion current)> next);
+  // Runs `next` with the cluster version and `done` after a read barrier; on failure, `done` gets the error.
+  void read_cluster_version(DowngradeDone done, std::function<void(discovery::MinorVersion current, DowngradeDone)> next);
 
   const cluster::Config& config_;
   const Environment& environment_;

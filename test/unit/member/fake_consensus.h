@@ -27,7 +27,7 @@ struct FakeConsensus : Consensus {
   void linearizable_read(std::unique_ptr<Reader>) override { unexpected(); }
   void linearizable_barrier(Done) override { unexpected(); }
   void catch_up(Done) override { unexpected(); }
-  void after_promise(std::function<void()> resume) override { resume(); }
+  void after_promise(std::move_only_function<void()> resume) override { resume(); }
 
   wire::ResponseHeader header(int64_t revision) const override { return {1, 1, revision, 1}; }
   base::NodeId id() const override { return base::NodeId(1); }
