@@ -111,15 +111,12 @@ Result<Span> read_span(Archive& archive, const Timeline& timeline) {
   Result<std::optional<Provenance>> provenance = archive.provenance(timeline);
   if (!provenance.ok()) return provenance.status();
   span.provenance = std::move(*provenance);
-  bool is_copy_encrypted = false, is_chunk_encrypted = false;
-  const Result<std::optional<Header>> copy = end_header(archive, timeline.copies, false, &is_copy_encrypted);
-  if (!copy.ok()) return copy.status();
-  const Result<std::optional<Header>> chunk = end_header(archive, timeline.chunks, false, &is_chunk_encrypted);
-  if (!chunk.ok()) return chunk.status();
-  span.has_copy = copy->has_value();
-  span.encrypted = is_copy_encrypted || is_chunk_encrypted;
-  span.has_plain_files = (span.has_copy && !is_copy_encrypted) || (chunk->has_value() && !is_chunk_encrypted);
-  if (const std::optional<Header>& header = span.has_copy ? *copy : *chunk) {
+  Result<std::optional<Header>> first = end_header(archive, timeline.copies, false, &span.encrypted);
+  span.has_copy = first.ok() && first->has_value();
+  if (first.ok() && !span.has_copy) first = end_header(archive, timeline.chunks, false, &span.encrypted);
+  if (!first.ok()) return first.status();
+  span.has_plain_files = first->has_value() && !span.encrypted;
+  if (const std::optional<Header>& header = *first) {
     span.start_ms = header->unix_ms;
     span.first_revision = header->revision;
     span.first_index = header->last;

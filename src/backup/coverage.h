@@ -39,8 +39,7 @@ struct Span {
   base::Term first_term, last_term;
   bool stopped = false;
   bool encrypted = false;  // any of the files that were read
-  // Its oldest full copy or chunk is not encrypted. No such file follows an encrypted one, so this stands for the whole
-  // timeline.
+  // The file at its start is not encrypted. No such file is written after an encrypted one.
   bool has_plain_files = false;
   bool is_unrelated = false, is_dismissed = false;
   int64_t previous_end_ms = 0;

@@ -217,6 +217,13 @@ Result<Span> Auditor::span_of(Archive& archive, const Timeline& timeline, const 
   const auto cached = spans_.find({timeline.cluster_id, timeline.id});
   if (cached != spans_.end() && cached->second.listing == listing) return cached->second.span;
   Result<Span> span = read_span(archive, timeline);
+  if (span.ok() && !span->has_plain_files && archive.keys().current().id != 0 && !timeline.chunks.empty()) {
+    // The first chunk may be older than the first copy.
+    uint32_t key_id = 0;
+    const Status read = archive.peek(timeline.chunks.front().name, &key_id).status();
+    if (!read.ok() && !is_unreadable(read)) return read;
+    span->has_plain_files = read.ok() && key_id == 0;
+  }
   if (span.ok()) spans_[{timeline.cluster_id, timeline.id}] = {listing, *span};
   return span;
 }

@@ -313,6 +313,8 @@ TEST_CASE("scheduler: a key that all members get at once gives one encrypted cop
     for (const auto& member : cluster.members) {
       member->key_file = world.write_keys("key", "a");
       member->running = true;
+      member->scheduler.reset();
+      member->registry = {};
     }
     cluster.start_all();
     is_idle ? world.run(10s) : cluster.run_with_load(10);
