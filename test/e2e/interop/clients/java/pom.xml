@@ -12,7 +12,7 @@
     <dependency>
       <groupId>io.etcd</groupId>
       <artifactId>jetcd-core</artifactId>
-      <version>0.8.8</version>
+      <version>0.8.7</version> <!-- The registry lacks vertx-grpc 4.5.32, which 0.8.8 needs. -->
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
