@@ -10,6 +10,8 @@
 #include "member/access/access.h"
 #include "member/environment.h"
 #include "member/integrity/lineage_keeper.h"
+#include "net/local_only.h"
+#include "web/browser_guard.h"
 #include "web/http_access.h"
 
 namespace web {
@@ -42,7 +44,10 @@ bool serve_proof(const cluster::MemberProofs& proofs, rpc::HttpCall& call) {
 }
 
 bool PeerGuard::is_for_members(const rpc::HttpRequest& request) const {
-  if (!parts_.access.restricts_clients()) return false;
+  // A website that uses DNS rebinding must get no more than from Go etcd. A member that comes under such a name has its proof.
+  const bool may_be_website = may_be_rebound(request, ForeignGet::kRefused, parts_.config.advertise_peer_urls) &&
+                              net::is_local_only(parts_.config.listen_peer_urls);
+  if (!may_be_website && !parts_.access.restricts_clients()) return false;
   // An unclean path is only redirected.
   const std::string path = parse_target(request.target).path;
   const bool asks_for_entries = path == member::kLineagePage && request.target.find(member::kEntriesQuery) != std::string::npos;

@@ -79,6 +79,11 @@ class Defaults(unittest.TestCase):
                             for headers in (CROSS_SITE, REBOUND, REBOUND_GET)]
                 self.assertEqual(statuses, [403, 421, 200], url)
 
+    def test_our_own_peer_routes_are_not_found_under_a_foreign_name(self):
+        for path in "/members/state", "/members/history", "/members/fitness", "/members/link-move":
+            self.assertEqual(harness.http_request(self.member.peer_url, path, headers=REBOUND_GET)[0], 404, path)
+        self.assertEqual(harness.http_request(self.member.peer_url, "/members/state")[0], 200)
+
     def test_the_members_own_pages_work_under_its_names(self):
         for host in "localhost:2379", "LOCALHOST.", "etcd.localhost:1", "127.0.0.1:2379", "[::1]:2379", "own.example:2379":
             headers = {"Host": host, "Sec-Fetch-Site": "same-origin"}
