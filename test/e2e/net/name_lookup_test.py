@@ -43,6 +43,14 @@ class FailingDomain(dns_server.DnsServer):
         return answer[:3] + b"\x82" + answer[4:] if self.asked[-1][0].endswith(".failing.test") else answer
 
 
+class WithoutEdns(dns_server.DnsServer):
+    """Answers a query that has an additional record with FORMERR."""
+
+    def answer(self, query):
+        answer = super().answer(query)
+        return answer[:3] + b"\x81\x00\x01\x00\x00" + answer[8:] if query[11] else answer
+
+
 @contextlib.contextmanager
 def tcp_name_server(address, hosts, delay=0):
     """Answers each connection after `delay` seconds."""
@@ -96,6 +104,13 @@ class Processes(unittest.TestCase):
         proxy.command = lambda: [harness.SERVER, *(argument.format(proxy.client_url[7:]) for argument in arguments)]
         self.expect_ready(proxy.launch(), ready)
         return proxy
+
+
+class OldNameServer(Processes):
+    def test_the_switch_of_go_turns_edns_off(self):
+        with WithoutEdns(hosts={"etcd.example.test": ["127.0.0.1"]}) as dns, harness.Member() as member:
+            harness.ctl("put", "key", "value", endpoint=member.client_url.replace("127.0.0.1", "etcd.example.test"),
+                        environment={"ETCD_DNS_SERVERS": dns.address, "GODEBUG": "netedns0=0"})
 
 
 @unittest.skipUnless(IS_ISOLATED, "needs mount and network namespaces")
