@@ -9,6 +9,8 @@ x-member: &member
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+  # For --wait. Remove it for Docker Swarm, where the members' names would resolve only once they have a quorum.
+  healthcheck: {test: [CMD, etcdctl, endpoint, health], interval: 10s, timeout: 10s, start_period: 60s}
   environment:
     - ETCD_INITIAL_CLUSTER_STATE=auto
     - ETCD_INITIAL_CLUSTER=etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380

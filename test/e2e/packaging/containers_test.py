@@ -115,7 +115,7 @@ class Image(ContainerTest):
     def test_it_has_no_health_check(self):
         """Docker Swarm resolves a name only once its container is healthy, and without a quorum a member serves no client."""
         self.assertNotIn("HEALTHCHECK", container_image.TEXT)
-        self.assertNotIn("healthcheck", COMPOSE)
+        self.assertIn("healthcheck: {test: [CMD, etcdctl, endpoint, health]", COMPOSE)  # which `up --wait` needs
 
     def test_its_command_starts_a_member(self):
         member = self.container()
