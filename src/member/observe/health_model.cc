@@ -609,7 +609,8 @@ class Assessment {
       if (!backup.plain_folders().empty()) {
         add("backup_unencrypted", name_of(state),
             "files of the backup can be read without its key, in " + absl::StrJoin(backup.plain_folders(), ", "),
-            "they go with the first full copy after --backup-keep; to remove them now, see backup.md#add-a-key-later in the manual");
+            "they go with the first full copy after --backup-keep; to remove them now, see backup.md#add-a-key-later in the "
+            "manual");
       }
       // The backup waits for a leader too.
       if ((leader_ == 0 || lacks_leader(state)) && !backup.rewound()) continue;

@@ -35,7 +35,9 @@ Exit open_quota_session(const Invocation& invocation, Setup& setup, Connection& 
 
 Exit quota_call_failed(const base::Status& status) {
   if (status.code() != base::Code::kUnimplemented) return failed(status);
-  return fail(cli::kExitError, "this server does not support quotas: it is Go etcd, or a gRPC proxy with --namespace");
+  return fail(cli::kExitError,
+              "this server does not support quotas: it is Go etcd, or a gRPC proxy with --namespace, and no other endpoint "
+              "that does has answered");
 }
 
 Exit read_quota_limits(const Invocation& invocation, const QuotaSetOptions& options, quotapb::Definition& definition) {
